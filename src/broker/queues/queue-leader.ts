@@ -369,13 +369,13 @@ export class QueueLeader {
 
   /** Gives dead or postponed jobs to workers again. @returns how many. */
   async reopen(ranges: readonly OffsetRange[], to: string): Promise<number> {
-    await this.#arrival(ranges);
+    await this.arrival(ranges);
     const { outcome } = await this.#propose({ kind: 'reopen', queue: this.#parts.name, to, ranges });
     return outcome.kind === 'changed' ? outcome.jobs : 0;
   }
 
-  /** People see a rejected job as dead, but its dead letter may still be on the way. */
-  async #arrival(ranges: readonly OffsetRange[]): Promise<void> {
+  /** Waits until those of the jobs that are rejected have the place of their dead letter. People see both earlier. */
+  async arrival(ranges: readonly OffsetRange[]): Promise<void> {
     const { clock, timers } = this.#parts.env;
     const untilMs = clock.monotonicMs() + ARRIVAL_MS;
     const isUnderWay = (): boolean =>
@@ -383,6 +383,7 @@ export class QueueLeader {
     while (!this.#isEnded && clock.monotonicMs() < untilMs && isUnderWay()) {
       await new Promise<void>((resolve) => timers.after(PAUSE_MS, resolve));
     }
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
   }
 
   /** Jobs of this queue were dead or postponed, and can go to a worker now. */

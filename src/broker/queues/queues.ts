@@ -326,6 +326,8 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
   async #steer(led: Led, leader: QueueLeader, name: string, steer: SteeredJobs): Promise<Steered> {
     // Those of earlier versions are dead jobs too.
     if (steer.state === 'dead' || steer.offset !== undefined) await this.#adopt(led, name);
+    // The letter that is named may be among those that are being moved.
+    if (steer.copy !== undefined) await leader.arrival(led.machine.get(name)?.routes.get(steer.copy.group)?.lot ?? []);
     return await steerJobs(
       {
         view: () => this.#viewOf(led, leader, name),

@@ -194,6 +194,23 @@ describe('people', () => {
     expect((await takeNow(cluster, A)).taken).toMatchObject([{ first: 0, deliveries: 1 }]);
   });
 
+  test('send back a dead letter as soon as they see it', async () => {
+    const cluster = await withQueue(1);
+    const { taken } = await takeNow(cluster, A);
+    const broker = cluster.broker(await leaderOf(cluster));
+    const redriven = broker
+      .read({
+        topic: { name: 'mails.dead' },
+        partition: 0,
+        start: { kind: 'earliest' },
+        bytesMax: 1_000,
+        waitMs: 10_000,
+      })
+      .then(() => broker.run('redriveQueue', { topic: 'mails', queue: 'send', offset: 0 }));
+    await takeNow(cluster, A, { settle: settled(taken, { how: 'reject', reason: 'no address' }), max: 0 });
+    expect(await cluster.wait(redriven)).toMatchObject({ records: 1 });
+  });
+
   test('change settings, of which each difference is named', async () => {
     const cluster = await withQueue(2, { perKey: 3 });
     const info = await run(cluster, 'setQueue', { maxDeliveries: 3, paused: true, perKey: null });
