@@ -15,6 +15,8 @@ const LOOK_MS = 500;
 const PERIOD_MS = 60_000;
 /** Between two searches for Durable Streams that are over, if the next stream ends sooner than PERIOD_MS. */
 const SOON_MS = 10_000;
+/** Between two searches of all streams, at most: a page lacks those whose last record cannot be read just then. */
+const WHOLE_MS = 3_600_000;
 /** After a page with few of them, a search rests this many times as long as the page took. */
 const RESTS = 9;
 /** But no longer than this: the clock may jump meanwhile. */
@@ -33,7 +35,7 @@ interface Search {
   readonly from: number;
   /** The tail when it began. */
   readonly tail: number;
-  /** When the first stream that was looked at is over, in ms since the epoch. */
+  /** When all streams are looked at again, in ms since the epoch: at the latest when the first one is over. */
   readonly endMs: number;
   /** Some that are over could not be deleted, or are kept for their forks. */
   readonly hasLeft: boolean;
@@ -42,7 +44,7 @@ interface Search {
 /** Looks only at streams with new records, until one of the others is over. */
 function newSearch(last: Search | undefined, tail: number, nowMs: number): Search {
   if (last === undefined || last.hasLeft || nowMs >= last.endMs)
-    return { before: tail, from: 0, tail, endMs: Number.POSITIVE_INFINITY, hasLeft: false };
+    return { before: tail, from: 0, tail, endMs: nowMs + WHOLE_MS, hasLeft: false };
   return { before: tail, from: last.tail, tail, endMs: last.endMs, hasLeft: false };
 }
 

@@ -281,10 +281,11 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
   async findOver(partition: Replica, before: number, nowMs: number): Promise<StreamsOver> {
     const { reads } = partition;
     const page = await reads.newestStreams(before, STREAMS_PER_PAGE_MAX, { isAll: true });
+    if (page === undefined) throw notIndexed();
     const over: { stream: string; version: number }[] = [];
     let endMs = Number.POSITIVE_INFINITY;
     let failure: unknown;
-    for (const { stream } of page?.listed ?? []) {
+    for (const { stream } of page.listed) {
       const name = Buffer.from(stream);
       const row = reads.streamRow(name);
       if (row === undefined || row.isDeleted || row.last >= reads.tail) continue;
@@ -296,7 +297,7 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
         failure ??= error;
       }
     }
-    return { over, endMs, failure, next: page?.next };
+    return { over, endMs, failure, next: page.next };
   }
 
   /** Deletes a stream, unless it has a newer record. @returns whether it did. */

@@ -653,6 +653,30 @@ test('each Durable Stream ends in its time, among thousands that do not end', as
   expect(await isThere('damaged')).toBe(false);
 });
 
+test.each([
+  ['the index was not complete', undefined, 200_000],
+  // The list of streams leaves such a one out.
+  ['its last record could not be read', { listed: [] }, 3_800_000],
+])('a Durable Stream ends that a search has missed since %s', async (_, page, withinMs) => {
+  const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
+  const broker = cluster.broker('n1');
+  const missing = vi.spyOn(Reads.prototype, 'newestStreams').mockResolvedValue(page);
+  onTestFinished(() => missing.mockRestore());
+  await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
+  const texts = { [MARKER_HEADER]: 'create', 'stream-ttl': '60' };
+  const headers = Object.entries(texts).map(([key, value]) => ({ key, value: Buffer.from(value) }));
+  const record = { key: Buffer.from('short'), value: Buffer.alloc(0), headers };
+  const created = encodeRecordBatch([record], { nowMs: 1, crc32c: crc32cPortable });
+  const newer = batchOf(Array.from({ length: 1_500 }, (_, at): Row => [`s${at}`, 'stays']));
+  const where = { topic: { name: 'chats' }, partition: 0, producer: undefined, redirect: false };
+  for (const batch of [created, newer]) await cluster.wait(broker.append({ ...where, batch }));
+  await cluster.time.advance(130_000);
+  missing.mockRestore();
+  await cluster.time.advance(withinMs);
+  const info = await cluster.wait(broker.run('describeStream', { topic: 'chats', stream: 'short' }));
+  expect(info.isDeleted).toBe(true);
+});
+
 test('without memory for more names, only new streams are refused', async () => {
   const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 1 });
   await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'chats', streams: true }));
