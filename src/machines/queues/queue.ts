@@ -362,14 +362,7 @@ export class Queue {
 
   /** As firstUnsettled, without jobs that nobody has failed at, and that wait for their time or a person. */
   firstLate(nowMs: number): number {
-    const first = Math.min(this.#next, this.#firstHeld);
-    let looked = 0;
-    for (const { offset, timeMs, deliveries } of this.#postponed.from()) {
-      if (offset >= first || looked === LOOKED_MAX) break;
-      if (timeMs <= nowMs || deliveries > 0) return offset;
-      looked += 1;
-    }
-    return first;
+    return Math.min(this.#next, this.#firstHeld, this.#postponed.firstLate(nowMs, LOOKED_MAX));
   }
 
   /** The first record that is open or postponed; Infinity: none. */

@@ -31,6 +31,7 @@ interface Chunk {
 }
 
 const COLUMNS = 8;
+const [TIME, DELIVERIES] = [2, 3];
 /** The column with the Raft group of the dead letter; 0: there is none. */
 const GROUP = 6;
 const ROWS_MAX = 512;
@@ -155,10 +156,27 @@ export class Rows {
       const chunk = this.#chunks[at]!;
       if (chunk.earliestMs >= toMs) continue;
       for (let place = placeIn(chunk, offset); place < chunk.rows; place += 1) {
-        const timeMs = chunk.values[place * COLUMNS + 2]!;
+        const timeMs = chunk.values[place * COLUMNS + TIME]!;
         if (fromMs <= timeMs && timeMs < toMs) yield rowAt(chunk, place);
       }
     }
+  }
+
+  /**
+   * The first offset among the first `max` rows that is due, or was delivered; Infinity: none. It makes no rows, since
+   * a node does this for many partitions in one turn.
+   */
+  firstLate(nowMs: number, max: number): number {
+    let left = max;
+    for (const { values, rows } of this.#chunks) {
+      const end = Math.min(rows, left) * COLUMNS;
+      for (let start = 0; start < end; start += COLUMNS) {
+        if (values[start + TIME]! <= nowMs || values[start + DELIVERIES]! > 0) return values[start]!;
+      }
+      left -= rows;
+      if (left <= 0) break;
+    }
+    return Number.POSITIVE_INFINITY;
   }
 
   /** As it is now. */
@@ -246,11 +264,17 @@ function placeIn({ values, rows }: Chunk, offset: number): number {
   return low;
 }
 
+/** By index: a view of the columns, or a spread, takes many times as long. */
 function rowAt({ values }: Chunk, place: number): Row {
   const start = place * COLUMNS;
-  const [offset, grant, timeMs, deliveries, losses, share, group, copy] = values.subarray(start, start + COLUMNS);
+  const group = values[start + GROUP]!;
   return {
-    ...{ offset: offset!, grant: grant!, timeMs: timeMs!, deliveries: deliveries!, losses: losses!, share: share! },
-    copy: group === 0 ? undefined : { group: group!, offset: copy! },
+    offset: values[start]!,
+    grant: values[start + 1]!,
+    timeMs: values[start + TIME]!,
+    deliveries: values[start + DELIVERIES]!,
+    losses: values[start + 4]!,
+    share: values[start + 5]!,
+    copy: group === 0 ? undefined : { group, offset: values[start + GROUP + 1]! },
   };
 }

@@ -1,8 +1,9 @@
 /** The state machine of work queues. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { encodeQueueCommand } from '../../../src/machines/queues/commands.ts';
 import { type OffsetRange, offsetsOf } from '../../../src/machines/queues/offset-set.ts';
 import { Queues } from '../../../src/machines/queues/queues.ts';
+import { Rows } from '../../../src/machines/queues/rows.ts';
 import type { LotPlace, QueueCommand, Settlement, WantedRange } from '../../../src/machines/queues/types.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
 import { Prng } from '../../raft/support/prng.ts';
@@ -55,6 +56,23 @@ describe('a queue', () => {
     settle(2, { kind: 'fail', dueMs: 5_000, error: 'no answer', worker: 'w' });
     settle(3, { kind: 'ack' });
     expect(queue.firstLate(4_000)).toBe(2);
+  });
+
+  test('finds a late job behind thousands that wait without making a row of each', () => {
+    const log = opened();
+    const queue = log.machine.get('mails')!;
+    const postpone = (range: readonly [number, number], dueMs: number): void => {
+      log.take(A, ranges(range));
+      const settlement = { kind: 'postpone', dueMs } as const;
+      log.apply({ kind: 'settle', queue: 'mails', grant: log.index, settlement, ranges: ranges(range) });
+    };
+    postpone([0, 1_999], 9_000);
+    postpone([2_000, 2_999], 5_000);
+    // A node does this for many partitions in one turn, and rows take a hundred times as long.
+    const rows = vi.spyOn(Rows.prototype, 'from');
+    onTestFinished(() => rows.mockRestore());
+    expect([4_000, 5_000, 9_000].map((nowMs) => queue.firstLate(nowMs))).toEqual([3_000, 2_000, 0]);
+    expect(rows).not.toHaveBeenCalled();
   });
 
   test('settles by grant, also twice, and refuses the grant of an earlier worker', () => {
