@@ -130,6 +130,9 @@ export class Minute {
     for (const [target, items] of found) {
       const all = (this.#items.get(target) ?? []).concat(items);
       sorted.set(target, await overTurns(sortedInPieces(all, byDue), this.#timers));
+      // A short list takes no turn by itself, and there may be hundreds.
+      left -= all.length;
+      await pause();
     }
     this.#behind = behind;
     for (const id of cancelled) this.#cancelled.add(id);

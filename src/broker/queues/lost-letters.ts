@@ -66,6 +66,8 @@ export class LostLetters {
 
   async #forget({ machine, log }: Jobs, queue: string, earliestIn: (group: number) => Promise<number>): Promise<void> {
     for (let from = 0; ; ) {
+      // Also before the first ones: hundreds of partitions may have a few each.
+      await this.#parts.nextTurn();
       const letters: { readonly offset: number; readonly copy: Copy | undefined }[] = [];
       for (const row of machine.get(queue)?.dead.from(from) ?? []) {
         if (letters.push(row) === LETTERS_AT_ONCE) break;
@@ -79,7 +81,6 @@ export class LostLetters {
       }
       if (letters.length < LETTERS_AT_ONCE) return;
       from = letters.at(-1)!.offset + 1;
-      await this.#parts.nextTurn();
     }
   }
 
