@@ -120,8 +120,13 @@ export class Http2Connections {
       // The node has closed the connection without an answer.
       if (!stream.headersSent) stream.close(h2.NGHTTP2_CANCEL);
     });
-    if (hasBody) stream.pipe(request);
-    else request.end();
+    if (!hasBody) {
+      request.end();
+      return;
+    }
+    stream.pipe(request, { end: false });
+    // Node also ends a stream that was reset or lost its connection. A part of a body must not pass for the whole.
+    stream.once('end', () => (stream.closed ? client.destroy() : request.end()));
   }
 }
 

@@ -67,6 +67,12 @@ async function call(...request: Parameters<typeof send>): Promise<Answer> {
 
 const statusOf = ({ headers }: Answer): unknown => headers?.[':status'];
 
+/** Each request counts as one, also this one. */
+async function connectionsOf(session: ClientHttp2Session): Promise<string | undefined> {
+  const { text } = await call(session, 'GET /metrics');
+  return /^logdrive_connections\{.*face="http".*\} (\d+)$/m.exec(text)?.[1];
+}
+
 const open = (): Promise<NodeServer> => openNode({ tls: { dir: made.dirOf('n1') }, insecure: true });
 
 test('eight event streams and a request share a connection', async () => {
@@ -109,10 +115,7 @@ test('a body of unknown length belongs to its request, whatever the method', asy
 test('requests that their client gives up leave nothing', async () => {
   const node = await open();
   const watching = dial(node);
-  const count = async (): Promise<string | undefined> => {
-    const { text } = await call(watching, 'GET /metrics');
-    return /^logdrive_connections\{.*face="http".*\} (\d+)$/m.exec(text)?.[1];
-  };
+  const count = () => connectionsOf(watching);
   expect(await count()).toBe('1');
   const session = dial(node);
   await call(session, 'GET /livez');
@@ -129,6 +132,26 @@ test('requests that their client gives up leave nothing', async () => {
   session.destroy();
   await eventually(async () => (await count()) === '1', { what: 'the end of all requests' });
 });
+
+test.each(['request', 'connection'])(
+  'a part of a body is not appended when its client gives up the %s',
+  async (what) => {
+    const node = await open();
+    const watching = dial(node);
+    await call(watching, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
+    const session = dial(node);
+    const given = new AbortController();
+    const stream = session.request({ ':method': 'POST', ':path': RECORDS }, { signal: given.signal });
+    stream.on('error', () => undefined);
+    stream.write('a pa');
+    await call(session, 'GET /livez');
+    if (what === 'request') given.abort();
+    else session.destroy();
+    await eventually(async () => (await connectionsOf(watching)) === '1', { what: 'the end of the request' });
+    const next = await call(watching, `POST ${RECORDS}`, {}, 'whole');
+    expect(JSON.parse(next.text)).toMatchObject({ offset: 0 });
+  },
+);
 
 test('a caller without a token is refused, and its connection ends after seconds of silence', async () => {
   const node = await openNode({ tls: { dir: made.dirOf('n1') } });
