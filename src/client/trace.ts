@@ -30,6 +30,15 @@ const DECODER = new TextDecoder();
 
 const openTelemetry = (): OpenTelemetry | undefined => (globalThis as { readonly [API]?: OpenTelemetry })[API];
 
+/** A context as the API defines it. The global variable does not have the empty one. */
+function contextOf(values: ReadonlyMap<symbol, unknown>): object {
+  return {
+    getValue: (key: symbol) => values.get(key),
+    setValue: (key: symbol, value: unknown) => contextOf(new Map(values).set(key, value)),
+    deleteValue: (key: symbol) => contextOf(new Map([...values].filter(([other]) => other !== key))),
+  };
+}
+
 /** The present trace, as headers. Undefined: there is none. */
 export function presentTrace(): Readonly<Record<string, string>> | undefined {
   const { context, propagation } = openTelemetry() ?? {};
@@ -58,9 +67,8 @@ export function withTrace(headers: readonly RecordHeader[]): readonly RecordHead
 export function continueTrace<T>(record: { readonly headers: readonly DecodedHeader[] }, run: () => T): T {
   const { context, propagation } = openTelemetry() ?? {};
   if (context === undefined || propagation === undefined) return run();
-  // Without this, a record that has no trace would continue the trace in which the worker was started.
-  const root = context.with(undefined, () => context.active());
-  const extracted = propagation.extract(root, record.headers, {
+  // Not the active context: a record that has no trace would continue the trace in which the worker was started.
+  const extracted = propagation.extract(contextOf(new Map()), record.headers, {
     get: (headers, key) => {
       const value = headers.find((header) => header.key === key)?.value;
       return value === undefined ? undefined : DECODER.decode(value);

@@ -1,6 +1,6 @@
 /**
  * Records carry the trace of who appended them, and workers continue it. The global object of `@opentelemetry/api` is
- * played here: a context is the text of a trace.
+ * played here: a context is the text of a trace, or an object that has none.
  */
 import { afterEach, expect, test } from 'vitest';
 import { continueTrace, utf8 } from '../../src/client/index.ts';
@@ -18,9 +18,9 @@ interface Access<C> {
 const openTelemetry = {
   context: {
     active: () => active,
-    with: <T>(context: string | undefined, run: () => T): T => {
+    with: <T>(context: string | object, run: () => T): T => {
       const before = active;
-      active = context;
+      active = typeof context === 'string' ? context : undefined;
       try {
         return run();
       } finally {
@@ -90,4 +90,34 @@ test('records of an outbox carry the trace in which they were prepared', async (
     if (traces.length === 2) break;
   }
   expect(traces).toEqual(['00-a-b-01', 'of the caller']);
+});
+
+test('a context manager that reads each context gets one, with nothing in it but the trace of the record', () => {
+  interface Context {
+    getValue(key: symbol): unknown;
+    setValue(key: symbol, value: unknown): Context;
+    deleteValue(key: symbol): Context;
+  }
+  const [TRACE, OTHER] = [Symbol('trace'), Symbol('other')];
+  let present: Pick<Context, 'getValue'> = { getValue: () => 'of the worker' };
+  scope[API] = {
+    context: {
+      active: () => present,
+      with: <T>(context: Context, run: () => T): T => {
+        // As that of Sentry.
+        present = context.deleteValue(OTHER);
+        return run();
+      },
+    },
+    propagation: {
+      extract: <C>(context: Context, carrier: C, { get }: Access<C>): Context => {
+        const trace = get(carrier, 'traceparent');
+        return trace === undefined ? context : context.setValue(TRACE, trace).setValue(OTHER, 'other');
+      },
+    },
+  };
+  const values = () => [present.getValue(TRACE), present.getValue(OTHER)];
+  const headers = [{ key: 'traceparent', value: new TextEncoder().encode('00-a-b-01') }];
+  expect(continueTrace({ headers }, values)).toEqual(['00-a-b-01', undefined]);
+  expect(continueTrace({ headers: [] }, values)).toEqual([undefined, undefined]);
 });
