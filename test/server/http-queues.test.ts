@@ -61,6 +61,12 @@ describe('a worker', () => {
     expect(await openJobs()).toEqual([0, 0, 0]);
   });
 
+  test('that has no job and wants none is answered as any other', async () => {
+    await append(0, 'a0');
+    const answer = await take('w1', { max: 0, held: [] });
+    expect(answer).toMatchObject({ status: 200, json: { jobs: [], notHeld: [], holdMs: 1_500 } });
+  });
+
   test('waits for the first record, whichever partition it comes to', async () => {
     for (const partition of [0, 1, 2]) {
       const waiting = take('w1', { waitMs: 10_000 });

@@ -139,6 +139,8 @@ class Taking {
     const named = new Set([...this.#held.values(), ...this.#unsettled].map(({ partition }) => partition));
     const [first] = this.#partitions;
     const room = this.#max - this.#taken.size;
+    // The response needs `holdMs`, also when there is nothing to keep or to take.
+    if (named.size === 0 && room <= 0 && this.#holdMs === undefined) named.add(first!);
     await Promise.all([...named].map((partition) => this.#ask(partition, partition === first ? room : 0)));
   }
 
