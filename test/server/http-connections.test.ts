@@ -67,6 +67,13 @@ test('a plain request at the address of WebSockets is told what a proxy may have
   expect(answer.json.detail).toContain('proxy');
 });
 
+test('a request without a body that is refused leaves its connection open', async () => {
+  const raw = open();
+  raw.socket.write(`DELETE /nowhere HTTP/1.1\r\nHost: x\r\n\r\n${GET}`);
+  await until('both answers', () => answersOf(raw).length === 2 || raw.isClosed);
+  expect(answersOf(raw).map((answer) => answer.slice(9, 12))).toEqual(['404', '200']);
+});
+
 describe('a node that drains', () => {
   test('ends each connection with its next answer', async () => {
     const raw = open();

@@ -5,7 +5,8 @@ import type { Problem } from './problem.ts';
 
 export function sendProblem(reply: HttpReply, problem: Problem): HttpReply {
   const request = reply.request.raw;
-  if (!request.complete && !request.destroyed) {
+  // Node calls a request without a body complete only after its listeners have returned.
+  if (reply.request.hasBody && !request.complete && !request.destroyed) {
     reply.header('connection', 'close');
     readOnBehindAnswer(request);
   }
