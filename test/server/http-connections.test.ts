@@ -74,6 +74,23 @@ test('a request without a body that is refused leaves its connection open', asyn
   expect(answersOf(raw).map((answer) => answer.slice(9, 12))).toEqual(['404', '200']);
 });
 
+test.each([
+  ['a', '', 'b', ''],
+  ['', '', '', ''],
+  ['', '{"records":[{"value":"a"}]}', '', 'b'],
+])('appends that are sent ahead keep their order, whatever their bodies: %j %j %j %j', async (...bodies) => {
+  const raw = open();
+  const requests = bodies.map((body) => {
+    const type = body.startsWith('{') ? 'application/json' : 'text/plain';
+    const headers = `Host: x\r\nContent-Type: ${type}\r\nContent-Length: ${body.length}`;
+    return `POST /v1/topics/orders/records HTTP/1.1\r\n${headers}\r\n\r\n${body}`;
+  });
+  raw.socket.write(requests.join(''));
+  const offsets = () => [...raw.text.matchAll(/"offset":(\d+)/g)].map(([, offset]) => Number(offset));
+  await until('all answers', () => offsets().length === bodies.length);
+  expect(offsets()).toEqual([0, 1, 2, 3]);
+});
+
 describe('a node that drains', () => {
   test('ends each connection with its next answer', async () => {
     const raw = open();

@@ -34,6 +34,8 @@ export class HttpConnection {
   isBroken = false;
   /** Requests with an effect that are not answered. */
   readonly #orders = new Set<IncomingMessage>();
+  /** Orders that wait until the one before them has begun. undefined: all have begun. */
+  #behind: (() => void)[] | undefined;
   readonly #timers: Pick<Timers, 'soon'>;
   #waiting = 0;
   #isClosed = false;
@@ -110,10 +112,25 @@ export class HttpConnection {
     if (request.socket.destroyed) throw new LogError('ABORTED', 'the client hung up', { outcome: 'none' });
   }
 
-  /** @throws LogError OVERLOADED after it closed the connection: a response would wait behind the others. */
-  onOrder(request: IncomingMessage, response: ServerResponse): void {
+  /**
+   * Orders begin as they were sent, although one may wait for its body or a login, and the next one for nothing.
+   * @returns A promise if the one before has not begun. In any case onBegun() has to follow.
+   * @throws LogError OVERLOADED after it closed the connection: a response would wait behind the others.
+   */
+  onOrder(request: IncomingMessage, response: ServerResponse): Promise<void> | undefined {
     this.#begin(request, response);
     this.#orders.add(request);
+    const behind = this.#behind;
+    this.#behind ??= [];
+    return behind && new Promise((resolve) => behind.push(resolve));
+  }
+
+  /** An order goes to its route, or is refused. */
+  onBegun(): void {
+    const next = this.#behind?.shift();
+    if (next === undefined) this.#behind = undefined;
+    // Behind the promises on its way to the log, and still in this turn, so that both can share a flush.
+    else process.nextTick(next);
   }
 
   /** Whether anything that is not answered may have an effect: it is here as a whole, or is taken as it arrives. */

@@ -272,13 +272,20 @@ export class HttpListener {
   async #serve(request: HttpRequest, reply: HttpReply): Promise<void> {
     try {
       const connection = this.#begin(request, reply);
-      if (request.method === 'GET' || request.method === 'HEAD') await connection.onRead(request.raw, reply.raw);
-      else connection.onOrder(request.raw, reply.raw);
-      // First, so that metrics name the route of a request that is refused.
-      const address = this.#addressOf(request);
-      this.#checkOrigin(request, reply, connection);
-      if (reply.isSent) return;
-      const content = await this.#run(routeOf(address, request, reply), request, reply);
+      const isRead = request.method === 'GET' || request.method === 'HEAD';
+      const turn = isRead ? connection.onRead(request.raw, reply.raw) : connection.onOrder(request.raw, reply.raw);
+      if (turn !== undefined) await turn;
+      let run: () => unknown;
+      try {
+        // First, so that metrics name the route of a request that is refused.
+        const address = this.#addressOf(request);
+        this.#checkOrigin(request, reply, connection);
+        if (reply.isSent) return;
+        run = await this.#prepare(routeOf(address, request, reply), request, reply);
+      } finally {
+        if (!isRead) connection.onBegun();
+      }
+      const content = await run();
       if (!reply.isSent) reply.send(content as object | undefined);
     } catch (error) {
       this.#sendError(error, reply);
@@ -339,15 +346,16 @@ export class HttpListener {
     return found.value;
   }
 
-  async #run(route: Route | OpenRoute, request: HttpRequest, reply: HttpReply): Promise<unknown> {
-    if ('show' in route) return await route.show(request, reply);
+  /** Waits for the caller and the body. @returns what runs the route. */
+  async #prepare(route: Route | OpenRoute, request: HttpRequest, reply: HttpReply): Promise<() => unknown> {
+    if ('show' in route) return () => route.show(request, reply);
     // Before the body is read: an unknown caller could fill the memory with it.
     const known = this.#broker(request);
     const broker = known instanceof Promise ? await known : known;
     // That of a GET has no meaning (RFC 9110, 9.3.1). Some clients send one all the same.
     if (request.method !== 'GET' && request.method !== 'HEAD') request.body = await this.#bodyOf(request);
     if (route.query !== 'own') checkNames(request.query, [], 'parameter');
-    return await route.run(request, reply.code(route.status ?? 200), broker);
+    return () => route.run(request, reply.code(route.status ?? 200), broker);
   }
 
   /** NDJSON is taken as it arrives where each line is a record. */
