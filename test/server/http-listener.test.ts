@@ -208,6 +208,17 @@ describe('what is not there, or not allowed', () => {
     socket.destroy();
   });
 
+  test('such an offer with each request leaves nothing behind on the connection', async () => {
+    const warnings = warningsOf();
+    const socket: Socket = connect(listener.port, '127.0.0.1');
+    onTestFinished(() => void socket.destroy());
+    for (let at = 0; at < 20; at++) {
+      socket.write('GET /livez HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n');
+      await new Promise((resolve) => socket.once('data', resolve));
+    }
+    expect(warnings).toEqual([]);
+  });
+
   test('a close waits for an append that is here, and not for one that does not come', async () => {
     const { listener, world } = await room();
     let goOn = (): void => undefined;

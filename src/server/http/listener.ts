@@ -151,6 +151,8 @@ export class HttpListener {
       response.writeHead(417, { ...headers, ...length, connection: 'close' }).end(body);
     });
     this.#server.on('connection', (socket: Socket) => {
+      // It comes back after each offer that is ignored.
+      if (this.#connections.has(socket)) return;
       // Also of one that became a WebSocket.
       socket.once('close', () => this.#halfSent.set(socket, 0));
       world.unknownCallers?.add(socket);
