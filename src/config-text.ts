@@ -101,13 +101,16 @@ export function durationMs(text: string): number | undefined {
   return withUnit(text, DURATION_UNITS);
 }
 
+/** In many countries 1.500 is 1500. As a limit of retention, the fraction would delete records. */
+const THOUSANDS = /^[1-9]\d{0,2}\.\d{3}$/;
+
 function withUnit(text: string, units: ReadonlyMap<string, number>): number | undefined {
-  const [, digits, unit] = /^(\d+(?:\.\d+)?) ?([A-Za-z]*)$/.exec(text) ?? [];
+  const [, digits = '', unit] = /^(\d+(?:\.\d+)?) ?([A-Za-z]*)$/.exec(text) ?? [];
   const factor = unit === undefined ? undefined : units.get(unit);
-  const value = factor === undefined ? Number.NaN : Number(digits) * factor;
   // Only a unit makes a whole number of a fraction.
-  const whole = factor === 1 ? value : Math.round(value);
-  return Number.isSafeInteger(whole) ? whole : undefined;
+  if (factor === undefined || (factor === 1 && digits.includes('.')) || THOUSANDS.test(digits)) return undefined;
+  const value = Math.round(Number(digits) * factor);
+  return Number.isSafeInteger(value) ? value : undefined;
 }
 
 /**

@@ -83,6 +83,14 @@ describe('numbers, sizes and durations', () => {
     }
   });
 
+  test('a point that may separate thousands is no fraction', () => {
+    for (const text of ['500.000', '1.000 bytes', '1.0', '1.500MB']) {
+      expect(() => parseBytes('--size', text)).toThrow(UsageError);
+    }
+    for (const text of ['60.000ms', '3.600s']) expect(() => parseDurationMs('--age', text)).toThrow(UsageError);
+    expect(['1.5s', '0.125s', '1.25s'].map((text) => parseDurationMs('--age', text))).toEqual([1_500, 125, 1_250]);
+  });
+
   test('a duration has a unit', () => {
     expect(['250ms', '10s', '5m', '1h', '7d'].map((text) => parseDurationMs('--timeout', text))).toEqual([
       250, 10_000, 300_000, 3_600_000, 604_800_000,
