@@ -20,8 +20,10 @@ export function momentOf(time: unknown): unknown {
   return typeof time === 'number' ? epochMs(time) : time;
 }
 
-// With UTC and GMT, as `date` prints them.
-const ISO = /^(\d{4})-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|UTC|GMT|[+-]\d\d:?\d\d)?)?)?$/i;
+const ISO = /^(\d{4})-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?) ?(.+)?)?)?$/i;
+// Also as `date`, Go and PostgreSQL print them: UTC, +0000 UTC, +01.
+const UTC = /^(Z|GMT|(\+0000 )?UTC)$/i;
+const OFFSET = /^(?:UTC|GMT)?([+-])(\d\d?)(?::?(\d\d))?$/i;
 
 /**
  * The time in ms since the epoch; undefined if this is no time, such as 30 February.
@@ -30,12 +32,19 @@ const ISO = /^(\d{4})-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?
 export function timeOf(text: string, standardZone: 'Z' | '' = 'Z'): number | undefined {
   // More digits are micro- or nanoseconds.
   if (/^\d{1,14}$/.test(text)) return epochMs(Number(text));
-  const [, year, month = '', day = '1', time = '00:00', zone = standardZone] = ISO.exec(text) ?? [];
+  const [, year, month = '', day = '1', hour = '0', rest = ':00', zone = standardZone] = ISO.exec(text) ?? [];
   const date = `${year}-${month.padStart(2, '0')}-${day.padStart(2, '0')}`;
-  if (year === undefined || !isDate(date)) return undefined;
-  const offset = zone.replace(/^[A-Z]+$/i, 'Z').replace(/(\d\d):?(\d\d)/, '$1:$2');
-  const ms = Date.parse(`${date}T${time}${offset}`);
+  const offset = zone === '' ? '' : offsetOf(zone);
+  if (year === undefined || offset === undefined || !isDate(date)) return undefined;
+  const ms = Date.parse(`${date}T${hour.padStart(2, '0')}${rest}${offset}`);
   return ms >= 0 ? ms : undefined;
+}
+
+/** As ISO 8601 has it; undefined for another name, since CST and its like name several zones. */
+function offsetOf(zone: string): string | undefined {
+  if (UTC.test(zone)) return 'Z';
+  const [, sign, hours, minutes = '00'] = OFFSET.exec(zone) ?? [];
+  return hours === undefined ? undefined : `${sign}${hours.padStart(2, '0')}:${minutes}`;
 }
 
 /** Date.parse() takes 30 February for 2 March. */
