@@ -17,19 +17,16 @@ export function onStopSignal(
   process: Pick<CommandProcess, 'once' | 'off'>,
   stop: (exitCode: number) => void,
 ): () => void {
-  const ignore = (): void => undefined;
   const listeners = STOP_SIGNALS.map((signal) => [signal, () => onSignal(signal)] as const);
   const off = (): void => {
     for (const [signal, listener] of listeners) process.off(signal, listener);
   };
   const onSignal = (signal: NodeJS.Signals): void => {
     off();
-    process.once('SIGHUP', ignore);
+    // It outlasts off(): the command may still flush or save.
+    process.once('SIGHUP', () => undefined);
     stop(EXIT_SIGNALLED + constants.signals[signal]);
   };
   for (const [signal, listener] of listeners) process.once(signal, listener);
-  return () => {
-    off();
-    process.off('SIGHUP', ignore);
-  };
+  return off;
 }

@@ -17,3 +17,15 @@ test.each([
   off();
   expect(process.eventNames()).toEqual([]);
 });
+
+test('a second SIGHUP does not end a command that still saves its work', () => {
+  const process = new EventEmitter();
+  const off = onStopSignal(process as never, () => off());
+  expect([process.emit('SIGHUP'), process.emit('SIGHUP')]).toEqual([true, true]);
+});
+
+test('a command that got no signal leaves no listener', () => {
+  const process = new EventEmitter();
+  onStopSignal(process as never, () => undefined)();
+  expect(process.eventNames()).toEqual([]);
+});
