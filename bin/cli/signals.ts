@@ -1,6 +1,7 @@
 /** The signals that ask a command to end, and how one follows them. */
 import { constants } from 'node:os';
 import type { CommandProcess } from './command-process.ts';
+import { EXIT_INTERRUPTED } from './exit.ts';
 
 /** Signals that ask a process to end. SIGHUP comes when its terminal is gone, also by ssh. */
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP'] as const;
@@ -29,4 +30,18 @@ export function onStopSignal(
   };
   for (const [signal, listener] of listeners) process.once(signal, listener);
   return off;
+}
+
+/** Time for the reader of the output to take the rest of the last record. */
+const OUTPUT_MS = 2_000;
+
+/**
+ * As onStopSignal(), for a command that only prints. Its output may be a pipe that nobody reads, and `timeout` and
+ * `kill` send no second signal. After Ctrl-C it waits, since its reader may be a pager.
+ */
+export function onStopPrinting(process: CommandProcess, stop: (exitCode: number) => void): () => void {
+  return onStopSignal(process, (exitCode) => {
+    if (exitCode !== EXIT_INTERRUPTED) setTimeout(() => process.exit(exitCode), OUTPUT_MS).unref();
+    stop(exitCode);
+  });
 }

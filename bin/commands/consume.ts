@@ -10,7 +10,7 @@ import { SESSION_MS_DEFAULT } from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { ExitError, UsageError } from '../cli/exit.ts';
 import { requestTimeoutMs, withClient } from '../cli/open-client.ts';
-import { onStopSignal } from '../cli/signals.ts';
+import { onStopPrinting } from '../cli/signals.ts';
 import { parseCount, parseDurationMs, parseReadLevels, parseStartPlace, parseTime } from '../cli/values.ts';
 import { consumeInGroup } from '../consume/in-group.ts';
 import { jsonFormat, parseRecordFormat, type RecordFormat } from '../consume/record-format.ts';
@@ -270,7 +270,7 @@ async function consumeUntilInterrupt(
     end = error;
     void subscription.close();
   };
-  const offSignals = onStopSignal(process, (exitCode) => endWith(new ExitError(exitCode)));
+  const offSignals = onStopPrinting(process, (exitCode) => endWith(new ExitError(exitCode)));
   const isComplete = to === 'tail' || (to !== undefined && to.timestamp <= Date.now());
   const stalls = newStallDetector(invocation, plan, discover, {
     limitMs: isComplete ? requestTimeoutMs(invocation) : undefined,

@@ -15,7 +15,7 @@ import {
   renderList,
   renderTable,
 } from '../cli/render.ts';
-import { onStopSignal } from '../cli/signals.ts';
+import { onStopPrinting } from '../cli/signals.ts';
 import { parseCount } from '../cli/values.ts';
 import { jsonFormat, parseRecordFormat } from '../consume/record-format.ts';
 
@@ -116,7 +116,7 @@ async function runRead(invocation: Invocation): Promise<void> {
   });
   if (invocation.isOn('raw')) terminal.out.escapesControls = false;
   const interruption = new AbortController();
-  const offSignals = onStopSignal(process, (exitCode) => interruption.abort(new ExitError(exitCode)));
+  const offSignals = onStopPrinting(process, (exitCode) => interruption.abort(new ExitError(exitCode)));
   try {
     await withClient(invocation, async (client) => {
       const { signal } = interruption;

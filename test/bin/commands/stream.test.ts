@@ -83,6 +83,20 @@ test('a stream is read to its end, or for as long as it grows', async () => {
   expect(await stopped.finished()).toMatchObject({ code: 130, stderr: '' });
 });
 
+test.each([
+  ['consume', 'chats', '-o', 'earliest'],
+  ['stream', 'read', 'chats', 'stuck', '--follow'],
+])('SIGTERM ends %s also when nobody reads its output', async (...words) => {
+  await stream('stuck').append('x'.repeat(100_000));
+  const stuck = new Command([...words, '-s', node.httpUrl!]);
+  const { stdout } = stuck.process;
+  stdout.pause();
+  await eventually(() => stdout.writableNeedDrain, { what: 'a full pipe' });
+  stuck.process.kill('SIGTERM');
+  expect((await stuck.finished(10_000)).code).toBe(143);
+  stdout.resume();
+});
+
 test('an input that goes on ends at a record of a closed stream', async () => {
   await stream('shut').append('1', { close: true });
   const producing = new Command(['produce', 'chats', '-k', '=', '-s', node.httpUrl!]);
