@@ -4,7 +4,7 @@
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -59,6 +59,28 @@ test('a node whose terminal is closed shuts down in order', async () => {
   } finally {
     terminal.kill('SIGKILL');
   }
+});
+
+test('a command whose terminal is closed ends with its exit code, and does not crash', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1 });
+  const { address, dataDir } = cluster.nodes[0]!;
+  await logdriveOk(['produce', 'lines', '--create', '-s', address], { stdin: 'printed\n' });
+  const result = join(dataDir, '..', 'exit-code');
+  const consume = `${process.execPath} ${LOGDRIVE} consume lines -o earliest -s ${address}`;
+  // As an interactive shell does, this one passes SIGHUP on. That ends its first wait.
+  const shell = `ulimit -c 0; ${consume} & trap 'kill -HUP $!' HUP; wait $!; wait $!; echo $? > ${result}`;
+  const terminal = spawn('script', ['-q', '-c', shell, '/dev/null'], { env: { ...process.env, SHELL: '/bin/sh' } });
+  try {
+    let output = '';
+    terminal.stdout.on('data', (chunk: Buffer) => (output += chunk));
+    await eventually(() => output.includes('printed'), { what: 'the record' });
+  } finally {
+    terminal.kill('SIGKILL');
+  }
+  const code = await eventually(() => (existsSync(result) && readFileSync(result, 'utf8')) || undefined, {
+    what: 'the exit code',
+  });
+  expect(code).toBe('129\n');
 });
 
 /** Runs a program as the first process of a container. */
