@@ -21,6 +21,10 @@ export function isSignalled(exitCode: number): boolean {
   return exitCode > EXIT_SIGNALLED && exitCode <= EXIT_SIGNALLED + SIGNAL_MAX;
 }
 
+function cannotRun(program: string, cause: Error): UsageError {
+  return new UsageError(`cannot run ${program}: ${reasonOf(program, cause)}`, { cause });
+}
+
 /** The system also reports ENOENT for a script whose interpreter does not exist. */
 function reasonOf(program: string, error: NodeJS.ErrnoException): string {
   const folders = program.includes('/') ? [''] : (process.env.PATH ?? '').split(delimiter);
@@ -57,21 +61,26 @@ export class ChildProgram {
   readonly #child: ChildProcess;
   readonly #hasGroup: boolean;
 
+  /** @throws UsageError if it cannot be started. */
   constructor([program, ...args]: readonly string[], { env, input }: ChildOptions) {
     if (!program) throw new UsageError('the program behind -- is empty');
     this.#hasGroup = input !== undefined || ![0, 1, 2].some((descriptor) => isatty(descriptor));
-    const child = spawn(program, args, {
-      stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit'],
-      env: { ...process.env, ...env },
-      detached: this.#hasGroup,
-    });
+    let child: ChildProcess;
+    try {
+      child = spawn(program, args, {
+        stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit'],
+        env: { ...process.env, ...env },
+        detached: this.#hasGroup,
+      });
+    } catch (error) {
+      // Only the most common failures are events.
+      throw cannotRun(program, error as Error);
+    }
     this.#child = child;
     // A program need not read its input.
     child.stdin?.on('error', () => undefined).end(input);
     this.ended = new Promise((resolve, reject) => {
-      child.on('error', (error) =>
-        reject(new UsageError(`cannot run ${program}: ${reasonOf(program, error)}`, { cause: error })),
-      );
+      child.on('error', (error) => reject(cannotRun(program, error)));
       child.on('exit', (code, signal) => resolve(code ?? EXIT_SIGNALLED + constants.signals[signal!]));
     });
   }

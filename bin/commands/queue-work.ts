@@ -69,9 +69,10 @@ async function runPrograms(
   const end = new AbortController();
   const handle = async (job: Job<Uint8Array>): Promise<void> => {
     const env = { [JOB_ID_VARIABLE]: job.id, [JOB_DELIVERIES_VARIABLE]: String(job.deliveries) };
-    const child = new ChildProgram(invocation.program, { env, input: inputOf(invocation, job) });
-    running.add(child);
+    let child: ChildProgram | undefined;
     try {
+      child = new ChildProgram(invocation.program, { env, input: inputOf(invocation, job) });
+      running.add(child);
       const exitCode = await exitCodeOf(child, job.signal, holdMs * LAST_SHARE);
       if (exitCode !== undefined) settle(invocation, job, exitCode);
     } catch (error) {
@@ -80,7 +81,7 @@ async function runPrograms(
       end.abort(error);
       await job.handBack();
     } finally {
-      running.delete(child);
+      if (child !== undefined) running.delete(child);
     }
   };
   const onFailed = ({ id }: Job<unknown, unknown>, error: unknown): void => {

@@ -159,8 +159,14 @@ test('a signal lets programs end that run, and a second one stops them', async (
 
 test('a program that cannot be started ends the command, and loses no job', async () => {
   await withQueue('missing', '', ['a']);
-  const { code, stderr } = await runProgram(words('queue work missing work', '--', '/does/not/exist'));
-  expect([code, stderr]).toEqual([2, expect.stringContaining('cannot run /does/not/exist')]);
+  for (const [program, reason] of [
+    ['/does/not/exist', 'cannot run /does/not/exist'],
+    [`${process.execPath}/below`, 'there is no such program'],
+    ['', 'the program behind -- is empty'],
+  ] as const) {
+    const { code, stderr } = await runProgram(words('queue work missing work', '--', program), { timeoutMs: 20_000 });
+    expect([code, stderr]).toEqual([2, expect.stringContaining(reason)]);
+  }
   const worker = start(words('queue work missing work', '--', 'sh', '-c', 'cat; echo $LOGDRIVE_JOB_DELIVERIES'));
   await done('missing');
   worker.process.kill('SIGTERM');
