@@ -195,7 +195,10 @@ function positionalsOf({ usage }: Command): readonly string[] {
 /** Placeholders of flags, and names of arguments, that are paths. */
 const IS_PATH = /^(FILE|DIR|file|dir|path|data-dir(-[ab])?)$/;
 
-/** @throws UsageError for an empty value, and for a path that a shell has left as it was. */
+/** The token of a user, a JSON Web Token, and the secret of a webhook. */
+const IS_SECRET = /^(ld_[0-9a-f]{16}_|eyJ[\w-]+\.eyJ|whsec_[A-Za-z0-9+/]{32})/;
+
+/** @throws UsageError for an empty value, a secret in place of its file, and a path that a shell has left as it was. */
 function checkValues(parsed: ParsedArguments, command: Command): void {
   const checkPath = (name: string, path: unknown): void => {
     if (typeof path !== 'string' || !/^[~$]/.test(path)) return;
@@ -206,6 +209,10 @@ function checkValues(parsed: ParsedArguments, command: Command): void {
     // Without it the command could do more than was meant, as with `--partition "$P"`.
     if (value === '' && flag.kind === 'text' && !isShared(name, flag)) {
       throw new UsageError(`--${name} is empty; give it a value, or leave it out`);
+    }
+    // The error for a file that does not exist would have its name, and logs would keep it.
+    if (/(token|secrets)-file$/.test(name) && IS_SECRET.test(String(value))) {
+      throw new UsageError(`--${name} takes the name of a file, not the secret itself`);
     }
     if (IS_PATH.test(flag.placeholder ?? '')) checkPath(`--${name}`, value);
   }

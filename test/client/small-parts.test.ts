@@ -53,6 +53,13 @@ describe('addresses', () => {
     },
   );
 
+  test.each(['https://user:s3cret,1@a', 'a:1 user:s3cret;1@b:2'])(
+    'the error for %j has no part of a password with a separator',
+    (given) => {
+      expect(() => serverUrls(given)).toThrow(/^The address of a server has no user, password or query/);
+    },
+  );
+
   // The second one is no URL, since a password with # has to be encoded.
   test.each(['ws://user:s3cret@a:1', 'https://user:1#s3cret@a', 'user:s3cret@a:99999', 'https://a/?token=s3cret'])(
     'the secret in %j is in no error',

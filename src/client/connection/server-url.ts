@@ -11,6 +11,7 @@ const WEBSOCKET_PATH = '/v1/ws';
 /** Paths that mean the server itself or its HTTP API: the WebSocket path replaces them. */
 const BASE_PATHS: readonly string[] = ['', '/', '/v1', '/v1/'];
 const SCHEMES: Readonly<Record<string, string>> = { 'ws:': 'ws:', 'wss:': 'wss:', 'http:': 'ws:', 'https:': 'wss:' };
+const HAS_USER = /(^|\/\/)[^/]*@/;
 
 /** The options that decide about TLS. */
 type Secrecy = Pick<Settings, 'token' | 'ca' | 'plaintext'>;
@@ -32,7 +33,11 @@ export function serverUrls(
   const given: readonly (string | URL)[] = Array.isArray(servers) ? servers : [servers];
   const urls = given
     .flatMap((server) => {
-      if (typeof server === 'string') return itemsOf(server);
+      if (typeof server === 'string') {
+        // Before the list is split: a password may have a separator, and its first part would look like an address.
+        if (HAS_USER.test(server)) throw notAnAddress(server);
+        return itemsOf(server);
+      }
       // Not instanceof: a test of a page may have its own URL class.
       if (Object.prototype.toString.call(server) === '[object URL]') return (server as URL).href;
       throw new LogError('INVALID', `The address of a server is text or a URL, not ${shown(server)}.`);

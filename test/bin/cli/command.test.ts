@@ -112,6 +112,21 @@ describe('invocationOf', () => {
     expect(invocation({ ca: './~x' }).text('ca')).toBe('./~x');
   });
 
+  test('does not repeat a secret that was given in place of its file', () => {
+    const sending: Command = { ...command, flags: { ...command.flags, 'secrets-file': CLIENT_FLAGS['token-file']! } };
+    const given = [
+      ['token-file', 'ld_0123456789abcdef_s3cret'],
+      ['token-file', 'eyJhbGc.eyJzdWI.s3cret'],
+      ['secrets-file', 'whsec_s3cret0123456789abcdef01234567+/'],
+    ] as const;
+    for (const [flag, secret] of given) {
+      expect(() => invocation({ [flag]: secret }, {}, sending)).toThrow(
+        new UsageError(`--${flag} takes the name of a file, not the secret itself`),
+      );
+    }
+    expect(invocation({ 'token-file': 'ld_token' }).text('token-file')).toBe('ld_token');
+  });
+
   test('accepts three output formats', () => {
     expect(invocation({}).output).toBe('table');
     expect(invocation({}, { LOGDRIVE_OUTPUT: 'json' }).output).toBe('json');
