@@ -36,7 +36,8 @@ function containing(text: string): Filter {
 
 /** As text. Undefined: the value is no JSON, or has no such member. */
 function memberOf(bytes: Uint8Array, names: readonly string[]): string | undefined {
-  const text = textIn(bytes);
+  // Programs on Windows often put a byte order mark in front.
+  const text = textIn(bytes)?.replace(/^\ufeff/, '');
   if (text === undefined) return undefined;
   try {
     let found = parsed(text);

@@ -48,3 +48,7 @@ test('without a text there is no filter, and binary values do not match', () => 
   const binary = { ...record, key: undefined, value: Uint8Array.of(0xff), headers: [] } as unknown as Entry;
   for (const text of ['a', 'a = 1', 'a != 1']) expect(filterOf(text)!(binary)).toBe(false);
 });
+
+test('a comparison finds JSON behind a byte order mark', () => {
+  expect(filterOf('a = 1')!({ ...record, value: bytes('\ufeff{"a":1}') } as Entry)).toBe(true);
+});
