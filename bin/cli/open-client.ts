@@ -6,7 +6,7 @@ import { LogError } from '../../src/protocol/index.ts';
 import { readCertificates, readTextFile } from '../../src/text-file.ts';
 import { CLIENT_FLAGS, DATA_DIR_VARIABLE, type Invocation, TOKEN_VARIABLE } from './command.ts';
 import { UsageError } from './exit.ts';
-import { parseDurationMs } from './values.ts';
+import { parseTimeoutMs } from './values.ts';
 
 /** Long enough for an election, short enough that a wrong address is reported quickly. */
 const CONNECT_TIMEOUT_MS_MAX = 5_000;
@@ -14,7 +14,7 @@ const EXPLAIN_MS = 1_000;
 
 /** --timeout: maximum duration of one request, including retries. */
 export function requestTimeoutMs(invocation: Invocation): number {
-  return parseDurationMs('--timeout', invocation.text('timeout')!);
+  return parseTimeoutMs('--timeout', invocation.text('timeout')!);
 }
 
 /** Runs `use` with a client, and closes the client afterwards. */

@@ -3,9 +3,10 @@
  * the flag, the value and the accepted forms.
  */
 import { durationMs, sizeBytes } from '../../src/config-text.ts';
-import { LogError, parseReadToken, type ReadLevel } from '../../src/protocol/index.ts';
+import { LogError, parseReadToken, type ReadLevel, SESSION_MS_MAX, SESSION_MS_MIN } from '../../src/protocol/index.ts';
 import { timeOf } from '../../src/times.ts';
 import { UsageError } from './exit.ts';
+import { formatDuration } from './render.ts';
 
 /** Digits, also grouped as this program prints them: 1504 and 1,504. NaN for other text. */
 function wholeNumber(text: string): number {
@@ -34,6 +35,23 @@ export function parseDurationMs(flag: string, text: string): number {
   const ms = durationMs(text);
   if (ms === undefined) throw new UsageError(`${flag} must be a duration such as 250ms, 10s, 5m or 7d, not '${text}'`);
   return ms;
+}
+
+/** For an option of the client library, whose own error would have neither the flag nor the unit that was typed. */
+function parseDurationWithin(flag: string, text: string, minMs: number, maxMs: number): number {
+  const ms = parseDurationMs(flag, text);
+  if (ms >= minMs && ms <= maxMs) return ms;
+  throw new UsageError(`${flag} must be from ${formatDuration(minMs)} to ${formatDuration(maxMs)}, not '${text}'`);
+}
+
+/** The client library allows a request or a job at most a day. */
+export function parseTimeoutMs(flag: string, text: string): number {
+  return parseDurationWithin(flag, text, 1, 86_400_000);
+}
+
+/** --session of a lock or a consumer group. */
+export function parseSessionMs(text: string): number {
+  return parseDurationWithin('--session', text, SESSION_MS_MIN, SESSION_MS_MAX);
 }
 
 const TIME_FORMS =

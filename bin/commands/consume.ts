@@ -11,7 +11,7 @@ import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { ExitError, UsageError } from '../cli/exit.ts';
 import { requestTimeoutMs, withClient } from '../cli/open-client.ts';
 import { onStopPrinting } from '../cli/signals.ts';
-import { parseCount, parseDurationMs, parseReadLevels, parseStartPlace, parseTime } from '../cli/values.ts';
+import { parseCount, parseReadLevels, parseSessionMs, parseStartPlace, parseTime } from '../cli/values.ts';
 import { consumeInGroup } from '../consume/in-group.ts';
 import { jsonFormat, parseRecordFormat, type RecordFormat } from '../consume/record-format.ts';
 import { StallDetector, type StallDetectorEnv, type StallDetectorOptions } from '../consume/stall-detector.ts';
@@ -155,7 +155,7 @@ function groupOf(invocation: Invocation): Plan['group'] {
   }
   const other = NOT_IN_GROUP.find((flag) => given[flag] !== undefined);
   if (other !== undefined) throw new UsageError(`--group cannot be combined with --${other}`);
-  return { group, sessionMs: parseDurationMs('--session', invocation.text('session')!) };
+  return { group, sessionMs: parseSessionMs(invocation.text('session')!) };
 }
 
 function endOf(invocation: Invocation): Plan['to'] {

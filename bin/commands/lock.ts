@@ -10,7 +10,7 @@ import { CLIENT_FLAGS, type Command, type Invocation, LOCK_TOKEN_VARIABLE } from
 import { EXIT_INTERRUPTED, EXIT_OK, ExitError, UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
 import { onStopSignal, STOP_SIGNALS } from '../cli/signals.ts';
-import { parseDurationMs } from '../cli/values.ts';
+import { parseDurationMs, parseSessionMs } from '../cli/values.ts';
 
 /** A node needs time to answer, and the first lock of a cluster some more. */
 const WAIT_MS_MIN = 1_000;
@@ -50,7 +50,7 @@ export const lock: Command = {
     const wait = invocation.text('wait');
     const waitMs = wait === undefined ? undefined : parseDurationMs('--wait', wait);
     if (waitMs !== undefined && waitMs < WAIT_MS_MIN) throw new UsageError(`--wait must be at least 1s, not '${wait}'`);
-    const sessionMs = parseDurationMs('--session', invocation.text('session')!);
+    const sessionMs = parseSessionMs(invocation.text('session')!);
     await withClient(invocation, (client) => runLocked(invocation, client, sessionMs, waitMs));
   },
 };

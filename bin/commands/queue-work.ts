@@ -14,7 +14,7 @@ import {
 import { UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
 import { formatDuration } from '../cli/render.ts';
-import { parseCount, parseDurationMs } from '../cli/values.ts';
+import { parseCount, parseTimeoutMs } from '../cli/values.ts';
 import { jsonFormat } from '../consume/record-format.ts';
 import { workUntilSignal } from '../queue/work-until-signal.ts';
 
@@ -52,7 +52,7 @@ export const queueWork: Command = {
     if (invocation.program.length === 0) throw new UsageError('the program to run is missing: give it after --');
     const options = {
       concurrency: parseCount('--concurrency', invocation.text('concurrency')!, 1),
-      timeoutMs: parseDurationMs('--job-timeout', invocation.text('job-timeout')!),
+      timeoutMs: parseTimeoutMs('--job-timeout', invocation.text('job-timeout')!),
     };
     await withClient(invocation, (client) => runPrograms(invocation, client, options));
   },

@@ -40,3 +40,13 @@ test.each([
   const { code, stderr } = await queue(...words);
   expect([code, JSON.parse(stderr).message]).toEqual([2, expect.stringContaining(message)]);
 });
+
+test.each([
+  ['queue ls orders --timeout 30d', "--timeout must be from 1ms to 1d, not '30d'"],
+  ['queue work orders mails --job-timeout 0s -- true', "--job-timeout must be from 1ms to 1d, not '0s'"],
+  ['consume orders --group mails --session 500ms', "--session must be from 1s to 1h, not '500ms'"],
+  ['lock mails --session 2h -- true', "--session must be from 1s to 1h, not '2h'"],
+])('"%s" is refused with the flag and its range', async (line, message) => {
+  const { code, stderr } = await logdrive(line.split(' '), { env: { LOGDRIVE_SERVER: node.httpUrl! } });
+  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+});
