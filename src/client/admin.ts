@@ -621,18 +621,25 @@ export class ClientAdmin implements Admin {
   ): Promise<number> {
     const missing: MissingPartition[] = [];
     let changed = 0;
-    for (let after: string | undefined; ; ) {
-      const left = count === undefined ? undefined : count - changed;
-      const fields = { ...queue, ...which, count: left, after };
-      const answer = await this.#runPartial(name, fields, { signal });
-      changed += answer.records;
-      missing.push(...(answer.missing ?? []));
-      if (changed === count) return changed;
-      if (!answer.more) break;
-      after = answer.next;
+    try {
+      for (let after: string | undefined; ; ) {
+        const left = count === undefined ? undefined : count - changed;
+        const fields = { ...queue, ...which, count: left, after };
+        const answer = await this.#runPartial(name, fields, { signal });
+        changed += answer.records;
+        missing.push(...(answer.missing ?? []));
+        if (changed === count) return changed;
+        if (!answer.more) break;
+        after = answer.next;
+      }
+      expectWhole(missing, 'Some jobs were not reached');
+      return changed;
+    } catch (error) {
+      // A partition that did not answer may have changed some, too.
+      if (!LogError.is(error) || changed + missing.length === 0) throw error;
+      const { code, message, details, cause } = error;
+      throw new LogError(code, `${changed} jobs were changed. ${message}`, { outcome: 'unknown', details, cause });
     }
-    expectWhole(missing, `${changed} jobs were changed, and others were not reached.`);
-    return changed;
   }
 
   async resolveDeadLetters(
@@ -791,15 +798,12 @@ export class ClientAdmin implements Admin {
 }
 
 /** A partition may be missing on several pages. */
-function expectWhole(missing: readonly MissingPartition[] | undefined, what = 'The list is not complete.'): void {
-  const [first, ...others] = missing ?? [];
+function expectWhole(missing: readonly MissingPartition[] = [], what = 'The list is not complete'): void {
+  const [first] = missing;
   if (first === undefined) return;
-  const more = new Set(others.map(({ partition }) => partition));
-  more.delete(first.partition);
-  throw new LogError(
-    'NO_LEADER',
-    `${what} ${first.reason}${more.size === 0 ? '' : ` So are ${more.size} more partitions.`}`,
-  );
+  const { size } = new Set(missing.map(({ partition }) => partition));
+  const which = `partition ${first.partition}${size === 1 ? '' : ` and ${size - 1} more`}`;
+  throw new LogError('NO_LEADER', `${what}, since ${which} did not answer: ${first.reason}`);
 }
 
 function checkName(problem: string | undefined): void {

@@ -60,6 +60,7 @@ test('people see and change the jobs of the others, and get to know which partit
   expect(seen).toEqual([1, 2].flatMap((partition) => Array.from({ length: RECORDS }, () => partition)));
   await expect(admin.dropJobs('orders', 'mails', { state: 'waiting' })).rejects.toMatchObject({
     ...names,
+    outcome: 'unknown',
     message: expect.stringMatching(/^10 jobs were changed.* Partition 0 of topic "orders" has no leader/),
   });
   const { partitions } = await admin.describeQueue('orders', 'mails', { partial: true });

@@ -193,7 +193,12 @@ export class JobOperations {
     for (; at < topic.partitions.length; at += 1, from = 0) {
       const selection = { reason, olderThanMs, newerThanMs, offset: one?.offset };
       const steer = { ...wanted, ...selection, from, max: count - records };
-      const [answer] = await this.#ask('steer-jobs', topic.partitions[at]!, { queue, steer }, deadlineMs, missing);
+      const asked = this.#ask('steer-jobs', topic.partitions[at]!, { queue, steer }, deadlineMs, missing);
+      const [answer] = await asked.catch((error: unknown) => {
+        if (records === 0 || !LogError.is(error) || error.outcome !== 'none') throw error;
+        // The error would deny the changes in the partitions before. The next request gets it.
+        return [{ records: 0, next: from }];
+      });
       records += answer?.records ?? 0;
       if (one !== undefined || records >= count) break;
       if (answer?.next !== undefined)

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { steerJobs } from '../../../src/broker/queues/steering.ts';
 import { Queue } from '../../../src/machines/queues/queue.ts';
 import type { JobList, JobSettlement, QueueInfo, TakenRange } from '../../../src/protocol/index.ts';
-import { append, failure } from '../support/clients.ts';
+import { append, failure, started, THREE } from '../support/clients.ts';
 import { crashAll } from '../support/endings.ts';
 import type { SimCluster } from '../support/sim-cluster.ts';
 import { A, acked, B, leaderOf, take, withQueue } from './workers.ts';
@@ -203,12 +203,31 @@ describe('people', () => {
         topic: { name: 'mails.dead' },
         partition: 0,
         start: { kind: 'earliest' },
+        level: 'any',
         bytesMax: 1_000,
         waitMs: 10_000,
       })
       .then(() => broker.run('redriveQueue', { topic: 'mails', queue: 'send', offset: 0 }));
     await takeNow(cluster, A, { settle: settled(taken, { how: 'reject', reason: 'no address' }), max: 0 });
     expect(await cluster.wait(redriven)).toMatchObject({ records: 1 });
+  });
+
+  test('learn of the jobs that were changed before a partition without a leader', async () => {
+    const cluster = await started(THREE);
+    await cluster.createTopic('mails', { partitions: 2, replicas: 1 });
+    await cluster.wait(append(cluster, 'mails', ['a', 'b']));
+    await run(cluster, 'createQueue');
+    const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 'mails' }));
+    await cluster.crash(partitions[1]!.leader!);
+    await cluster.ready();
+    const broker = cluster.broker(partitions[0]!.leader!);
+    const fields = { topic: 'mails', queue: 'send', state: 'waiting' };
+    const { next, ...dropped } = (await cluster.wait(broker.run('dropJobs', fields))) as { next: string };
+    expect(dropped).toEqual({ records: 2, more: true });
+    await expect(cluster.wait(broker.run('dropJobs', { ...fields, after: next }))).rejects.toMatchObject({
+      code: 'NO_LEADER',
+      outcome: 'none',
+    });
   });
 
   test('change settings, of which each difference is named', async () => {
