@@ -36,7 +36,8 @@ export interface Random {
   bytes(count: number): Uint8Array;
 }
 
-export type LogFields = Readonly<Record<string, unknown>>;
+/** Without the names that each log line has by itself. */
+export type LogFields = Readonly<Record<string, unknown> & Partial<Record<'level' | 'time' | 'msg', never>>>;
 
 /** A structured log. Payload bytes and secrets are never passed to it. */
 export interface Logger {

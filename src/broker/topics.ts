@@ -445,7 +445,7 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
     const level = levelNeededBy(command);
     if (mustRaise(this.#parts, level)) {
       const text = 'the feature level of the cluster rises: nodes of versions that do not support it are refused';
-      this.#parts.env.logger.warn({ level, command: command.kind }, text);
+      this.#parts.env.logger.warn({ featureLevel: level, command: command.kind }, text);
       expectAppended(await catalog.proposeCommand({ kind: 'raise-level', level }));
     }
     const append = async (): Promise<AnswerOf<'catalog'>> => {
