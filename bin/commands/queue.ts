@@ -49,8 +49,8 @@ const PARTITION_COLUMNS: readonly Column<QueueInfo['partitions'][number]>[] = [
   { title: 'HELD', text: (row) => groupDigits(row.held), align: 'right' },
   { title: 'WAITING', text: (row) => groupDigits(row.waiting), align: 'right' },
   { title: 'LEAVING', text: (row) => groupDigits(row.leaving), align: 'right' },
-  { title: 'DEAD', text: (row) => (row.dead === undefined ? '-' : groupDigits(row.dead)), align: 'right' },
   { title: 'LAG', text: (row) => groupDigits(row.lag), align: 'right' },
+  { title: 'DEAD', text: (row) => (row.dead === undefined ? '-' : groupDigits(row.dead)), align: 'right' },
 ];
 
 function describeQueue(queue: QueueInfo): string {
