@@ -53,7 +53,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
   const [lags, setLags] = useState<readonly Lag[]>([]);
   useEffect(() => {
     const nowMs = Date.now();
-    const isShown = ({ atMs }: Lag): boolean => atMs > nowMs - 60_000 * MINUTES;
+    const isShown = ({ atMs }: Lag): boolean => atMs > nowMs - 60_000 * MINUTES && atMs <= nowMs;
     if (value) setLags((before) => [...before.filter(isShown), { atMs: nowMs, ...lagOf(value) }]);
   }, [value]);
   const hasPositions = value?.kind === 'group' && value.partitions.length > 0;
