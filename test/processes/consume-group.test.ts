@@ -127,7 +127,7 @@ test.each([
   [['--group', 'g', '--partition', '0'], /--group cannot be combined with --partition/],
   [['--group', 'g', '-e'], /--group cannot be combined with --exit-at-tail/],
   [['--session', '5s'], /--session requires --group/],
-  [['--group', 'g', '--session', '5ms'], /sessionMs/],
+  [['--group', 'g', '--session', '5ms'], /--session must be from 1s to 1h/],
   [['--group', 'a b'], /A group name may hold only/],
 ])('%j is refused', async (words, message) => {
   const { code, stderr } = await logdrive(['consume', 'known', '-s', cluster.servers, ...words]);
