@@ -44,14 +44,14 @@ function parseDurationWithin(flag: string, text: string, minMs: number, maxMs: n
   throw new UsageError(`${flag} must be from ${formatDuration(minMs)} to ${formatDuration(maxMs)}, not '${text}'`);
 }
 
-/** The client library allows a request or a job at most a day. */
-export function parseTimeoutMs(flag: string, text: string): number {
-  return parseDurationWithin(flag, text, 1, 86_400_000);
+/** @param maxMs Default: a day, which the client library allows a request or a job. */
+export function parseTimeoutMs(flag: string, text: string, maxMs = 86_400_000): number {
+  return parseDurationWithin(flag, text, 1, maxMs);
 }
 
-/** --session of a lock or a consumer group. */
-export function parseSessionMs(text: string): number {
-  return parseDurationWithin('--session', text, SESSION_MS_MIN, SESSION_MS_MAX);
+/** How long the holder of a lock, a consumer of a group or a worker may be silent. */
+export function parseSessionMs(flag: string, text: string): number {
+  return parseDurationWithin(flag, text, SESSION_MS_MIN, SESSION_MS_MAX);
 }
 
 const TIME_FORMS =

@@ -155,7 +155,7 @@ function groupOf(invocation: Invocation): Plan['group'] {
   }
   const other = NOT_IN_GROUP.find((flag) => given[flag] !== undefined);
   if (other !== undefined) throw new UsageError(`--group cannot be combined with --${other}`);
-  return { group, sessionMs: parseSessionMs(invocation.text('session')!) };
+  return { group, sessionMs: parseSessionMs('--session', invocation.text('session')!) };
 }
 
 function endOf(invocation: Invocation): Plan['to'] {

@@ -50,7 +50,7 @@ export const lock: Command = {
     const wait = invocation.text('wait');
     const waitMs = wait === undefined ? undefined : parseDurationMs('--wait', wait);
     if (waitMs !== undefined && waitMs < WAIT_MS_MIN) throw new UsageError(`--wait must be at least 1s, not '${wait}'`);
-    const sessionMs = parseSessionMs(invocation.text('session')!);
+    const sessionMs = parseSessionMs('--session', invocation.text('session')!);
     await withClient(invocation, (client) => runLocked(invocation, client, sessionMs, waitMs));
   },
 };

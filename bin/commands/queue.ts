@@ -21,7 +21,7 @@ import {
   renderList,
   renderTable,
 } from '../cli/render.ts';
-import { parseCount, parseDurationMs } from '../cli/values.ts';
+import { parseCount, parseDurationMs, parseSessionMs } from '../cli/values.ts';
 
 const durationsOf = (durations: readonly number[]): string => durations.map(formatDuration).join(',');
 
@@ -183,7 +183,7 @@ function settingsOf(invocation: Invocation): QueueChanges {
     maxDeliveries: given('max-deliveries', count),
     // Not itemsOf(): a duration may have a space, as in `10 s`.
     backoffMs: given('backoff', (flag, text) => text.split(',').map((each) => parseDurationMs(flag, each.trim()))),
-    holdMs: given('hold', parseDurationMs),
+    holdMs: given('hold', parseSessionMs),
     ratePerSecond: given('rate', limit),
     ratePerKey: given('rate-per-key', limit),
     order: given('order', parseRule),

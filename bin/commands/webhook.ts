@@ -6,8 +6,11 @@ import { readTextFile } from '../../src/text-file.ts';
 import { CLIENT_FLAGS, type Command, type Invocation, WEBHOOK_SECRETS_VARIABLE } from '../cli/command.ts';
 import { UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
-import { parseCount, parseDurationMs } from '../cli/values.ts';
+import { parseCount, parseTimeoutMs } from '../cli/values.ts';
 import { workUntilSignal } from '../queue/work-until-signal.ts';
+
+/** As the client library allows. */
+const RESPONSE_MS_MAX = 300_000;
 
 export const webhook: Command = {
   usage: 'webhook <topic> <queue> <url>',
@@ -43,11 +46,12 @@ export const webhook: Command = {
   ],
   run: async (invocation) => {
     const concurrency = parseCount('--concurrency', invocation.text('concurrency')!, 1);
+    const timeoutMs = parseTimeoutMs('--response-timeout', invocation.text('response-timeout')!, RESPONSE_MS_MAX);
     const send = webhookHandler({
       url: invocation.argument('url'),
       secrets: secretsOf(invocation),
       allow: invocation.list('allow'),
-      timeoutMs: parseDurationMs('--response-timeout', invocation.text('response-timeout')!),
+      timeoutMs,
     });
     const [topic, queue] = [invocation.argument('topic'), invocation.argument('queue')];
     const onFailed = ({ id }: Job<unknown, unknown>, error: unknown): void =>

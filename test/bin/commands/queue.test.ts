@@ -45,6 +45,8 @@ test.each([
   ['queue ls orders --timeout 30d', "--timeout must be from 1ms to 1d, not '30d'"],
   ['queue work orders mails --job-timeout 0s -- true', "--job-timeout must be from 1ms to 1d, not '0s'"],
   ['consume orders --group mails --session 500ms', "--session must be from 1s to 1h, not '500ms'"],
+  ['queue set orders mails --hold 500ms', "--hold must be from 1s to 1h, not '500ms'"],
+  ['webhook orders mails http://127.0.0.1/ --response-timeout 6m', '--response-timeout must be from 1ms to 5m'],
   ['lock mails --session 2h -- true', "--session must be from 1s to 1h, not '2h'"],
 ])('"%s" is refused with the flag and its range', async (line, message) => {
   const { code, stderr } = await logdrive(line.split(' '), { env: { LOGDRIVE_SERVER: node.httpUrl! } });
