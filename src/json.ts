@@ -52,13 +52,17 @@ export function recordOfJson(json: unknown): NewRecord {
   };
 }
 
-/** What the record holds; its place and times are for the caller to add. */
-export function jsonOfRecord({ key, value, headers }: RecordContent): Record<string, unknown> {
-  return {
-    ...(key === undefined ? { key: null } : memberOf('key', key)),
-    ...memberOf('value', value),
-    headers: jsonOfHeaders(headers),
-  };
+/**
+ * Adds what the record holds to `json`, which has its place and times. Spreading objects would take twice as long, and
+ * a response has thousands of records.
+ */
+export function withContent<T extends object>(json: T, { key, value, headers }: RecordContent): T {
+  const members = json as Record<string, unknown>;
+  if (key === undefined) members.key = null;
+  else addBytes(members, 'key', 'keyBase64', key);
+  addBytes(members, 'value', 'valueBase64', value);
+  members.headers = headers.length === 0 ? {} : jsonOfHeaders(headers);
+  return json;
 }
 
 function bytesOf(fields: Fields, name: 'value' | 'key'): Uint8Array | undefined {
@@ -109,9 +113,11 @@ function headerKey(key: unknown): string {
   return key;
 }
 
-function memberOf(name: 'value' | 'key', bytes: Uint8Array): Record<string, string> {
+function addBytes(json: Record<string, unknown>, text: string, base64: string, bytes: Uint8Array): object {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  return isUtf8(buffer) ? { [name]: buffer.toString('utf8') } : { [`${name}Base64`]: buffer.toString('base64') };
+  if (isUtf8(buffer)) json[text] = buffer.toString('utf8');
+  else json[base64] = buffer.toString('base64');
+  return json;
 }
 
 function jsonOfHeaders(headers: readonly RecordHeader[]): unknown {
@@ -120,5 +126,5 @@ function jsonOfHeaders(headers: readonly RecordHeader[]): unknown {
   // A key that repeats is there once, and one like "7" comes before the others.
   const names = Object.keys(texts);
   const isPlain = names.length === headers.length && headers.every((h, at) => h.key === names[at] && isUtf8(h.value));
-  return isPlain ? texts : headers.map(({ key, value }) => ({ key, ...memberOf('value', value) }));
+  return isPlain ? texts : headers.map(({ key, value }) => addBytes({ key }, 'value', 'valueBase64', value));
 }

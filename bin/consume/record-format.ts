@@ -6,7 +6,7 @@
  *   %K key bytes (-1: no key)   %S value bytes   %h headers as k=v,k=v   %% a percent sign   \n \t \r \0 \\ \xHH
  */
 import type { LogRecord } from '../../src/client/index.ts';
-import { jsonOfRecord } from '../../src/json.ts';
+import { withContent } from '../../src/json.ts';
 import { UsageError } from '../cli/exit.ts';
 import { unescapeBytes } from '../cli/values.ts';
 
@@ -29,14 +29,14 @@ export const jsonFormat: RecordFormat = (record, write) => write(Buffer.from(`${
 
 /** The same fields as in HTTP, so that a line can be posted there. */
 function jsonOf(record: ConsumedRecord): Record<string, unknown> {
-  return {
+  const place = {
     topic: record.topic,
     partition: record.partition,
     offset: record.offset,
     timestamp: record.timestamp,
     ...(record.appendTime !== undefined && { appendTime: record.appendTime }),
-    ...jsonOfRecord(record),
   };
+  return withContent(place, record);
 }
 
 function number(of: (record: ConsumedRecord) => number): RecordFormat {

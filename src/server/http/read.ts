@@ -4,7 +4,7 @@
  */
 import type { BrokerApi, ReadResult, ReadScheduler } from '../../broker/index.ts';
 import type { Env } from '../../env.ts';
-import { jsonOfRecord } from '../../json.ts';
+import { withContent } from '../../json.ts';
 import {
   checkNames,
   type DecodedRecord,
@@ -110,7 +110,7 @@ export interface ShownRecord {
 /** A record as answers show it. */
 export function shownRecord(record: DecodedRecord, appendTime: number | undefined): ShownRecord {
   const { offset, timestampMs: timestamp } = record;
-  return { offset, timestamp, ...(appendTime !== undefined && { appendTime }), ...jsonOfRecord(record) };
+  return withContent(appendTime === undefined ? { offset, timestamp } : { offset, timestamp, appendTime }, record);
 }
 
 /**
