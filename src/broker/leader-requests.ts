@@ -118,7 +118,7 @@ export class LeaderRequests {
   }
 }
 
-type Ask<T> = (placed: CatalogPartition, deadlineMs: number, options: SendOptions) => Promise<T>;
+export type Ask<T> = (placed: CatalogPartition, deadlineMs: number, options: SendOptions) => Promise<T>;
 
 /**
  * Asks the leaders of several partitions at once, for what they know.
@@ -136,12 +136,17 @@ export async function askAll<T>(
   return { answers, missing: missing.sort((a, b) => a.partition - b.partition) };
 }
 
-/** @param missing Gets the partition if it does not answer soon. Undefined: that is thrown. @returns its answer. */
+/**
+ * @param missing Gets the partition if it does not answer soon. Undefined: that is thrown.
+ * @param isCounted What the request changes counts towards a limit: a failure that may have had an effect is thrown.
+ * @returns its answer.
+ */
 export async function askOne<T>(
   placed: CatalogPartition,
   { clock }: Pick<Env, 'clock'>,
   missing: MissingPartition[] | undefined,
   ask: Ask<T>,
+  isCounted = false,
 ): Promise<readonly T[]> {
   const nowMs = clock.monotonicMs();
   if (missing === undefined) return [await ask(placed, nowMs + REQUEST_MS, {})];
@@ -150,7 +155,7 @@ export async function askOne<T>(
     const leaderWaitMs = missing.length === 0 ? PARTIAL_LEADER_WAIT_MS : 0;
     return [await ask(placed, nowMs + PARTIAL_MS, { leaderWaitMs })];
   } catch (error) {
-    if (!LogError.is(error) || !error.retriable) throw error;
+    if (!LogError.is(error) || !error.retriable || (isCounted && error.outcome !== 'none')) throw error;
     missing.push({ partition: placed.partition, reason: error.message });
     return [];
   }

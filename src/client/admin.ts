@@ -638,7 +638,9 @@ export class ClientAdmin implements Admin {
       // A partition that did not answer may have changed some, too.
       if (!LogError.is(error) || changed + missing.length === 0) throw error;
       const { code, message, details, cause } = error;
-      throw new LogError(code, `${changed} jobs were changed. ${message}`, { outcome: 'unknown', details, cause });
+      const advice = count === undefined ? '' : ' List the jobs before you repeat this with a count.';
+      const what = `At least ${changed} of the jobs were changed.${advice} ${message}`;
+      throw new LogError(code, what, { outcome: 'unknown', details, cause });
     }
   }
 

@@ -535,7 +535,7 @@ export const QUEUE_OPERATIONS = {
   dropJobs: {
     http: 'POST /v1/topics/:topic/queues/:queue/drop',
     status: 200,
-    effect: 'idempotent',
+    effect: 'once',
     permission: 'work',
     fields: {
       topic: 'text',

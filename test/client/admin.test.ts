@@ -27,3 +27,17 @@ test('ensureTopic() reports how the existing topic differs from the specificatio
   ]);
   expect(await ensure({ name: 'new', partitions: 3 })).toMatchObject({ created: true, differences: [] });
 });
+
+test('dropJobs() is not repeated after a lost response, since it would drop other jobs', async () => {
+  const { world, cluster, client } = await scene();
+  let requests = 0;
+  cluster.incoming = (session, { message }) => {
+    if (message.kind !== 'request' || message.body.kind !== 'operation') return false;
+    if (message.body.name !== 'dropJobs') return false;
+    requests += 1;
+    session.socket.cut();
+    return true;
+  };
+  const dropping = client.admin.dropJobs('orders', 'mails', { state: 'dead', count: 5 });
+  expect([await world.run(outcomeOf(dropping)), requests]).toEqual(['CONNECTION unknown', 1]);
+});

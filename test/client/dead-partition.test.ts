@@ -61,7 +61,9 @@ test('people see and change the jobs of the others, and get to know which partit
   await expect(admin.dropJobs('orders', 'mails', { state: 'waiting' })).rejects.toMatchObject({
     ...names,
     outcome: 'unknown',
-    message: expect.stringMatching(/^10 jobs were changed.* Partition 0 of topic "orders" has no leader/),
+    message: expect.stringMatching(
+      /^At least 10 of the jobs were changed.* Partition 0 of topic "orders" has no leader/,
+    ),
   });
   const { partitions } = await admin.describeQueue('orders', 'mails', { partial: true });
   expect(partitions.map(({ lag }) => lag)).toEqual([0, 0]);

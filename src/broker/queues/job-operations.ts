@@ -16,7 +16,7 @@ import {
   type ResultOf,
   stepsTopicOf,
 } from '../../protocol/index.ts';
-import { askOne, type LeaderRequests, REQUEST_MS } from '../leader-requests.ts';
+import { type Ask, askOne, type LeaderRequests, REQUEST_MS } from '../leader-requests.ts';
 import { readDeadLetter } from '../relay/letters.ts';
 import type { Relays } from '../relay/relays.ts';
 import type { Streams } from '../streams.ts';
@@ -58,8 +58,15 @@ export class JobOperations {
       ? this.#parts.routes.partition({ name: deadLetters }, partition ?? 0).partition
       : {};
     const copy = isOfLetter ? { group, offset } : undefined;
-    const result = await this.#steerAll(topic, fields, { to: to === queue ? '' : to, state: 'dead', copy });
-    if (offset === undefined || result.records > 0 || result.missing !== undefined) return result;
+    // A letter has one job: the partitions behind it need no leader.
+    const count = offset === undefined ? fields.count : Math.min(fields.count ?? 1, 1);
+    const result = await this.#steerAll(
+      topic,
+      { ...fields, count },
+      { to: to === queue ? '' : to, state: 'dead', copy },
+    );
+    if (offset !== undefined && result.records > 0) return { records: result.records, more: false };
+    if (offset === undefined || result.missing !== undefined) return result;
     // It was given to a worker since, or is none.
     const letter = await this.#parts.relays.readRecord({ group, offset });
     const about = letter && readDeadLetter(letter);
@@ -103,19 +110,21 @@ export class JobOperations {
     return { jobs, ...unlessWhole(missing) };
   }
 
-  /** @param missing See askOne(). */
+  /** See askOne(). */
   #ask<Name extends 'list-jobs' | 'steer-jobs'>(
     name: Name,
     partition: CatalogPartition,
     call: Omit<CallOf<Name>, 'groupId'>,
     deadlineMs: number,
     missing: MissingPartition[] | undefined,
+    isCounted = false,
   ): Promise<readonly AnswerOf<Name>[]> {
     const { env, requests } = this.#parts;
-    return askOne(partition, env, missing, async ({ groupId }, byMs, options) => {
+    const ask: Ask<AnswerOf<Name>> = async ({ groupId }, byMs, options) => {
       const whole = { groupId, ...call } as CallOf<Name>;
       return (await requests.send(groupId, name, whole, Math.min(byMs, deadlineMs), options)).head;
-    });
+    };
+    return askOne(partition, env, missing, ask, isCounted);
   }
 
   /**
@@ -188,12 +197,13 @@ export class JobOperations {
     const one = job === undefined ? undefined : placeOf(job, topic);
     const deadlineMs = this.#parts.env.clock.monotonicMs() + REQUEST_MS;
     const missing: MissingPartition[] | undefined = partial ? [] : undefined;
+    const isCounted = count < NUMBER_MAX;
     let records = 0;
     let { partition: at, from } = one === undefined ? cursorIn(after) : { partition: one.partition, from: 0 };
     for (; at < topic.partitions.length; at += 1, from = 0) {
       const selection = { reason, olderThanMs, newerThanMs, offset: one?.offset };
       const steer = { ...wanted, ...selection, from, max: count - records };
-      const asked = this.#ask('steer-jobs', topic.partitions[at]!, { queue, steer }, deadlineMs, missing);
+      const asked = this.#ask('steer-jobs', topic.partitions[at]!, { queue, steer }, deadlineMs, missing, isCounted);
       const [answer] = await asked.catch((error: unknown) => {
         if (records === 0 || !LogError.is(error) || error.outcome !== 'none') throw error;
         // The error would deny the changes in the partitions before. The next request gets it.

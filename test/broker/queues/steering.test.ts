@@ -1,8 +1,15 @@
 /** Attempts, postponed jobs, and what people see and steer, on simulated nodes. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { LeaderRequests } from '../../../src/broker/leader-requests.ts';
 import { steerJobs } from '../../../src/broker/queues/steering.ts';
 import { Queue } from '../../../src/machines/queues/queue.ts';
-import type { JobList, JobSettlement, QueueInfo, TakenRange } from '../../../src/protocol/index.ts';
+import {
+  type JobList,
+  type JobSettlement,
+  LogError,
+  type QueueInfo,
+  type TakenRange,
+} from '../../../src/protocol/index.ts';
 import { append, failure, started, THREE } from '../support/clients.ts';
 import { crashAll } from '../support/endings.ts';
 import type { SimCluster } from '../support/sim-cluster.ts';
@@ -228,6 +235,38 @@ describe('people', () => {
       code: 'NO_LEADER',
       outcome: 'none',
     });
+  });
+
+  test('change no more jobs than their count when the answer of a partition is lost', async () => {
+    const cluster = await started(THREE);
+    await cluster.createTopic('mails', { partitions: 2 });
+    await run(cluster, 'createQueue');
+    const lost = new LogError('CONNECTION', 'The link broke.', { outcome: 'unknown' });
+    const send = vi.spyOn(LeaderRequests.prototype, 'send');
+    onTestFinished(() => send.mockRestore());
+    const drop = (fields: object) => {
+      send.mockRejectedValueOnce(lost);
+      return run(cluster, 'dropJobs', { state: 'waiting', partial: true, ...fields });
+    };
+    expect(await drop({})).toMatchObject({ missing: [{ partition: 0 }] });
+    await expect(drop({ count: 5 })).rejects.toMatchObject({ outcome: 'unknown' });
+  });
+
+  test('send back one dead letter beside a partition without a leader', async () => {
+    const cluster = await started(THREE);
+    await cluster.createTopic('mails.dead');
+    await cluster.createTopic('mails', { partitions: 2, replicas: 1 });
+    await cluster.wait(append(cluster, 'mails', ['a']));
+    await run(cluster, 'createQueue');
+    const { taken } = await takeNow(cluster, A);
+    await takeNow(cluster, A, { settle: settled(taken, { how: 'reject', reason: 'no address' }), max: 0 });
+    await cluster.time.advance(2_000);
+    const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 'mails' }));
+    await cluster.crash(partitions[1]!.leader!);
+    await cluster.ready();
+    const fields = { topic: 'mails', queue: 'send', offset: 0, partial: true };
+    const redriven = cluster.broker(partitions[0]!.leader!).run('redriveQueue', fields);
+    expect(await cluster.wait(redriven)).toEqual({ records: 1, more: false });
   });
 
   test('change settings, of which each difference is named', async () => {
