@@ -228,7 +228,7 @@ export class LaterLeader {
     if (dueMs <= this.#closedMs || isSent(way, waiting) || way.lot?.places.includes(waiting.place) === true) {
       await Promise.allSettled(this.#appends.keys());
       // Sent records stay for a while, and so does what cancelled others.
-      return (await this.#minutes.load(minuteOf(dueMs), this.#closedMs)).isCancelled(id);
+      return (await this.#minutes.load(minuteOf(dueMs), Number.POSITIVE_INFINITY)).isCancelled(id);
     }
     const record = encodeCancelled(waiting, this.#nowMs);
     answerOf(await this.#append(dueMs, record, undefined), undefined, record);

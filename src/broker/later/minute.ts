@@ -74,13 +74,14 @@ export class Minute {
    * Reads what came since the last call. Records show up all at once and in order: a lot that is chosen meanwhile must
    * not pass one that is still to be read.
    * @param untilMs Everything that is due until then is in the log. If it was read before, there is nothing to do.
-   *   Infinity: more may come.
+   *   Only the delivery round knows such a time. Other callers pass Infinity, which always reads and marks nothing.
    * @throws LogError when the log cannot be read now.
    */
   load(reads: LaterReads, untilMs: number): Promise<void> {
     const neededMs = Math.min(untilMs, (this.minute + 1) * MINUTE_MS - 1);
     const loaded = this.#loading.then(async () => {
-      if (neededMs <= this.#untilMs && untilMs !== Number.POSITIVE_INFINITY) return;
+      if (untilMs === Number.POSITIVE_INFINITY) return await this.#load(reads);
+      if (neededMs <= this.#untilMs) return;
       await this.#load(reads);
       this.#untilMs = neededMs;
     });
