@@ -14,12 +14,8 @@ export interface FeatureLevelParts {
   readonly host: { readonly catalog: Catalog };
 }
 
-/**
- * Whether the cluster's level has to rise first.
- * @throws LogError UNSUPPORTED when a member is too old for that.
- */
-export function mustRaise({ nodeId, peers, host }: FeatureLevelParts, level: number): boolean {
-  if (host.catalog.level >= level) return false;
+/** The members that keep the cluster from a level: those that are too old, and those that cannot be asked. */
+function obstaclesTo({ nodeId, peers, host }: FeatureLevelParts, level: number): { old: string[]; down: string[] } {
   const old: string[] = [];
   const down: string[] = [];
   for (const { id } of host.catalog.nodes) {
@@ -28,6 +24,22 @@ export function mustRaise({ nodeId, peers, host }: FeatureLevelParts, level: num
     if (peer?.isUp !== true) down.push(id);
     else if ((peer.featureLevel ?? 0) < level) old.push(`${id} (version ${peer.version})`);
   }
+  return { old, down };
+}
+
+/** Whether every member is up and supports the level. */
+export function canRaise(parts: FeatureLevelParts, level: number): boolean {
+  const { old, down } = obstaclesTo(parts, level);
+  return old.length + down.length === 0;
+}
+
+/**
+ * Whether the cluster's level has to rise first.
+ * @throws LogError UNSUPPORTED when a member is too old for that.
+ */
+export function mustRaise(parts: FeatureLevelParts, level: number): boolean {
+  if (parts.host.catalog.level >= level) return false;
+  const { old, down } = obstaclesTo(parts, level);
   if (old.length + down.length === 0) return true;
   const what = [`This needs feature level ${level} on every node.`];
   if (old.length > 0) what.push(`It is missing on ${old.join(', ')}: upgrade first.`);

@@ -43,7 +43,7 @@ import {
   type TopicInfo,
   topicNameProblem,
 } from '../protocol/index.ts';
-import { mustRaise } from './feature-level.ts';
+import { canRaise, mustRaise } from './feature-level.ts';
 import { expectAppended, LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 import { expectWriter } from './mirrored-topic.ts';
@@ -76,6 +76,7 @@ const SCHEDULES = { name: SCHEDULES_TOPIC, partitions: 1, level: 8, streams: tru
 const REPLICAS_DEFAULT = 3;
 /** For a whole operation: finding the leader, the change, and for a new topic its first elections. */
 const VERB_TIMEOUT_MS = 10_000;
+const RAISE_MS = 500;
 const RETRY_MS = 50;
 /** That are described in one turn of the event loop: each may have hundreds of partitions. */
 const TOPICS_AT_ONCE = 100;
@@ -309,6 +310,23 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
     throw invalid(
       `Topic "${topic}" has ${fewest} replicas, and none is taken from a node that stays: not ${replicas}.`,
     );
+  }
+
+  /**
+   * Raises the feature level if every node is up and supports it. This is for calls that also work at a lower level:
+   * after false they write the entries of that level. It waits at most RAISE_MS for the catalog's leader.
+   */
+  async tryRaiseLevel(level: number): Promise<boolean> {
+    const { host, env } = this.#parts;
+    if (host.catalog.level >= level) return true;
+    if (!canRaise(this.#parts, level)) return false;
+    try {
+      await this.change({ kind: 'raise-level', level }, this.#now() + RAISE_MS);
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      env.logger.debug({ featureLevel: level, code: error.code }, 'the feature level was not raised');
+    }
+    return host.catalog.level >= level;
   }
 
   /** Makes a topic of the cluster itself when it is first needed. */
