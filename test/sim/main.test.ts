@@ -43,7 +43,7 @@ describe('npm run sim', () => {
   });
 
   test('refuses to leave out unknown kinds, and knows all kinds of all seeds', () => {
-    expect(() => sim('--without', 'kill,nosuch')).toThrow(/unknown kinds for --without: nosuch; known: kill, /);
+    expect(() => sim('--without', 'kill,nosuch')).toThrow(/unknown kinds: nosuch; known: kill, /);
     const kinds = Array.from({ length: 200 }, (_, seed) => new Plan({ seed }).kinds).flat();
     expect([...new Set(kinds)].filter((kind) => !KINDS.includes(kind))).toEqual([]);
   });

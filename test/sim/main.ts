@@ -26,6 +26,8 @@ interface Settings {
   readonly isWorker: boolean;
   readonly hasLedger: boolean;
   readonly hasShrinking: boolean;
+  /** Seeds that lack one of these kinds are skipped. */
+  readonly needed: readonly string[];
   readonly options: Omit<SimulationOptions, 'seed'>;
 }
 
@@ -57,6 +59,7 @@ function settings(): Settings {
       ledger: { type: 'boolean', default: false },
       shrink: { type: 'boolean', default: true },
       nodes: { type: 'string' },
+      with: { type: 'string' },
       without: { type: 'string' },
       'chaos-ms': { type: 'string' },
     },
@@ -64,9 +67,10 @@ function settings(): Settings {
   });
   const { nodes, 'chaos-ms': chaosMs } = values;
   const without = values.without?.split(',');
-  const unknown = without?.filter((name) => !KINDS.includes(name)) ?? [];
+  const needed = values.with?.split(',') ?? [];
+  const unknown = [...needed, ...(without ?? [])].filter((name) => !KINDS.includes(name));
   if (unknown.length > 0) {
-    console.error(`unknown kinds for --without: ${unknown.join(', ')}; known: ${KINDS.join(', ')}`);
+    console.error(`unknown kinds: ${unknown.join(', ')}; known: ${KINDS.join(', ')}`);
     process.exit(2);
   }
   return {
@@ -80,6 +84,7 @@ function settings(): Settings {
     isWorker: values.worker,
     hasLedger: values.ledger,
     hasShrinking: values.shrink,
+    needed,
     options: {
       ...(nodes === undefined ? {} : { nodes: Number(nodes) }),
       ...(chaosMs === undefined ? {} : { chaosMs: Number(chaosMs) }),
@@ -105,13 +110,15 @@ function printFailure(options: SimulationOptions, { kind, error }: Exclude<Outco
 
 /** Runs seeds in this process until none are left or the time is over. Returns the worst exit code. */
 async function many(
-  { seeds, from, stride, minutes, options, hasShrinking }: Settings,
+  { seeds, from, stride, minutes, options, hasShrinking, needed }: Settings,
   onMessage: (word: WorkerMessage) => void,
 ): Promise<number> {
   const endMs = Date.now() + minutes * 60_000;
   let code = 0;
   for (let seed = from; seed < from + seeds && Date.now() < endMs && !isInterrupted; seed += stride) {
     const run = { ...options, seed };
+    const { kinds, chaosMs } = new Plan(run);
+    if (!needed.every((kind) => kinds.includes(kind))) continue;
     const outcome = await runSeed(run);
     if (outcome.kind === 'ok') {
       onMessage({ tally: tallyOf(outcome.report) });
@@ -120,7 +127,6 @@ async function many(
     code = Math.max(code, printFailure(run, outcome));
     onMessage({ seed, kind: outcome.kind });
     if (!hasShrinking || isInterrupted) continue;
-    const { kinds, chaosMs } = new Plan(run);
     const small = await shrink(run, outcome.kind, kinds, chaosMs);
     print(`smaller, after ${small.runs} runs: ${replayCommand(small.options)} --trace`);
   }

@@ -3,6 +3,7 @@
  * the run begins, and always in the same order, whatever is left out or was added later. So a seed stays the same run
  * over the years.
  */
+import { createHash } from 'node:crypto';
 import { Prng } from '../raft/support/prng.ts';
 import type { SimTopic } from './clients/client-world.ts';
 import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-process.ts';
@@ -11,6 +12,8 @@ import { FAULT_GENERATIONS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import { brokerOptions, compactionSettings, FEATURES, type Feature, featureOptions } from './node-features.ts';
+import { WORKLOADS } from './workloads/all.ts';
+import type { Workload } from './workloads/workload.ts';
 import type { ClusterSettings } from './world/cluster.ts';
 
 export interface PlanOptions {
@@ -36,7 +39,16 @@ export const KINDS: readonly string[] = [
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
   ...['scrub', 'compaction', 'interrupted-change'],
   ...COORDINATED,
+  ...WORKLOADS.map(({ name }) => name),
 ];
+
+/** Beside a workload, the basic clients are this much slower, so that such a seed costs about as much as any other. */
+const WORKLOAD_SLOWDOWN = 3;
+
+/** The random stream of a seed that has this name. */
+function namedStream(seed: number, name: string): Prng {
+  return new Prng(createHash('sha256').update(`${seed} ${name}`).digest().readUInt32BE(0));
+}
 
 export class Plan {
   /** Also used during the run. */
@@ -52,6 +64,7 @@ export class Plan {
   readonly features: readonly Feature[];
   readonly inProcess: readonly InProcessKind[];
   readonly coordinated: readonly CoordinatedKind[];
+  readonly workloads: readonly { readonly workload: Workload; readonly random: Prng }[];
   readonly chaosMs: number;
   /**
    * The random stream for interrupting a membership change at the end of the faults; undefined: none is interrupted.
@@ -61,7 +74,11 @@ export class Plan {
   readonly paceMs: number;
 
   constructor(options: PlanOptions) {
-    const { seed, without = [] } = options;
+    const { seed } = options;
+    this.workloads = WORKLOADS.map((workload) => ({ workload, random: namedStream(seed, workload.name) })).filter(
+      ({ workload, random }) => random.chance(workload.chance) && options.without?.includes(workload.name) !== true,
+    );
+    const without = [...(options.without ?? []), ...this.workloads.flatMap(({ workload }) => workload.excludes ?? [])];
     const random = new Prng(seed);
     this.random = random;
     const size = random.pick([3, 3, 3, 3, 5]);
@@ -122,7 +139,7 @@ export class Plan {
       .filter((name) => name === 'groups' || name === 'streams' || !hasDrift);
     const chaosMs = random.pick([1_500, 3_000, 6_000]);
     this.chaosMs = options.chaosMs ?? chaosMs;
-    this.paceMs = random.pick([15, 40, 120]);
+    this.paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
     this.clusterSeed = random.below(2 ** 31);
     this.cluster = {
       nodeIds,
@@ -132,6 +149,7 @@ export class Plan {
         ...(isScrubbed && SCRUB),
         ...(this.coordinated.includes('streams') && new Prng(seed * 64 + 54).chance(0.5) && ERASING),
         ...compaction?.options,
+        ...Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.options?.(random))),
       },
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),
@@ -144,7 +162,7 @@ export class Plan {
     const faults = this.faults.map(({ fault }) => fault.name);
     const compaction = this.topics.some((topic) => topic.compaction !== undefined) ? ['compaction'] : [];
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];
-    const clients = [...this.inProcess, ...this.coordinated];
+    const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
     return [...faults, ...this.operations, ...this.features, ...clients, ...compaction, ...interruption];
   }
 }

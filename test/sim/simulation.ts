@@ -40,6 +40,7 @@ import { useStreams } from './streams/chats.ts';
 import { IndexComparison } from './streams/index-comparison.ts';
 import { CHATS_TOPIC } from './streams/names.ts';
 import { StreamOracle } from './streams/stream-oracle.ts';
+import type { WorkloadRun } from './workloads/workload.ts';
 import { SimCluster, type SimNode } from './world/cluster.ts';
 import { guarded } from './world/guard.ts';
 import { observed } from './world/observer.ts';
@@ -118,15 +119,8 @@ class Simulation {
     this.#logged,
     (group) => this.#partitionOf(CHATS_TOPIC, group) !== undefined,
   );
-  readonly view = new View(
-    [
-      ...allInvariants(),
-      ...[this.#groupOracle.invariant, this.#queueOracle.invariant],
-      ...[this.#logged.invariant, this.#streamOracle.invariant],
-      ...[this.#keyOracle.invariant, this.#letterOracle.invariant],
-    ],
-    (error) => this.#failed(error),
-  );
+  readonly view: View;
+  readonly #workloads: readonly { readonly name: string; readonly random: Prng; readonly run: WorkloadRun }[];
   readonly #options: SimulationOptions;
   readonly #plan: Plan;
   readonly #cluster: SimCluster;
@@ -147,6 +141,28 @@ class Simulation {
     this.#options = options;
     const plan = new Plan(options);
     this.#plan = plan;
+    this.#workloads = plan.workloads.map(({ workload, random }) => ({
+      name: workload.name,
+      random,
+      run: workload.create({
+        random,
+        logged: this.#logged,
+        kinds: plan.kinds,
+        view: () => this.view,
+        newClient: (name) => this.#newClient(name, random),
+        fail: (error) => this.#failed(error),
+      }),
+    }));
+    this.view = new View(
+      [
+        ...allInvariants(),
+        ...[this.#groupOracle.invariant, this.#queueOracle.invariant],
+        ...[this.#logged.invariant, this.#streamOracle.invariant],
+        ...[this.#keyOracle.invariant, this.#letterOracle.invariant],
+        ...this.#workloads.flatMap(({ run }) => run.invariants ?? []),
+      ],
+      (error) => this.#failed(error),
+    );
     this.#cluster = new SimCluster(this.scheduler, plan.clusterSeed, plan.cluster, {
       onLine: (process, line) => this.#line(process, line),
       onUnexpectedEnd: (node, error) => this.#endedByItself(node, error),
@@ -194,6 +210,7 @@ class Simulation {
     this.#healQuorum();
     this.#healAll();
     this.#judge();
+    for (const { run } of this.#workloads) run.check?.();
     const { compacted, forgotten, ...verdict } = this.#judgeClients();
     return {
       seed: this.#options.seed,
@@ -275,6 +292,7 @@ class Simulation {
           trims.chance(0.3) ? trims : undefined,
         ),
       );
+    for (const { name, random, run } of this.#workloads) this.#startClient(name, (it) => run.run(it), random);
     this.#directChanges = startInProcessClients({
       inProcess: this.#plan.inProcess,
       world: this.#world,
@@ -287,8 +305,8 @@ class Simulation {
     });
   }
 
-  #startClient(name: string, work: (it: SimClient) => Promise<void>): void {
-    const client = this.#newClient(name, this.#plan.random);
+  #startClient(name: string, work: (it: SimClient) => Promise<void>, random = this.#plan.random): void {
+    const client = this.#newClient(name, random);
     this.#clientsAtWork += 1;
     client.process.in(0, 'client', () => {
       work(client)

@@ -102,7 +102,7 @@ export class SimProcess {
 
   #clock(): Clock {
     return {
-      nowMs: () => EPOCH_MS + Math.floor(this.scheduler.nowMs + this.wallSkewMs),
+      nowMs: () => EPOCH_MS + Math.floor(this.scheduler.nowMs + this.scheduler.skippedMs + this.wallSkewMs),
       monotonicMs: () => this.#monotonicMs(),
     };
   }

@@ -30,6 +30,8 @@ export interface SimEvent {
 export class Scheduler {
   /** Simulated time since the start of the run, ms. */
   nowMs = 0;
+  /** How far all wall clocks were moved ahead together, ms. Timers and monotonic clocks do not see it. */
+  skippedMs = 0;
   /** The process whose event is running. */
   current: SimProcess | undefined;
   /** A hash of all events: equal for two equal runs. */

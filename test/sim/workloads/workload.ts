@@ -1,0 +1,40 @@
+/** A workload is the clients and the oracle of one feature. A seed switches it on beside everything else. */
+import type { BrokerOptions } from '../../../src/broker/index.ts';
+import type { Prng } from '../../raft/support/prng.ts';
+import type { SimClient } from '../clients/client-world.ts';
+import type { LoggedRecords } from '../invariants/logged-records.ts';
+import type { Invariant, View } from '../invariants/view.ts';
+
+export interface Workload {
+  /** The kind for `--with` and `--without`. It also selects the random stream of the workload. */
+  readonly name: string;
+  /** The share of seeds that have this workload. */
+  readonly chance: number;
+  /** Kinds of faults that its promises do not cover. A seed with this workload leaves them out. */
+  readonly excludes?: readonly string[];
+  /** Node options that the workload needs. */
+  options?(random: Prng): Partial<BrokerOptions>;
+  /** Called once per run, before the nodes start. */
+  create(context: WorkloadContext): WorkloadRun;
+}
+
+export interface WorkloadContext {
+  readonly random: Prng;
+  readonly logged: LoggedRecords;
+  /** The kinds of faults, operations and clients of this run. */
+  readonly kinds: readonly string[];
+  /** Not available while create() runs. */
+  view(): View;
+  /** Starts another client process, which the workload has to close or end. */
+  newClient(name: string): SimClient;
+  /** Ends the run with this error. For callbacks whose errors the client library would catch. */
+  fail(error: unknown): void;
+}
+
+export interface WorkloadRun {
+  readonly invariants?: readonly Invariant[];
+  /** Starts with the faults. Must resolve within 40 simulated seconds after `world.isOver` is set. */
+  run(client: SimClient): Promise<void>;
+  /** The final check, after all replicas have converged. @throws Violation */
+  check?(): void;
+}
