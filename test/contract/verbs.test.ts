@@ -26,8 +26,6 @@ const newTopic = (): string => `case-${topics++}`;
 
 let released: Released | undefined;
 
-afterAll(() => released?.[Symbol.asyncDispose]());
-
 async function open(cluster: LiveCluster, face: Face, node: string): Promise<Verbs> {
   const broker = cluster.node(node);
   if (face === 'HTTP') return httpVerbs(node, cluster.httpUrl(node));

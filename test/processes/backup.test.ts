@@ -241,7 +241,7 @@ describe('positions of consumer groups', () => {
   });
 
   test.runIf(hasReleased)('are ignored by version 0.1, whose own backups are restored as before', async () => {
-    await using released = await Released.build();
+    const released = await Released.build();
     const runReleased = (...words: readonly string[]): Promise<unknown> =>
       promisify(execFile)(process.execPath, [released.executable, 'snapshot', ...words]);
     await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });

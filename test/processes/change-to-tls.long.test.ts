@@ -62,7 +62,7 @@ async function reloadCertificates(node: TestNode): Promise<void> {
 
 test('a cluster changes to TLS and to a new authority under load', { timeout: 180_000 }, async ({ skip }) => {
   const dir = await mkdtemp(join(tmpdir(), 'logdrive-tls-'));
-  await using released = hasReleased ? await Released.build() : undefined;
+  const released = hasReleased ? await Released.build() : undefined;
   await using cluster = await TestCluster.create({ start: false });
   const hosts = cluster.nodes.map(({ id, host }) => `${id}=${host}`);
   await logdriveOk(['cert', 'create', ...hosts, '--out', join(dir, 'first')]);

@@ -24,7 +24,6 @@ describe.runIf(hasReleased)('features that need a level, while a cluster is upgr
   afterAll(async () => {
     await client?.close();
     await cluster?.[Symbol.asyncDispose]();
-    await released?.[Symbol.asyncDispose]();
   });
 
   test('waits for the last old node, loses nothing, and shuts the old version out', async () => {

@@ -69,7 +69,7 @@ test('the copy of a killed cluster is complete up to the offset that its promoti
 test.runIf(hasReleased)(
   'a target of an older version is refused by its name, and gets no topic',
   async () => {
-    await using released = await Released.build();
+    const released = await Released.build();
     await using eu = await TestCluster.create({ nodes: 1, isNear: true });
     await using us = await TestCluster.create({ nodes: 1, start: false });
     us.nodes[0]!.start({ executable: released.executable });

@@ -11,7 +11,7 @@ const START_MS = 500;
 const BUSY_MS = 100;
 
 test.runIf(hasReleased)('a rolling upgrade, and the way back', { ...MEASURED, timeout: 600_000 }, async ({ skip }) => {
-  await using released = await Released.build();
+  const released = await Released.build();
   const versions = Array.from(
     { length: Math.max(3, amount(3, 11)) },
     (_, at): Version => (at % 2 === 0 ? 'released' : 'today'),

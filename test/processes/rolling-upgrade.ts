@@ -7,7 +7,7 @@ import { Released } from '../support/released.ts';
 import { describeReport, runRollingUpgrade, type Version } from './support/rolling-upgrade.ts';
 
 const [rounds = '10', callsPerSecond = '1000', only] = process.argv.slice(2);
-await using released = await Released.build();
+const released = await Released.build();
 const versions = Array.from({ length: Number(rounds) + 1 }, (_, at): Version => {
   return only === undefined && at % 2 === 0 ? 'released' : 'today';
 });

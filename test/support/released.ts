@@ -1,20 +1,70 @@
 /**
- * The released versions, as users run them: built from the history of this repository, with the dependencies that are
- * installed here. For tests of what has to go on working with it: its data, its nodes, its clients.
+ * The released versions, built from the history of this repository with the dependencies that are installed here. Tests
+ * use them for what has to keep working: their data, nodes, clients and commands.
+ *
+ * A build takes about a second and is cached in node_modules/.cache.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtemp, rm, symlink } from 'node:fs/promises';
+import { createHash } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { copyFile, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 
-const RELEASES = {
-  '0.1.0': { commit: '1eaa5c1d4163751bc2d9f9c8eaa404059ede02f4', textWidth: './bin/text-width.ts' },
-  '0.2.0': { commit: 'dd9967bfa4384f1787e1ef2691650a63a8ad6bdc', textWidth: './bin/build/text-width.ts' },
-} as const;
+/** The entry points of the package, with today's types: programs written against a release compile with these too. */
+interface Modules {
+  logdrive: typeof import('../../src/index.ts');
+  'logdrive/client': typeof import('../../src/client/index.ts');
+  'logdrive/tokens': typeof import('../../src/client/tokens/index.ts');
+  'logdrive/webhook': typeof import('../../src/client/webhook/index.ts');
+  'logdrive/testing': typeof import('../../src/testing/index.ts');
+}
 
-/** False in a clone without its history (`git clone --depth 1`), and where there is no git: for test.runIf(). */
+export type ModuleName = keyof Modules;
+
+/** The source file of each entry point, without its extension. */
+export const MODULE_PATHS: Readonly<Record<ModuleName, string>> = {
+  logdrive: 'src/index',
+  'logdrive/client': 'src/client/index',
+  'logdrive/tokens': 'src/client/tokens/index',
+  'logdrive/webhook': 'src/client/webhook/index',
+  'logdrive/testing': 'src/testing/index',
+};
+const ALL_MODULES = Object.keys(MODULE_PATHS) as ModuleName[];
+
+interface Release {
+  readonly commit: string;
+  /** The file that replaces the package string-width in the bundle. */
+  readonly textWidth: string;
+  readonly modules: readonly ModuleName[];
+}
+
+export type Version = '0.1.0' | '0.2.0' | '0.3.0';
+
+const RELEASES: Readonly<Record<Version, Release>> = {
+  '0.1.0': {
+    commit: '1eaa5c1d4163751bc2d9f9c8eaa404059ede02f4',
+    textWidth: './bin/text-width.ts',
+    modules: ['logdrive', 'logdrive/client'],
+  },
+  '0.2.0': {
+    commit: 'dd9967bfa4384f1787e1ef2691650a63a8ad6bdc',
+    textWidth: './bin/build/text-width.ts',
+    modules: ALL_MODULES,
+  },
+  '0.3.0': {
+    commit: 'b13f5f27f1490f9baf29b1d81a5ae7c502f3386d',
+    textWidth: './bin/build/text-width.ts',
+    modules: ALL_MODULES,
+  },
+};
+
+/** Oldest first. */
+export const VERSIONS = Object.keys(RELEASES) as readonly Version[];
+
+/** For test.runIf(). False in a clone without history (`git clone --depth 1`), and where git is not installed. */
 export const hasReleased: boolean = ((): boolean => {
   try {
     execFileSync('git', ['cat-file', '-e', `${RELEASES['0.1.0'].commit}^{commit}`], { stdio: 'ignore' });
@@ -24,70 +74,106 @@ export const hasReleased: boolean = ((): boolean => {
   }
 })();
 
-/** What its build step does, as far as tests need it. */
-const COMMON: BuildOptions = {
-  bundle: true,
-  platform: 'node',
-  target: 'node20.19',
-  external: ['@node-rs/crc32'],
-  logLevel: 'error',
-};
+export class Released {
+  readonly version: Version;
+  /** The entry points that this version has. */
+  readonly modules: readonly ModuleName[];
+  /** The command line of this version, in place of dist/bin/logdrive.cjs. */
+  readonly executable: string;
+  readonly #dir: string;
+
+  private constructor(version: Version, dir: string) {
+    this.version = version;
+    this.modules = RELEASES[version].modules;
+    this.executable = join(dir, 'dist/bin/logdrive.cjs');
+    this.#dir = dir;
+  }
+
+  static async build(version: Version = '0.1.0'): Promise<Released> {
+    const dir = join(CACHE, `${version}-${await cacheKey()}`);
+    if (!existsSync(dir)) await buildInto(dir, RELEASES[version]);
+    return new Released(version, dir);
+  }
+
+  module<Name extends ModuleName>(name: Name): Promise<Modules[Name]> {
+    return import(pathToFileURL(join(this.#dir, 'dist', `${MODULE_PATHS[name]}.js`)).href);
+  }
+
+  client(): Promise<Modules['logdrive/client']> {
+    return this.module('logdrive/client');
+  }
+
+  /** A file of this version's repository, such as a page of its manual. */
+  file(path: string): string {
+    return execFileSync('git', ['show', `${RELEASES[this.version].commit}:${path}`], { encoding: 'utf8' });
+  }
+}
+
+const CACHE = resolve('node_modules/.cache/logdrive-released');
+
+/** A build is outdated when the dependencies or this file change. */
+async function cacheKey(): Promise<string> {
+  const hash = createHash('sha256');
+  for (const path of ['package-lock.json', 'test/support/released.ts']) hash.update(await readFile(path));
+  return hash.digest('hex').slice(0, 12);
+}
+
+/** The directory appears complete or not at all, so test files may build the same version concurrently. */
+async function buildInto(dir: string, release: Release): Promise<void> {
+  await mkdir(CACHE, { recursive: true });
+  const sources = await mkdtemp(join(tmpdir(), 'logdrive-released-'));
+  const output = await mkdtemp(join(CACHE, 'building-'));
+  try {
+    const files = ['package.json', 'tsconfig.json', 'bin', 'src', 'storage'];
+    const archive = execFileSync('git', ['archive', release.commit, ...files], { maxBuffer: 1024 ** 3 });
+    execFileSync('tar', ['-x', '-C', sources], { input: archive });
+    await symlink(resolve('node_modules'), join(sources, 'node_modules'));
+    await bundle(sources, output, release);
+    await copyFile(join(sources, 'package.json'), join(output, 'package.json'));
+    await rename(output, dir).catch((error) => {
+      if (!existsSync(dir)) throw error;
+    });
+  } finally {
+    for (const each of [sources, output]) await rm(each, { recursive: true, force: true });
+  }
+}
+
 const REQUIRE =
   "import { createRequire as createRequireOfBundle } from 'node:module'; const require = createRequireOfBundle(import.meta.url);";
 
-/** The executable sets flags of the process before it loads the command line, which stays a file of its own. */
-const besideIt: Plugin = {
-  name: 'beside-it',
+/** The executable sets flags of the process before it loads the command line, which stays a separate file. */
+const separateCommandLine: Plugin = {
+  name: 'separate-command-line',
   setup({ onResolve }) {
     onResolve({ filter: /\/logdrive\.ts$/ }, () => ({ path: './logdrive.js', external: true }));
   },
 };
 
-export class Released implements AsyncDisposable {
-  /** For `node`, in place of dist/bin/logdrive.cjs. */
-  readonly executable: string;
-  readonly #dir: string;
-
-  private constructor(dir: string) {
-    this.#dir = dir;
-    this.executable = join(dir, 'dist/bin/logdrive.cjs');
-  }
-
-  /** Takes about a second. */
-  static async build(version: keyof typeof RELEASES = '0.1.0'): Promise<Released> {
-    const { commit, textWidth } = RELEASES[version];
-    const dir = await mkdtemp(join(tmpdir(), 'logdrive-released-'));
-    const files = ['package.json', 'tsconfig.json', 'bin', 'src', 'storage'];
-    const archive = execFileSync('git', ['archive', commit, ...files], { maxBuffer: 1024 ** 3 });
-    execFileSync('tar', ['-x', '-C', dir], { input: archive });
-    await symlink(resolve('node_modules'), join(dir, 'node_modules'));
-    await build({
-      ...COMMON,
-      absWorkingDir: dir,
-      entryPoints: { 'bin/logdrive': 'bin/logdrive.ts', 'src/client/index': 'src/client/index.ts' },
-      outdir: 'dist',
-      splitting: true,
-      format: 'esm',
-      alias: { 'string-width': textWidth },
-      banner: { js: REQUIRE },
-    });
-    await build({
-      ...COMMON,
-      absWorkingDir: dir,
-      entryPoints: ['bin/logdrive.cts'],
-      outfile: 'dist/bin/logdrive.cjs',
-      format: 'cjs',
-      plugins: [besideIt],
-    });
-    return new Released(dir);
-  }
-
-  /** Its client library. The types are today's, which programs written against it compile with as well. */
-  client(): Promise<typeof import('../../src/client/index.ts')> {
-    return import(pathToFileURL(join(this.#dir, 'dist/src/client/index.js')).href);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await rm(this.#dir, { recursive: true, force: true });
-  }
+/** The build step of a release, as far as tests need it. */
+async function bundle(sources: string, output: string, { textWidth, modules }: Release): Promise<void> {
+  const common: BuildOptions = {
+    absWorkingDir: sources,
+    bundle: true,
+    platform: 'node',
+    target: 'node20.19',
+    external: ['@node-rs/crc32'],
+    logLevel: 'error',
+  };
+  const paths = ['bin/logdrive', ...modules.map((name) => MODULE_PATHS[name])];
+  await build({
+    ...common,
+    entryPoints: Object.fromEntries(paths.map((path) => [path, `${path}.ts`])),
+    outdir: join(output, 'dist'),
+    splitting: true,
+    format: 'esm',
+    alias: { 'string-width': textWidth },
+    banner: { js: REQUIRE },
+  });
+  await build({
+    ...common,
+    entryPoints: ['bin/logdrive.cts'],
+    outfile: join(output, 'dist/bin/logdrive.cjs'),
+    format: 'cjs',
+    plugins: [separateCommandLine],
+  });
 }

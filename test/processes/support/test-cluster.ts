@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { Released, type Version } from '../../support/released.ts';
 import { NearNode } from './near-node.ts';
 import { TestNode } from './test-node.ts';
 
@@ -16,6 +17,8 @@ export interface TestClusterOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** True: the nodes run within the process of the test. */
   readonly isNear?: boolean;
+  /** Nodes that first run a released version, such as `{ n3: '0.3.0' }`. Starting one again upgrades it. */
+  readonly released?: Readonly<Record<string, Version>>;
 }
 
 /** A busy machine needs ten times as long as an idle one. */
@@ -36,7 +39,7 @@ export class TestCluster implements AsyncDisposable {
 
   /** Resolves when every node is ready, unless they are not to be started. */
   static async create(options: TestClusterOptions = {}): Promise<TestCluster> {
-    const { nodes: count = 3, flags = [], start = true, env = {}, isNear = false } = options;
+    const { nodes: count = 3, flags = [], start = true, env = {}, isNear = false, released = {} } = options;
     const Node = isNear ? NearNode : TestNode;
     const dir = await mkdtemp(join(tmpdir(), 'logdrive-test-'));
     const ports = await freePorts(2 * count);
@@ -56,6 +59,9 @@ export class TestCluster implements AsyncDisposable {
     );
     const cluster = new TestCluster(dir, nodes);
     try {
+      for (const [id, version] of Object.entries(released)) {
+        cluster.node(id).start({ executable: (await Released.build(version)).executable });
+      }
       if (start) await cluster.start();
       return cluster;
     } catch (error) {
