@@ -13,6 +13,7 @@ import { type Host, overloaded, type Route, type Routes, withDeadline } from '..
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
 import {
   APPEND_TIMEOUT_MS,
+  BATCH_BYTES_MAX,
   type BatchHeader,
   checkProducedBatch,
   LogError,
@@ -22,9 +23,13 @@ import {
 } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
 import type { AppendRequest, AppendResult, Caller } from './api.ts';
+import { isClusterProducer } from './cluster-producers.ts';
 import { expectWriter } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
+import { type BatchLimits, checkBatch } from './record-check.ts';
 import type { Shedding } from './shedding.ts';
+
+export { expectKeys } from './record-check.ts';
 
 export interface ProduceParts {
   readonly nodeId: string;
@@ -81,13 +86,11 @@ export class Produce {
   }
 
   async append(request: AppendRequest, caller: Caller): Promise<AppendResult> {
-    const { routes, admission, shedding, turns, batchBytesMax } = this.#parts;
+    const { routes, admission, shedding, turns } = this.#parts;
     shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
     const { batch, producer, ifVersion, isAnywhere, mirrorEpoch, redirect } = request;
     const route = routes.partition(request.topic, request.partition);
-    expectWriter(route.topic, mirrorEpoch);
-    const header = checkProducedBatch(batch, { batchBytesMax }, crc32c);
-    if (route.topic.compaction !== undefined) expectKeys(route, batch);
+    const header = checkBatch(route, batch, this.#limitsOf(producer), mirrorEpoch);
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
     const timeoutMs = Math.min(request.timeoutMs ?? APPEND_TIMEOUT_MS, APPEND_TIMEOUT_MS);
     const nowMs = this.#parts.env.clock.monotonicMs();
@@ -130,7 +133,7 @@ export class Produce {
   /** An append another node forwarded: it is done here or refused, never sent on (one hop). */
   async onForwarded(body: Uint8Array): Promise<readonly Uint8Array[]> {
     const { head, bytes } = decodeCall(body, 'append');
-    const header = checkProducedBatch(bytes, { batchBytesMax: this.#parts.batchBytesMax }, crc32c);
+    const header = checkProducedBatch(bytes, this.#limitsOf(head.producer), crc32c);
     const { host } = this.#parts;
     const partition = host.get(head.groupId);
     if (partition === undefined || partition.role !== 'leader') throw new LogError('NOT_LEADER');
@@ -138,6 +141,11 @@ export class Produce {
     if (topic !== undefined) expectWriter(topic, head.mirrorEpoch);
     const outcome = await partition.append(bytes, header, head.producer, demandsOf(head));
     return encodeCall(answerOf(outcome, head.producer, bytes));
+  }
+
+  /** What the cluster itself sends was admitted before, perhaps under a higher limit than today's. */
+  #limitsOf(producer: ProducerTuple | undefined): BatchLimits {
+    return isClusterProducer(producer) ? { batchBytesMax: BATCH_BYTES_MAX } : this.#parts;
   }
 
   async #appendSomewhere(attempt: Attempt): Promise<AnswerOf<'append'>> {
@@ -249,17 +257,6 @@ export function withoutStreams(name: string): LogError {
 /** This replica has not read all of its log for the index. Others may have. */
 export function notIndexed(): LogError {
   return new LogError('NOT_YET', 'This node is still building the index of the streams.');
-}
-
-/** Compaction keeps the latest record of each key, so a record without a key would be kept for ever. */
-export function expectKeys(route: Route, batch: Uint8Array): void {
-  let keyless = 0;
-  visitKeys(batch, ({ key }) => {
-    if (key === undefined) keyless += 1;
-  });
-  if (keyless === 0) return;
-  const what = `Topic "${route.topic.name}" is compacted: every record needs a key, and ${keyless} of these have none.`;
-  throw new LogError('INVALID', what, { details: { topic: route.topic.name } });
 }
 
 /** The names of the streams of these records, or of all, in quotes. */

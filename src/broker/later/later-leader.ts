@@ -36,13 +36,14 @@ import {
 import type { When } from '../api.ts';
 import { expectAppended } from '../leader-requests.ts';
 import { answerOf } from '../produce.ts';
+import { Deliveries, type Delivery } from './deliveries.ts';
 import type { Held, Item } from './minute.ts';
 import { Minutes } from './minutes.ts';
 import { Mover } from './mover.ts';
 import { TargetSender, type TargetSenderParts } from './target-sender.ts';
 import { deletionOf, encodeCancelled, nameOf, recordOf, type Waiting } from './waiting.ts';
 
-export interface LaterLeaderParts extends Omit<TargetSenderParts, 'minutes' | 'readyMs' | 'isEnded' | 'log'> {
+export interface LaterLeaderParts extends Omit<TargetSenderParts, 'minutes' | 'deliveries' | 'readyMs' | 'isEnded' | 'log'> {
   readonly log: StreamLog;
   /** The log is needed from this offset on, also if nothing is due there. */
   keptFrom(): number;
@@ -91,6 +92,7 @@ export class LaterLeader {
   readonly #parts: LaterLeaderParts;
   readonly #minutes: Minutes;
   readonly #mover: Mover;
+  readonly #deliveries: Deliveries;
   /** For lists and cancellations. Undefined: there were none for a while. */
   #listing: { readonly minutes: Minutes; readonly timer: TimerHandle } | undefined;
   readonly #senders = new Map<number, TargetSender>();
@@ -121,6 +123,7 @@ export class LaterLeader {
   constructor(parts: LaterLeaderParts) {
     this.#parts = parts;
     this.#minutes = new Minutes(parts.log.reads, parts.env.timers);
+    this.#deliveries = new Deliveries(parts.env.timers);
     this.#mover = new Mover({
       env: parts.env,
       log: parts.log,
@@ -140,6 +143,7 @@ export class LaterLeader {
     this.#isEnded = true;
     this.#timer?.cancel();
     this.#listing?.timer.cancel();
+    this.#deliveries.end();
     this.#open();
   }
 
@@ -202,15 +206,25 @@ export class LaterLeader {
     return { id, dueMs: first?.dueMs ?? dueMs, appendTimeMs, term, isDuplicate };
   }
 
-  /** Appends records of a transaction, which are due at once, together with what says that they are. */
-  async commit(parts: readonly Pick<Waiting, 'target' | 'batch'>[], verdict: readonly NewRecord[]): Promise<void> {
+  /**
+   * Appends the records of a transaction, which are due at once, together with its verdict. Resolves once both are
+   * durable.
+   * @param waitMs How long `delivery` waits for the records to reach their topics. It never rejects.
+   */
+  async commit(
+    parts: readonly Pick<Waiting, 'target' | 'batch'>[],
+    verdict: readonly NewRecord[],
+    waitMs = 0,
+  ): Promise<{ readonly delivery: Promise<Delivery> }> {
     while (this.#opened !== undefined) await this.#opened;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
     const waiting = parts.map((part) => recordOf({ ...part, dueMs, isCommitted: true }));
     const batch = encodeRecordBatch([...waiting, ...verdict], { nowMs: this.#nowMs, crc32c });
-    answerOf(await this.#append(dueMs, batch, undefined), undefined, batch);
+    const { baseOffset } = answerOf(await this.#append(dueMs, batch, undefined), undefined, batch);
     this.#lookAt(dueMs);
+    const tracked = parts.map(({ target }, at) => ({ id: baseOffset! + at, target }));
+    return { delivery: this.#deliveries.wait(tracked, this.#isEnded ? 0 : waitMs) };
   }
 
   /** @returns false: it is too late, or there is no such record. */
@@ -406,7 +420,7 @@ export class LaterLeader {
     if (sender === undefined) {
       const { log, ...parts } = this.#parts;
       const own = { log, minutes: this.#minutes, readyMs: () => this.#readyMs, isEnded: () => this.#isEnded };
-      sender = new TargetSender({ ...parts, ...own }, target);
+      sender = new TargetSender({ ...parts, ...own, deliveries: this.#deliveries }, target);
       this.#senders.set(target, sender);
     }
     return sender;

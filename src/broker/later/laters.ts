@@ -6,10 +6,7 @@
 import { type AnswerOf, type CallOf, decodeCall, encodeCall } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic, Due, Later } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
-import { crc32c } from '../../partition/index.ts';
 import {
-  checkProducedBatch,
-  type DecodedRecord,
   decodeRecords,
   type FieldsOf,
   type Handlers,
@@ -20,14 +17,13 @@ import {
   LogError,
   laterId,
   parseLaterId,
-  partitionOfKey,
 } from '../../protocol/index.ts';
 import type { Admission } from '../admission.ts';
 import type { AppendRequest, AppendResult, Caller, When } from '../api.ts';
 import { askAll, LeaderRequests, REQUEST_MS, type SendOptions } from '../leader-requests.ts';
-import { expectWriter } from '../mirrored-topic.ts';
 import type { OnTopics } from '../on-topics.ts';
-import { expectKeys, type Produce } from '../produce.ts';
+import type { Produce } from '../produce.ts';
+import { checkDeferredBatch } from '../record-check.ts';
 import { TICK_MS } from '../running-time.ts';
 import type { Shedding } from '../shedding.ts';
 import { LaterLeader } from './later-leader.ts';
@@ -110,11 +106,7 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
     shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
     const { batch, producer, later, timeoutMs = REQUEST_MS } = request;
     const route = routes.partition(request.topic, request.partition);
-    expectWriter(route.topic);
-    checkProducedBatch(batch, { batchBytesMax }, crc32c);
-    const records = decodeRecords(batch);
-    if (route.topic.compaction !== undefined) expectKeys(route, batch);
-    if (route.topic.streams === true) expectInPlace(route.topic, request.partition, records);
+    checkDeferredBatch(route, batch, { batchBytesMax });
     const target = route.partition.groupId;
     admission.admit(caller, batch.length);
     try {
@@ -233,15 +225,6 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
 
 function sourceOf({ partitions }: CatalogTopic, target: number): CatalogPartition {
   return partitions[target % partitions.length]!;
-}
-
-/** A record in another partition than its stream would be in none. */
-function expectInPlace({ name, partitions }: CatalogTopic, partition: number, records: readonly DecodedRecord[]): void {
-  const stray = records.find(({ key }) => key !== undefined && partitionOfKey(key, partitions.length) !== partition);
-  if (stray === undefined) return;
-  const details = { topic: name, partition: partitionOfKey(stray.key!, partitions.length) };
-  const what = `A record belongs to partition ${details.partition} of topic "${name}", where its stream is.`;
-  throw new LogError('INVALID', `${what} Let the key choose the partition.`, { details });
 }
 
 function factsOf(batch: Uint8Array): { readonly records: number; readonly key?: string } {

@@ -32,7 +32,9 @@ import type { StreamLog } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { assert, decodeRecords, encodeRecordBatch, FAILURE_TEXT_CHARS_MAX, LogError } from '../../protocol/index.ts';
 import type { AppendRequest } from '../api.ts';
+import { clusterProducerId } from '../cluster-producers.ts';
 import { expectAppended } from '../leader-requests.ts';
+import type { Deliveries } from './deliveries.ts';
 import type { Chosen } from './minute.ts';
 import type { Minutes } from './minutes.ts';
 import type { Waiting } from './waiting.ts';
@@ -43,6 +45,7 @@ export interface TargetSenderParts {
   readonly groupId: number;
   readonly machine: Later;
   readonly minutes: Minutes;
+  readonly deliveries: Deliveries;
   readonly log: Pick<StreamLog, 'propose'>;
   readonly batchBytesMax: number;
   catalog(): Pick<Catalog, 'topicOfGroup' | 'isDeleted'>;
@@ -182,6 +185,7 @@ export class TargetSender {
       if (chosen.items.length > 0) await this.#begin(way, chosen, rewinds);
       else await this.#propose({ kind: 'drop', target, rewinds, ...chosen.last });
       if (chosen.refused > 0) {
+        for (const id of this.#refused) this.#parts.deliveries.dropped(id);
         this.#refused.clear();
         onDropped(chosen.refused);
       }
@@ -200,6 +204,7 @@ export class TargetSender {
     const target = this.#target;
     const way = machine.way(target);
     const untilMs = readyMs();
+    this.#parts.deliveries.droppedAll(target);
     for (const minute of [...this.#minutes].filter((one) => one < minuteOf(untilMs))) {
       let dropped = 0;
       for (const { records } of (await minutes.load(minute, untilMs)).left(target, way)) dropped += records;
@@ -244,7 +249,7 @@ export class TargetSender {
     assert(waiting.length === lot.places.length, 'a minute is not deleted before all of it was sent');
     this.#oldestMs = waiting[0]!.dueMs;
     const { partition } = topic.partitions.find((placed) => placed.groupId === target)!;
-    const producer = { id: producerId(groupId), epoch, sequence };
+    const producer = { id: clusterProducerId(groupId), epoch, sequence };
     const where = { topic: { id: topic.id }, partition, isAnywhere: true, redirect: false } as const;
     try {
       await append({ ...where, batch: joined(waiting), producer, timeoutMs: APPEND_MS });
@@ -266,6 +271,7 @@ export class TargetSender {
     }
     await this.#propose({ kind: 'relayed', target, epoch, sequence });
     onSent(lot.records);
+    for (const { id } of waiting) this.#parts.deliveries.settled(id);
   }
 
   /** Remembers the batches with the records that the error names. They will not be part of the next lot. */
@@ -312,11 +318,6 @@ function undecided(records: number, topic: string, why: string): LogError {
   const what = `${records} records may be in topic "${topic}" or not: it ${why}.`;
   const advice = `Look there, then run \`logdrive later resolve ${topic}\`, with --drop if it has them.`;
   return new LogError('SEQUENCE_GAP', `${what} ${advice}`, { outcome: 'unknown' });
-}
-
-/** Partitions of `.later` have no work queues, whose producers have another number in the second half. */
-function producerId(groupId: number): string {
-  return groupId.toString(16).padStart(16, '0').padEnd(32, '0');
 }
 
 /** One batch with the records of all. The target writes into it. */

@@ -1,0 +1,35 @@
+/**
+ * The producer ids under which the cluster itself appends: delayed records, committed outbox records, dead letters and
+ * redriven jobs. A partition knows a producer by its id alone, so a client that appended under such an id would turn the
+ * cluster's next records into duplicates. The ids are therefore reserved, and no secret.
+ */
+import { createHash } from 'node:crypto';
+import type { ProducerTuple } from '../protocol/index.ts';
+
+/** Two 64-bit numbers far below their maximum, of which the first is not 0. A random id is one once in 2^56. */
+const RESERVED = /^0{8}(?!0{8})[0-9a-f]{8}0{6}[0-9a-f]{10}$/;
+
+/**
+ * @param groupId The Raft group whose leader sends.
+ * @param queueId The work queue whose records it sends. 0 for a partition of `.later`, which has no queues.
+ */
+export function clusterProducerId(groupId: number, queueId = 0): string {
+  return [groupId, queueId].map((number) => number.toString(16).padStart(16, '0')).join('');
+}
+
+export function isClusterProducer(producer: ProducerTuple | undefined): boolean {
+  return producer !== undefined && RESERVED.test(producer.id);
+}
+
+/** The same producer under an id that is different for each scope. */
+export function scopedProducer(producer: ProducerTuple, scope: string): ProducerTuple {
+  return { ...producer, id: createHash('sha256').update(`${scope}\0${producer.id}`).digest('hex').slice(0, 32) };
+}
+
+/** A client's request, moved to an id of its own if it names a reserved one. It is deduplicated as usual. */
+export function withClientProducer<Request extends { readonly producer: ProducerTuple | undefined }>(
+  request: Request,
+): Request {
+  if (!isClusterProducer(request.producer)) return request;
+  return { ...request, producer: scopedProducer(request.producer!, 'client') };
+}

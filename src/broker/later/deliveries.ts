@@ -1,0 +1,87 @@
+/** Lets the caller of a commit wait until its records are in their topics. Only the present leader knows of it. */
+import type { TimerHandle, Timers } from '../../env.ts';
+
+/** `dropped`: at least one record was dropped, and none is pending. `pending`: the wait ended first. */
+export type Delivery = 'delivered' | 'dropped' | 'pending';
+
+/** A waiting batch: its id, and the Raft group that gets it. */
+export interface Tracked {
+  readonly id: number;
+  readonly target: number;
+}
+
+interface Wait {
+  readonly ids: Set<number>;
+  readonly timer: TimerHandle;
+  readonly resolve: (delivery: Delivery) => void;
+  hasDropped: boolean;
+}
+
+export class Deliveries {
+  readonly #timers: Pick<Timers, 'after'>;
+  /** By the id of a batch. */
+  readonly #waits = new Map<number, { readonly target: number; readonly wait: Wait }>();
+
+  constructor(timers: Pick<Timers, 'after'>) {
+    this.#timers = timers;
+  }
+
+  /** Never rejects. */
+  wait(batches: readonly Tracked[], waitMs: number): Promise<Delivery> {
+    if (waitMs <= 0) return Promise.resolve('pending');
+    return new Promise((resolve) => {
+      const timer = this.#timers.after(waitMs, () => this.#finish(wait, 'pending'));
+      const wait: Wait = { ids: new Set(), timer, resolve, hasDropped: false };
+      this.#track(wait, batches);
+    });
+  }
+
+  /** Some records of a batch were dropped. */
+  thinned(id: number): void {
+    const wait = this.#waits.get(id)?.wait;
+    if (wait !== undefined) wait.hasDropped = true;
+  }
+
+  /** Some records of a batch wait in other batches from now on. */
+  moved(id: number, to: readonly Tracked[]): void {
+    const wait = this.#waits.get(id)?.wait;
+    if (wait !== undefined) this.#track(wait, to);
+  }
+
+  /** Nothing of a batch waits under its id any more. */
+  settled(id: number): void {
+    const wait = this.#waits.get(id)?.wait;
+    if (wait === undefined) return;
+    this.#waits.delete(id);
+    wait.ids.delete(id);
+    if (wait.ids.size === 0) this.#finish(wait, wait.hasDropped ? 'dropped' : 'delivered');
+  }
+
+  dropped(id: number): void {
+    this.thinned(id);
+    this.settled(id);
+  }
+
+  /** The topic of a target was deleted. */
+  droppedAll(target: number): void {
+    for (const [id, tracked] of this.#waits) if (tracked.target === target) this.dropped(id);
+  }
+
+  /** Another node leads, or this one stops. */
+  end(): void {
+    for (const { wait } of this.#waits.values()) this.#finish(wait, 'pending');
+  }
+
+  #track(wait: Wait, batches: readonly Tracked[]): void {
+    for (const { id, target } of batches) {
+      wait.ids.add(id);
+      this.#waits.set(id, { target, wait });
+    }
+  }
+
+  #finish(wait: Wait, delivery: Delivery): void {
+    wait.timer.cancel();
+    for (const id of wait.ids) this.#waits.delete(id);
+    wait.resolve(delivery);
+  }
+}

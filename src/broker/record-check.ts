@@ -1,0 +1,78 @@
+/**
+ * The admission check for records, whichever way they come in: appended, delayed, prepared or scheduled. Records that
+ * are stored now and appended later get every check now, while their sender can still be told.
+ *
+ * What depends on the state of a partition, such as a closed stream or a producer's sequence, is checked by its leader.
+ */
+import type { Route } from '../node/index.ts';
+import { crc32c, misplacedIn } from '../partition/index.ts';
+import {
+  type BatchHeader,
+  checkProducedBatch,
+  decodeRecords,
+  LogError,
+  type NewRecord,
+  visitKeys,
+} from '../protocol/index.ts';
+import { expectWriter } from './mirrored-topic.ts';
+
+export interface BatchLimits {
+  readonly batchBytesMax: number;
+}
+
+/**
+ * Checks a record that the node itself encodes into a batch. Clients that send batches check their own records.
+ * @throws LogError TOO_LARGE
+ */
+export function checkRecordSize({ key, value, headers = [] }: NewRecord, recordBytesMax: number): void {
+  let actualBytes = value.byteLength + (key?.byteLength ?? 0);
+  for (const header of headers) actualBytes += Buffer.byteLength(header.key) + header.value.byteLength;
+  if (actualBytes <= recordBytesMax) return;
+  throw new LogError('TOO_LARGE', `a record of ${actualBytes} bytes is over the limit of ${recordBytesMax}`, {
+    details: { limitBytes: recordBytesMax, actualBytes },
+  });
+}
+
+/**
+ * Checks a batch that is appended now.
+ * @param mirrorEpoch The epoch of the mirror that writes. Undefined: the writer is not a mirror.
+ * @throws LogError FORBIDDEN, PRODUCER_FENCED, TOO_LARGE, CRC, INVALID
+ */
+export function checkBatch(route: Route, batch: Uint8Array, limits: BatchLimits, mirrorEpoch?: number): BatchHeader {
+  expectWriter(route.topic, mirrorEpoch);
+  const header = checkProducedBatch(batch, limits, crc32c);
+  if (route.topic.compaction !== undefined) expectKeys(route, batch);
+  return header;
+}
+
+/**
+ * Checks a batch that is appended later: as checkBatch(), and for what the partition's leader would refuse by then.
+ * @throws LogError FORBIDDEN, TOO_LARGE, CRC, INVALID
+ */
+export function checkDeferredBatch(route: Route, batch: Uint8Array, limits: BatchLimits): BatchHeader {
+  const header = checkBatch(route, batch, limits);
+  // Delivery decodes the records, so a batch that cannot be decoded would never leave.
+  decodeRecords(batch);
+  if (route.topic.streams === true) expectInPlace(route, batch);
+  return header;
+}
+
+/** Compaction keeps the latest record of each key, so a record without a key would be kept forever. */
+export function expectKeys(route: Route, batch: Uint8Array): void {
+  let keyless = 0;
+  visitKeys(batch, ({ key }) => {
+    if (key === undefined) keyless += 1;
+  });
+  if (keyless === 0) return;
+  const what = `Topic "${route.topic.name}" is compacted: every record needs a key, and ${keyless} of these have none.`;
+  throw new LogError('INVALID', what, { details: { topic: route.topic.name } });
+}
+
+/** A record in another partition than its stream would be in no stream. */
+function expectInPlace({ topic, partition: { partition } }: Route, batch: Uint8Array): void {
+  const misplaced = misplacedIn(batch, { partition, partitions: topic.partitions.length });
+  if (misplaced === undefined) return;
+  const details = { topic: topic.name, partition: misplaced.partition };
+  const what = `A record belongs to partition ${details.partition} of topic "${topic.name}", where its stream is.`;
+  throw new LogError('INVALID', `${what} Let the key choose the partition.`, { details });
+}
