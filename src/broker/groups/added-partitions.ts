@@ -31,7 +31,10 @@ export class AddedPartitions {
   readonly #nowMs: () => number;
   /** By topic id. */
   readonly #waiting = new Map<number, Waiting>();
-  /** By topic id: how many partitions may be divided, although some have no grant yet. */
+  /**
+   * How many partitions may be assigned, by topic id. Grants alone do not tell: new partitions have none yet, and a
+   * partition without a saved position loses its grant with its consumer.
+   */
   readonly #begun = new Map<number, number>();
 
   constructor(topics: KnownTopics, nowMs: () => number) {
@@ -53,6 +56,7 @@ export class AddedPartitions {
     // A group that begins with the topic has all of it.
     if (divided === 0) return to;
     const from = Math.min(to, Math.max(divided, this.#begun.get(topicId) ?? 0));
+    this.#begun.set(topicId, Math.max(from, this.#begun.get(topicId) ?? 0));
     if (from < to && !this.#waiting.has(topicId)) {
       this.#waiting.set(topicId, { from, to, sinceMs: this.#nowMs(), nextLookMs: 0, tails: undefined });
     }

@@ -65,6 +65,19 @@ describe('partitions that are added', () => {
     expect(await owned(one)).toEqual([0, 1, 2]);
   });
 
+  test('do not hold back an earlier partition whose consumer left without saving a position', async () => {
+    const one = led({ partitions: 2 });
+    await one.joined('a', ALIVE);
+    const { rows } = await one.wait(one.sync('a', ALIVE));
+    await one.joined('b', { sessionMs: 3_000 });
+    await one.wait(one.sync('a', { ...ALIVE, released: [rows[1]!] }));
+    expect(await owned(one)).toEqual([0]);
+    one.topics.tails = [0, 5, 0];
+    one.topics.set(TOPIC, 3);
+    await one.time.advance(5_000);
+    expect(await owned(one)).toEqual([0, 1]);
+  });
+
   test('wait with another leader too, and while one of the earlier ones does not answer', async () => {
     const { one, handle } = await grown();
     one.topics.tails = [undefined, 1, 0];
