@@ -9,7 +9,7 @@ import {
   partitionOfKey,
   type StreamInfo,
 } from '../../src/protocol/index.ts';
-import { failure, started, THREE } from './support/clients.ts';
+import { failure, PRODUCER, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
 
@@ -71,6 +71,40 @@ class Chats {
     }
   }
 }
+
+describe('the new records of a partly repeated batch', () => {
+  async function afterFirstRecord() {
+    const chats = await Chats.made();
+    const { cluster } = chats;
+    const producer = { id: PRODUCER, epoch: 0, sequence: 0 };
+    const request = { topic: { name: 'chats' }, partition: 0, producer, redirect: false };
+    const send = (values: readonly string[], ifVersion?: 'new') => {
+      const batch = batchOf(values.map((value) => ['run', value]));
+      return cluster.wait(cluster.broker('n1').append({ ...request, batch, ifVersion }));
+    };
+    await send(['a'], 'new');
+    return { chats, send, other: (value: string) => cluster.wait(chats.append([['run', value]])) };
+  }
+
+  test('are refused by a closed stream, and named by their index in the whole batch', async () => {
+    const { chats, send, other } = await afterFirstRecord();
+    await other(CLOSE);
+    await expect(send(['a', 'b'])).rejects.toMatchObject({ code: 'CLOSED_STREAM', details: { records: '1' } });
+    expect(await chats.read('run')).toEqual(['a', '']);
+  });
+
+  test('conflict with a record that another writer has appended since', async () => {
+    const { send, other } = await afterFirstRecord();
+    await other('x');
+    await expect(send(['a', 'b'], 'new')).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
+  });
+
+  test('do not conflict with the repeated records', async () => {
+    const { chats, send } = await afterFirstRecord();
+    await send(['a', 'b'], 'new');
+    expect(await chats.read('run')).toEqual(['a', 'b']);
+  });
+});
 
 describe('a stream', () => {
   test('has the records of its key, on every node, over files and restarts', async () => {

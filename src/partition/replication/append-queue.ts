@@ -182,7 +182,7 @@ export class AppendQueue {
       case 'gap':
         return refused(verdict);
       case 'known':
-        if (verdict.knownCount < count) return restOf(append, producer, verdict);
+        if (verdict.knownCount < count) return this.#allowedRemainder(append, producer, verdict);
         this.#answerDuplicate(append, producer, verdict);
         return undefined;
       default:
@@ -201,8 +201,19 @@ export class AppendQueue {
     return this.#parts.streams.followed !== undefined && endsStreams(batch);
   }
 
-  /** The append, unless a stream does not take it; then it is settled, or will be. */
-  #allowedByStreams(append: QueuedBatch): QueuedBatch | undefined {
+  /** The new records of a partly repeated batch pass the same checks as any other batch. */
+  #allowedRemainder(append: QueuedBatch, producer: ProducerTuple, known: KnownVerdict): QueuedBatch | undefined {
+    const remainder = remainderOf(append, producer, known);
+    const knownFrom = known.found?.baseOffset;
+    const lastKnown = knownFrom === undefined ? undefined : knownFrom + known.knownCount - 1;
+    return remainder && this.#allowedByStreams(remainder, lastKnown);
+  }
+
+  /**
+   * The append, unless a stream does not take it; then it is settled, or will be.
+   * @param ownVersion The offset of the batch's last repeated record. A batch does not conflict with its own records.
+   */
+  #allowedByStreams(append: QueuedBatch, ownVersion?: number): QueuedBatch | undefined {
     const { streams, state, pending, isLeading } = this.#parts;
     const place = append.isAnywhere === true ? undefined : this.#parts.streamPlace();
     if (place === 'unknown') {
@@ -221,6 +232,7 @@ export class AppendQueue {
     const refused = streams.followed && refusalOf(streams.followed, append.batch, state.logStart, append.ifVersion);
     if (refused === undefined) return append;
     const { refusal, by } = refused;
+    if (refusal.kind === 'version' && ownVersion !== undefined && refusal.actual === ownVersion) return append;
     // A deposed leader does not know what became of the stream since.
     const refuse = async (): Promise<void> => append.settle((await isLeading()) ? refusal : { kind: 'not-leader' });
     const holding = by === undefined || by < state.highWatermark ? undefined : pending.holding(by);
@@ -268,7 +280,7 @@ function placeIn(header: EntryHeader | undefined, sequence: number): KnownRecord
  * The records of a batch that are not in the log yet, as a batch of their own. The others lie before them, so they are
  * committed with them.
  */
-function restOf(
+function remainderOf(
   append: QueuedBatch,
   producer: ProducerTuple,
   { knownCount, found }: KnownVerdict,
@@ -284,13 +296,14 @@ function restOf(
     return undefined;
   }
   return {
-    kind: 'batch',
+    ...append,
     batch,
     header: readBatchHeader(batch),
     producer: { ...producer, sequence: producer.sequence + knownCount },
     settle: (outcome) => {
       if (outcome.kind !== 'appended') {
-        settle(outcome);
+        // A refusal names records by their index in the batch that the producer sent.
+        settle('at' in outcome ? { ...outcome, at: outcome.at.map((index) => index + knownCount) } : outcome);
         return;
       }
       const newOffset = outcome.baseOffset!;
