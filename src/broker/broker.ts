@@ -231,7 +231,7 @@ export class Broker {
     const removalClock = new RemovalClock(removal.env.clock);
     this.#groups = new Groups({ ...onTopics, removalClock });
     this.#relays = new Relays({ ...onTopics, produce: this.#produce, fetch: this.#fetch, batchBytesMax });
-    this.#streams = new Streams({ nodeId, env, peers, host, routes, levels, produce: this.#produce });
+    this.#streams = new Streams({ ...onTopics, levels, produce: this.#produce });
     this.#queues = new Queues({ ...onTopics, relays: this.#relays, streams: this.#streams, removalClock });
     this.#outboxes = new Outboxes({ ...onTopics, shedding });
     const ofLater = { produce: this.#produce, admission, shedding, batchBytesMax, outboxes: this.#outboxes };

@@ -6,16 +6,17 @@
  * any more: another one may lead before the topic is switched. A topic may have more records than one request has time
  * for: the next one goes on there.
  *
- * One case is left. A replica that is down in the last round, which takes seconds at most, may be started and lead
- * before it knows the switched topic. Only an entry in the log of each partition, in front of the check, would reach
- * every later leader. Once the log says that the topic has streams, the leader needs no notice (partition.ts).
+ * An entry in the log announces the check to every later leader. Below feature level 10 there is only a notice to the
+ * replicas that are up: one that is down in the last round may start and lead before it knows the switched topic. Once
+ * the log says that the topic has streams, the leader needs neither (partition.ts).
  */
 import { ask, type Peers } from '../cluster/index.ts';
 import type { Clock, Env } from '../env.ts';
 import { type Host, type ReadLevels, waitApplied } from '../node/index.ts';
-import { misplacedIn, type Partition } from '../partition/index.ts';
+import { KEY_CHECK_MS, misplacedIn, type Partition } from '../partition/index.ts';
 import { LogError, readBatchHeader } from '../protocol/index.ts';
 import { unreadable } from './relay/letters.ts';
+import type { Topics } from './topics.ts';
 
 /** What a leader found in one piece of its log. */
 export interface CheckedKeys {
@@ -32,20 +33,16 @@ export interface KeyCheckParts {
   readonly peers: Pick<Peers, 'call' | 'list'>;
   readonly host: Host;
   readonly levels: ReadLevels;
+  readonly topics: Pick<Topics, 'tryRaiseLevel'>;
 }
 
 const PIECE_BYTES = 4 * 1024 * 1024;
-/** How long a replica expects the topic to get streams, after each piece. */
-const EXPECTED_MS = 60_000;
+/** The feature level of the entry that announces a check. */
+const ANNOUNCEMENT_LEVEL = 10;
 /** The last round over all partitions takes at most as long: then every replica still expects streams behind it. */
-const LAST_ROUND_MS: number = EXPECTED_MS / 4;
+const LAST_ROUND_MS: number = KEY_CHECK_MS / 4;
 const NOTICE_MS = 2_000;
 const COMMIT_MS = 5_000;
-
-/** A replica takes no record in the wrong partition for a while, should it lead. */
-export function expectStreams(partition: Partition): void {
-  partition.expectStreams(EXPECTED_MS);
-}
 
 /** At the leader of a partition. */
 export async function checkKeys(parts: KeyCheckParts, partition: Partition, from: number): Promise<CheckedKeys> {
@@ -53,7 +50,11 @@ export async function checkKeys(parts: KeyCheckParts, partition: Partition, from
   const { groupId } = partition;
   const place = host.catalog.streamPlaceOf(groupId, true);
   if (place === undefined) throw new LogError('NOT_LEADER');
-  expectStreams(partition);
+  partition.expectStreams();
+  if (await parts.topics.tryRaiseLevel(ANNOUNCEMENT_LEVEL)) {
+    const { kind } = await partition.announceKeyCheck();
+    if (kind !== 'appended') throw new LogError(kind === 'full' ? 'STORAGE_FULL' : 'NOT_LEADER');
+  }
   await notifyReplicas(parts, groupId);
   // Whoever leads after this one was notified, or is down.
   await levels.readIndexHere({ groupId, mayLease: false });

@@ -31,17 +31,19 @@ import {
   TRIM_HEADER,
 } from '../protocol/index.ts';
 import type { Caller } from './api.ts';
-import { checkKeys, expectStreams, KeyCheck } from './key-check.ts';
+import { checkKeys, KeyCheck } from './key-check.ts';
 import { LeaderRequests, type LeaderRequestsParts, REQUEST_MS, type SendOptions } from './leader-requests.ts';
 import { notIndexed, type Produce, withoutStreams } from './produce.ts';
 import { endMsOf, hidingMarker, isOver } from './stream-ends.ts';
 import { listStreams, STREAMS_PER_PAGE } from './stream-lists.ts';
+import type { Topics } from './topics.ts';
 
 export interface StreamsParts extends LeaderRequestsParts {
   readonly peers: Pick<Peers, 'call' | 'list'>;
   readonly host: Host;
   readonly levels: ReadLevels;
   readonly produce: Produce;
+  readonly topics: Pick<Topics, 'tryRaiseLevel'>;
 }
 
 type Ends = CallTypes['streamEnds'];
@@ -89,7 +91,7 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
     } = head;
     const partition = this.#parts.host.get(groupId);
     if (partition !== undefined && head.isExpected === true) {
-      expectStreams(partition);
+      partition.expectStreams();
       return encodeCall({});
     }
     if (partition?.isReadyLeader !== true) throw new LogError('NOT_LEADER');

@@ -37,6 +37,7 @@ import { type PartitionStatus, statusOf } from './status.ts';
 import { Eraser } from './streams/eraser.ts';
 import type { LogStreams } from './streams/log-streams.ts';
 import type { StreamIndex, StreamsSize } from './streams/stream-index.ts';
+import { KEY_CHECK_MS } from './streams/stream-place.ts';
 import { endsStreams } from './streams/stream-records.ts';
 
 export class Partition implements Replica {
@@ -169,7 +170,8 @@ export class Partition implements Replica {
       isMajorityFull: () => eligibility.isMajorityFull,
       streamPlace: () => {
         if (options.streamPlace === undefined) return undefined;
-        const place = options.streamPlace(clock.monotonicMs() < this.#switchingUntilMs);
+        const isSwitching = clock.monotonicMs() < this.#switchingUntilMs || streams.hasKeyCheckAt(clock.nowMs());
+        const place = options.streamPlace(isSwitching);
         // By its log the topic has streams: the catalog of this node is behind, and may lack partitions too.
         return place ?? (streams.followed && 'unknown');
       },
@@ -275,8 +277,13 @@ export class Partition implements Replica {
   }
 
   /** Takes no records into partitions where their streams will not be, for a while. */
-  expectStreams(forMs: number): void {
-    this.#switchingUntilMs = this.#clock.monotonicMs() + forMs;
+  expectStreams(): void {
+    this.#switchingUntilMs = this.#clock.monotonicMs() + KEY_CHECK_MS;
+  }
+
+  /** Leader: makes every later leader expect streams too, even one that is down now. Needs feature level 10. */
+  announceKeyCheck(): Promise<AppendOutcome> {
+    return this.#proposeControl(encodeControl({ kind: 'key-check' }), false);
   }
 
   /** Leader: begins the streams of a topic that was switched, by an entry of the log. Once is enough. */

@@ -225,6 +225,34 @@ describe('while the keys of a topic are checked', () => {
     expect(outcome).toMatchObject({ code: 'INVALID' });
   });
 
+  test.each([
+    ['their log', false],
+    ['a snapshot', true],
+  ])('replicas that restart learn of the check from %s, and forget it after a minute', async (_, hasSnapshot) => {
+    const { cluster, check } = await madeTopic();
+    await cluster.wait(check());
+    if (hasSnapshot) {
+      await cluster.time.advance(100);
+      for (const id of THREE)
+        await cluster.wait(cluster.broker(id).run('takeSnapshot', { topic: TOPIC, partition: 0 }));
+    }
+    for (const id of THREE) await cluster.crash(id);
+    for (const id of THREE) await cluster.start(id);
+    await cluster.ready();
+    expect(await failure(append(cluster, [{ stream: misplaced }]))).toMatchObject({ code: 'INVALID' });
+    await cluster.time.advance(61_000);
+    expect(await append(cluster, [{ stream: misplaced }])).toMatchObject({ baseOffset: 0 });
+  });
+
+  test('a node that is down keeps the feature level where it is, and the topic is switched', async () => {
+    const { cluster } = await madeTopic();
+    await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'other', streams: true }));
+    await cluster.crash('n3');
+    await cluster.time.advance(5_000);
+    await enable(cluster);
+    expect(cluster.broker('n1').cluster().featureLevel).toBe(5);
+  });
+
   test('a record counts that was taken before, and is not committed yet', async () => {
     const { cluster, leader, check } = await madeTopic();
     const untilMs = cluster.time.nowMs + 50;

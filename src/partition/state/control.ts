@@ -7,6 +7,7 @@
  *   {"v":1,"kind":"trim","before":1234}
  *   {"v":1,"kind":"compacted","before":1234}
  *   {"v":1,"kind":"rejoin","node":"n2","marker":"9f..."}
+ *   {"v":1,"kind":"key-check"}
  *   {"v":1,"kind":"streams"}
  *   {"v":1,"kind":"machine","command":{...}}
  *
@@ -33,6 +34,8 @@ export type Control =
   | { readonly kind: 'rejoin'; readonly node: string; readonly marker: string }
   /** Every replica has compacted its log below `before`: old tombstones there may be removed. */
   | { readonly kind: 'compacted'; readonly before: number }
+  /** The topic is about to be switched to streams, and its keys are being checked. Needs feature level 10. */
+  | { readonly kind: 'key-check' }
   /** The topic was switched to streams: markers count from here on. Only the first one has an effect. */
   | { readonly kind: 'streams' }
   | { readonly kind: 'machine'; readonly command: unknown }
@@ -50,6 +53,12 @@ export function encodeControl(control: Control): Uint8Array {
 }
 
 const STREAMS: Uint8Array = encodeControl({ kind: 'streams' });
+const KEY_CHECK: Uint8Array = encodeControl({ kind: 'key-check' });
+
+/** Whether an entry announces a key check, also before it is committed. */
+export function announcesKeyCheck({ header, payload }: Pick<LogEntry, 'header' | 'payload'>): boolean {
+  return header.kind === 'control' && Buffer.compare(payload, KEY_CHECK) === 0;
+}
 
 /** Whether an entry begins the streams of its log, also before it is committed. */
 export function beginsStreams({ header, payload }: Pick<LogEntry, 'header' | 'payload'>): boolean {
@@ -65,7 +74,7 @@ export function decodeControl(payload: Uint8Array): Control {
   const { kind, before, node, marker, command } = fieldsOf(payload, 'a control entry');
   if ((kind === 'trim' || kind === 'compacted') && isOffset(before)) return { kind, before };
   if (kind === 'rejoin' && typeof node === 'string' && typeof marker === 'string') return { kind, node, marker };
-  if (kind === 'streams') return { kind };
+  if (kind === 'streams' || kind === 'key-check') return { kind };
   if (kind === 'machine') return { kind, command };
   throw new UnsupportedEntry(`a control entry of kind ${String(kind)}`);
 }

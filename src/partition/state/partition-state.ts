@@ -8,7 +8,7 @@
  *
  * Version 1 has no "compacted by all", which is 0 then. Version 3 means that a state machine other than the catalog has
  * state. The first release would ignore that state, so it has to stop at the version. Only version 4 has "streams
- * from": the topic was switched to streams.
+ * from": the topic was switched to streams. In its place, version 5 has the time of a key check before such a switch.
  */
 import assert from 'node:assert';
 import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
@@ -26,6 +26,7 @@ const FIRST = 1;
 const COMPACTED = 2;
 const WITH_MACHINE = 3;
 const SWITCHED = 4;
+const KEYS_CHECKED = 5;
 const NO_BYTES = new Uint8Array(0);
 const BLOB_LENGTH_BYTES = 4;
 
@@ -34,6 +35,7 @@ interface StateHead {
   readonly logStart: Offset;
   readonly compactedByAll: Offset;
   readonly streamsFrom: Offset | undefined;
+  readonly keyCheckAtMs: number | undefined;
   readonly membership: Membership | undefined;
 }
 
@@ -53,6 +55,7 @@ export class PartitionState {
   /** Every replica has compacted its log below this offset. Never decreases. */
   #compactedByAll: Offset = 0;
   #streamsFrom: Offset | undefined;
+  #keyCheckAtMs: number | undefined;
   #appliedIndex: LogIndex = 0;
   #membership: Membership | undefined;
   /**
@@ -86,6 +89,11 @@ export class PartitionState {
   /** Markers of streams count from there on. Undefined: no entry of the log began streams. */
   get streamsFrom(): Offset | undefined {
     return this.#streamsFrom;
+  }
+
+  /** The append time of the last entry that announced a key check. Undefined: none, or the streams have begun. */
+  get keyCheckAtMs(): number | undefined {
+    return this.#keyCheckAtMs;
   }
 
   get appliedIndex(): LogIndex {
@@ -149,6 +157,11 @@ export class PartitionState {
     }
     if (control.kind === 'streams') {
       this.#streamsFrom ??= this.#highWatermark;
+      this.#keyCheckAtMs = undefined;
+      return undefined;
+    }
+    if (control.kind === 'key-check') {
+      if (this.#streamsFrom === undefined) this.#keyCheckAtMs = header.appendTimeMs;
       return undefined;
     }
     if (control.kind === 'machine') return this.#machine?.apply(control.command, header);
@@ -171,7 +184,7 @@ export class PartitionState {
   /** The current state, to be encoded over as many turns as needed. Later entries do not change it. */
   freeze(): FrozenState {
     const [logStart, compactedByAll, membership] = [this.#logStart, this.#compactedByAll, this.#membership];
-    const streamsFrom = this.#streamsFrom;
+    const [streamsFrom, keyCheckAtMs] = [this.#streamsFrom, this.#keyCheckAtMs];
     const producers = this.producers.freeze();
     const frozen = this.#machine?.freeze();
     const isKnownToAll = this.#machine?.isOfFirstRelease === true;
@@ -180,12 +193,14 @@ export class PartitionState {
         const machine = frozen === undefined ? NO_BYTES : yield* frozen.encode();
         const isNews = machine.length > 0 && !isKnownToAll;
         const withoutStreams = isNews ? WITH_MACHINE : compactedByAll > 0 ? COMPACTED : FIRST;
-        const version = streamsFrom === undefined ? withoutStreams : SWITCHED;
+        const beforeSwitch = keyCheckAtMs === undefined ? withoutStreams : KEYS_CHECKED;
+        const version = streamsFrom === undefined ? beforeSwitch : SWITCHED;
         const head = new ByteWriter();
         head.u8(version);
         head.u53(logStart);
         if (version !== FIRST) head.u53(compactedByAll);
         if (streamsFrom !== undefined) head.u53(streamsFrom);
+        if (keyCheckAtMs !== undefined) head.u53(keyCheckAtMs);
         head.text(membership === undefined ? '' : JSON.stringify(membership));
         const start = head.finish();
         // With the exact size, since a writer that grows copies megabytes at once.
@@ -217,6 +232,7 @@ export class PartitionState {
     this.#logStart = decoded.logStart;
     this.#compactedByAll = decoded.compactedByAll;
     this.#streamsFrom = decoded.streamsFrom;
+    this.#keyCheckAtMs = decoded.keyCheckAtMs;
     this.#membership = decoded.membership;
     this.producers.adopt(decoded.producers);
     decoded.restoreMachine?.();
@@ -228,16 +244,18 @@ export class PartitionState {
 /** The fields before the producer table, of any version. */
 function readHead(reader: ByteReader): StateHead {
   const version = reader.u8();
-  if (version < FIRST || version > SWITCHED) throw new UnsupportedEntry(`a snapshot state of version ${version}`);
+  if (version < FIRST || version > KEYS_CHECKED) throw new UnsupportedEntry(`a snapshot state of version ${version}`);
   const logStart = reader.u53();
   const compactedByAll = version === FIRST ? 0 : reader.u53();
   const streamsFrom = version === SWITCHED ? reader.u53() : undefined;
+  const keyCheckAtMs = version === KEYS_CHECKED ? reader.u53() : undefined;
   const membership = reader.text();
   return {
     version,
     logStart,
     compactedByAll,
     streamsFrom,
+    keyCheckAtMs,
     membership: membership === '' ? undefined : parseMembershipText(membership),
   };
 }

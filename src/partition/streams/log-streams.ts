@@ -11,17 +11,21 @@
  */
 import { isStorageError, type Log, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import type { Env, TimerHandle } from '../../env.ts';
-import { beginsStreams } from '../state/control.ts';
+import { announcesKeyCheck, beginsStreams } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { PendingEntries, PendingEntry } from '../state/pending-entries.ts';
 import type { HashSecret } from './key-hash.ts';
 import { indexOf, type LogReadParts, readLog } from './opening.ts';
 import { PlaceFiles, type PlaceFilesParts } from './place-files.ts';
 import { StreamIndex, type StreamIndexSize } from './stream-index.ts';
+import { KEY_CHECK_MS } from './stream-place.ts';
 
 export interface LogStreamsParts extends LogReadParts {
   readonly log: Log;
-  readonly state: Pick<PartitionState, 'logStart' | 'highWatermark' | 'streamsFrom' | 'compactedByAll'>;
+  readonly state: Pick<
+    PartitionState,
+    'logStart' | 'highWatermark' | 'streamsFrom' | 'keyCheckAtMs' | 'compactedByAll'
+  >;
   readonly env: Env;
   /** See PlaceFiles. */
   readonly span: number;
@@ -55,11 +59,14 @@ export class LogStreams {
   #seen: Offset = 0;
   /** What was deleted below it was gone from all replicas at that time. */
   #erased = { before: 0, sinceMs: 0 };
+  /** The append time of a key check that is announced in the log, and perhaps not applied yet. */
+  #keyCheckAtMs: number | undefined;
 
   /** @param pending What is in the log and not applied. */
   static async open(parts: LogStreamsParts, pending: PendingEntries): Promise<LogStreams> {
     const streams = new LogStreams(parts);
     const begin = parts.state.streamsFrom === undefined ? pending.find(beginsStreams) : undefined;
+    streams.#keyCheckAtMs = pending.find(announcesKeyCheck)?.header.appendTimeMs;
     await streams.#open(begin);
     return streams;
   }
@@ -157,10 +164,16 @@ export class LogStreams {
     else if (isFull && this.#made !== undefined) this.#isTooLarge = true;
   }
 
+  /** Whether the log announced a key check within KEY_CHECK_MS of this time. Append times can lie in the future. */
+  hasKeyCheckAt(nowMs: number): boolean {
+    return isRecent(this.#keyCheckAtMs, nowMs) || isRecent(this.#parts.state.keyCheckAtMs, nowMs);
+  }
+
   /** An entry was appended to the log. */
   appended(entry: Pick<PendingEntry, 'header' | 'payload'>): void {
     const { header, payload } = entry;
     if (header.kind === 'batch') this.#index?.append(payload);
+    else if (announcesKeyCheck(entry)) this.#keyCheckAtMs = header.appendTimeMs;
     else if (this.#index === undefined && beginsStreams(entry)) {
       this.#begunAt = header.index;
       this.#index = this.#emptyIndex(header.baseOffset);
@@ -316,4 +329,8 @@ export class LogStreams {
     await this.#work;
     await this.#index?.close();
   }
+}
+
+function isRecent(atMs: number | undefined, nowMs: number): boolean {
+  return atMs !== undefined && Math.abs(nowMs - atMs) < KEY_CHECK_MS;
 }

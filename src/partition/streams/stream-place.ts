@@ -5,6 +5,9 @@
 import { partitionOfKey } from '../../protocol/index.ts';
 import { isStreamName, visitWhole } from './stream-records.ts';
 
+/** How long a replica refuses misplaced records after it has learned of a key check. */
+export const KEY_CHECK_MS = 60_000;
+
 /** A partition of a topic with streams. */
 export interface StreamPlace {
   readonly partition: number;
