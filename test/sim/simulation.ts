@@ -7,7 +7,7 @@
 import { type Counts, describeAnomalies, judge, Recorder } from '../../bin/crash-lab/history/index.ts';
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
 import { Prng } from '../raft/support/prng.ts';
-import { type ClientWorld, SimClient } from './clients/client-world.ts';
+import { type ClientWorld, type PlatformChange, SimClient } from './clients/client-world.ts';
 import type { DirectChanges } from './clients/direct-changes.ts';
 import { startInProcessClients } from './clients/in-process.ts';
 import { changeMembers, type Machines, machinesOf } from './clients/member-changes.ts';
@@ -149,7 +149,7 @@ class Simulation {
         logged: this.#logged,
         kinds: plan.kinds,
         view: () => this.view,
-        newClient: (name) => this.#newClient(name, random),
+        newClient: (name, change) => this.#newClient(name, random, change),
         fail: (error) => this.#failed(error),
       }),
     }));
@@ -320,9 +320,9 @@ class Simulation {
     });
   }
 
-  #newClient(name: string, random: Prng): SimClient {
+  #newClient(name: string, random: Prng, change?: PlatformChange): SimClient {
     if (!this.#clientNames.includes(name)) this.#clientNames.push(name);
-    return new SimClient(this.#world, name, random.below(2 ** 31));
+    return new SimClient(this.#world, name, random.below(2 ** 31), change);
   }
 
   #schedule(fault: Fault, random: Prng): void {

@@ -28,18 +28,22 @@ export interface ClientWorld {
   readonly done: Record<string, number>;
 }
 
+/** Replaces parts of the platform of a client, such as its clock. */
+export type PlatformChange = (process: SimProcess) => Partial<Platform>;
+
 export class SimClient {
   readonly world: ClientWorld;
   readonly process: SimProcess;
   readonly random: Prng;
   readonly sdk: Client;
 
-  constructor(world: ClientWorld, name: string, seed: number) {
+  constructor(world: ClientWorld, name: string, seed: number, change?: PlatformChange) {
     this.world = world;
     this.process = world.cluster.process(name);
     this.random = new Prng(seed);
     const servers = [...world.cluster.nodes.keys()].map((id) => `ws://${id}/v1/ws`);
-    this.sdk = createClient(platformOf(world.cluster, this.process), servers, {
+    const platform = { ...platformOf(world.cluster, this.process), ...change?.(this.process) };
+    this.sdk = createClient(platform, servers, {
       clientId: name,
       requestTimeoutMs: this.random.pick([1_000, 3_000, 10_000]),
       connectTimeoutMs: 1_000,
@@ -54,6 +58,17 @@ export class SimClient {
 
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.process.in(ms, 'timer', resolve));
+  }
+
+  /** Counts an effect for the report of the run. */
+  count(effect: string): void {
+    this.world.done[effect] = (this.world.done[effect] ?? 0) + 1;
+  }
+
+  /** Waits until the condition holds, for `ms` at most. */
+  async waitFor(condition: () => boolean, ms: number): Promise<void> {
+    const { scheduler } = this.process;
+    for (const endMs = scheduler.nowMs + ms; !condition() && scheduler.nowMs < endMs; ) await this.sleep(50);
   }
 
   /** Counts one operation of a client as an event of the run. */
@@ -84,4 +99,15 @@ export function failure(error: unknown): Answer {
   const { earliest } = error.details;
   if (error.code === 'TRIMMED' && earliest !== undefined) return { kind: 'trimmed', earliest };
   return { kind: 'failed', outcome: error.outcome, code: error.code };
+}
+
+/** Resolves with undefined if the call fails. @throws an error that is a defect. */
+export function orUndefined<T>(call: Promise<T>): Promise<T | undefined> {
+  return call.catch((error: unknown) => void failure(error));
+}
+
+/** Whether the call that failed with this error is known to have had no effect. @throws an error that is a defect. */
+export function isRefusal(error: unknown): boolean {
+  failure(error);
+  return LogError.is(error) && error.outcome === 'none';
 }

@@ -1,7 +1,7 @@
 /** A workload is the clients and the oracle of one feature. A seed switches it on beside everything else. */
 import type { BrokerOptions } from '../../../src/broker/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
-import type { SimClient } from '../clients/client-world.ts';
+import type { PlatformChange, SimClient } from '../clients/client-world.ts';
 import type { LoggedRecords } from '../invariants/logged-records.ts';
 import type { Invariant, View } from '../invariants/view.ts';
 
@@ -26,7 +26,7 @@ export interface WorkloadContext {
   /** Not available while create() runs. */
   view(): View;
   /** Starts another client process, which the workload has to close or end. */
-  newClient(name: string): SimClient;
+  newClient(name: string, change?: PlatformChange): SimClient;
   /** Ends the run with this error. For callbacks whose errors the client library would catch. */
   fail(error: unknown): void;
 }

@@ -91,6 +91,8 @@ export class SimCluster {
   forge: ((from: string, to: string, groupId: number, bytes: Uint8Array) => Uint8Array) | undefined;
   /** Whether this machine may lose its unflushed data now; otherwise a power cut only kills its process. */
   mayLosePower: (node: SimNode) => boolean = () => true;
+  /** Options that an operator has changed during the run. A node gets them at its next start. */
+  reconfigured: Partial<BrokerOptions> = {};
   readonly #random: Prng;
   readonly #events: ClusterEvents;
   readonly #settings: ClusterSettings;
@@ -414,6 +416,7 @@ export class SimCluster {
       // Short ranges, so that many of them move to files.
       streamSpan: 64,
       ...this.#settings.broker,
+      ...this.reconfigured,
     };
   }
 }
