@@ -96,9 +96,9 @@ export interface JobFilter {
   readonly count?: number;
   /** Those whose reason has this text. */
   readonly reason?: string;
-  /** Those that are dead for longer, ms. */
+  /** Jobs that have been dead for longer than this, in ms. Refused for jobs in other states. */
   readonly olderThanMs?: number;
-  /** Those that are dead for less time, ms. */
+  /** Jobs that have been dead for less than this, in ms. Refused for jobs in other states. */
   readonly newerThanMs?: number;
 }
 

@@ -21,6 +21,7 @@ import { readDeadLetter } from '../relay/letters.ts';
 import type { Relays } from '../relay/relays.ts';
 import type { Streams } from '../streams.ts';
 import { expectQueue } from './settings.ts';
+import { checkAgeFilter, hasAgeFilter } from './steering.ts';
 
 export interface JobOperationsParts {
   readonly env: Env;
@@ -82,7 +83,9 @@ export class JobOperations {
     if (state === undefined && fields.job === undefined) {
       throw new LogError('INVALID', 'Name a job, or the state of the jobs that are to be dropped.');
     }
-    return await this.#steerAll(topic, fields, { state });
+    checkAgeFilter(fields, state);
+    // A leader of 0.3.0 would take a job that is not dead for zero seconds old.
+    return await this.#steerAll(topic, fields, { state: hasAgeFilter(fields) ? 'dead' : state });
   }
 
   async list(fields: FieldsOf<'listJobs'>): Promise<JobList> {
@@ -207,8 +210,9 @@ export class JobOperations {
       const [answer] = await asked.catch((error: unknown) => {
         if (records === 0 || !LogError.is(error) || error.outcome !== 'none') throw error;
         // The error would deny the changes in the partitions before. The next request gets it.
-        return [{ records: 0, next: from }];
+        return [{ records: 0, next: from, state: undefined }];
       });
+      if (wanted.to === undefined && fields.state === undefined) checkAgeFilter(fields, answer?.state);
       records += answer?.records ?? 0;
       if (one !== undefined || records >= count) break;
       if (answer?.next !== undefined)

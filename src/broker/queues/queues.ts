@@ -11,6 +11,7 @@ import {
   COMMAND_TRAITS,
   encodeQueueCommand,
   JOBS_LEVEL,
+  type OffsetRange,
   type Queue,
   type Queues as QueueMachine,
   REDRIVE,
@@ -61,7 +62,7 @@ import { LostLetters } from './lost-letters.ts';
 import { QueueLeader, type TakeResult } from './queue-leader.ts';
 import type { Slots } from './rate.ts';
 import { changedSettings, differencesOf, expectQueue, newSettings, settingsOf } from './settings.ts';
-import { type Steered, steerJobs } from './steering.ts';
+import { hasAgeFilter, type Steered, steerJobs } from './steering.ts';
 
 export interface QueuesParts extends OnTopics {
   readonly relays: Relays;
@@ -328,6 +329,7 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     if (steer.state === 'dead' || steer.offset !== undefined) await this.#adopt(led, name);
     // The letter that is named may be among those that are being moved.
     if (steer.copy !== undefined) await leader.arrival(led.machine.get(name)?.routes.get(steer.copy.group)?.lot ?? []);
+    if (hasAgeFilter(steer) && steer.from === 0) await leader.arrival(leavingOf(led.machine.get(name)));
     return await steerJobs(
       {
         view: () => this.#viewOf(led, leader, name),
@@ -639,6 +641,12 @@ function rulesOf(queue: CatalogQueue | undefined, hasStreams: boolean): KeyRules
 
 function isLeaving({ leaving, routes }: Queue): boolean {
   return leaving.size > 0 || [...routes.values()].some(({ lot }) => lot !== undefined);
+}
+
+/** The rejected jobs whose dead letters have not been written yet. */
+function leavingOf(queue: Queue | undefined): readonly OffsetRange[] {
+  const leaving = [...(queue?.open ?? [])].filter(([, { reason }]) => reason !== undefined);
+  return leaving.map(([offset]) => ({ first: offset, last: offset }));
 }
 
 /** The first record that a queue gives out. */

@@ -1,7 +1,7 @@
-/** Changes of jobs that a person asks for, on the leader of their partition. */
+/** Selects the jobs that an operator drops or redrives, on the leader of their partition. */
 import type { FoundJob, SteeredJobs } from '../../cluster/index.ts';
-import type { Copy } from '../../machines/index.ts';
-import type { JobState } from '../../protocol/index.ts';
+import { type Copy, ERROR_CHARS_MAX } from '../../machines/index.ts';
+import { type JobState, LogError } from '../../protocol/index.ts';
 import { describe, type JobsView, jobsOf, stateOf } from './jobs.ts';
 
 export interface SteeringParts {
@@ -32,10 +32,12 @@ export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Prom
   const { offset, state, max } = wanted;
   if (offset !== undefined) {
     const is = stateOf(view(), offset);
+    checkAgeFilter(wanted, state ?? is);
     const isWanted = is !== undefined && (state === undefined || state === is);
     const isChanged = max > 0 && isWanted && (await fits(parts, wanted, describe(view(), offset, is)));
     return { records: isChanged ? await change([offset]) : 0, state: is };
   }
+  checkAgeFilter(wanted, state);
   const untilMs = monotonicMs() + STEER_MS;
   let [records, from] = [0, wanted.from];
   for (;;) {
@@ -46,7 +48,10 @@ export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Prom
       if (await fits(parts, wanted, job)) chosen.push(job.offset);
       from = job.offset + 1;
     }
-    if (chosen.length > 0) records += await change(chosen);
+    // A job may have changed its state while dead letters were read.
+    const current = view();
+    const unchanged = chosen.filter((offset) => stateOf(current, offset) === state);
+    if (unchanged.length > 0) records += await change(unchanged);
     const isAll = jobs.length < JOBS_AT_ONCE && from > (jobs.at(-1)?.offset ?? -1);
     if (isAll) return { records };
     if (records >= max || monotonicMs() >= untilMs) return { records, next: from };
@@ -54,15 +59,33 @@ export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Prom
   }
 }
 
+type AgeFilter = Pick<SteeredJobs, 'olderThanMs' | 'newerThanMs'>;
+
+export function hasAgeFilter({ olderThanMs, newerThanMs }: AgeFilter): boolean {
+  return olderThanMs !== undefined || newerThanMs !== undefined;
+}
+
+/** The age of a job is the time since it died, so jobs in other states have none. @throws LogError INVALID */
+export function checkAgeFilter(filter: AgeFilter, state: string | undefined): void {
+  if (!hasAgeFilter(filter) || state === undefined || state === 'dead') return;
+  const what = `An age filter selects dead jobs by the time since they died, and cannot select ${state} jobs.`;
+  throw new LogError('INVALID', `${what} Nothing was changed. Select them by id, reason or count.`);
+}
+
 async function fits({ view, reasonIn }: SteeringParts, wanted: SteeredJobs, job: FoundJob): Promise<boolean> {
   const { copy, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
-  const { nowMs } = view();
-  const ageMs = nowMs - (job.deadSinceMs ?? nowMs);
-  if (ageMs < olderThanMs || ageMs > newerThanMs) return false;
+  if (hasAgeFilter(wanted)) {
+    // The time of death is recorded when the dead letter has been written.
+    if (job.deadSinceMs === undefined) return false;
+    const ageMs = Math.max(0, view().nowMs - job.deadSinceMs);
+    if (ageMs < olderThanMs || ageMs > newerThanMs) return false;
+  }
   if (copy !== undefined && (copy.group !== job.copy?.group || (copy.offset ?? job.copy.offset) !== job.copy.offset)) {
     return false;
   }
-  if (reason === undefined) return true;
-  const text = job.error ?? (job.copy && (await reasonIn(job.copy)));
-  return text?.includes(reason) === true;
+  if (reason === undefined || job.error?.includes(reason) === true) return true;
+  // The queue keeps the start of recent errors only. The dead letter has the whole text.
+  const mayBeCut = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
+  if (job.copy === undefined || (job.error !== undefined && !mayBeCut)) return false;
+  return (await reasonIn(job.copy))?.includes(reason) === true;
 }

@@ -1,0 +1,73 @@
+/** The filters of dropJobs and redriveQueue in each job state, on simulated nodes. */
+import { afterEach, expect, test } from 'vitest';
+import { steerJobs } from '../../../src/broker/queues/steering.ts';
+import { Queue } from '../../../src/machines/queues/queue.ts';
+import type { JobInfo, JobList } from '../../../src/protocol/index.ts';
+import { A, take, withQueue } from '../queues/workers.ts';
+import { crashAll } from '../support/endings.ts';
+import type { SimCluster } from '../support/sim-cluster.ts';
+
+afterEach(crashAll);
+
+const run = (cluster: SimCluster, name: string, fields: object = {}): Promise<object> =>
+  cluster.wait(cluster.broker('n1').run(name, { topic: 'mails', queue: 'send', ...fields }));
+const jobsIn = async (cluster: SimCluster, state: string): Promise<readonly JobInfo[]> =>
+  ((await run(cluster, 'listJobs', { state })) as JobList).jobs;
+
+async function failNext(cluster: SimCluster, how: 'retry' | 'reject', reason: string): Promise<void> {
+  const { taken } = await cluster.wait(take(cluster, A, { max: 1 }));
+  await cluster.wait(take(cluster, A, { settle: taken.map((range) => ({ ...range, how, reason })), max: 0 }));
+}
+
+test('an age filter is refused for jobs that are not dead, and drops none', async () => {
+  const cluster = await withQueue(3, { backoffMs: [60_000], holdMs: 60_000 });
+  await failNext(cluster, 'retry', 'no route');
+  await cluster.wait(take(cluster, A, { max: 1 }));
+  for (const state of ['waiting', 'running', 'postponed']) {
+    const { job } = (await jobsIn(cluster, state))[0]!;
+    for (const age of [{ newerThanMs: 300_000 }, { olderThanMs: 1 }]) {
+      for (const which of [{ state }, { job }, { state, job }]) {
+        await expect(run(cluster, 'dropJobs', { ...which, ...age })).rejects.toMatchObject({ code: 'INVALID' });
+      }
+    }
+    expect(await jobsIn(cluster, state)).toMatchObject([{ job }]);
+  }
+});
+
+test('the leader refuses an age filter that a node of 0.3.0 has forwarded', async () => {
+  const parts = {
+    view: () => ({ queue: new Queue('send', 1, 0), tail: 5, nowMs: 0, nameOf: () => undefined }),
+    monotonicMs: () => 0,
+    change: async (offsets: readonly number[]) => offsets.length,
+    reasonIn: async () => undefined,
+    nextTurn: async () => {},
+  };
+  for (const which of [{ state: 'waiting' }, { offset: 1 }] as const) {
+    const steered = steerJobs(parts, { ...which, newerThanMs: 1_000, from: 0, max: 10 });
+    await expect(steered).rejects.toMatchObject({ code: 'INVALID' });
+  }
+});
+
+test('an age filter selects dead jobs by the time since they died', async () => {
+  const cluster = await withQueue(3);
+  await failNext(cluster, 'reject', 'old');
+  await failNext(cluster, 'reject', 'old');
+  await cluster.time.advance(10_000);
+  await failNext(cluster, 'reject', 'new');
+  expect(await run(cluster, 'dropJobs', { state: 'dead', newerThanMs: 5_000 })).toMatchObject({ records: 1 });
+  const { job } = (await jobsIn(cluster, 'dead'))[0]!;
+  expect(await run(cluster, 'dropJobs', { job, newerThanMs: 5_000 })).toMatchObject({ records: 0 });
+  expect(await run(cluster, 'dropJobs', { job, olderThanMs: 5_000 })).toMatchObject({ records: 1 });
+  expect(await jobsIn(cluster, 'dead')).toMatchObject([{ offset: 1 }]);
+});
+
+test('a reason is found in postponed jobs, and anywhere in the long error of a dead job', async () => {
+  const cluster = await withQueue(4, { backoffMs: [60_000] });
+  await failNext(cluster, 'reject', `${'x'.repeat(300)} timeout`);
+  await failNext(cluster, 'reject', 'x'.repeat(300));
+  await failNext(cluster, 'retry', 'timeout');
+  await cluster.time.advance(1_000);
+  for (const [state, records] of Object.entries({ dead: 1, postponed: 1, waiting: 0 })) {
+    expect(await run(cluster, 'dropJobs', { state, reason: 'timeout' })).toMatchObject({ records });
+  }
+});
