@@ -9,6 +9,7 @@ import {
   type CatalogQueue,
   type CatalogTopic,
   COMMAND_TRAITS,
+  EXPIRY_START_LEVEL,
   encodeQueueCommand,
   JOBS_LEVEL,
   type OffsetRange,
@@ -37,6 +38,7 @@ import {
   QUEUES_PER_TOPIC_MAX,
   type QueueInfo,
   type QueueOverview,
+  type QueueSettings,
   READ_BYTES_MAX,
   type ResultOf,
   splitBatches,
@@ -48,6 +50,7 @@ import { askAll, expectAppended, LeaderRequests, REQUEST_MS } from '../leader-re
 import { limitReached } from '../limit-reached.ts';
 import { expectWriter } from '../mirrored-topic.ts';
 import type { OnTopics } from '../on-topics.ts';
+import { queueVersionOf } from '../queue-versions.ts';
 import { readDeadLetter, recordIn } from '../relay/letters.ts';
 import type { Relays } from '../relay/relays.ts';
 import type { RemovalClock } from '../removal-clock.ts';
@@ -81,6 +84,8 @@ interface Led {
 }
 
 const NO_JOBS = { waiting: 0, running: 0, postponed: 0, dead: 0, oldestSeconds: 0, donePerSecond: 0 };
+/** Time limit of a change of settings, including the attempts that other changes have overtaken. */
+const CHANGE_MS = 10_000;
 /** For time slots, which are short. */
 const SLOTS_MS = 1_000;
 /** Between two attempts to store postponed jobs in a cluster with old nodes. */
@@ -176,10 +181,26 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
   }
 
   async createQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
-    const { topic: name, queue, firstOffsets } = fields;
+    const { topic: name, queue } = fields;
     const problem = nameProblem('queue', queue);
     if (problem !== undefined) throw new LogError('INVALID', problem);
     const settings = newSettings(fields);
+    const deadlineMs = this.#parts.env.clock.monotonicMs() + CHANGE_MS;
+    let created: QueueSettings | undefined;
+    do created = await this.#create(fields, settings, deadlineMs);
+    while (created === undefined);
+    if (created.deadLetters !== false) await this.#ensureDeadLetters(created.deadLetters);
+    // A service that starts needs the queue, not the state of each partition.
+    return await this.describeQueue({ topic: name, queue, partial: true });
+  }
+
+  /** @returns the settings of the queue, new or found; undefined if another caller has changed it meanwhile. */
+  async #create(
+    fields: FieldsOf<'createQueue'>,
+    settings: QueueSettings,
+    deadlineMs: number,
+  ): Promise<QueueSettings | undefined> {
+    const { topic: name, queue, firstOffsets } = fields;
     const topic = this.#parts.routes.topic({ name });
     if (topic.compaction !== undefined) {
       throw new LogError('INVALID', `Topic "${name}" is compacted: records that wait for a worker could be removed.`);
@@ -188,16 +209,14 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
       throw new LogError('INVALID', 'firstOffsets needs an offset for each partition.');
     }
     const known = this.find(name, queue);
-    if (known === undefined) {
-      this.#checkDeadLetters(settings.deadLetters);
-      await this.#clearAll(topic, queue);
-      await this.#raiseForFirst();
-      await this.#set(name, { ...settings, firstOffsets });
-    } else expectSame(known, fields);
-    const { deadLetters } = known ?? settings;
-    if (deadLetters !== false) await this.#ensureDeadLetters(deadLetters);
-    // A service that starts needs the queue, not the state of each partition.
-    return await this.describeQueue({ topic: name, queue, partial: true });
+    if (known !== undefined) {
+      expectSame(known, fields);
+      return known;
+    }
+    this.#checkDeadLetters(settings.deadLetters);
+    await this.#clearAll(topic, queue);
+    await this.#raiseForFirst();
+    return (await this.#set(topic, { ...settings, firstOffsets }, deadlineMs)) ? settings : undefined;
   }
 
   /** What createQueue() answers for a queue that exists, to a caller that may not change it. */
@@ -212,18 +231,33 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
   }
 
   async setQueue(fields: FieldsOf<'setQueue'>): Promise<QueueInfo> {
-    const { topic, queue } = fields;
-    const { partitions: _, ...before } = expectQueue(this.#parts.routes.topic({ name: topic }), queue);
-    const settings = changedSettings(before, fields);
-    const { deadLetters } = settings;
-    this.#checkDeadLetters(deadLetters);
-    await this.#set(topic, settings);
-    if (deadLetters !== false) await this.#ensureDeadLetters(deadLetters);
-    return await this.describeQueue({ topic, queue, partial: true });
+    const { topic: name, queue } = fields;
+    const { env, routes, topics } = this.#parts;
+    const deadlineMs = env.clock.monotonicMs() + CHANGE_MS;
+    for (;;) {
+      const topic = routes.topic({ name });
+      const { partitions: _, ...before } = expectQueue(topic, queue);
+      const settings = changedSettings(before, fields);
+      const { deadLetters, expiresAfterMs } = settings;
+      this.#checkDeadLetters(deadLetters);
+      // Below that level, the period starts again only in partitions whose leader sees the change.
+      const isNewPeriod = expiresAfterMs !== undefined && expiresAfterMs !== before.expiresAfterMs;
+      if (isNewPeriod && (await topics.tryRaiseLevel(EXPIRY_START_LEVEL))) settings.expirySetAtMs = env.clock.nowMs();
+      if (!(await this.#set(topic, settings, deadlineMs))) continue;
+      if (deadLetters !== false) await this.#ensureDeadLetters(deadLetters);
+      return await this.describeQueue({ topic: name, queue, partial: true });
+    }
   }
 
-  async #set(topic: string, queue: Omit<CatalogQueue, 'partitions'>): Promise<void> {
-    const outcome = await this.#parts.topics.change({ kind: 'set-queue', topic, queue });
+  /**
+   * Replaces the settings of a queue if it is still as `read` has it.
+   * @returns false if it is not. This node's catalog then has the newer state.
+   */
+  async #set(read: CatalogTopic, queue: Omit<CatalogQueue, 'partitions'>, deadlineMs: number): Promise<boolean> {
+    const { name: topic } = read;
+    const version = queueVersionOf(read, queue.name);
+    const outcome = await this.#parts.topics.change({ kind: 'set-queue', topic, queue }, deadlineMs, version);
+    if (outcome === 'changed') return false;
     if (outcome === 'cycle') {
       const what = `Dead letters of topic "${topic}" would come back to it from topic "${queue.deadLetters}".`;
       throw new LogError('INVALID', what);
@@ -232,6 +266,7 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
       throw limitReached(`Topic "${topic}"`, QUEUES_PER_TOPIC_MAX, 'queues', 'delete one that is not used');
     }
     if (outcome !== 'done') throw new LogError('INVALID', `The catalog refused queue "${queue.name}": ${outcome}.`);
+    return true;
   }
 
   /** The leaders notice within a tick that a queue was deleted. A new one of its name must not go on with its state. */
@@ -568,13 +603,17 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
 
   async #endUnused(topic: CatalogTopic | undefined, queue: string, sinceMs: number): Promise<void> {
     const { env, topics } = this.#parts;
-    const { answers } = await askAll(topic?.partitions ?? [], env, false, async ({ groupId }, deadlineMs) => {
+    const { expirySetAtMs = 0 } = topic?.queues?.find(({ name }) => name === queue) ?? {};
+    if (topic === undefined || expirySetAtMs > sinceMs) return;
+    const { answers } = await askAll(topic.partitions, env, false, async ({ groupId }, deadlineMs) => {
       return (await this.#requests.send(groupId, 'describe-queue', { groupId, queue }, deadlineMs)).head;
     });
     const isUnused = answers.every(({ workers, usedAtMs = 0 }) => workers.length === 0 && usedAtMs <= sinceMs);
-    if (topic === undefined || !isUnused) return;
+    if (!isUnused) return;
+    // The period may have been changed or removed while the partitions were asked.
+    const command = { kind: 'delete-queue', topic: topic.name, name: queue } as const;
+    if ((await topics.change(command, undefined, queueVersionOf(topic, queue))) !== 'done') return;
     env.logger.info({ topic: topic.name, queue }, 'nobody has worked on the queue for its time: it is deleted');
-    await topics.change({ kind: 'delete-queue', topic: topic.name, name: queue });
   }
 
   /** Without the leader of the first partition, or with an old one, each partition has its part of the rate. */

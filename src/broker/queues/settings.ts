@@ -67,7 +67,8 @@ export function expectQueue(topic: CatalogTopic, name: string): CatalogQueue {
   });
 }
 
-export function settingsOf({ partitions: _, firstOffsets: __, ...settings }: CatalogQueue): QueueSettings {
+export function settingsOf(queue: CatalogQueue): QueueSettings {
+  const { partitions: _partitions, firstOffsets: _firstOffsets, expirySetAtMs: _expirySetAtMs, ...settings } = queue;
   return settings;
 }
 

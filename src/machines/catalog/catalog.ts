@@ -58,8 +58,13 @@ export type {
   CatalogTopic,
 };
 
+export { queueInOrder };
+
 /** The catalog's own Raft group; topic partitions count from 1. */
 export const CATALOG_GROUP = 0;
+
+/** The feature level at which a queue stores when its `expiresAfterMs` was changed. */
+export const EXPIRY_START_LEVEL = 10;
 
 export type CatalogCommand =
   | BootstrapCommand
@@ -547,7 +552,8 @@ export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'create-internal-topic' && command.streams === true) return 8;
   if ('retention' in command && command.retention.streamIdleMs !== undefined) return 5;
   if (command.kind === 'set-queue') {
-    const { ratePerKey, paused, expiresAfterMs } = command.queue;
+    const { ratePerKey, paused, expiresAfterMs, expirySetAtMs } = command.queue;
+    if (expirySetAtMs !== undefined) return EXPIRY_START_LEVEL;
     if ((ratePerKey ?? paused ?? expiresAfterMs) !== undefined) return 7;
   }
   const rights =

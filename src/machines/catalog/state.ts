@@ -139,11 +139,11 @@ export function mirrorInOrder(mirror: MirrorMark): InOrder<MirrorMark> & MirrorM
 
 export function queueInOrder(queue: CatalogQueue): InOrder<CatalogQueue> & CatalogQueue {
   const { name, from, holdMs, maxDeliveries, backoffMs, deadLetters, ratePerSecond } = queue;
-  const { order, share, perKey, partitions, firstOffsets, ratePerKey, paused, expiresAfterMs } = queue;
+  const { order, share, perKey, partitions, firstOffsets, ratePerKey, paused, expiresAfterMs, expirySetAtMs } = queue;
   const delivery = { holdMs, maxDeliveries, backoffMs, deadLetters, ratePerSecond };
-  // The last ones are of feature level 7.
+  // These need feature level 7.
   const later = { ratePerKey, paused, expiresAfterMs };
-  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later };
+  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, expirySetAtMs };
 }
 
 function partitionInOrder(placed: CatalogPartition): InOrder<CatalogPartition> {

@@ -65,6 +65,8 @@ export interface CatalogQueue extends QueueSettings {
   readonly partitions: number;
   /** Where it began in each of them, if it was restored. */
   readonly firstOffsets?: readonly number[] | undefined;
+  /** When `expiresAfterMs` was last changed, in ms since the epoch. Needs EXPIRY_START_LEVEL. */
+  readonly expirySetAtMs?: number | undefined;
 }
 
 export type CatalogOutcome =
@@ -75,6 +77,8 @@ export type CatalogOutcome =
   | 'invalid'
   /** Dead letters would come back to the topic that they left. */
   | 'cycle'
+  /** The leader did not append the command: its queue no longer has the version that the caller read. */
+  | 'changed'
   /** Another node is coming or going. */
   | 'busy'
   /** A node of that id was removed. */
