@@ -300,7 +300,8 @@ class Simulation {
       seed: this.#options.seed,
       paceMs,
       hasLeases: this.#plan.features.includes('leases'),
-      mayTrim: (group) => !KEPT_TOPICS.some((name) => this.#groupsOf(name).includes(group)),
+      // Workloads need every record of their own topics and of the internal ones.
+      mayTrim: (group) => this.#workloads.length === 0 && !KEPT_TOPICS.some((name) => this.#groupsOf(name).includes(group)),
       mayVoteOut: () => !this.#cluster.node(this.#harm.unlucky).faults.mayLackData,
     });
   }

@@ -11,6 +11,7 @@ export class IndexComparison {
   readonly #partitionsOf: (node: string) => ReadonlyMap<number, Partition> | undefined;
   /** The log of each partition when it was compared last. */
   readonly #compared = new WeakMap<Partition, string>();
+  readonly #internal = new Map<number, boolean>();
 
   constructor(
     view: View,
@@ -25,12 +26,22 @@ export class IndexComparison {
   check(node: string | undefined, onViolation: (error: Violation) => void): void {
     if (node === undefined) return;
     for (const [group, partition] of this.#partitionsOf(node) ?? []) {
-      if (partition.streams === undefined || partition.isClosed) continue;
+      if (partition.streams === undefined || partition.isClosed || this.#isInternal(group)) continue;
       const replica = this.#view.groups.get(group)?.replicas.get(node);
       if (replica === undefined || this.#view.hadForgedEntry(node, group)) continue;
       const problem = this.#problemOf(group, partition, replica);
       if (problem !== undefined) onViolation(new Violation(`group ${group} on ${node}: ${problem}`));
     }
+  }
+
+  /** Internal topics are left out: with a stream for each transaction, the walk would take most of a run. */
+  #isInternal(group: number): boolean {
+    let isInternal = this.#internal.get(group);
+    if (isInternal === undefined) {
+      isInternal = this.#view.catalog.topicOfGroup(group)?.name.startsWith('.') === true;
+      this.#internal.set(group, isInternal);
+    }
+    return isInternal;
   }
 
   #problemOf(group: number, partition: Partition, { observed: { log } }: ReplicaView): string | undefined {
