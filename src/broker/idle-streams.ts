@@ -1,13 +1,15 @@
 /**
  * Deletes streams that have had no new record for as long as their topic says, and Durable Streams that are over: their
  * time has passed, or they were kept for forks that are gone. The leader of a partition looks for them in its index. A
- * stream that gets a record meanwhile stays, because its version is no longer the same.
+ * stream that gets a record meanwhile stays, because its version is no longer the same. The steps and answers of a job
+ * stay as long as the job exists.
  */
 import type { Env } from '../env.ts';
 import { mirrorOf } from '../machines/index.ts';
 import type { Host } from '../node/index.ts';
 import type { Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
+import type { JobStreams } from './queues/job-streams.ts';
 import type { Streams } from './streams.ts';
 
 /** Between two looks for partitions that are due. */
@@ -25,6 +27,8 @@ const REST_MS_MAX = 2_000;
 const MANY = 500;
 /** Streams that are deleted at the same time. */
 const AT_ONCE = 100;
+/** Each stream that is kept for its job costs a request, and delays the next search by this, up to WHOLE_MS. */
+const KEPT_MS = 100;
 const TEXT = new TextDecoder();
 
 /** For Durable Streams of a partition that are over, from the newest record to the oldest. */
@@ -52,6 +56,7 @@ export class IdleStreams {
   readonly #env: Env;
   readonly #host: Host;
   readonly #streams: Streams;
+  readonly #jobStreams: JobStreams;
   /** The topic of the Durable Streams. */
   readonly #durable: string | undefined;
   /** When the next search of a partition begins. One that this node has just begun to lead is due at once. */
@@ -60,11 +65,12 @@ export class IdleStreams {
   #lookMs = 0;
   #isBusy = false;
 
-  constructor(env: Env, host: Host, streams: Streams, durable: string | undefined) {
+  constructor(env: Env, host: Host, streams: Streams, jobStreams: JobStreams, durable: string | undefined) {
     this.#durable = durable;
     this.#env = env;
     this.#host = host;
     this.#streams = streams;
+    this.#jobStreams = jobStreams;
   }
 
   tick(): void {
@@ -91,11 +97,9 @@ export class IdleStreams {
           while (restMs === 0 && partition.isReadyLeader) restMs = await this.#endSome(topic.name, partition);
           this.#dueMs.set(partition, this.#env.clock.monotonicMs() + restMs);
         }
-        while (
-          idleMs !== undefined &&
-          partition.isReadyLeader &&
-          (await this.#deleteSome(topic.name, partition.reads, idleMs))
-        );
+        if (idleMs === undefined) continue;
+        if (this.#jobStreams.areIn(topic.name)) await this.#deleteWithoutJob(topic.name, partition, idleMs);
+        else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));
       } catch (error) {
         // Any other error is a broken invariant.
         if (!LogError.is(error)) throw error;
@@ -134,6 +138,25 @@ export class IdleStreams {
     if (before === undefined && leftMs > 0) return Math.min(Math.max(leftMs, SOON_MS), PERIOD_MS);
     // There are more pages, or a stream has ended since. Where streams end all the time, searches rest too.
     return Math.min(1 + RESTS * (clock.monotonicMs() - beganMs), REST_MS_MAX);
+  }
+
+  /** Pages through all idle streams of a steps topic, because any number of them may have to stay. */
+  async #deleteWithoutJob(topic: string, partition: Partition, idleMs: number): Promise<void> {
+    const { clock } = this.#env;
+    const found = await partition.reads.offsetOfTime(clock.nowMs() - idleMs);
+    let before = found.kind === 'offset' ? found.offset : undefined;
+    let kept = 0;
+    while (before !== undefined && partition.isReadyLeader) {
+      const page = await partition.reads.newestStreams(before, AT_ONCE);
+      const each = (page?.listed ?? []).map(async ({ stream, version }) => {
+        if (await this.#jobStreams.isNeeded(topic, stream)) kept += 1;
+        else await this.#streams.deleteIdle(topic, stream, version);
+      });
+      await Promise.all(each);
+      before = page?.next;
+    }
+    if (kept * KEPT_MS > PERIOD_MS)
+      this.#dueMs.set(partition, clock.monotonicMs() + Math.min(kept * KEPT_MS, WHOLE_MS));
   }
 
   /** @returns whether there may be more. If none of them could be deleted, the next round tries again. */

@@ -1,7 +1,7 @@
 /** The jobs of a queue in one partition, as people see them. */
 import type { FoundJob } from '../../cluster/index.ts';
 import type { Queue } from '../../machines/index.ts';
-import type { JobState } from '../../protocol/index.ts';
+import { type JobState, TIME_MS_MAX, waitingReasonOf } from '../../protocol/index.ts';
 
 export interface JobsView {
   readonly queue: Queue;
@@ -60,11 +60,13 @@ export function describe({ queue, nameOf }: JobsView, offset: number, state: Job
   const [record, row, note] = [queue.find(offset), queue.dead.get(offset), queue.notes.get(offset)];
   const { deliveries = 0, copy } = row ?? record ?? {};
   const worker = record?.worker === undefined ? undefined : nameOf(record.worker);
+  const awaited = queue.waits.get(offset);
+  const isUntilAnswered = awaited !== undefined && record?.dueMs === TIME_MS_MAX;
   return {
     ...{ offset, state, deliveries, copy },
-    dueMs: state === 'postponed' ? record?.dueMs : undefined,
+    dueMs: state === 'postponed' && !isUntilAnswered ? record?.dueMs : undefined,
     deadSinceMs: row?.timeMs,
-    error: note?.error || record?.reason || undefined,
+    error: note?.error || record?.reason || (awaited && waitingReasonOf(awaited)),
     worker: worker ?? (note?.worker || undefined),
   };
 }

@@ -21,11 +21,13 @@ import {
   type Queues,
   rangesOf,
   type Settlement,
+  WAITS_LEVEL,
   type WantedRange,
 } from '../../machines/index.ts';
 import type { Metrics } from '../../metrics.ts';
 import type { TopicLog } from '../../node/index.ts';
 import {
+  awaitedIn,
   DELIVERIES_DEFAULT,
   firstChars,
   IN_HAND_MAX,
@@ -50,6 +52,7 @@ import { KeyedCandidates, type KeyRules } from './keyed-candidates.ts';
 import { Meter } from './meter.ts';
 import { RateLimit, SlotGiver, type Slots } from './rate.ts';
 import { Suspects } from './suspects.ts';
+import { WaitingJobs } from './waiting-jobs.ts';
 
 export interface QueueLeaderParts {
   readonly env: Env;
@@ -70,6 +73,12 @@ export interface QueueLeaderParts {
   askSlots(): Promise<Slots>;
   /** Whether commands of feature level 7 may be written. */
   isNew(): boolean;
+  /** The cluster's feature level. */
+  level(): number;
+  /** See Topics.tryRaiseLevel(). */
+  tryRaiseLevel(level: number): Promise<boolean>;
+  /** Whether an answer with this name is stored for the job. */
+  hasAnswer(offset: number, name: string): Promise<boolean>;
   /** A record as the topic of the dead letters has it, for the place of the job; undefined: it is gone. */
   readCopy(copy: Copy, offset: number): Promise<Uint8Array | undefined>;
   readonly removalClock: RemovalClock;
@@ -127,8 +136,15 @@ const ARRIVAL_MS = 2_000;
 const BEGUN_MS = 1_000;
 /** By the label of the metric. */
 const HOW: Readonly<Record<Settlement['kind'], string>> = {
-  ...{ ack: 'ack', retry: 'retry', reject: 'reject', return: 'return' },
-  ...{ postpone: 'postpone', wait: 'postpone', fail: 'retry', refuse: 'reject' },
+  ack: 'ack',
+  retry: 'retry',
+  fail: 'retry',
+  reject: 'reject',
+  refuse: 'reject',
+  return: 'return',
+  postpone: 'postpone',
+  wait: 'postpone',
+  await: 'postpone',
 };
 
 const NOTHING: Given = { taken: [], ranges: [], batches: [] };
@@ -146,6 +162,7 @@ export class QueueLeader {
   /** Workers whose loss is not applied yet. */
   readonly #losing = new Map<string, Promise<unknown>>();
   readonly #suspects: Suspects;
+  readonly #waitingJobs: WaitingJobs;
   /** Of an odd place. */
   #isTurnOfNew = false;
   /** Workers that wait, the longest one first: how to wake each. */
@@ -172,6 +189,11 @@ export class QueueLeader {
       rules === undefined ? new Candidates(known) : new KeyedCandidates({ ...known, rules, reads: log.reads });
     const deliveriesMax = (): number => parts.settings()?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#suspects = new Suspects({ deliveriesMax, queue, nowMs: () => parts.time.nowMs });
+    const wake = async (offset: number): Promise<void> => {
+      await this.#propose({ kind: 'reopen', queue: parts.name, to: '', ranges: rangesOf([offset]) });
+      this.reopened([offset]);
+    };
+    this.#waitingJobs = new WaitingJobs({ env: parts.env, queue, hasAnswer: parts.hasAnswer, wake });
     this.#cutter = new Cutter(parts.log.reads, (offset) => {
       const copy = queue()?.find(offset)?.copy;
       return copy && parts.readCopy(copy, offset);
@@ -201,6 +223,7 @@ export class QueueLeader {
   async end(): Promise<void> {
     this.#isEnded = true;
     this.#candidates.end();
+    this.#waitingJobs.end();
     this.#watch?.cancel();
     this.#dueTimer?.cancel();
     for (const wake of this.#waiting.keys()) wake();
@@ -274,6 +297,7 @@ export class QueueLeader {
       metrics.add('logdrive_queue_trimmed_total', trimmed);
     }
     this.#candidates.tick(trimmed > 0, env.clock.nowMs());
+    this.#waitingJobs.tick();
     if (this.#isHeldBack && !this.#isStarting) this.#inBackground(() => this.#start());
     // The state knows all that have jobs: also from an earlier leader, or by a request that came after the last one.
     for (const id of this.#queue?.workers ?? []) this.#worker(id);
@@ -301,7 +325,11 @@ export class QueueLeader {
     const { env, topic, name, metrics } = this.#parts;
     env.logger.warn({ topic, queue: name, worker: id, jobs: held.length }, 'a worker was silent for too long');
     metrics.add('logdrive_queue_workers_lost_total');
-    const notBegun = [...ahead.keys()].map((offset) => ({ first: offset, last: offset }));
+    // A prefetched job may have begun and killed the worker. So only the first loss of a job can go uncounted.
+    const notBegun = [...ahead].flatMap(([offset, { grant }]) => {
+      const record = this.#queue?.open.get(offset);
+      return record?.grant === grant && record.losses === 0 ? [{ first: offset, last: offset }] : [];
+    });
     const lost = { kind: 'lost', queue: name, worker: id, ahead: notBegun } as const;
     await this.#propose(this.#parts.isNew() ? lost : { kind: 'lose', queue: name, worker: id });
     for (const offset of held) this.#candidates.add(offset);
@@ -372,6 +400,11 @@ export class QueueLeader {
     await this.arrival(ranges);
     const { outcome } = await this.#propose({ kind: 'reopen', queue: this.#parts.name, to, ranges });
     return outcome.kind === 'changed' ? outcome.jobs : 0;
+  }
+
+  /** Wakes the job if it waits for an answer that is stored. @returns how many jobs were woken. */
+  async answered(offset: number): Promise<number> {
+    return (await this.#waitingJobs.answered(offset)) ? 1 : 0;
   }
 
   /** Waits until those of the jobs that are rejected have the place of their dead letter. People see both earlier. */
@@ -563,6 +596,7 @@ export class QueueLeader {
     settings: CatalogQueue,
     worker: string,
   ): Promise<readonly JobRange[]> {
+    if (settlements.some(({ isUntilAnswered }) => isUntilAnswered)) await this.#parts.tryRaiseLevel(WAITS_LEVEL);
     const settled = settlements.flatMap((jobs) =>
       this.#commandsOf(jobs, settings, worker).map((command) => this.#settleOnce(command, jobs.delayMs)),
     );
@@ -584,6 +618,7 @@ export class QueueLeader {
       // Before feature level 7 the state has no time for a job that is postponed.
       const dueMs = record?.dueMs === 0 && delayMs > 0 ? nowMs + delayMs : (record?.dueMs ?? 0);
       if (isFree) this.#candidates.add(offset, dueMs > nowMs ? dueMs : 0);
+      if (settlement.kind === 'wait' || settlement.kind === 'await') this.#waitingJobs.began(offset);
     }
     this.#wake();
     return outcome.kind === 'settled' ? outcome.notHeld.map((range) => ({ ...range, grant })) : [];
@@ -605,10 +640,7 @@ export class QueueLeader {
       return [command(rejected(reason), [{ first, last }])];
     }
     if (how === 'return' && isNew && delayMs !== undefined && delayMs > 0) {
-      const dueMs = Math.min(nowMs + delayMs, TIME_MS_MAX);
-      const range = [{ first, last }];
-      if (reason === undefined) return [command({ kind: 'postpone', dueMs }, range)];
-      return [command({ kind: 'wait', dueMs, error: firstChars(reason, ERROR_CHARS_MAX), worker }, range)];
+      return [command(this.#postponement(jobs, Math.min(nowMs + delayMs, TIME_MS_MAX), worker), [{ first, last }])];
     }
     if (how === 'ack' || how === 'return') return [command({ kind: how }, [{ first, last }])];
     if (how === 'reject') return [command(rejected(reason ?? 'rejected'), [{ first, last }])];
@@ -630,6 +662,18 @@ export class QueueLeader {
       const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
       return command(isNew ? { kind: 'fail', dueMs, error, worker } : { kind: 'retry', dueMs }, ranges);
     });
+  }
+
+  #postponement({ first, last, reason, isUntilAnswered }: JobSettlement, dueMs: number, worker: string): Settlement {
+    if (reason === undefined) {
+      // `postpone` keeps the job's note. If that is left from an earlier wait, an answer would end this delay.
+      const hasWaited = (offset: number): boolean => awaitedIn(this.#queue?.notes.get(offset)?.error).length > 0;
+      if (!offsetsOf([{ first, last }]).some(hasWaited)) return { kind: 'postpone', dueMs };
+    }
+    const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
+    const names = awaitedIn(reason && firstChars(reason, REASON_CHARS_MAX));
+    if (names.length === 0 || this.#parts.level() < WAITS_LEVEL) return { kind: 'wait', dueMs, error, worker };
+    return { kind: 'await', dueMs: isUntilAnswered === true ? TIME_MS_MAX : dueMs, error, worker, names };
   }
 
   /** The worker goes: others get what it did not begin. */

@@ -6,6 +6,7 @@ import { type ByteReader, ByteWriter } from '../../byte-fields.ts';
 import { readWhole, UnsupportedEntry } from '../machine.ts';
 import type { OffsetRange } from './offset-set.ts';
 import type { Adopted, QueueCommand, Settlement, WantedRange } from './types.ts';
+import { readNames, writeNames } from './waits.ts';
 
 const KINDS = {
   open: 1,
@@ -33,6 +34,7 @@ const SETTLEMENTS = {
   fail: 5,
   refuse: 6,
   wait: 7,
+  await: 8,
 } as const satisfies Record<Settlement['kind'], number>;
 const WORKER_BYTES = 16;
 /** Takes and settlements are by far the most frequent, and mostly of a few ranges. */
@@ -64,6 +66,7 @@ export function encodeQueueCommand(command: QueueCommand): Uint8Array {
       if ('reason' in settlement) writer.text(settlement.reason);
       if ('error' in settlement) writer.text(settlement.error);
       if ('worker' in settlement) writer.text(settlement.worker);
+      if ('names' in settlement) writeNames(writer, settlement.names);
       writeRanges(writer, ranges);
       break;
     }
@@ -204,6 +207,10 @@ function readSettlement(reader: ByteReader): Settlement {
       return { kind: 'fail', dueMs: reader.varint(), error: reader.text(), worker: reader.text() };
     case SETTLEMENTS.wait:
       return { kind: 'wait', dueMs: reader.varint(), error: reader.text(), worker: reader.text() };
+    case SETTLEMENTS.await: {
+      const [dueMs, error, worker] = [reader.varint(), reader.text(), reader.text()];
+      return { kind: 'await', dueMs, error, worker, names: readNames(reader) };
+    }
     case SETTLEMENTS.refuse:
       return { kind: 'refuse', reason: reader.text(), worker: reader.text() };
     default:

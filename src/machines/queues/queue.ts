@@ -18,6 +18,7 @@ import type {
   Settlement,
   WantedRange,
 } from './types.ts';
+import { Waits } from './waits.ts';
 
 /**
  * The queue of a partition of dead letters that holds which of them were sent back. It has no workers, and its name
@@ -50,6 +51,7 @@ export class Queue {
   /** Dead letters that nobody has worked on again, nor dropped. */
   #dead = new Rows();
   #notes = new Notes();
+  #waits = new Waits();
   /** Earlier versions, and backups, have dead letters that are no rows. */
   #hasAdopted = false;
   /** When somebody worked on it, in ms since the epoch; 0: unknown. */
@@ -98,6 +100,10 @@ export class Queue {
 
   get notes(): Pick<Notes, 'get'> {
     return this.#notes;
+  }
+
+  get waits(): Pick<Waits, 'size' | 'get' | 'offsets' | 'encode'> {
+    return this.#waits;
   }
 
   /** Whether all its dead letters are rows. */
@@ -197,8 +203,10 @@ export class Queue {
   #settleOne(offset: number, record: OpenRecord, settlement: Settlement): void {
     const next = settled(record, settlement);
     if (next === record) return;
-    if (next !== undefined && ['postpone', 'wait', 'fail'].includes(settlement.kind)) this.#postpone(offset, next);
+    if (next !== undefined && ['postpone', 'wait', 'await', 'fail'].includes(settlement.kind))
+      this.#postpone(offset, next);
     else this.set(offset, next);
+    if (settlement.kind === 'await') this.#waits.set(offset, settlement.names);
     if ('error' in settlement) this.#notes.set(offset, noteOf(settlement.error, settlement.worker));
     if (settlement.kind === 'refuse') this.#notes.set(offset, noteOf(settlement.reason, settlement.worker));
   }
@@ -233,6 +241,7 @@ export class Queue {
       if (row.timeMs === 0) continue;
       this.#postponed.set({ ...row, timeMs: 0 });
       this.#notes.delete(offset);
+      this.#waits.delete(offset);
       jobs += 1;
     }
     for (const row of ranges.flatMap((range) => this.#dead.offsetsIn(range)).map((offset) => this.#dead.get(offset)!)) {
@@ -345,7 +354,11 @@ export class Queue {
       const row = offset < logStart ? this.#postponed.get(offset) : undefined;
       if (row !== undefined && row.copy === undefined) this.#notes.delete(offset);
     }
-    this.#trimmed += this.#postponed.trim(logStart);
+    const removed = this.#postponed.trim(logStart);
+    this.#trimmed += removed;
+    for (const offset of removed > 0 ? this.#waits.offsets() : []) {
+      if (offset < logStart && !this.#postponed.has(offset)) this.#waits.delete(offset);
+    }
   }
 
   /** How many records were trimmed before they were settled, since the last call. Not part of the state. */
@@ -386,7 +399,10 @@ export class Queue {
   /** Replaces an open record; undefined: it is settled. */
   set(offset: number, record: OpenRecord | undefined): void {
     const before = this.#open.get(offset);
-    if (this.#postponed.size > 0) this.#postponed.delete(offset);
+    if (this.#postponed.size > 0) {
+      this.#postponed.delete(offset);
+      this.#waits.delete(offset);
+    }
     if (record === undefined && this.#notes.size > 0) this.#notes.delete(offset);
     if (this.#isOpenShared) {
       this.#open = new Map(this.#open);
@@ -442,6 +458,7 @@ export class Queue {
     copy.#postponed = this.#postponed.copy();
     copy.#dead = this.#dead.copy();
     copy.#notes = this.#notes.copy();
+    copy.#waits = this.#waits.copy();
     copy.#hasAdopted = this.#hasAdopted;
     copy.usedAtMs = this.usedAtMs;
     return copy;
@@ -478,6 +495,10 @@ export class Queue {
     this.#notes = Notes.decode(reader);
     this.#postponed = yield* Rows.decode(reader);
     this.#dead = yield* Rows.decode(reader);
+  }
+
+  *decodeWaits(reader: ByteReader): Pieces<void> {
+    this.#waits = yield* Waits.decode(reader);
   }
 
   /** From a snapshot, once its open records are set. */
@@ -518,6 +539,7 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
       return { ...record, worker: undefined, deliveries: record.deliveries - 1 };
     case 'postpone':
     case 'wait':
+    case 'await':
       if (record.worker === undefined) return record;
       return { ...record, worker: undefined, deliveries: record.deliveries - 1, dueMs: settlement.dueMs };
     case 'fail':

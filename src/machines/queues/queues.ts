@@ -12,6 +12,8 @@ import type { QueueCommand, QueueOutcome } from './types.ts';
 
 /** The feature level of jobs that are postponed or dead, and of the commands for them. */
 export const JOBS_LEVEL = 7;
+/** The feature level at which the state knows the names that a job waits for. */
+export const WAITS_LEVEL = 10;
 
 const DONE: QueueOutcome = { kind: 'done' };
 

@@ -5,7 +5,7 @@
  *   u8 1, then for each queue: name   id   next   ahead   workers   holds   open records   routes
  *
  * Version 2 also has, for each queue: what is postponed and dead, and why. It is written only with such content, since
- * nodes of earlier versions do not read it.
+ * nodes of earlier versions do not read it. Likewise, version 3 adds the names that jobs wait for.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../byte-fields.ts';
 import type { Pieces } from '../../pieces.ts';
@@ -17,6 +17,7 @@ import type { OpenRecord, Route } from './types.ts';
 
 const FIRST_VERSION = 1;
 const VERSION_WITH_ROWS = 2;
+const VERSION_WITH_WAITS = 3;
 const WORKER_BYTES = 16;
 /** Open records that are encoded or decoded in one piece. */
 const PIECE_RECORDS = 2_000;
@@ -35,7 +36,8 @@ export function* encodeState(queues: readonly Queue[]): Pieces<Uint8Array> {
   if (queues.length === 0) return new Uint8Array(0);
   const writer = new ByteWriter();
   const isNew = queues.some((queue) => queue.isNew);
-  writer.u8(isNew ? VERSION_WITH_ROWS : FIRST_VERSION);
+  const hasWaits = queues.some((queue) => queue.waits.size > 0);
+  writer.u8(hasWaits ? VERSION_WITH_WAITS : isNew ? VERSION_WITH_ROWS : FIRST_VERSION);
   for (const queue of queues) {
     writer.text(queue.name);
     writer.varint(queue.id);
@@ -44,6 +46,7 @@ export function* encodeState(queues: readonly Queue[]): Pieces<Uint8Array> {
     yield* writeOpen(writer, queue.open);
     writeRoutes(writer, queue.routes);
     if (isNew) yield* queue.encodeRest(writer);
+    if (hasWaits) yield* queue.waits.encode(writer);
   }
   return writer.finish();
 }
@@ -53,7 +56,7 @@ export function* decodeState(bytes: Uint8Array): Pieces<Queue[]> {
   if (bytes.length === 0) return [];
   const reader = new ByteReader(bytes);
   const version = reader.u8();
-  if (version !== FIRST_VERSION && version !== VERSION_WITH_ROWS)
+  if (version < FIRST_VERSION || version > VERSION_WITH_WAITS)
     throw new UnsupportedEntry(`a state of work queues of version ${version}`);
   const queues: Queue[] = [];
   while (!reader.isAtEnd) {
@@ -63,7 +66,8 @@ export function* decodeState(bytes: Uint8Array): Pieces<Queue[]> {
     const queue = Queue.of(name, id, next, OffsetSet.decode(reader, next));
     yield* readOpen(reader, queue);
     readRoutes(reader, queue);
-    if (version === VERSION_WITH_ROWS) yield* queue.decodeRest(reader);
+    if (version >= VERSION_WITH_ROWS) yield* queue.decodeRest(reader);
+    if (version >= VERSION_WITH_WAITS) yield* queue.decodeWaits(reader);
     queues.push(queue);
   }
   return queues;

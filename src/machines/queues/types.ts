@@ -76,6 +76,14 @@ export type Settlement =
   | { readonly kind: 'postpone'; readonly dueMs: number }
   /** As postponed, with what it waits for. */
   | { readonly kind: 'wait'; readonly dueMs: number; readonly error: string; readonly worker: string }
+  /** As `wait`, with the names of the answers that end the delay. From feature level 10 on. */
+  | {
+      readonly kind: 'await';
+      readonly dueMs: number;
+      readonly error: string;
+      readonly worker: string;
+      readonly names: readonly string[];
+    }
   /** As a retry, with what people want to know. */
   | { readonly kind: 'fail'; readonly dueMs: number; readonly error: string; readonly worker: string }
   /** As a rejection, with the name of the worker. */
