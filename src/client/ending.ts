@@ -11,4 +11,11 @@ export interface Ending {
   readonly stop: AbortSignal;
   /** Others get what has not stopped. */
   readonly over: AbortSignal;
+  /** Whether the application has set a time limit so far. */
+  readonly hasLimit: () => boolean;
+}
+
+/** A drain() that is registered as a listener gets the listener's argument, such as the name of a signal. */
+export function isEnding(value: unknown): value is Ending {
+  return typeof (value as Partial<Ending> | null | undefined)?.hasLimit === 'function';
 }

@@ -22,7 +22,7 @@ import { checkOptions, integer } from '../connection/options.ts';
 import type { WantedLevel } from '../connection/read-level.ts';
 import { asLogError } from '../connection/requests.ts';
 import { type SavedPosition, type StartAt, savedPosition, wireStartAt } from '../connection/start-at.ts';
-import type { Ending } from '../ending.ts';
+import { type Ending, isEnding } from '../ending.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
@@ -374,7 +374,7 @@ export class ConsumerSubscription<V, K>
   // The end.
 
   drain(ending?: Ending): Promise<void> {
-    if (ending !== undefined) {
+    if (isEnding(ending)) {
       this.#ending = ending;
       const stop = (): void => this.#abort(asLogError(ending.stop.reason));
       if (ending.stop.aborted) stop();

@@ -6,10 +6,15 @@ import {
   jobIdOf,
   LogError,
   NUMBER_MAX,
+  REASON_CHARS_MAX,
+  waitingReasonOf,
 } from '../../protocol/index.ts';
+import { onAbort } from '../connection/on-abort.ts';
 import { number } from '../connection/options.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { Attempt, type Outcome } from './attempt.ts';
+import { settlementOfFailure } from './failure.ts';
 import type { Job, PostponeOptions, RetryOptions } from './job.ts';
 import { type JobSteps, stepsOf } from './steps.ts';
 
@@ -72,8 +77,10 @@ export interface JobPlace {
   readonly queue: string;
 }
 
-/** A job that waits also looks for its answer by itself: the node that should wake it may have died. */
+/** Where the cluster does not guarantee the wake-up, a waiting job runs again after this time to look for its answer. */
 const LOOK_AGAIN_MS = 3_600_000;
+/** How long a job of a loop stays in flight for its running steps. A worker has its own `timeoutMs`. */
+const LOOP_STEPS_MS = 600_000;
 
 export class ClientJob<V, K> implements Job<V, K> {
   readonly topic: string;
@@ -90,8 +97,11 @@ export class ClientJob<V, K> implements Job<V, K> {
   readonly #place: JobPlace;
   readonly #holder: JobHolder;
   #steps: JobSteps | undefined;
-  /** This attempt has ended without a failure. */
-  isWaiting = false;
+  #attempt: Attempt | undefined;
+  /** The settlement is decided, and waits for the steps that still run. */
+  #isDeferred = false;
+  /** A worker ends the attempt when the handler has ended. In a loop over jobs(), nothing marks that moment. */
+  hasHandler = false;
 
   constructor(record: LogRecord<V, K>, held: HeldJob, place: JobPlace, holder: JobHolder) {
     this.topic = record.topic;
@@ -122,21 +132,42 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   step<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
-    return this.#ownSteps.run(name, run);
+    return this.#ownAttempt.step(() => this.#ownSteps.run(name, run));
   }
 
   async waitFor<T = unknown>(name: string): Promise<T> {
-    const answer = await this.#ownSteps.answerTo(name);
-    if (answer !== undefined) return answer.value as T;
-    this.expectHeld();
-    const over = new LogError('NOT_HELD', `The job waits for ${JSON.stringify(name)}: this attempt is over.`);
-    this.isWaiting = true;
-    this.abort(over);
-    // If that cannot be stored, the job comes again.
-    this.settle({ how: 'return', delayMs: LOOK_AGAIN_MS, reason: `waits for ${JSON.stringify(name)}` }).catch(
-      () => undefined,
-    );
-    throw over;
+    const attempt = this.#ownAttempt;
+    try {
+      return (await attempt.waitFor(name, () => this.#ownSteps.answerTo(name))) as T;
+    } catch (error) {
+      if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
+        const outcome = attempt.outcomeAfter({ kind: 'failed', error });
+        this.#defer(attempt, () => this.end(outcome()));
+      }
+      throw error;
+    }
+  }
+
+  /** Undefined: the job has used neither steps nor answers. */
+  get attempt(): Attempt | undefined {
+    return this.#attempt;
+  }
+
+  get #ownAttempt(): Attempt {
+    this.#attempt ??= new Attempt();
+    return this.#attempt;
+  }
+
+  /** Ends the attempt, unless the application has settled the job itself, or the job is lost. */
+  end(outcome: Outcome): Promise<void> | undefined {
+    if (this.#isDecided || this.isLost) return undefined;
+    if (outcome.kind === 'done') return this.#ack();
+    if (outcome.kind === 'failed') return this.#holder.settle(this.#held, settlementOfFailure(outcome.error));
+    const reason = waitingReasonOf(outcome.names);
+    this.abort(new LogError('NOT_HELD', `The job ${reason}: this attempt is over.`));
+    // The cluster learns the names from the reason, so it must get all of it.
+    const isUntilAnswered = reason.length <= REASON_CHARS_MAX;
+    return this.#holder.settle(this.#held, { how: 'return', delayMs: LOOK_AGAIN_MS, reason, isUntilAnswered });
   }
 
   get #ownSteps(): JobSteps {
@@ -145,13 +176,17 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   ack(): Promise<void> {
-    const settled = this.settle({ how: 'ack' });
+    return this.#refusal() ?? this.#ack();
+  }
+
+  #ack(): Promise<void> {
+    const settled = this.#holder.settle(this.#held, { how: 'ack' });
     this.#steps?.forgetAfter(settled);
     return settled;
   }
 
   retry({ afterMs, reason }: RetryOptions = {}): Promise<void> {
-    if (afterMs === undefined) return this.settle({ how: 'retry', reason });
+    if (afterMs === undefined) return this.#release({ how: 'retry', reason });
     return this.#settleFor(afterMs, { how: 'retry', reason });
   }
 
@@ -160,11 +195,11 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   reject(reason: string): Promise<void> {
-    return this.settle({ how: 'reject', reason });
+    return this.#refusal() ?? this.#holder.settle(this.#held, { how: 'reject', reason });
   }
 
   handBack(): Promise<void> {
-    return this.settle({ how: 'return' });
+    return this.#release({ how: 'return' });
   }
 
   get isLost(): boolean {
@@ -175,14 +210,46 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.#held.receivedMs;
   }
 
-  /** The application has decided what becomes of it. */
+  /** Its settlement is on its way to the cluster, or has arrived. */
   get isSettled(): boolean {
     return this.#held.settled !== undefined;
   }
 
-  settle(how: HowSettled): Promise<void> {
-    if (this.isSettled) return Promise.reject(new LogError('INVALID', 'A job is settled once.'));
-    return this.#holder.settle(this.#held, how);
+  get #isDecided(): boolean {
+    return this.isSettled || this.#isDeferred;
+  }
+
+  /** Why the application cannot settle the job. One that catches the error of waitFor() does not end the wait. */
+  #refusal(): Promise<never> | undefined {
+    if (!this.#isDecided && this.#attempt?.isBlocked !== true) return undefined;
+    return Promise.reject(new LogError('INVALID', 'A job is settled once.'));
+  }
+
+  /**
+   * Settles the job for another attempt, which must not overlap with the steps of this one. If some still run, the
+   * caller may be one of them, and so does not wait.
+   */
+  #release(how: HowSettled): Promise<void> {
+    const refusal = this.#refusal();
+    if (refusal !== undefined) return refusal;
+    if (this.#attempt === undefined || this.#attempt.isIdle) return this.#holder.settle(this.#held, how);
+    this.#defer(this.#attempt, () => this.#holder.settle(this.#held, how));
+    return Promise.resolve();
+  }
+
+  /** Calls `settle` when the running steps have ended, or are out of time. If it fails, the job is delivered again. */
+  #defer(attempt: Attempt, settle: () => unknown): void {
+    this.#isDeferred = true;
+    const finish = (): void => {
+      if (!this.#isDeferred) return;
+      this.#isDeferred = false;
+      timer?.cancel();
+      if (!this.isSettled && !this.isLost) settle();
+    };
+    const timer = this.hasHandler ? undefined : this.#place.host.platform.timers.after(LOOP_STEPS_MS, finish);
+    void attempt.close().then(finish);
+    if (attempt.isIdle || this.signal.aborted) finish();
+    else onAbort(this.signal, finish);
   }
 
   get queue(): string {
@@ -211,8 +278,8 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   /** The worker ends before the work on it is done. */
-  interrupt(): Promise<void> {
-    return this.settle(INTERRUPTED);
+  interrupt(): Promise<void> | undefined {
+    return this.#isDecided || this.isLost ? undefined : this.#holder.settle(this.#held, INTERRUPTED);
   }
 
   /** The application has taken too long. */
@@ -223,7 +290,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   /** Not async: the application gets the promise of the settlement itself, for which it need not wait. */
   #settleFor(afterMs: number, how: HowSettled): Promise<void> {
     try {
-      return this.settle({ ...how, delayMs: delayOf(afterMs) });
+      return this.#release({ ...how, delayMs: delayOf(afterMs) });
     } catch (error) {
       return Promise.reject(error);
     }

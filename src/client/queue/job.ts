@@ -30,8 +30,8 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
    */
   step<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T>;
   /**
-   * What `answer()` of the queue has given this job under the name. Without an answer it throws, which ends this
-   * attempt: the job then waits without a worker, for days if necessary, and begins again when the answer comes.
+   * Returns what `answer()` of the queue has given this job under the name. Without an answer it throws: let that error
+   * leave the handler. The job then waits without a worker, for days if necessary, and runs again when the answer comes.
    */
   waitFor<T = unknown>(name: string): Promise<T>;
   /** It is done. Resolves when no worker gets it again. @throws LogError NOT_HELD when another worker has it. */

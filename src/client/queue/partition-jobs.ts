@@ -387,14 +387,15 @@ function rangesOf(jobs: readonly HeldJob[]): JobRange[] {
 function merged(settlements: readonly JobSettlement[]): JobSettlement[] {
   const ranges: { -readonly [Key in keyof JobSettlement]: JobSettlement[Key] }[] = [];
   for (const settlement of [...settlements].sort((a, b) => a.first - b.first)) {
-    const { first, last, grant, how, delayMs, reason } = settlement;
+    const { first, last, grant, how, delayMs, reason, isUntilAnswered } = settlement;
     const before = ranges.at(-1);
     const isNext =
       before?.last === first - 1 &&
       before.grant === grant &&
       before.how === how &&
       before.delayMs === delayMs &&
-      before.reason === reason;
+      before.reason === reason &&
+      before.isUntilAnswered === isUntilAnswered;
     if (isNext) before.last = last;
     else ranges.push({ ...settlement });
   }

@@ -127,10 +127,20 @@ export class JobSteps {
     this.#host.oneShots.run(stepsTopicOf(this.#job.topic), forget).catch(() => undefined);
   }
 
+  /** The step has had its effect by now. So a result that fits only without its exact types is stored without them. */
   async #keep(name: string, value: unknown): Promise<void> {
+    if ((await this.#store(name, value, true)) === undefined) return;
+    const refusal = await this.#store(name, value, false);
+    if (refusal === undefined) return;
+    const what = `The result of step ${JSON.stringify(name)} cannot be kept: ${refusal.message.replace(/\.?$/, '.')}`;
+    throw new Reject(`${what} Return less, such as the name of a file.`, { cause: refusal });
+  }
+
+  /** @returns the reason if the result has no JSON, or is too large. */
+  async #store(name: string, value: unknown, isExact: boolean): Promise<Error | undefined> {
     let isEncoded = false;
     try {
-      const entry = encodeStored({ step: name, result: value } satisfies Entry);
+      const entry = encodeStored({ step: name, result: value } satisfies Entry, isExact);
       isEncoded = true;
       await this.#inTurn(async () => {
         // After an append with an unknown outcome, the claim reads whether the result is there.
@@ -139,11 +149,10 @@ export class JobSteps {
         await this.#append(entry);
         this.#learn(entry);
       });
+      return undefined;
     } catch (error) {
       if (isEncoded && asLogError(error).code !== 'TOO_LARGE') throw error;
-      const why = (error as Error).message.replace(/\.?$/, '.');
-      const what = `The result of step ${JSON.stringify(name)} cannot be kept: ${why}`;
-      throw new Reject(`${what} Return less, such as the name of a file.`, { cause: error });
+      return error as Error;
     }
   }
 

@@ -5,16 +5,18 @@
 // For AsyncDisposable in the declarations, which the library of ES2022 lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../../env.ts';
-import { LogError, shown } from '../../protocol/index.ts';
+import { LogError } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
-import type { Ending } from '../ending.ts';
+import { type Ending, isEnding } from '../ending.ts';
 import type { Failure } from '../failures.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import type { HandlerEnd, Outcome } from './attempt.ts';
 import type { ClientJob } from './client-job.ts';
-import { type Job, Reject } from './job.ts';
+import { textOf } from './failure.ts';
+import type { Job } from './job.ts';
 import { Pace } from './pace.ts';
 import { type QueueRef, TakenJobs } from './taken-jobs.ts';
 
@@ -40,6 +42,15 @@ export interface HandlerOptions<V, K> {
 
 /** Jobs that are in hand when their loop has ended are handed back after so many times of `holdMs`. */
 const HOLDS_AFTER_LOOP = 3;
+/**
+ * How long a drain() of the client without `timeoutMs` waits for the jobs of a loop. It needs a limit, because the loop
+ * may itself be waiting for that drain(), or for more jobs to fill a batch.
+ */
+const LOOP_DRAIN_MS = 15_000;
+/** The same after a `break` or an error, when it is likely that nobody will settle them. */
+const ABANDONED_DRAIN_MS = 3_000;
+
+const DONE: HandlerEnd = { kind: 'done' };
 
 /** Jobs that the application settles itself. */
 export class JobLoop<V, K> implements OpenSubscription {
@@ -52,9 +63,13 @@ export class JobLoop<V, K> implements OpenSubscription {
   #isWaiting = false;
   #givenMs: number | undefined;
   #ended: Promise<void> | undefined;
-  /** Until what is still in hand after the loop is handed back. */
-  #grace: TimerHandle | undefined;
+  /** The first of these timers hands back the jobs that are still in flight. */
+  readonly #graces: TimerHandle[] = [];
   #isGraceOver = false;
+  /** The application has left the loop by `break` or an error. */
+  #isAbandoned = false;
+  /** Set while the client drains. */
+  #ending: Ending | undefined;
 
   constructor(host: StreamHost, ref: QueueRef<V, K>, { inHand, signal }: LoopOptions) {
     this.#host = host;
@@ -84,18 +99,22 @@ export class JobLoop<V, K> implements OpenSubscription {
   }
 
   /** The loop is over. What the application still has in hand stays its own for a while. */
-  async leave(): Promise<void> {
+  async leave(isAbandoned: boolean): Promise<void> {
+    this.#isAbandoned = isAbandoned;
     const ended = this.drain();
     if (this.#countInHand() === 0) return await ended;
-    // An error in the loop looks like its normal end: what is in hand then may never be settled.
-    this.#grace = this.#host.platform.timers.after(HOLDS_AFTER_LOOP * this.#jobs.holdMs, () => {
-      this.#isGraceOver = true;
-      this.#jobs.changed();
-    });
+    this.#endGraceAfter(HOLDS_AFTER_LOOP * this.#jobs.holdMs, () => true);
   }
 
   drain(ending?: Ending): Promise<void> {
-    if (ending !== undefined) this.#jobs.limit(ending);
+    if (ending !== undefined) {
+      this.#ending = ending;
+      this.#jobs.limit(ending);
+    }
+    if (this.#ending !== undefined && this.#countInHand() > 0) {
+      const { hasLimit } = this.#ending;
+      this.#endGraceAfter(this.#isAbandoned ? ABANDONED_DRAIN_MS : LOOP_DRAIN_MS, () => !hasLimit());
+    }
     if (this.#ended === undefined) {
       this.#ended = this.#end();
       // After an error in the loop nobody waits for it.
@@ -116,10 +135,18 @@ export class JobLoop<V, K> implements OpenSubscription {
       await this.#jobs.until(() => this.#isGraceOver || this.#jobs.isTimeOver || this.#countInHand() === 0);
       await this.#jobs.leave();
     } finally {
-      this.#grace?.cancel();
+      for (const grace of this.#graces) grace.cancel();
       this.#offSignal?.();
       this.#host.onSubscriptionClosed(this);
     }
+  }
+
+  #endGraceAfter(ms: number, applies: () => boolean): void {
+    const end = (): void => {
+      this.#isGraceOver ||= applies();
+      this.#jobs.changed();
+    };
+    this.#graces.push(this.#host.platform.timers.after(ms, end));
   }
 
   #countInHand(): number {
@@ -159,7 +186,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   }
 
   drain(ending?: Ending): Promise<void> {
-    if (ending !== undefined) this.#jobs.limit(ending);
+    if (isEnding(ending)) this.#jobs.limit(ending);
     this.#end();
     return this.closed;
   }
@@ -198,32 +225,67 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
 
   #begin(job: ClientJob<V, K>): void {
     this.#running += 1;
+    job.hasHandler = true;
     const begunMs = this.#host.platform.clock.monotonicMs();
+    let result: unknown;
     try {
-      const result = this.#options.handler(job);
-      // One that does not wait for anything needs no timer.
-      if (!isPromise(result)) this.#ended(job, begunMs, () => job.ack());
-      else
-        this.#inTime(job, result).then(
-          () => this.#ended(job, begunMs, () => job.ack()),
-          (error) => this.#failed(job, begunMs, error),
-        );
+      result = this.#options.handler(job);
     } catch (error) {
-      this.#failed(job, begunMs, error);
+      result = Promise.reject(error);
     }
+    // A handler that waits for nothing needs no timer.
+    if (!isPromise(result) && job.attempt === undefined) this.#endAttempt(job, begunMs, DONE);
+    else void this.#outcomeOf(job, result).then((outcome) => this.#endAttempt(job, begunMs, outcome));
   }
 
-  #failed(job: ClientJob<V, K>, begunMs: number, error: unknown): void {
-    const reason = error instanceof Error ? error.message : textOf(error);
-    // Not instanceof alone: the class may be that of another copy of this package.
-    const isReject = error instanceof Reject || (error as Error | undefined)?.name === 'Reject';
-    // It was interrupted, or is another worker's by now, and has not failed.
-    const isInterrupted = this.#jobs.isStopped || job.isLost || job.isWaiting;
-    if (!isInterrupted) void this.#report(job, error instanceof Error ? error : new Error(reason));
-    this.#ended(job, begunMs, () => {
-      if (isInterrupted) return job.interrupt();
-      return isReject ? job.reject(reason) : job.retry({ reason });
+  /** Resolves when the handler and all steps that it has begun have ended, or after `timeoutMs`. */
+  #outcomeOf(job: ClientJob<V, K>, result: unknown): Promise<Outcome> {
+    const { timeoutMs } = this.#options;
+    return new Promise((resolve) => {
+      /** Set when the handler has ended. */
+      let outcome: (() => Outcome) | undefined;
+      const timer = this.#host.platform.timers.after(timeoutMs, () => {
+        const error = new LogError('TIMEOUT', `The handler took longer than ${timeoutMs} ms.`);
+        const known = outcome?.();
+        void job.attempt?.close();
+        job.abort(error);
+        // A job does not wait for an answer while the step that asks for it may be unfinished.
+        resolve(known === undefined || known.kind === 'waiting' ? { kind: 'failed', error } : known);
+      });
+      const finish = (final: Outcome): void => {
+        timer.cancel();
+        resolve(final);
+      };
+      const onEnd = (end: HandlerEnd): void => {
+        const { attempt } = job;
+        if (attempt === undefined) {
+          finish(end);
+          return;
+        }
+        const afterSteps = attempt.outcomeAfter(end);
+        outcome = afterSteps;
+        void attempt.close().then(() => finish(afterSteps()));
+      };
+      Promise.resolve(result).then(
+        () => onEnd(DONE),
+        (error: unknown) => onEnd({ kind: 'failed', error }),
+      );
     });
+  }
+
+  /** The one place where the attempt of a handler ends. */
+  #endAttempt(job: ClientJob<V, K>, begunMs: number, outcome: Outcome): void {
+    // A job that was interrupted, or is another worker's by now, has not failed.
+    const isInterrupted = outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost);
+    if (outcome.kind === 'failed' && !isInterrupted) {
+      const { error } = outcome;
+      void this.#report(job, error instanceof Error ? error : new Error(textOf(error)));
+    }
+    this.#running -= 1;
+    this.#pace.ended(this.#host.platform.clock.monotonicMs() - begunMs);
+    const settled = isInterrupted ? job.interrupt() : job.end(outcome);
+    settled?.catch((error: unknown) => this.#unsettled(asLogError(error)));
+    this.#jobs.changed();
   }
 
   async #report(job: ClientJob<V, K>, error: Error): Promise<void> {
@@ -237,54 +299,15 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     }
   }
 
-  /** @param settle Unless the handler has settled the job itself. */
-  #ended(job: ClientJob<V, K>, begunMs: number, settle: () => Promise<void>): void {
-    this.#running -= 1;
-    this.#pace.ended(this.#host.platform.clock.monotonicMs() - begunMs);
-    if (!job.isSettled && !job.isLost) settle().catch((error: unknown) => this.#unsettled(asLogError(error)));
-    this.#jobs.changed();
-  }
-
   #unsettled(error: LogError): void {
     // The job comes again: it was lost, or the application has closed the client.
     if (this.#isDraining && error.code !== 'NOT_HELD' && error.code !== 'CLOSED') this.#failure ??= error;
-  }
-
-  #inTime(job: ClientJob<V, K>, result: PromiseLike<unknown>): Promise<unknown> {
-    const { timeoutMs } = this.#options;
-    return new Promise((resolve, reject) => {
-      const timer = this.#host.platform.timers.after(timeoutMs, () => {
-        const late = new LogError('TIMEOUT', `The handler took longer than ${timeoutMs} ms.`);
-        job.abort(late);
-        reject(late);
-      });
-      const end = (): void => timer.cancel();
-      result.then(
-        (value) => {
-          end();
-          resolve(value);
-        },
-        (error) => {
-          end();
-          reject(error);
-        },
-      );
-    });
   }
 }
 
 function failureOf(job: Job<unknown, unknown>, queue: string, error: Error): Failure {
   const { topic, partition, offset, id, deliveries } = job;
   return { kind: 'job-failed', topic, queue, partition, offset, job: id, deliveries, error };
-}
-
-/** Handlers can throw anything, also what has no text. */
-function textOf(thrown: unknown): string {
-  try {
-    return String(thrown);
-  } catch {
-    return shown(thrown);
-  }
 }
 
 function isPromise(value: unknown): value is PromiseLike<unknown> {

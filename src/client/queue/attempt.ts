@@ -1,0 +1,132 @@
+/**
+ * One attempt of a job that uses steps or answers. It tracks the calls that have begun, so that the job stays with its
+ * worker until they have ended, and it decides how the attempt ends.
+ */
+import { LogError } from '../../protocol/index.ts';
+
+export type Outcome =
+  | { readonly kind: 'done' }
+  | { readonly kind: 'failed'; readonly error: unknown }
+  | { readonly kind: 'waiting'; readonly names: readonly string[] };
+
+/** How a handler has ended: it returned, or it threw. */
+export type HandlerEnd = Exclude<Outcome, { kind: 'waiting' }>;
+
+/** A waitFor() that found no answer. */
+interface Miss {
+  readonly name: string;
+  readonly error: LogError;
+  /** How many answers the attempt had received when this call began. */
+  readonly answersBefore: number;
+}
+
+/** How deep a thrown value is searched for the error of a waitFor(). */
+const CAUSES_MAX = 8;
+
+export class Attempt {
+  /** Calls of step() and waitFor() that have not ended. */
+  readonly #running = new Set<Promise<unknown>>();
+  readonly #lookups = new Set<Promise<unknown>>();
+  readonly #misses: Miss[] = [];
+  #answers = 0;
+  readonly #stepErrors = new Set<unknown>();
+  /** The first step that failed after a miss. The handler may never see its error. */
+  #hiddenFailure: HandlerEnd | undefined;
+  /** Set once no call may begin. */
+  #closed: LogError | undefined;
+
+  get isIdle(): boolean {
+    return this.#running.size === 0;
+  }
+
+  /** Whether the job cannot continue without an answer, even if the handler catches the error that says so. */
+  get isBlocked(): boolean {
+    return this.#openMisses.length > 0;
+  }
+
+  /** An answer that was returned after a miss began makes that miss one of several alternatives, as in Promise.any(). */
+  get #openMisses(): readonly Miss[] {
+    return this.#misses.filter(({ answersBefore }) => answersBefore === this.#answers);
+  }
+
+  isMiss(error: unknown): boolean {
+    return this.#misses.some((miss) => miss.error === error);
+  }
+
+  async step<T>(run: () => Promise<T>): Promise<T> {
+    const refusal = this.#openMisses[0]?.error ?? this.#closed;
+    if (refusal !== undefined) throw refusal;
+    const watched = run().catch((error: unknown) => {
+      this.#stepFailed(error);
+      throw error;
+    });
+    return await tracked(this.#running, watched);
+  }
+
+  /** @param lookUp Reads the answer; undefined if there is none. */
+  waitFor(name: string, lookUp: () => Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
+    if (this.#closed !== undefined) return Promise.reject(this.#closed);
+    return tracked(this.#running, this.#answer(name, lookUp()));
+  }
+
+  /** Refuses further calls. Resolves when those that have begun have ended. */
+  async close(): Promise<void> {
+    this.#closed ??= new LogError('NOT_HELD', 'This attempt of the job is over.');
+    await Promise.allSettled(this.#running);
+  }
+
+  /**
+   * To be called in the moment when the handler ends.
+   * @returns a function that gives the outcome once the calls that still run have ended.
+   */
+  outcomeAfter(end: HandlerEnd): () => Outcome {
+    const thrown = end.kind === 'failed' ? causesOf(end.error) : [];
+    if (thrown.some((error) => this.#stepErrors.has(error))) return () => end;
+    // Promise.all() throws a miss although another call has its answer.
+    const open = this.#openMisses;
+    const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
+    if (!needsAll && open.length === 0) return () => end;
+    return () => {
+      const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
+      // The step that failed may be the one that asks for the answer.
+      return this.#hiddenFailure ?? { kind: 'waiting', names: [...new Set(misses.map(({ name }) => name))] };
+    };
+  }
+
+  async #answer(name: string, lookup: Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
+    const answersBefore = this.#answers;
+    const answer = await tracked(this.#lookups, lookup);
+    if (answer !== undefined) {
+      this.#answers += 1;
+      return answer.value;
+    }
+    // Answers come before misses, so that Promise.race() does not depend on which read is faster.
+    await Promise.allSettled(this.#lookups);
+    const error = new LogError('NOT_HELD', `The job waits for ${JSON.stringify(name)}: this attempt is over.`);
+    this.#misses.push({ name, error, answersBefore });
+    throw error;
+  }
+
+  #stepFailed(error: unknown): void {
+    const isOwn = (cause: unknown): boolean => this.isMiss(cause) || (cause !== undefined && cause === this.#closed);
+    if (causesOf(error).some(isOwn)) return;
+    this.#stepErrors.add(error);
+    if (this.isBlocked || this.#closed !== undefined) this.#hiddenFailure ??= { kind: 'failed', error };
+  }
+}
+
+/** Keeps the promise in the set until it settles. */
+function tracked<T>(set: Set<Promise<unknown>>, promise: Promise<T>): Promise<T> {
+  const remove = (): void => void set.delete(promise);
+  set.add(promise);
+  promise.then(remove, remove);
+  return promise;
+}
+
+/** A thrown value, with what it wraps as `cause` or in the `errors` of an AggregateError. */
+function causesOf(thrown: unknown, depth = CAUSES_MAX): readonly unknown[] {
+  if (typeof thrown !== 'object' || thrown === null || depth === 0) return [thrown];
+  const { cause, errors } = thrown as { readonly cause?: unknown; readonly errors?: unknown };
+  const wrapped: readonly unknown[] = Array.isArray(errors) ? errors : cause === undefined ? [] : [cause];
+  return [thrown, ...wrapped.flatMap((each) => causesOf(each, depth - 1))];
+}
