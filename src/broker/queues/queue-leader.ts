@@ -240,6 +240,7 @@ export class QueueLeader {
     const worker = this.#worker(id);
     worker.heardMs = this.#parts.time.nowMs;
     worker.latest = request;
+    this.#expiry.use();
     worker.name = firstChars(workerName, NAME_CHARS_MAX);
     this.#forgetBegun(worker, id);
     // So that settlements never wait behind a request that waits for work.
