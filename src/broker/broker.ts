@@ -236,7 +236,13 @@ export class Broker {
     this.#outboxes = new Outboxes({ ...onTopics, shedding });
     const ofLater = { produce: this.#produce, admission, shedding, batchBytesMax, outboxes: this.#outboxes };
     this.#laters = new Laters({ ...onTopics, ...ofLater });
-    this.#idleStreams = new IdleStreams(removal.env, host, this.#streams, options.durableStreamsTopic);
+    this.#idleStreams = new IdleStreams(
+      removal.env,
+      host,
+      this.#streams,
+      this.#queues.jobStreams,
+      options.durableStreamsTopic,
+    );
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
     this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, mayLead, scrubber });

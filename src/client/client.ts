@@ -84,7 +84,7 @@ export interface Client extends AsyncDisposable {
 }
 
 export interface DrainOptions {
-  /** Time for work that runs, ms. Then its signal aborts, and others get it. Default: no limit. */
+  /** Time for work that runs, ms. Then its signal aborts, and others get it. Default: no limit, but 15 s for a loop over jobs. */
   readonly timeoutMs?: number;
 }
 
@@ -238,7 +238,9 @@ class PooledClient implements Client {
     return listSchedules(this.#core, this.admin.listStreams(SCHEDULES_TOPIC));
   }
 
-  drain(options: DrainOptions = {}): Promise<void> {
+  drain(argument?: DrainOptions): Promise<void> {
+    // As a listener, it gets the name of a signal, an exit code, an event or an error.
+    const options = argument && Object.prototype.toString.call(argument) === '[object Object]' ? argument : {};
     checkOptions('drain()', options, { timeoutMs: true });
     const { timeoutMs } = options;
     if (timeoutMs !== undefined) this.#limit(number('timeoutMs', timeoutMs, 0, Number.MAX_SAFE_INTEGER));
@@ -262,7 +264,7 @@ class PooledClient implements Client {
 
   async #drain(): Promise<void> {
     const { locks } = this.#core;
-    const ending = { stop: this.#stop.signal, over: this.#over.signal };
+    const ending = { stop: this.#stop.signal, over: this.#over.signal, hasLimit: () => this.#limits.length > 0 };
     // If that fails, they are free when their sessions end.
     const release = (some: readonly OpenLock[]) => Promise.allSettled(some.map((lock) => lock.drain()));
     // Their handlers may still append, and need the locks that they have or wait for.
