@@ -50,6 +50,7 @@ import { expectWriter } from './mirrored-topic.ts';
 import { AccessChanges, mustChange } from './permissions/versions.ts';
 import { Placement } from './placement.ts';
 import { withoutStreams } from './produce.ts';
+import { isQueueChange, QueueChanges } from './queue-versions.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 
 /** Those that the leader of a group answers. */
@@ -85,6 +86,7 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
   readonly #parts: TopicsParts;
   readonly #placement: Placement;
   readonly #accessChanges = new AccessChanges();
+  readonly #queueChanges = new QueueChanges();
   readonly #requests: LeaderRequests;
   /** The version of the catalog in which every internal topic had enough replicas. */
   #checkedVersion: number | undefined;
@@ -470,6 +472,10 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
       const appended = expectAppended(await this.#placement.propose(catalog, command));
       return { outcome: appended.result as CatalogOutcome, index: appended.index };
     };
+    if (isQueueChange(command)) {
+      const leader = { partition: catalog, catalog: this.#parts.host.catalog };
+      return await this.#queueChanges.inOrder(leader, command, ifVersion, append);
+    }
     if (!isAccessCommand(command)) return await append();
     return await this.#accessChanges.inTurn(async () => {
       if (ifVersion === undefined) return await append();
@@ -483,7 +489,9 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
   /**
    * Has the catalog's leader append a command. Resolves with its outcome once it is applied here too, so that the
    * client finds the change on this node.
-   * @param ifVersion Of the user or issuer that the command replaces. @throws LogError VERSION_CONFLICT
+   * @param ifVersion The version of the user, issuer or queue that the command replaces. If a queue has another one, the
+   *   outcome is 'changed'.
+   * @throws LogError VERSION_CONFLICT if a user or issuer has another version
    */
   async change(
     command: CatalogCommand,
