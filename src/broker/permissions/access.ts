@@ -114,7 +114,7 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
     return { user: name, token: id };
   }
 
-  /** Exchanges a token for a session. A session itself can be exchanged once, and only one that was made for that. */
+  /** Exchanges a token for a session. A link, which is a session of at most a minute, can be exchanged once for a longer one. */
   async createSession(
     { kind, identity: { name }, token }: Principal,
     { expiresInMs = USER_SESSION_MS }: FieldsOf<'createSession'>,
@@ -122,6 +122,11 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
     const former = token !== undefined && 'madeWith' in token ? token : undefined;
     if (former !== undefined && former.expiresAtMs - former.createdAtMs > LINK_SESSION_MS) {
       throw new LogError('FORBIDDEN', 'A session cannot make another one: log in with a token.');
+    }
+    // The result would be a link again, which could be exchanged in turn, without end.
+    if (former !== undefined && expiresInMs <= LINK_SESSION_MS) {
+      const what = `A link cannot make another link: ask for a session of more than ${LINK_SESSION_MS} ms`;
+      throw new LogError('FORBIDDEN', `${what}, or log in with a token.`);
     }
     const forMs = Math.min(expiresInMs, USER_SESSION_MS);
     if (kind === 'owner') {

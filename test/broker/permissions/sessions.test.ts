@@ -78,6 +78,14 @@ test('a session for a link can be exchanged once', async () => {
   expect((await login(session.token)).caller.name).toBe('shop');
 });
 
+test.each(['user', 'owner'])('a link of the %s cannot be exchanged for another link', async (kind) => {
+  const caller = kind === 'user' ? await login(token) : cluster.broker('n1');
+  const link = await login((await cluster.wait(caller.run('createSession', { expiresInMs: 60_000 }))).token);
+  expect(await refusal(link.run('createSession', { expiresInMs: 60_000 }))).toBe('FORBIDDEN');
+  const session = await login((await cluster.wait(link.run('createSession', { expiresInMs: 60_001 }))).token);
+  expect(await refusal(session.run('createSession', {}))).toBe('FORBIDDEN');
+});
+
 test('a new session above the limit ends the oldest one', async () => {
   const shop = await login(token);
   const sessions: string[] = [];
