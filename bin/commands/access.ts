@@ -52,7 +52,7 @@ async function savedAccess(client: Client): Promise<AccessFile> {
   }
   const issuers: IssuerSettings[] = [];
   // Their tokens are for the cluster with this id, and the next one has another.
-  for await (const { version: _, ...issuer } of client.admin.listIssuers()) {
+  for await (const issuer of client.admin.listIssuers()) {
     issuers.push({ ...issuer, aud: issuer.aud ?? clusterId });
   }
   return { format: FORMAT, version: VERSION, clusterId, savedAtMs: Date.now(), users, issuers };

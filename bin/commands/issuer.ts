@@ -112,9 +112,12 @@ async function addWithKey(
   }
 }
 
-async function issuersOf(client: Client): Promise<readonly IssuerSettings[]> {
-  const issuers: IssuerSettings[] = [];
-  for await (const issuer of client.admin.listIssuers()) issuers.push(issuer);
+type ListedIssuer = IssuerSettings & Pick<IssuerSpec, 'version'>;
+
+/** With `version` as an ordinary field: it is printed as JSON, and is the condition of `issuer grant`. */
+async function issuersOf(client: Client): Promise<readonly ListedIssuer[]> {
+  const issuers: ListedIssuer[] = [];
+  for await (const issuer of client.admin.listIssuers()) issuers.push({ ...issuer, version: issuer.version });
   return issuers;
 }
 

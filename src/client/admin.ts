@@ -136,7 +136,8 @@ export interface RedriveOptions extends JobFilter, AdminCallOptions {
 interface Replaced {
   /**
    * From listUsers() or listIssuers(): if it was changed meanwhile, the call fails with VERSION_CONFLICT. 'new': there
-   * must be none of this name. Nodes of 0.2.0 do not compare.
+   * must be none of this name. Nodes of 0.2.0 do not compare. A spread does not copy it from a listed user or issuer:
+   * write `{ ...listed, version: listed.version }`.
    */
   readonly version?: string | undefined;
 }
@@ -715,7 +716,9 @@ export class ClientAdmin implements Admin {
     return this.#runIf(version, 'importUser', { user: name, ...user }, options);
   }
 
-  setIssuer({ name, version, ...issuer }: IssuerSpec, options?: AdminCallOptions): Promise<IssuerSettings> {
+  setIssuer(spec: IssuerSpec, options?: AdminCallOptions): Promise<IssuerSettings> {
+    // The spread leaves out the version of a listed issuer that is passed as it is.
+    const { name, version, ...issuer } = { ...spec };
     return this.#runIf(version, 'setIssuer', { issuer: name, ...issuer }, options);
   }
 
@@ -816,7 +819,15 @@ function withVersions<Row extends { readonly name: string }>(
   rows: readonly Row[],
   versions: Readonly<Record<string, string>> = {},
 ): readonly (Row & Replaced)[] {
-  return rows.map((row) => ({ ...row, ...(versions[row.name] !== undefined && { version: versions[row.name] }) }));
+  return rows.map((row) => {
+    const version = Object.hasOwn(versions, row.name) ? versions[row.name] : undefined;
+    if (version === undefined) return row;
+    // Not enumerable, so that a copy made with a spread does not turn into a conditional write.
+    return Object.defineProperties(row, {
+      version: { value: version, writable: true, configurable: true },
+      toJSON: { value: () => ({ ...row, version: (row as Replaced).version }), writable: true, configurable: true },
+    });
+  });
 }
 
 /** Limits that are null. The check of fields turns them into undefined, which JSON leaves out. */
