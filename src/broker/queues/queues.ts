@@ -22,6 +22,7 @@ import type { TopicLog, TopicMachine } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { oneATurn } from '../../pieces.ts';
 import {
+  answerStreamOf,
   DEAD_LETTER_HEADER,
   encodeRecordBatch,
   type FieldsOf,
@@ -42,6 +43,7 @@ import {
   READ_BYTES_MAX,
   type ResultOf,
   splitBatches,
+  stepsTopicOf,
   type TakeBody,
   topicNameProblem,
   WAIT_MS_MAX,
@@ -58,6 +60,7 @@ import { RunningTime, TICK_MS } from '../running-time.ts';
 import type { Streams } from '../streams.ts';
 import { adoptLetters } from './adoption.ts';
 import { JobOperations } from './job-operations.ts';
+import { JobStreams } from './job-streams.ts';
 import { type JobsView, jobsOf } from './jobs.ts';
 import { joinedLog } from './joined-log.ts';
 import type { KeyRules } from './keyed-candidates.ts';
@@ -94,6 +97,7 @@ const RAISE_MS = 60_000;
 const QUEUES_AT_ONCE = 50;
 
 export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
+  readonly jobStreams: JobStreams;
   readonly #parts: QueuesParts;
   readonly #requests: LeaderRequests;
   /** By group. */
@@ -110,6 +114,7 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
   constructor(parts: QueuesParts) {
     this.#parts = parts;
     this.#requests = new LeaderRequests(parts, (_, body) => this.onRequest(body));
+    this.jobStreams = new JobStreams({ ...parts, requests: this.#requests });
     this.#time = new RunningTime(parts.env.clock);
     this.#nextTurn = oneATurn(parts.env.timers);
     this.#lostLetters = new LostLetters({ ...parts, nextTurn: this.#nextTurn });
@@ -375,6 +380,8 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
             await leader.drop(rangesOf(offsets));
             return offsets.length;
           }
+          // Only an answer asks for this, and for one job.
+          if (steer.state === 'postponed') return await leader.answered(offsets[0]!);
           const jobs = await leader.reopen(rangesOf(offsets), steer.to);
           led.queues.get(steer.to || name)?.reopened(offsets);
           return jobs;
@@ -585,6 +592,12 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     const leader = new QueueLeader({
       ...parts,
       isNew: () => this.#isNew(),
+      level: () => host.catalog.level,
+      tryRaiseLevel: (level) => this.#parts.topics.tryRaiseLevel(level),
+      hasAnswer: async (offset, question) => {
+        const stream = answerStreamOf(name, `${topicId}-${partition}-${offset}`, question);
+        return (await this.#parts.streams.streamEnds(stepsTopicOf(topic), stream)) !== undefined;
+      },
       askSlots: () => this.#askSlots(known(), name),
       removalClock: this.#parts.removalClock,
       endUnused: (sinceMs) => this.#endUnused(known(), name, sinceMs),
