@@ -43,6 +43,8 @@ export interface BrokerOptions extends ClientUrls {
   /** Leases for reads. Absent: this node takes none, and makes no promises for those of others. */
   readonly lease?: { readonly driftPercent: number } | undefined;
   readonly segmentBytes: number;
+  /** Absent: only the size of a batch is limited. */
+  readonly recordBytesMax?: number;
   readonly batchBytesMax: number;
   readonly appendBytesMax: number;
   readonly inflightBytesMax: number;

@@ -43,7 +43,7 @@ import { TopicMetrics } from './topic-metrics.ts';
 import { VERSION } from './version.ts';
 import { type InProcessSocket, openInProcess } from './websocket/in-process.ts';
 import { WS_PATH, WsListener } from './websocket/listener.ts';
-import { Session, type SessionOptions } from './websocket/session.ts';
+import { Session, type SessionClient, type SessionOptions } from './websocket/session.ts';
 
 const READY_POLL_MS = 10;
 /** As much as a partition may accept before it is committed. */
@@ -250,16 +250,21 @@ export class NodeServer {
     return this.#metrics.scrape();
   }
 
-  /** A connection to this node without a socket; for a client in the same process. */
-  openInProcess(): InProcessSocket {
-    return openInProcess(this.#env.timers, (socket) => this.#openSession(socket));
+  /**
+   * A connection to this node without a socket; for a client in the same process, which is the node's owner.
+   * @param options.checksToken A client that shows a token is authenticated by it instead, as on a local WebSocket.
+   */
+  openInProcess({ checksToken = false }: { readonly checksToken?: boolean } = {}): InProcessSocket {
+    return openInProcess(this.#env.timers, (socket) => this.#openSession(socket, checksToken));
   }
 
-  #openSession(socket: ClientSocket): void {
+  #openSession(socket: ClientSocket, checksToken: boolean): void {
     if (this.#broker === undefined || this.#stopping !== undefined) throw new LogError('CLOSED');
     const options = { ...this.#sessionOptions(), face: 'embedded' as const };
     const { api } = this.#broker;
-    const client = { identity: api.caller, login: () => api.login(IN_PROCESS) };
+    const login: SessionClient['login'] = (token) =>
+      api.login(checksToken && token !== undefined ? { ...IN_PROCESS, protocol: 'websocket', token } : IN_PROCESS);
+    const client = { identity: api.caller, login };
     const session = new Session(socket, client, this.#env, this.#metrics, options, () => {
       this.#sessions.delete(session);
     });
@@ -455,6 +460,7 @@ export class NodeServer {
       },
       lease: raft.leaseReads ? { driftPercent: raft.leaseDriftPercent } : undefined,
       segmentBytes: wal.segmentBytes,
+      recordBytesMax: limits.recordBytesMax,
       batchBytesMax: limits.batchBytesMax,
       appendBytesMax: raft.appendBytesMax,
       inflightBytesMax: raft.inflightBytesMax,

@@ -30,7 +30,10 @@ export interface TestBrokerOptions {
 export interface TestBroker extends AsyncDisposable {
   /** The addresses for connect(). Undefined without `listen`. */
   readonly url: string | undefined;
-  /** Creates a client, which stop() closes. @throws LogError CLOSED */
+  /**
+   * Creates a client, which stop() closes. With `auth` it has the permissions of its token; without, all.
+   * @throws LogError CLOSED
+   */
   client(options?: ConnectOptions): Client;
   /**
    * Advances the time of all nodes and of new records: advance(8 * 24 * 3_600_000) is eight days. Resolves when
@@ -125,7 +128,8 @@ class Cluster implements TestBroker {
     const client = createClient(
       this.#platform,
       this.#nodes.map(({ url }) => url),
-      { reconnect: RECONNECT, ...options },
+      // A token never leaves this process.
+      { reconnect: RECONNECT, plaintext: true, ...options },
     );
     this.#clients.add(client);
     return client;

@@ -78,7 +78,7 @@ export class TestNode {
   /** Opens a client connection to this node. It is refused while the node is killed. */
   openSocket(): SocketLike {
     if (this.#server === undefined) return refusedSocket(this.id);
-    const socket = this.#server.openInProcess();
+    const socket = this.#server.openInProcess({ checksToken: true });
     this.#sockets.add(socket);
     return socket;
   }
