@@ -6,6 +6,8 @@ import type { TimerHandle } from '../env.ts';
 import {
   CHECK_MS_DEFAULT,
   CHECK_MS_MAX,
+  DELIVERY_WAIT_MS_MAX,
+  type Delivery,
   isBytes,
   LogError,
   nameProblem,
@@ -15,7 +17,7 @@ import {
   VERDICTS,
   type Verdict,
 } from '../protocol/index.ts';
-import { checkOptions, integer } from './connection/options.ts';
+import { checkOptions, integer, type Settings } from './connection/options.ts';
 import type { Platform } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
 import type { Failures } from './failures.ts';
@@ -25,7 +27,7 @@ import { presentTrace } from './trace.ts';
 export interface OutboxOptions {
   /**
    * Says what became of a transaction whose process is silent: `commit` if the database has it. Called in any process
-   * of the outbox, and again later if it throws.
+   * of the outbox, and again later if it throws or has not returned after 30 seconds.
    */
   readonly check: (ref: string) => Verdict | Promise<Verdict>;
   /** When that is asked, ms: longer than any transaction takes. Default: a minute. */
@@ -40,7 +42,10 @@ export interface PreparedRecord {
 }
 
 export interface PrepareOptions {
-  /** By this `check` finds the transaction in the database. Default: the id. */
+  /**
+   * Identifies the transaction: `check` finds it in the database by this. For a day after its commit, other attempts
+   * with the same `ref` append nothing. Default: the id.
+   */
   readonly ref?: string | undefined;
   /** Aborting it ends the waiting for the answer. Records that were prepared are rolled back after the next check. */
   readonly signal?: AbortSignal | undefined;
@@ -50,8 +55,12 @@ export interface PrepareOptions {
 export interface Prepared {
   readonly id: string;
   readonly ref: string;
-  /** Resolves when the verdict is safe: all records will be in their topics soon. @throws LogError DECIDED */
-  commit(): Promise<void>;
+  /**
+   * Makes the verdict durable, then waits up to a second for the records to reach their topics. After `delivered`,
+   * whatever the program appends next comes after them.
+   * @throws LogError DECIDED
+   */
+  commit(): Promise<Delivery>;
   /** Resolves when the verdict is safe: none will be. @throws LogError DECIDED */
   rollback(): Promise<void>;
 }
@@ -60,12 +69,13 @@ export interface Outbox extends AsyncDisposable {
   readonly name: string;
   /** Resolves when the records are safe. Begin the transaction after that. */
   prepare(records: PreparedRecord | readonly PreparedRecord[], options?: PrepareOptions): Promise<Prepared>;
-  /** This process is asked no more. Resolves when its last checks have ended. */
+  /** This process is asked no more. Resolves when its last checks have ended or timed out. */
   stop(): Promise<void>;
 }
 
 export interface OutboxHost {
   readonly platform: Platform;
+  readonly settings: Pick<Settings, 'requestTimeoutMs'>;
   readonly requests: Requests;
   readonly failures: Failures;
   checkOpen(): void;
@@ -76,6 +86,10 @@ export interface OutboxHost {
 const LOOK_MS_MIN = 100;
 const LOOK_MS_MAX = 5_000;
 const LOOKS = 4;
+/** A check that takes longer counts as failed, so that its transaction is checked again. */
+const CHECK_TIMEOUT_MS = 30_000;
+/** The part of a wait that the node gets. The rest is for its response. */
+const NODE_WAIT_SHARE = 0.9;
 const TEXT = new TextEncoder();
 
 export class ClientOutbox implements Outbox {
@@ -87,8 +101,8 @@ export class ClientOutbox implements Outbox {
   #isStopped = false;
   /** What this process is asked now. One that hangs does not hold up the others. */
   readonly #checks = new Set<Promise<void>>();
-  /** The transactions that it is asked about. */
-  readonly #checked = new Set<string>();
+  /** By transaction id: ends the wait for its running check. */
+  readonly #running = new Map<string, () => void>();
 
   /** @throws LogError INVALID */
   constructor(host: OutboxHost, name: string, options: OutboxOptions) {
@@ -115,17 +129,43 @@ export class ClientOutbox implements Outbox {
     const list = Array.isArray(records) ? records : [records as PreparedRecord];
     const fields = { outbox: this.name, id, ref, records: jsonOf(list), checkAfterMs: this.#checkAfterMs };
     await requests.run('prepare', fields, { signal });
-    const decide = (verdict: Verdict) => async (): Promise<void> => {
-      await requests.run('decide', { outbox: this.name, id, verdict });
-    };
-    return { id, ref, commit: decide('commit'), rollback: decide('rollback') };
+    return { id, ref, commit: () => this.#commit(id), rollback: () => this.#decide(id, 'rollback') };
+  }
+
+  async #decide(id: string, verdict: Verdict): Promise<void> {
+    await this.#host.requests.run('decide', { outbox: this.name, id, verdict });
+  }
+
+  /**
+   * The wait is a second request, which travels while the records do. So no failure of it can hide that the verdict is
+   * durable, and a node of version 0.3.0, which refuses `waitMs`, still commits.
+   */
+  async #commit(id: string): Promise<Delivery> {
+    const { platform, settings, requests } = this.#host;
+    const deadlineMs = platform.clock.monotonicMs() + settings.requestTimeoutMs;
+    await this.#decide(id, 'commit');
+    const timeoutMs = Math.min(DELIVERY_WAIT_MS_MAX, deadlineMs - platform.clock.monotonicMs());
+    if (timeoutMs <= 0) return 'pending';
+    const fields = { outbox: this.name, id, verdict: 'commit', waitMs: Math.floor(timeoutMs * NODE_WAIT_SHARE) };
+    try {
+      return (await requests.run('decide', fields, { timeoutMs })).delivery ?? 'pending';
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      return 'pending';
+    }
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();
-    this.#host.onOutboxClosed(this);
     await Promise.all(this.#checks);
+    this.#host.onOutboxClosed(this);
+  }
+
+  /** Stops without waiting for running checks, because the client was closed. */
+  abort(): void {
+    for (const giveUp of this.#running.values()) giveUp();
+    void this.stop();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -153,25 +193,39 @@ export class ClientOutbox implements Outbox {
       this.#failed(error);
     }
     this.#look();
-    await Promise.all(due.map((one) => this.#answer(one)));
+    await Promise.all(due.map((one) => this.#answerInTime(one)));
+  }
+
+  /** A check that times out is not interrupted: if it returns after all, its verdict is sent. */
+  async #answerInTime(prepared: PreparedInfo): Promise<void> {
+    const { id, ref } = prepared;
+    if (this.#running.has(id)) return;
+    const { timers, wallTimers = timers } = this.#host.platform;
+    let timer: TimerHandle | undefined;
+    const givenUp = new Promise<void>((giveUp) => {
+      this.#running.set(id, giveUp);
+      timer = wallTimers.after(CHECK_TIMEOUT_MS, async () => {
+        this.#failed(new LogError('TIMEOUT', `${ref}: no verdict within ${CHECK_TIMEOUT_MS / 1_000} seconds.`));
+        giveUp();
+      });
+    });
+    await Promise.race([this.#answer(prepared), givenUp]);
+    timer?.cancel();
+    this.#running.delete(id);
   }
 
   async #answer({ id, ref }: PreparedInfo): Promise<void> {
-    if (this.#checked.has(id)) return;
-    this.#checked.add(id);
     try {
       const verdict = await this.#check(ref);
       if (!VERDICTS.includes(verdict)) {
         throw new LogError('INVALID', `check returned ${shown(verdict)} in place of 'commit' or 'rollback'.`);
       }
-      await this.#host.requests.run('decide', { outbox: this.name, id, verdict });
+      await this.#decide(id, verdict);
     } catch (error) {
       // Its process has decided meanwhile.
       if (LogError.is(error) && error.code === 'DECIDED') return;
       const what = `${ref}: ${String((error as Error | null)?.message ?? error)}`;
       this.#failed(LogError.is(error) ? error : new LogError('ABORTED', what, { cause: error }));
-    } finally {
-      this.#checked.delete(id);
     }
   }
 

@@ -4,6 +4,26 @@ import type { MissingPartition } from './topics.ts';
 export const VERDICTS = ['commit', 'rollback'] as const;
 export type Verdict = (typeof VERDICTS)[number];
 
+/**
+ * What became of the records of a committed transaction:
+ *
+ * - `delivered`: all are in their topics.
+ * - `pending`: their arrival was not confirmed in time. They arrive later, or already have.
+ * - `dropped`: at least one was dropped, because its topic was deleted or its stream is closed.
+ * - `repeated`: nothing was appended, because another attempt with the same `ref` was committed.
+ */
+export type Delivery = (typeof DELIVERIES)[number];
+export const DELIVERIES = ['delivered', 'pending', 'dropped', 'repeated'] as const;
+
+/** The longest time that a commit waits for its records to reach their topics. */
+export const DELIVERY_WAIT_MS_MAX = 1_000;
+
+export interface Decided {
+  readonly verdict: Verdict;
+  /** Present for a commit with `waitMs`. */
+  readonly delivery?: Delivery | undefined;
+}
+
 /** Records that were prepared together. All of them are appended, or none. */
 export interface PreparedInfo {
   readonly outbox: string;

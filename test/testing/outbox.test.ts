@@ -1,6 +1,7 @@
 /** Outboxes, as applications use them. */
 import { afterEach, expect, test } from 'vitest';
 import { type Client, type ClientEvent, LogError, type Outbox, utf8 } from '../../src/client/index.ts';
+import { createBroker } from '../../src/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
 
@@ -128,4 +129,97 @@ test('what is wrong is refused before anything is prepared', async () => {
     await expect(outbox.prepare(records as never, options as never), text).rejects.toThrow(text);
   }
   expect(await client.admin.listPrepared()).toEqual([]);
+});
+
+test('a check that hangs is reported and called again, and does not keep stop() waiting', async () => {
+  const { broker, client } = await started();
+  const events: ClientEvent[] = [];
+  void (async () => {
+    for await (const event of client.events()) events.push(event);
+  })();
+  let hangs = true;
+  const outbox = client.outbox('checkout', { check: () => (hangs ? new Promise(() => undefined) : 'commit') });
+  await prepareBoth(outbox, 'a');
+  await broker.advance(120_000);
+  hangs = false;
+  for (const ms of [60_000, 60_000]) await broker.advance(ms);
+  const error = expect.objectContaining({ code: 'TIMEOUT' });
+  expect(events).toContainEqual({ kind: 'check-failed', outbox: 'checkout', error });
+  await eventually(async () => (await valuesOf(client, 'orders')).length === 1, { what: 'the order' });
+  await outbox.stop();
+});
+
+test('the list of prepared records fails while their partition has no leader', async () => {
+  broker = await testBroker({ nodes: 3 });
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders' });
+  await using outbox = client.outbox('checkout', { check: () => 'commit' });
+  await outbox.prepare({ topic: 'orders', value: 'a' });
+  for (const node of ['n1', 'n2']) await broker.kill(node);
+  await broker.advance(3_000);
+  await expect(client.admin.listPrepared()).rejects.toMatchObject({ code: 'NO_LEADER' });
+});
+
+test.each([1, 3] as const)('what follows commit() comes after its records, with %d nodes', async (nodes) => {
+  broker = await testBroker({ nodes });
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders', streams: true, partitions: 2 });
+  const outbox = client.outbox('checkout', { check: () => 'commit' });
+  for (const id of ['a', 'b', 'c']) {
+    const prepared = await outbox.prepare({ topic: 'orders', key: id, value: 'placed' }, { ref: id });
+    expect([await prepared.commit(), await prepared.commit()]).toEqual(['delivered', 'delivered']);
+    const stream = client.topic('orders', utf8).stream(id);
+    await stream.append('paid');
+    await stream.close();
+    const values: string[] = [];
+    for await (const { value } of stream.read()) values.push(value);
+    expect(values).toEqual(['placed', 'paid']);
+  }
+});
+
+test('commit() says when records were dropped, or their ref was committed before', async () => {
+  const { client } = await started();
+  await client.admin.createTopic({ name: 'chats', streams: true });
+  const outbox = client.outbox('checkout', { check: () => 'commit' });
+  const closed = await outbox.prepare({ topic: 'chats', key: 'c', value: 'late' });
+  await client.topic('chats', utf8).stream('c').append('first');
+  await client.topic('chats', utf8).stream('c').close();
+  expect(await closed.commit()).toBe('dropped');
+  const [first, second] = [await prepareBoth(outbox, 'a'), await prepareBoth(outbox, 'a')];
+  await client.admin.deleteTopic('mails');
+  expect([await first.commit(), await second.commit()]).toEqual(['dropped', 'repeated']);
+  expect(await valuesOf(client, 'orders')).toEqual(['a']);
+});
+
+test('commit() resolves as pending when a topic has no leader, and holds up no other transaction', async () => {
+  broker = await testBroker({ nodes: 3 });
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders' });
+  const { partitions } = await client.admin.createTopic({ name: 'mails', replicas: 1 });
+  const outbox = client.outbox('checkout', { check: () => 'commit' });
+  const [mail, order] = [
+    await outbox.prepare({ topic: 'mails', value: 'a' }),
+    await outbox.prepare({ topic: 'orders', value: 'b' }),
+  ];
+  await broker.kill(partitions[0]!.replicas[0]!);
+  await broker.advance(3_000);
+  expect(await Promise.all([mail.commit(), order.commit()])).toEqual(['pending', 'delivered']);
+  await broker.restart();
+  await broker.advance(30_000);
+  await eventually(async () => (await valuesOf(client, 'mails')).length === 1, { what: 'the mail' });
+});
+
+test('prepare() refuses what the limits of the node refuse in an append', async () => {
+  const limits = { recordBytesMax: 4_096, batchBytesMax: 8_192 };
+  await using node = await createBroker({ storage: 'memory', listen: false, limits });
+  await node.ready();
+  const client = node.client();
+  await client.admin.createTopic({ name: 'orders' });
+  const outbox = client.outbox('checkout', { check: () => 'commit' });
+  const prepare = (...sizes: number[]) =>
+    outbox.prepare(sizes.map((size) => ({ topic: 'orders', value: 'x'.repeat(size) })));
+  await expect(prepare(4_097)).rejects.toMatchObject({ code: 'TOO_LARGE', details: { limitBytes: 4_096 } });
+  await expect(prepare(3_000, 3_000, 3_000)).rejects.toMatchObject({ code: 'TOO_LARGE' });
+  expect(await client.admin.listPrepared()).toEqual([]);
+  expect(await (await prepare(4_096, 3_000)).commit()).toBe('delivered');
 });

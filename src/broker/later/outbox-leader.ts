@@ -17,13 +17,14 @@
  *
  * One step of a transaction runs at a time, so that each one finds in the log what the last one left there.
  *
- * A sender that died before its transaction began may come again with the same ref, and commit that. The database then
- * knows the ref, and would say `commit` for the first attempt, too. So a commit marks all others with its ref: their
- * own commit appends nothing. When their senders are silent, that is done without a check. For the same reason only the
- * oldest one with a ref is checked.
+ * A ref identifies a transaction: of all attempts with one ref, only the first that is committed appends its records.
+ * Prepares and commits with one ref run one at a time. The batch of a commit stores the ref (outbox-verdicts.ts) and
+ * marks the other open attempts as repeats; an attempt that is prepared while the ref is remembered is marked from the
+ * start. The mark is in the attempt's row, so it lasts as long as the attempt. The commit of a repeat appends nothing,
+ * and needs no check if its sender is silent. Of unmarked attempts with one ref, only the oldest is checked.
  *
- * An attempt can also begin after the commit of another one, and die. So a commit deletes a stream with the name of its
- * ref, which leaves a trace for as long as a verdict: a silent attempt that finds it is rolled back without a check.
+ * A leader of version 0.3.0 knows verdicts and refs only as deleted streams, until its index forgets them. These
+ * deletions are still written for such a leader, and read for what it has decided.
  */
 import { ByteReader, ByteWriter } from '../../byte-fields.ts';
 import type { Env } from '../../env.ts';
@@ -32,6 +33,7 @@ import { crc32c } from '../../partition/index.ts';
 import { oneATurn } from '../../pieces.ts';
 import {
   type DecodedRecord,
+  type Delivery,
   encodeRecordBatch,
   LogError,
   type NewRecord,
@@ -41,14 +43,22 @@ import {
   type Verdict,
 } from '../../protocol/index.ts';
 import { answerOf } from '../produce.ts';
+import { unreadable } from '../relay/letters.ts';
 import type { LaterLeader } from './later-leader.ts';
 import { offsetsBehind, readAt, withoutIndex } from './minute.ts';
+import { type Outcome, Verdicts } from './outbox-verdicts.ts';
 import { deletionOf, type Waiting } from './waiting.ts';
 
 export interface OutboxLeaderParts {
   readonly env: Env;
   readonly log: StreamLog;
   readonly later: Pick<LaterLeader, 'commit'>;
+}
+
+export interface OutboxEvents {
+  /** A commit appended nothing, because its ref was committed before. */
+  onRepeated(): void;
+  onEnd(): void;
 }
 
 export type PreparedPart = Pick<Waiting, 'target' | 'batch'>;
@@ -75,8 +85,11 @@ const LISTS_STEP = 'lists';
 const LIST_RECORDS_MIN = 100;
 const VERDICT_HEADER = 'verdict';
 const CHECKED_AT_ONCE = 100;
-/** A ref is for one transaction. More with the same one are a mistake, which must not make a batch too large. */
+/** Maximum number of attempts that one batch marks as repeats. */
 const MARKED_MAX = 1_000;
+/** How long the delivery of a commit is followed, and of how many commits the result is kept. */
+const TRACKED_MS = 10_000;
+const TRACKED_MAX = 10_000;
 const LISTED_MAX = 1_000;
 /** That are looked at in one turn of the event loop. */
 const KNOWN_AT_ONCE = 5_000;
@@ -86,12 +99,12 @@ const CHECK_AGAIN_MS_MIN = 5_000;
 const CHECK_AGAIN_MS_MAX = 600_000;
 const RETRY_MS = 250;
 const TIDY_MS = 3_600_000;
-/** So long a verdict is remembered at least. */
-const DAY_MS = 24 * 3_600_000;
+/** How long verdicts and committed refs are remembered: a day, and an hour for leaders whose clocks differ. */
+const REMEMBERED_MS = 25 * 3_600_000;
 
 export class OutboxLeader {
   readonly #parts: OutboxLeaderParts;
-  readonly #onEnd: () => void;
+  readonly #events: OutboxEvents;
   /** Transactions without a verdict, by the name of their stream. The oldest is the first one that is not marked. */
   readonly #known = new Map<string, Known>();
   /** The same by outbox and ref. */
@@ -102,6 +115,9 @@ export class OutboxLeader {
   readonly #written: number[] = [];
   /** The last step of each transaction. */
   readonly #steps = new Map<string, Promise<unknown>>();
+  /** The results of the latest commits, by the name of their stream. */
+  readonly #deliveries = new Map<string, Promise<Delivery>>();
+  readonly #verdicts: Verdicts;
   readonly #loaded: Promise<void>;
   readonly #nextTurn: () => Promise<void>;
   #unanswered = { count: 0, untilMs: 0 };
@@ -111,10 +127,11 @@ export class OutboxLeader {
   #tidyMs = 0;
   #isEnded = false;
 
-  constructor(parts: OutboxLeaderParts, onEnd: () => void) {
+  constructor(parts: OutboxLeaderParts, events: OutboxEvents) {
     this.#parts = parts;
-    this.#onEnd = onEnd;
+    this.#events = events;
     this.#nextTurn = oneATurn(parts.env.timers);
+    this.#verdicts = new Verdicts(parts.log.reads, (records) => this.#write(records));
     this.#loaded = this.#load();
     this.tick();
   }
@@ -122,7 +139,7 @@ export class OutboxLeader {
   /** Another node leads, or this one stops. */
   end(): void {
     this.#isEnded = true;
-    this.#onEnd();
+    this.#events.onEnd();
   }
 
   get open(): number {
@@ -149,74 +166,138 @@ export class OutboxLeader {
   prepare(transaction: Omit<Open, 'preparedMs' | 'isRepeated'>, parts: readonly PreparedPart[]): Promise<PreparedInfo> {
     const name = nameOf(transaction);
     return this.#step(name, async () => {
-      const before = this.#parts.log.reads.streamRow(Buffer.from(name));
       const known = this.#known.get(name);
       if (known !== undefined) {
         // The sender had no answer, and has not begun its transaction.
         known.checkMs = this.#parts.env.clock.monotonicMs() + known.open.checkAfterMs;
         return this.#infoOf(known);
       }
-      if (before !== undefined) throw decided(await this.#verdictAt(before.last));
-      if (this.#known.size >= PREPARED_MAX) {
-        throw new LogError(
-          'OVERLOADED',
-          `${PREPARED_MAX} transactions wait for a verdict: see \`logdrive outbox ls\`.`,
-        );
-      }
-      const open = { ...transaction, preparedMs: this.#nowMs };
-      this.#keptFrom = Math.min(this.#keptFrom, this.#parts.log.reads.tail);
-      const added = this.#add(open);
-      try {
-        await this.#write([{ key: Buffer.from(name), value: encodeParts(parts) }, this.#rowOf(open)]);
-      } catch (error) {
-        // If it may be in the log, another node leads now.
-        this.#remove(name);
-        throw error;
-      }
-      return this.#infoOf(added);
+      const before = await this.#verdictOf(name);
+      if (before !== undefined) throw decided(before);
+      return await this.#step(refOf(transaction), () => this.#open({ ...transaction, preparedMs: this.#nowMs }, parts));
     });
+  }
+
+  async #open(attempt: Open, parts: readonly PreparedPart[]): Promise<PreparedInfo> {
+    const name = nameOf(attempt);
+    const open = (await this.#isRefCommitted(attempt)) ? { ...attempt, isRepeated: true } : attempt;
+    if (this.#known.size >= PREPARED_MAX) {
+      throw new LogError('OVERLOADED', `${PREPARED_MAX} transactions wait for a verdict: see \`logdrive outbox ls\`.`);
+    }
+    this.#keptFrom = Math.min(this.#keptFrom, this.#parts.log.reads.tail);
+    const added = this.#add(open);
+    try {
+      await this.#write([{ key: Buffer.from(name), value: encodeParts(parts) }, this.#rowOf(open)]);
+    } catch (error) {
+      // If it may be in the log, another node leads now.
+      this.#remove(name);
+      throw error;
+    }
+    return this.#infoOf(added);
   }
 
   /** @throws LogError DECIDED when it has the other verdict, NOT_FOUND */
   decide({ outbox, id }: Pick<Open, 'outbox' | 'id'>, verdict: Verdict): Promise<void> {
     const name = nameOf({ outbox, id });
     return this.#step(name, async () => {
-      const { reads } = this.#parts.log;
-      const row = reads.streamRow(Buffer.from(name));
-      if (row === undefined) {
+      const known = this.#known.get(name);
+      if (known === undefined) {
+        const first = await this.#verdictOf(name);
+        if (first === verdict) return;
+        if (first !== undefined) throw decided(first);
         const what = `Outbox "${outbox}" has no transaction ${JSON.stringify(id)}, or it was decided over a day ago.`;
         throw new LogError('NOT_FOUND', what);
       }
-      if (row.isDeleted) {
-        const first = await this.#verdictAt(row.last);
-        if (first !== verdict) throw decided(first);
-        return;
-      }
-      const headers = [{ key: VERDICT_HEADER, value: Buffer.from(verdict) }];
-      const deletion = deletionOf(Buffer.from(name), headers);
-      if (verdict === 'rollback') await this.#write([deletion]);
-      else await this.#commit(name, decodeParts((await this.#recordAt(row.last)).value), deletion);
-      this.#remove(name);
+      await this.#step(refOf(known.open), async () => {
+        if (verdict === 'commit') await this.#commit(name);
+        else await this.#write(this.#verdictRecords(name, 'rollback'));
+        this.#remove(name);
+      });
     });
   }
 
-  async #commit(name: string, parts: readonly PreparedPart[], deletion: NewRecord): Promise<void> {
-    const { later } = this.#parts;
-    const known = this.#known.get(name);
-    const alike = known === undefined ? [] : [...this.#refs.get(refOf(known.open))!];
-    // A retry under its own id is recognised without that.
-    const hasRef = known !== undefined && known.open.ref !== known.open.id;
-    const verdict = hasRef ? [deletion, deletionOf(committedRef(known.open))] : [deletion];
-    if (alike.length < 2 && known?.open.isRepeated !== true) return await later.commit(parts, verdict);
-    // Not while a list is written anew, without the marks.
-    await this.#step(LISTS_STEP, async () => {
-      // The check of another attempt, which had died, has found this one in the database.
-      if (this.#known.get(name)?.open.isRepeated === true) return await this.#write([deletion]);
-      const others = alike.filter((other) => other !== known && other.open.isRepeated !== true).slice(0, MARKED_MAX);
-      const marked = others.map(({ open }) => ({ ...open, isRepeated: true }));
-      await later.commit(parts, [...verdict, ...marked.map((open) => this.#rowOf(open))]);
-      for (const open of marked) if (this.#known.has(nameOf(open))) this.#add(open);
+  /** What became of the records of a committed transaction. The wait is no step, so it holds up nothing. */
+  async delivery(transaction: Pick<Open, 'outbox' | 'id'>, waitMs: number): Promise<Delivery> {
+    const name = nameOf(transaction);
+    const delivery = this.#deliveries.get(name);
+    // Of a commit by an earlier leader, the log only tells whether it was a repeat.
+    if (delivery === undefined)
+      return (await this.#verdicts.find(name))?.outcome === 'repeated' ? 'repeated' : 'pending';
+    return await new Promise((resolve) => {
+      const timer = this.#parts.env.timers.after(waitMs, () => resolve('pending'));
+      void delivery.then((result) => {
+        timer.cancel();
+        resolve(result);
+      });
     });
+  }
+
+  #track(name: string, delivery: Promise<Delivery>): void {
+    this.#deliveries.set(name, delivery);
+    if (this.#deliveries.size > TRACKED_MAX) this.#deliveries.delete(this.#deliveries.keys().next().value!);
+  }
+
+  async #commit(name: string): Promise<void> {
+    const { env, log, later } = this.#parts;
+    // The attempt may have been marked while it waited for its turn.
+    const { open } = this.#known.get(name)!;
+    // A mark is missing if an older version prepared the attempt, or a leader died between two batches of marks.
+    if (open.isRepeated === true || (await this.#isRefCommitted(open))) {
+      await this.#write(this.#verdictRecords(name, 'repeated'));
+      const { outbox, ref, id } = open;
+      env.logger.warn({ outbox, ref, id }, 'a commit appended nothing: its ref was committed before');
+      this.#events.onRepeated();
+      this.#track(name, Promise.resolve('repeated'));
+      return;
+    }
+    const row = log.reads.streamRow(Buffer.from(name));
+    if (row === undefined) throw withoutIndex();
+    const parts = decodeParts((await this.#recordAt(row.last)).value);
+    const verdict = [...this.#verdictRecords(name, 'commit'), this.#verdicts.recordOf(refOf(open), 'commit')];
+    if (open.ref !== open.id) verdict.push(deletionOf(Buffer.from(refOf(open))));
+    const commit = async (marks: readonly NewRecord[]): Promise<void> => {
+      const { delivery } = await later.commit(parts, [...verdict, ...marks], TRACKED_MS);
+      this.#track(name, delivery);
+    };
+    const others = [...this.#refs.get(refOf(open))!].filter((other) => other.open !== open && !other.open.isRepeated);
+    if (others.length === 0) return await commit([]);
+    // A list that is rewritten at the same time would lose the marks.
+    await this.#step(LISTS_STEP, async () => {
+      for (let at = 0; at < others.length; at += MARKED_MAX) {
+        const marked = others.slice(at, at + MARKED_MAX).map((other) => ({ ...other.open, isRepeated: true }));
+        const marks = marked.map((repeat) => this.#rowOf(repeat));
+        await (at === 0 ? commit(marks) : this.#write(marks));
+        // The verdict is durable, also if a further batch fails.
+        this.#remove(name);
+        for (const repeat of marked) this.#add(repeat);
+      }
+    });
+  }
+
+  #verdictRecords(name: string, outcome: Outcome): readonly NewRecord[] {
+    const headers = [{ key: VERDICT_HEADER, value: Buffer.from(verdictOf(outcome)) }];
+    return [deletionOf(Buffer.from(name), headers), this.#verdicts.recordOf(name, outcome)];
+  }
+
+  /** The verdict of a transaction that is not open. Undefined: there was none, or it is forgotten. */
+  async #verdictOf(name: string): Promise<Verdict | undefined> {
+    const remembered = await this.#verdicts.find(name);
+    const row = this.#parts.log.reads.streamRow(Buffer.from(name));
+    // Only a node that has lost the leadership does not know a transaction that is open in its log.
+    if (row?.isDeleted === false) throw new LogError('NOT_LEADER');
+    if (row !== undefined && row.last > (remembered?.offset ?? -1)) return await this.#verdictAt(row.last);
+    return remembered && verdictOf(remembered.outcome);
+  }
+
+  /** Whether the ref was committed after the attempt was prepared, or within the remembered time before that. */
+  async #isRefCommitted(open: Open): Promise<boolean> {
+    const { reads } = this.#parts.log;
+    const remembered = await this.#verdicts.find(refOf(open));
+    const offset = Math.max(remembered?.offset ?? -1, reads.streamRow(Buffer.from(refOf(open)))?.last ?? -1);
+    if (offset < 0) return false;
+    const oldest = await reads.offsetOfTime(open.preparedMs - REMEMBERED_MS);
+    if (oldest.kind !== 'offset') throw unreadable(offset, oldest.kind);
+    return offset >= oldest.offset;
   }
 
   /** Those of an outbox whose senders are silent for too long. They are given out again if no verdict comes. */
@@ -233,8 +314,7 @@ export class OutboxLeader {
       const againMs = Math.min(open.checkAfterMs, CHECK_AGAIN_MS_MIN) * 2 ** Math.min(checks, 20);
       known.checkMs = nowMs + Math.min(againMs, CHECK_AGAIN_MS_MAX);
       // As the database would say, which has its ref. Its sender may still be there, and commit it.
-      if (open.isRepeated === true) this.#forget(open, 'commit');
-      else if (this.#parts.log.reads.streamRow(committedRef(open)) !== undefined) this.#forget(open, 'rollback');
+      if (open.isRepeated === true) this.#commitRepeat(open);
       else due.push(this.#infoOf(known));
     }
     return due;
@@ -246,8 +326,8 @@ export class OutboxLeader {
     return undefined;
   }
 
-  #forget(open: Open, verdict: Verdict): void {
-    this.decide(open, verdict).catch((error: unknown) => {
+  #commitRepeat(open: Open): void {
+    this.decide(open, 'commit').catch((error: unknown) => {
       // It is tried again with the next check.
       if (!LogError.is(error)) throw error;
     });
@@ -293,11 +373,12 @@ export class OutboxLeader {
   /** Writes again what is open for over a day, so that the log need not keep all that came since. */
   async #tidy(): Promise<void> {
     const { reads } = this.#parts.log;
-    if (this.#known.size === 0 && LISTS.every((list) => reads.streamRow(list) === undefined)) {
+    const hasLists = LISTS.some((list) => reads.streamRow(list) !== undefined);
+    if (this.#known.size === 0 && !hasLists && this.#verdicts.isEmpty) {
       this.#keptFrom = Number.POSITIVE_INFINITY;
       return;
     }
-    const found = await reads.offsetOfTime(this.#nowMs - DAY_MS);
+    const found = await reads.offsetOfTime(this.#nowMs - REMEMBERED_MS);
     if (found.kind !== 'offset') return;
     const { offset: from } = found;
     for (const [at, name] of [...this.#known.keys()].entries()) {
@@ -469,13 +550,13 @@ function nameOf({ outbox, id }: Pick<Open, 'outbox' | 'id'>): string {
   return `${outbox}/${id}`;
 }
 
+/** No transaction has such a name, because an id has no equals sign. */
 function refOf({ outbox, ref }: Pick<Open, 'outbox' | 'ref'>): string {
-  return `${outbox}/${ref}`;
+  return `${outbox}/=${ref}`;
 }
 
-/** The stream whose deletion says that the ref was committed. No id has such a name. */
-function committedRef({ outbox, ref }: Pick<Open, 'outbox' | 'ref'>): Uint8Array {
-  return Buffer.from(`${outbox}/=${ref}`);
+function verdictOf(outcome: Outcome): Verdict {
+  return outcome === 'rollback' ? 'rollback' : 'commit';
 }
 
 function listNumber(name: string): number {

@@ -9,6 +9,10 @@ import { crc32c } from '../../partition/index.ts';
 import {
   CHECK_MS_DEFAULT,
   CHECK_MS_MAX,
+  DELIVERIES,
+  DELIVERY_WAIT_MS_MAX,
+  type Decided,
+  type Delivery,
   encodeRecordBatch,
   type Fields,
   type FieldsOf,
@@ -27,16 +31,17 @@ import {
   type Verdict,
 } from '../../protocol/index.ts';
 import { askAll, LeaderRequests, REQUEST_MS } from '../leader-requests.ts';
-import { expectWriter } from '../mirrored-topic.ts';
 import type { OnTopics } from '../on-topics.ts';
-import { expectKeys } from '../produce.ts';
+import { checkDeferredBatch, checkRecordSize } from '../record-check.ts';
 import { TICK_MS } from '../running-time.ts';
 import type { Shedding } from '../shedding.ts';
 import { LATER_TOPIC } from './later-topic.ts';
-import { decodeParts, encodeParts, OutboxLeader, type OutboxLeaderParts } from './outbox-leader.ts';
+import { decodeParts, encodeParts, OutboxLeader, type OutboxLeaderParts, type PreparedPart } from './outbox-leader.ts';
 
 export interface OutboxesParts extends OnTopics {
   readonly shedding: Shedding;
+  readonly recordBytesMax: number;
+  readonly batchBytesMax: number;
 }
 
 /** Records of one request that go to one partition. */
@@ -45,6 +50,16 @@ export interface PreparedBatch {
   readonly batch: Uint8Array;
 }
 
+/** The checks of the caller's permissions. */
+export interface PreparePermissions {
+  /** Runs before anything else looks at the topic. @throws LogError as for a missing topic, if it is hidden. */
+  expectVisible(topic: string): void;
+  /** Returns the batch as the caller may append it. @throws LogError FORBIDDEN */
+  allowed(prepared: PreparedBatch): Uint8Array;
+}
+
+/** Time for the way to the leader and back, beyond the wait for a delivery. */
+const ROUND_TRIP_MS = 250;
 const ID = /^[A-Za-z0-9_-]{1,64}$/;
 
 export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
@@ -61,8 +76,11 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
 
   /** @returns the leader's side, until its end() is called. */
   lead(groupId: number, parts: OutboxLeaderParts): OutboxLeader {
-    const leader = new OutboxLeader(parts, () => {
-      if (this.#led.get(groupId) === leader) this.#led.delete(groupId);
+    const leader = new OutboxLeader(parts, {
+      onRepeated: () => this.#parts.metrics.add('logdrive_outbox_repeated_total'),
+      onEnd: () => {
+        if (this.#led.get(groupId) === leader) this.#led.delete(groupId);
+      },
     });
     this.#led.set(groupId, leader);
     return leader;
@@ -83,13 +101,13 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   }
 
   /**
-   * @param allowed The batch as the caller may append it. Absent: as it is.
-   * @throws LogError FORBIDDEN by `allowed`
+   * @param permissions Absent: the caller may do everything.
+   * @throws LogError FORBIDDEN, TOPIC_NOT_FOUND by `permissions`
    */
   async prepare(
     fields: FieldsOf<'prepare'>,
     _signal?: AbortSignal,
-    allowed: (prepared: PreparedBatch) => Uint8Array = ({ batch }) => batch,
+    permissions?: PreparePermissions,
   ): Promise<PreparedInfo> {
     const { env, topics, shedding } = this.#parts;
     shedding.expect('appends');
@@ -103,9 +121,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     if (checkAfterMs < 1 || checkAfterMs > CHECK_MS_MAX) {
       throw new LogError('INVALID', `checkAfterMs is 1 to ${CHECK_MS_MAX}: a day.`);
     }
-    const parts = this.#batchesOf(records, id).map((prepared) => {
-      return { target: prepared.target, batch: allowed(prepared) };
-    });
+    const parts = this.#partsOf(records, id, permissions);
     const bytes = encodeParts(parts);
     if (bytes.length > PREPARED_BYTES_MAX) {
       throw new LogError('TOO_LARGE', `Records of ${bytes.length} bytes are over the limit for one transaction.`, {
@@ -119,19 +135,23 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   }
 
   /** One for each partition that gets some of the records. */
-  #batchesOf(records: readonly object[], id: string): readonly (PreparedBatch & { readonly target: number })[] {
+  #partsOf(
+    records: readonly object[],
+    id: string,
+    permissions: PreparePermissions | undefined,
+  ): readonly PreparedPart[] {
     if (records.length === 0 || records.length > PREPARED_RECORDS_MAX) {
       throw new LogError('INVALID', `records must be a list of 1 to ${PREPARED_RECORDS_MAX} records`);
     }
-    const { routes, env } = this.#parts;
+    const { routes, env, recordBytesMax, batchBytesMax } = this.#parts;
     const groups = new Map<number, NewRecord[]>();
     for (const given of records) {
       const { topic: name } = given as Fields;
       if (typeof name !== 'string') throw new LogError('INVALID', 'each record must name its topic');
       const record = recordOfJson(given);
-      const topic = routes.topic({ name });
-      expectWriter(topic);
-      const { partitions } = topic;
+      checkRecordSize(record, recordBytesMax);
+      permissions?.expectVisible(name);
+      const { partitions } = routes.topic({ name });
       // Those without a key stay together.
       const { groupId } = partitions[partitionOfKey(record.key ?? Buffer.from(id), partitions.length)]!;
       const group = groups.get(groupId);
@@ -140,18 +160,38 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     }
     return [...groups].map(([target, group]) => {
       const topic = this.#parts.host.catalog.topicOfGroup(target)!;
-      const batch = encodeRecordBatch(group, { nowMs: env.clock.nowMs(), crc32c });
+      const encoded = encodeRecordBatch(group, { nowMs: env.clock.nowMs(), crc32c });
+      const batch = permissions?.allowed({ topic: { name: topic.name }, batch: encoded }) ?? encoded;
       const partition = topic.partitions.find(({ groupId }) => groupId === target)!;
-      if (topic.compaction !== undefined) expectKeys({ topic, partition }, batch);
-      return { topic: { name: topic.name }, target, batch };
+      checkDeferredBatch({ topic, partition }, batch, { batchBytesMax });
+      return { target, batch };
     });
   }
 
-  async decide({ outbox, id, verdict }: FieldsOf<'decide'>): Promise<{ readonly verdict: Verdict }> {
+  async decide({ outbox, id, verdict, waitMs }: FieldsOf<'decide'>): Promise<Decided> {
     expectNames(outbox, id);
+    if (waitMs !== undefined && waitMs > DELIVERY_WAIT_MS_MAX) {
+      throw new LogError('INVALID', `waitMs is at most ${DELIVERY_WAIT_MS_MAX}, not ${waitMs}.`);
+    }
     if (!isVerdict(verdict)) throw new LogError('INVALID', `verdict must be one of ${VERDICTS.join(', ')}`);
-    await this.#send(outbox, { decide: { outbox, id, isCommit: verdict === 'commit' } });
-    return { verdict };
+    const decide = { outbox, id, isCommit: verdict === 'commit' };
+    await this.#send(outbox, { decide });
+    if (waitMs === undefined || !decide.isCommit) return { verdict };
+    return { verdict, delivery: await this.#deliveryOf(decide, waitMs) };
+  }
+
+  /** A call of its own, so that no failure of the wait can hide that the verdict is durable. */
+  async #deliveryOf(decide: NonNullable<CallOf<'outbox'>['decide']>, waitMs: number): Promise<Delivery> {
+    const groupId = this.#groupOf(decide.outbox);
+    const deadlineMs = this.#parts.env.clock.monotonicMs() + waitMs + ROUND_TRIP_MS;
+    try {
+      const { head } = await this.#requests.send(groupId, 'outbox', { groupId, decide, waitMs }, deadlineMs);
+      // A leader of version 0.3.0 does not wait, and reports nothing.
+      return DELIVERIES.find((delivery) => delivery === head.delivery) ?? 'pending';
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      return 'pending';
+    }
   }
 
   async takeChecks({ outbox }: FieldsOf<'takeChecks'>): Promise<PreparedList> {
@@ -180,7 +220,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   /** From any node, for a partition of `.later` that this one leads. */
   async onRequest(body: Uint8Array): Promise<readonly Uint8Array[]> {
     const { head, bytes } = decodeCall(body, 'outbox');
-    const { groupId, prepare, decide, check, list } = head;
+    const { groupId, prepare, decide, check, list, waitMs } = head;
     const leader = this.#led.get(groupId);
     if (leader === undefined) throw new LogError('NOT_LEADER');
     const answer = (fields: AnswerOf<'outbox'>): Uint8Array[] => encodeCall(fields);
@@ -188,7 +228,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     if (check !== undefined) return answer({ prepared: await leader.takeChecks(check) });
     if (list !== undefined) return answer({ prepared: await leader.list(list) });
     await leader.decide(decide!, decide!.isCommit ? 'commit' : 'rollback');
-    return answer({});
+    return answer(waitMs === undefined ? {} : { delivery: await leader.delivery(decide!, waitMs) });
   }
 
   #groupOf(outbox: string): number {
