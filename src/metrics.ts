@@ -96,6 +96,7 @@ export type MetricName =
   | 'logdrive_later_undecided'
   | 'logdrive_outbox_open'
   | 'logdrive_outbox_unanswered'
+  | 'logdrive_outbox_repeated_total'
   | 'logdrive_connections'
   | 'logdrive_connections_total'
   | 'logdrive_connections_refused_total'
@@ -192,6 +193,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_later_undecided: { kind: 'gauge', help: 'Those of them whose records may have been appended, and wait for `logdrive later resolve`.', labels: [] },
   logdrive_outbox_open: { kind: 'gauge', help: 'Transactions of outboxes whose prepared records wait for a verdict, in partitions that this node leads.', labels: [] },
   logdrive_outbox_unanswered: { kind: 'gauge', help: 'Those of them that should have been decided: the processes of the outbox are asked, and do not know, or there are none.', labels: [] },
+  logdrive_outbox_repeated_total: { kind: 'counter', help: 'Commits of outboxes that appended nothing, because another attempt with the same ref was committed.', labels: [] },
   logdrive_connections: { kind: 'gauge', help: 'Open client connections.', labels: ['face'] },
   logdrive_connections_total: { kind: 'counter', help: 'Accepted client connections.', labels: ['face'] },
   logdrive_connections_refused_total: { kind: 'counter', help: 'Rejected client connections: too many, origin not allowed, failed handshake, no token in time, or too much incomplete data.', labels: ['face'] },

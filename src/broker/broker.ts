@@ -167,7 +167,7 @@ export class Broker {
     const internalTopics = [...(options.internalTopics ?? []), coordinator, later];
     this.#options = options;
     this.#dependencies = dependencies;
-    const { nodeId, nodeIds, segmentBytes, batchBytesMax } = options;
+    const { nodeId, nodeIds, segmentBytes, batchBytesMax, recordBytesMax = batchBytesMax } = options;
     const { env, metrics, directory, peers } = dependencies;
     const budget = new CacheBudget(options.cacheBytesMax);
     this.#diskHealth = new DiskHealth({
@@ -233,7 +233,7 @@ export class Broker {
     this.#relays = new Relays({ ...onTopics, produce: this.#produce, fetch: this.#fetch, batchBytesMax });
     this.#streams = new Streams({ ...onTopics, levels, produce: this.#produce });
     this.#queues = new Queues({ ...onTopics, relays: this.#relays, streams: this.#streams, removalClock });
-    this.#outboxes = new Outboxes({ ...onTopics, shedding });
+    this.#outboxes = new Outboxes({ ...onTopics, shedding, recordBytesMax, batchBytesMax });
     const ofLater = { produce: this.#produce, admission, shedding, batchBytesMax, outboxes: this.#outboxes };
     this.#laters = new Laters({ ...onTopics, ...ofLater });
     this.#idleStreams = new IdleStreams(

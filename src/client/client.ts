@@ -309,7 +309,7 @@ class PooledClient implements Client {
     for (const timer of this.#limits) timer.cancel();
     // Producers before connections: each record fails with its outcome, and nothing is sent again.
     for (const schedule of [...this.#schedules]) schedule.abort();
-    for (const outbox of [...this.#outboxes]) void outbox.stop();
+    for (const outbox of [...this.#outboxes]) outbox.abort();
     for (const producer of [...this.#producers]) producer.abort(cause);
     this.#core.oneShots.close(cause);
     this.#core.laterAppends.close(cause);

@@ -1,6 +1,7 @@
 /** What both entry points export: index.ts for Node.js, browser.ts for browsers. */
 export type { DecodedHeader as RecordHeader } from '../protocol/index.ts';
 export {
+  type Delivery,
   ERROR_TABLE,
   type ErrorCode,
   type ErrorDetails,

@@ -277,10 +277,11 @@ export const CALLS = {
       groupId: 'count',
       prepare: 'preparing?',
       decide: 'deciding?',
+      waitMs: 'count?', // with a commit: how long to wait for the delivery of its records
       check: 'text?', // the name of an outbox, whose transactions are to be checked
       list: 'text?', // the same; empty: all
     },
-    answer: { prepared: 'prepared[]?', verdict: 'text?' },
+    answer: { prepared: 'prepared[]?', delivery: 'text?' },
     isRepeatable: true,
   },
 } as const;

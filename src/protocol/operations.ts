@@ -12,7 +12,7 @@ import { LogError } from './errors.ts';
 import { checkNames, FIELD_CHECKS, type Fields, type FieldTypes } from './fields.ts';
 import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts';
 import type { LaterList } from './later.ts';
-import type { PreparedInfo, PreparedList, Verdict } from './outbox.ts';
+import type { Decided, PreparedInfo, PreparedList } from './outbox.ts';
 import type { Overview } from './overview.ts';
 import type { JobList, QueueInfo, QueueSettings } from './queues.ts';
 import type { StreamInfo, StreamList } from './streams.ts';
@@ -108,7 +108,7 @@ interface ResultTypes {
   readonly cancelled: { readonly cancelled: boolean };
   readonly prepared: PreparedInfo;
   readonly preparedList: PreparedList;
-  readonly verdict: { readonly verdict: Verdict };
+  readonly verdict: Decided;
   readonly user: UserInfo;
   readonly users: { readonly users: readonly UserInfo[]; readonly versions?: Versions | undefined };
   readonly exportedUser: ExportedUser;
@@ -682,11 +682,11 @@ export const OUTBOX_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'prepare',
-    fields: { outbox: 'text', id: 'text', verdict: 'text' },
+    fields: { outbox: 'text', id: 'text', verdict: 'text', waitMs: 'count?' },
     result: 'verdict',
     level: 8,
     isRoutine: true,
-    sentence: 'Append the prepared records (`commit`), or forget them (`rollback`). The first verdict counts.',
+    sentence: 'Commit or roll back prepared records. The first verdict counts. `waitMs` waits for their delivery.',
   },
   takeChecks: {
     http: 'POST /v1/outboxes/:outbox/checks',

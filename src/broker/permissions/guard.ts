@@ -423,11 +423,14 @@ export class Guard implements BrokerApi {
   /** The records as the caller may append them to their topics. */
   #prepare(fields: FieldsOf<'prepare'>): Promise<object> {
     this.#quota?.use('requestsPerSecond', 1);
-    return this.#parts.outboxes.prepare(fields, undefined, (prepared) => {
-      const { topic, batch } = prepared;
-      this.#expect('append', { topics: [topic], streams: () => streamsIn(batch) });
-      this.#quota?.use('appendBytesPerSecond', batch.byteLength);
-      return this.#principal.rights.admin === true ? batch : this.#allowed(prepared);
+    return this.#parts.outboxes.prepare(fields, undefined, {
+      expectVisible: (name) => this.#expect('find', { topics: [{ name }] }),
+      allowed: (prepared) => {
+        const { topic, batch } = prepared;
+        this.#expect('append', { topics: [topic], streams: () => streamsIn(batch) });
+        this.#quota?.use('appendBytesPerSecond', batch.byteLength);
+        return this.#principal.rights.admin === true ? batch : this.#allowed(prepared);
+      },
     });
   }
 
@@ -760,8 +763,9 @@ const SHOWN: {
     topics: topics.filter(({ name }) => mayKnowTopic(rights, name)).map((topic) => shownTopic(topic, rights)),
   }),
   describeTopic: shownTopic,
-  listPrepared: ({ prepared }, rights) => ({
-    prepared: prepared.filter(({ outbox }) => maySeeAll(rights) || isCovered(rights.names, outbox)),
+  listPrepared: (result, rights) => ({
+    ...result,
+    prepared: result.prepared.filter(({ outbox }) => maySeeAll(rights) || isCovered(rights.names, outbox)),
   }),
   listGroups: (result, rights) => {
     if (maySeeAll(rights)) return result;
