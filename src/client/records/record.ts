@@ -204,7 +204,7 @@ export function checkRecordBytes(record: RecordScratch, limitBytes: number): voi
   });
 }
 
-function encodeHeaders(headers: NonNullable<NewRecord<unknown>['headers']>): readonly RecordHeader[] {
+export function encodeHeaders(headers: NonNullable<NewRecord<unknown>['headers']>): readonly RecordHeader[] {
   if (Array.isArray(headers)) return headers.map((header: NewHeader) => encodeHeader(header?.key, header?.value));
   // Object.entries() finds nothing in a Map or a Headers object.
   if (typeof headers !== 'object' || Symbol.iterator in headers) {

@@ -1,4 +1,4 @@
-/** When a schedule runs, and what becomes of runs that were missed. */
+/** The times at which the runs of a schedule are due. */
 import { LogError, shown } from '../../protocol/index.ts';
 import { integer } from '../connection/options.ts';
 import { nextRun, parseCron } from './cron.ts';
@@ -12,16 +12,13 @@ export interface Times {
   readonly missed: Missed;
 }
 
-export type Due = {
-  /** 'skip': the runs until then were missed, and are not made up for. */
-  readonly kind: 'later' | 'run' | 'skip';
-  readonly atMs: number;
-};
+/** A series of runs. The first one is the first after `afterMs`, from which `everyMs` also counts. */
+export interface Series extends Omit<Times, 'missed'> {
+  readonly afterMs: number;
+}
 
 const EVERY_MS_MIN = 1_000;
 const EVERY_MS_MAX = 366 * 86_400_000;
-/** A run that is later than this was missed. */
-const LATE_MS = 60_000;
 
 /** @throws LogError INVALID */
 export function timesOf(options: Partial<Times>): Times {
@@ -37,31 +34,27 @@ export function timesOf(options: Partial<Times>): Times {
   return { cron, everyMs, timeZone, missed };
 }
 
-/**
- * What is to be done now.
- * @param state `failedMs`: the run that was due then has begun and failed, so that it was not missed.
- */
-export function dueRun(
-  state: Times & { readonly afterMs: number; readonly failedMs?: number | undefined },
-  nowMs: number,
-): Due {
-  const next = after(state);
-  const firstMs = next(state.afterMs);
-  if (firstMs > nowMs) return { kind: 'later', atMs: firstMs };
-  if (state.missed === 'all') return { kind: 'run', atMs: firstMs };
-  // The last one that is due. It is looked for backwards, since years of seconds may have passed.
-  let lastMs = firstMs;
-  for (let backMs = EVERY_MS_MIN; lastMs === firstMs && nowMs - backMs > firstMs; backMs *= 2) {
-    const foundMs = next(nowMs - backMs);
-    if (foundMs <= nowMs) lastMs = foundMs;
-  }
-  for (let nextMs = next(lastMs); nextMs <= nowMs; nextMs = next(nextMs)) lastMs = nextMs;
-  const isMissed = nowMs - lastMs > LATE_MS && state.failedMs !== lastMs;
-  return { kind: state.missed === 'none' && isMissed ? 'skip' : 'run', atMs: lastMs };
+/** The first run of a series that is due after `atMs`. */
+export function runAfter(series: Series, atMs: number = series.afterMs): number {
+  return successorIn(series)(Math.max(atMs, series.afterMs));
 }
 
-/** The first run after a time. */
-function after({ cron, everyMs, timeZone, afterMs }: Times & { readonly afterMs: number }): (atMs: number) => number {
+/** The last run of a series that is due at or before `untilMs`, if there is one. */
+export function runUntil(series: Series, untilMs: number): number | undefined {
+  const next = successorIn(series);
+  const firstMs = next(series.afterMs);
+  if (firstMs > untilMs) return undefined;
+  // The search goes backward, because years of runs per second may have passed.
+  let lastMs = firstMs;
+  for (let backMs = EVERY_MS_MIN; lastMs === firstMs && untilMs - backMs > firstMs; backMs *= 2) {
+    const foundMs = next(untilMs - backMs);
+    if (foundMs <= untilMs) lastMs = foundMs;
+  }
+  for (let nextMs = next(lastMs); nextMs <= untilMs; nextMs = next(nextMs)) lastMs = nextMs;
+  return lastMs;
+}
+
+function successorIn({ cron, everyMs, timeZone, afterMs }: Series): (atMs: number) => number {
   if (everyMs !== undefined) return (atMs) => afterMs + (Math.floor((atMs - afterMs) / everyMs) + 1) * everyMs;
   const parsed = parseCron(cron!);
   return (atMs) => nextRun(parsed, timeZone, atMs);

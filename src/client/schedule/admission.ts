@@ -1,0 +1,58 @@
+/** Refuses a schedule that could never run when it is created, rather than at its first run. */
+import {
+  isCovered,
+  isStreamCovered,
+  LogError,
+  type Rights,
+  readTopicNameProblem,
+  shown,
+} from '../../protocol/index.ts';
+import { lockNameOf, type RunnerHost, type ScheduleHandler } from './runner.ts';
+import { encodeScheduled, type ScheduledRecord } from './scheduled-record.ts';
+
+/** Users cannot create a topic whose name begins with a dot. */
+const NO_TOPIC = '.none';
+const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers'];
+
+/** A topic that does not exist yet, or has no leader, is accepted. @throws LogError INVALID, TOO_LARGE, FORBIDDEN */
+export async function admit(host: RunnerHost, name: string, run: ScheduledRecord | ScheduleHandler): Promise<void> {
+  if (typeof run !== 'function') checkRecord(host, name, run);
+  if (missingPermission(await host.requests.run('whoami', {}), name, run) === undefined) return;
+  await catchUp(host);
+  const caller = await host.requests.run('whoami', {});
+  const missing = missingPermission(caller, name, run);
+  if (missing === undefined) return;
+  throw new LogError('FORBIDDEN', `User "${caller.name}" needs the right ${missing} to run schedule "${name}".`);
+}
+
+/**
+ * A permission may have been granted a moment ago through another node. whoami answers from the node's own copy of the
+ * catalog, but a node brings that copy up to date before it denies that a topic exists.
+ */
+async function catchUp({ requests }: RunnerHost): Promise<void> {
+  try {
+    await requests.run('describeTopic', { topic: NO_TOPIC });
+  } catch (error) {
+    if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND') throw error;
+  }
+}
+
+function checkRecord(host: RunnerHost, name: string, record: ScheduledRecord): void {
+  const problem = readTopicNameProblem(record.topic);
+  if (problem !== undefined) throw new LogError('INVALID', problem);
+  encodeScheduled(host, record);
+  for (const field of Object.keys(record).filter((key) => !RECORD_FIELDS.includes(key))) {
+    host.platform.warn(`logdrive: Schedule "${name}" ignores the field ${shown(field)} of its record.`);
+  }
+}
+
+function missingPermission(rights: Rights, name: string, run: ScheduledRecord | ScheduleHandler): string | undefined {
+  if (rights.admin === true) return undefined;
+  if (typeof run === 'function') {
+    return isCovered(rights.names, lockNameOf(name)) ? undefined : `\`names\` on "${lockNameOf(name)}"`;
+  }
+  const { topic, key } = run;
+  const mayAppend =
+    isCovered(rights.append, topic) || (key !== undefined && isStreamCovered(rights.append, topic, `${key}`));
+  return mayAppend ? undefined : `\`append\` on topic "${topic}"`;
+}

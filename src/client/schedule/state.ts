@@ -1,0 +1,148 @@
+/**
+ * The stored state of a schedule and its transitions, as pure functions. A run is identified by its due time:
+ *
+ *     pending --time--> due --begin--> begun --success--> done
+ *                        |              |  ^ |
+ *                        v              |  '-' failure, or death of the process: another attempt
+ *                     skipped           '--> abandoned
+ *
+ * Done, skipped and abandoned runs are settled. Runs are settled in order, so one cursor stands for all of them, and
+ * only the first unsettled run can be begun.
+ *
+ * Processes of 0.3.0 share this state. They keep fields that they do not know when they move the cursor, so each newer
+ * field carries what is needed to tell that it is outdated.
+ */
+import { runAfter, runUntil, type Series, type Times } from './times.ts';
+
+export interface ScheduleState extends Times {
+  /** The producer id of its records. It changes when the schedule is deleted and created again. */
+  readonly id: string;
+  /** The cursor: under the current times, the first unsettled run is the first one after it. */
+  readonly afterMs: number;
+  /** The number of runs that are done. */
+  readonly runs: number;
+  /** The due time of the last run that is done. */
+  readonly lastMs?: number | undefined;
+  /** The number of runs that began and were given up. */
+  readonly abandoned?: number | undefined;
+  /** Why the last attempt failed. The next success clears it. */
+  readonly failure?: string | undefined;
+  /** The due time of the begun run. Under this name, processes of 0.3.0 do not count that run as missed either. */
+  readonly failedMs?: number | undefined;
+  /** When the begun run failed for the first time. */
+  readonly failingSinceMs?: number | undefined;
+  readonly target?: Target | undefined;
+  /** Runs of earlier times that were unsettled when the times changed, oldest first. */
+  readonly owed?: readonly Period[] | undefined;
+}
+
+/** The partition that gets the record of a run. It is stored before the first append. */
+export interface Target {
+  readonly dueMs: number;
+  readonly topic: string;
+  readonly topicId: number;
+  readonly partition: number;
+}
+
+/** The runs of a series up to and including `untilMs`. */
+export interface Period extends Series {
+  readonly untilMs: number;
+}
+
+export interface Step {
+  /** 'skip': all runs up to `dueMs` were missed, and none is made up for. */
+  readonly kind: 'wait' | 'run' | 'skip';
+  readonly dueMs: number;
+}
+
+/** A process that starts this long after a run was due has not missed it. */
+const GRACE_MS = 60_000;
+const OWED_PERIODS_MAX = 8;
+
+/** The due time of the first unsettled run. */
+export function nextDueMs(state: ScheduleState): number {
+  return runAfter(periodsOf(state)[0]!);
+}
+
+/** What a process is to do now. @param joinedMs When the process called schedule(). */
+export function nextStep(state: ScheduleState, nowMs: number, joinedMs: number): Step {
+  const firstMs = nextDueMs(state);
+  if (firstMs > nowMs) return { kind: 'wait', dueMs: firstMs };
+  if (state.missed === 'all') return { kind: 'run', dueMs: firstMs };
+  const dueMs = latestDueMs(state, nowMs)!;
+  // The clock may have been set back since the process joined.
+  const isMissed = state.failedMs !== dueMs && Math.min(joinedMs, nowMs) - dueMs > GRACE_MS;
+  return { kind: state.missed === 'none' && isMissed ? 'skip' : 'run', dueMs };
+}
+
+export function isSettled(state: ScheduleState, dueMs: number): boolean {
+  return dueMs <= periodsOf(state)[0]!.afterMs;
+}
+
+/** New times apply from now on. Runs that are already due under the old ones stay owed. */
+export function redefined(state: ScheduleState, times: Times, nowMs: number): ScheduleState {
+  const { cron, everyMs, timeZone } = state;
+  if (cron === times.cron && everyMs === times.everyMs && timeZone === times.timeZone) return { ...state, ...times };
+  // A process whose clock is ahead may have settled or begun a later run.
+  const untilMs = Math.max(nowMs, state.afterMs, state.failedMs ?? 0);
+  const owed = withRuns([...owedOf(state), { cron, everyMs, timeZone, afterMs: state.afterMs, untilMs }]);
+  return { ...state, ...times, afterMs: untilMs, owed: owed?.slice(-OWED_PERIODS_MAX) };
+}
+
+/** Begins an unsettled run, which settles all runs before it. */
+export function begun(state: ScheduleState, dueMs: number): ScheduleState {
+  if (state.failedMs === dueMs) return state;
+  const previousMs = latestDueMs(state, dueMs - 1);
+  const before = previousMs === undefined ? state : settledUntil(state, previousMs);
+  return { ...before, failedMs: dueMs, failingSinceMs: undefined };
+}
+
+export function done(state: ScheduleState, dueMs: number): ScheduleState {
+  const settled = settledUntil({ ...state, failedMs: undefined }, dueMs);
+  return { ...settled, runs: state.runs + 1, lastMs: dueMs, failure: undefined };
+}
+
+/**
+ * Counts a failed attempt against a run. With `missed: 'all'` no later run supersedes it, so it is abandoned here: when
+ * it still fails at the next scheduled time. That gives a run from a backlog as long as one that began on time.
+ */
+export function charged(state: ScheduleState, dueMs: number, nowMs: number): ScheduleState {
+  if (state.missed !== 'all') return state;
+  if (state.failingSinceMs === undefined) return { ...state, failingSinceMs: nowMs };
+  return runAfter(state, state.failingSinceMs) <= nowMs ? settledUntil(state, dueMs) : state;
+}
+
+/** Moves the cursor to a run. A begun run that it passes is abandoned, and the others are skipped. */
+export function settledUntil(state: ScheduleState, dueMs: number): ScheduleState {
+  const { failedMs } = state;
+  const isAbandoning = failedMs !== undefined && failedMs <= dueMs && !isSettled(state, failedMs);
+  return {
+    ...state,
+    afterMs: Math.max(state.afterMs, dueMs),
+    owed: withRuns(owedOf(state).map((period) => ({ ...period, afterMs: Math.max(period.afterMs, dueMs) }))),
+    abandoned: isAbandoning ? (state.abandoned ?? 0) + 1 : state.abandoned,
+    failedMs: undefined,
+    failingSinceMs: undefined,
+    target: undefined,
+  };
+}
+
+function latestDueMs(state: ScheduleState, atMs: number): number | undefined {
+  const lastRuns = periodsOf(state).map((period) => runUntil(period, Math.min(atMs, period.untilMs)));
+  return lastRuns.filter((dueMs) => dueMs !== undefined).at(-1);
+}
+
+/** All unsettled runs, in order. */
+function periodsOf(state: ScheduleState): readonly Period[] {
+  return [...owedOf(state), { ...state, untilMs: Number.POSITIVE_INFINITY }];
+}
+
+/** A process of 0.3.0 does not see owed runs. Once it has done a later run, they count as skipped. */
+function owedOf({ owed = [], lastMs = 0 }: ScheduleState): readonly Period[] {
+  return owed.filter(({ untilMs }) => untilMs > lastMs);
+}
+
+function withRuns(periods: readonly Period[]): readonly Period[] | undefined {
+  const left = periods.filter((period) => runAfter(period) <= period.untilMs);
+  return left.length === 0 ? undefined : left;
+}

@@ -1,0 +1,116 @@
+/** Stores the state of a schedule as the last record of its stream in `.schedules`. Every write is conditional. */
+import { LogError, SCHEDULES_TOPIC } from '../../protocol/index.ts';
+import { bytes, json } from '../records/codec.ts';
+import { ClientStream, type StreamHost } from '../stream/stream.ts';
+import type { ScheduleState } from './state.ts';
+import { type Series, timesOf } from './times.ts';
+
+export interface Stored {
+  readonly state: ScheduleState;
+  readonly version: number;
+}
+
+/** A last record that is not the state of a schedule. */
+export interface Unreadable {
+  readonly state: undefined;
+  readonly version: number;
+}
+
+/** The stream is trimmed when it has more records than this. */
+const HISTORY_MAX = 100;
+const TIME_MS_MAX = Date.UTC(9000, 0);
+const JSON_CODEC = json<ScheduleState>();
+const TEXT = new TextDecoder();
+
+export class ScheduleStore {
+  readonly #stream: ClientStream<Uint8Array>;
+  /** The length of the stream at the last read. */
+  #records = 0;
+
+  constructor(host: StreamHost, name: string) {
+    this.#stream = new ClientStream(host, SCHEDULES_TOPIC, bytes, name);
+  }
+
+  /** @returns undefined if there is no such schedule. */
+  async inspect(): Promise<Stored | Unreadable | undefined> {
+    try {
+      const { version, isDeleted, records } = await this.#stream.info();
+      if (isDeleted) return undefined;
+      this.#records = records;
+      let last: Stored | Unreadable | undefined;
+      const after = version === 0 ? undefined : version - 1;
+      for await (const { value, offset } of this.#stream.read({ after, follow: false })) {
+        last = { state: stateIn(value), version: offset };
+      }
+      return last;
+    } catch (error) {
+      if (LogError.is(error) && error.code === 'NOT_FOUND') return undefined;
+      throw error;
+    }
+  }
+
+  /** As inspect(). @throws LogError INVALID if the state is unreadable. */
+  async read(): Promise<Stored | undefined> {
+    const last = await this.inspect();
+    if (last === undefined || last.state !== undefined) return last;
+    throw unreadableError(this.#stream.name);
+  }
+
+  /** Replaces `before`, unless the state is the same. @returns undefined if another process wrote first. */
+  async write(before: Stored | Unreadable | undefined, state: ScheduleState): Promise<Stored | undefined> {
+    if (before?.state !== undefined && JSON.stringify(before.state) === JSON.stringify(state)) return before;
+    try {
+      if (before !== undefined && this.#records > HISTORY_MAX) {
+        await this.#stream.trim(before.version);
+        this.#records = 0;
+      }
+      const ifVersion = before?.version ?? 'new';
+      const { offset } = await this.#stream.append(JSON_CODEC.encodeValue(state), { ifVersion });
+      return offset === undefined ? undefined : { state, version: offset };
+    } catch (error) {
+      if (LogError.is(error) && error.code === 'VERSION_CONFLICT') return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Applies a change to the latest state, starting from `known`. The change may be applied to its own result.
+   * @returns undefined if the schedule was deleted meanwhile, even if it was created again.
+   */
+  async update(known: Stored, change: (state: ScheduleState) => ScheduleState): Promise<Stored | undefined> {
+    for (let last: Stored | undefined = known; last?.state.id === known.state.id; last = await this.read()) {
+      const written = await this.write(last, change(last.state));
+      if (written !== undefined) return written;
+    }
+    return undefined;
+  }
+}
+
+export function unreadableError(name: string): LogError {
+  const remedy = 'The next schedule() call replaces it, and `logdrive schedule rm` deletes it.';
+  return new LogError('INVALID', `The stored state of schedule "${name}" cannot be read. ${remedy}`);
+}
+
+/** Every user with a permission on the name can write to the stream, so the record may be anything. */
+function stateIn(value: Uint8Array): ScheduleState | undefined {
+  try {
+    const state: ScheduleState = JSON.parse(TEXT.decode(value));
+    const { id, runs, abandoned = 0, failure = '', owed = [], lastMs = 0, failedMs = 0, failingSinceMs = 0 } = state;
+    const times = [lastMs, failedMs, failingSinceMs, ...owed.map(({ untilMs }) => untilMs)];
+    const hasTexts = typeof id === 'string' && typeof failure === 'string';
+    const hasNumbers = [runs, abandoned].every(Number.isSafeInteger) && times.every(isTime);
+    return hasTexts && hasNumbers && [state, ...owed].every(isSeries) ? state : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** @throws LogError INVALID for invalid times. */
+function isSeries(series: Series): boolean {
+  timesOf(series);
+  return isTime(series.afterMs);
+}
+
+function isTime(ms: unknown): boolean {
+  return typeof ms === 'number' && ms >= 0 && ms <= TIME_MS_MAX;
+}
