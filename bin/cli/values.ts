@@ -1,15 +1,14 @@
 /**
- * Parses the values of flags: counts, sizes, durations, offsets, headers. An invalid value is a UsageError that names
+ * Parses the values of flags: counts, sizes, durations, levels, headers. An invalid value is a UsageError that names
  * the flag, the value and the accepted forms.
  */
 import { durationMs, sizeBytes } from '../../src/config-text.ts';
 import { LogError, parseReadToken, type ReadLevel, SESSION_MS_MAX, SESSION_MS_MIN } from '../../src/protocol/index.ts';
-import { timeOf } from '../../src/times.ts';
 import { UsageError } from './exit.ts';
 import { formatDuration } from './render.ts';
 
 /** Digits, also grouped as this program prints them: 1504 and 1,504. NaN for other text. */
-function wholeNumber(text: string): number {
+export function wholeNumber(text: string): number {
   const value = /^(\d+|\d{1,3}(,\d{3})+)$/.test(text) ? Number(text.replaceAll(',', '')) : Number.NaN;
   return Number.isSafeInteger(value) ? value : Number.NaN;
 }
@@ -52,55 +51,6 @@ export function parseTimeoutMs(flag: string, text: string, maxMs = 86_400_000): 
 /** How long the holder of a lock, a consumer of a group or a worker may be silent. */
 export function parseSessionMs(flag: string, text: string): number {
   return parseDurationWithin(flag, text, SESSION_MS_MIN, SESSION_MS_MAX);
-}
-
-const TIME_FORMS =
-  'a date such as 2026-12-01 or 2026-12-01T08:00Z (UTC unless it has a zone), or seconds or ms since 1970';
-const YEAR_MS = 365 * 86_400_000;
-
-/** In ms since the epoch; undefined if this is no time. */
-function typedTime(text: string): number | undefined {
-  const time = timeOf(text);
-  // A small number is an offset or an age.
-  return time === 0 || time! >= YEAR_MS ? time : undefined;
-}
-
-/** In ms since the epoch. */
-export function parseTime(flag: string, text: string): number {
-  const time = typedTime(text);
-  if (time !== undefined) return time;
-  throw new UsageError(`${flag} must be ${TIME_FORMS}, not '${text}'`);
-}
-
-export type StartPlace =
-  | 'earliest'
-  | 'latest'
-  | { readonly offset: number }
-  | { readonly last: number }
-  | { readonly timestamp: number };
-
-/** Clocks of two machines may differ by so much. */
-const AHEAD_MS = 300_000;
-
-/** Where reading starts: earliest, latest, N, -N (the last N records), @time. A date needs no @. */
-export function parseStartPlace(flag: string, text: string): StartPlace {
-  if (text === 'earliest' || text === 'latest') return text;
-  if (text.startsWith('@') || /^\d{4}-/.test(text)) {
-    const timestamp = typedTime(text.replace('@', ''));
-    if (timestamp !== undefined) return { timestamp: pastTime(flag, timestamp) };
-  } else {
-    const isLast = text.startsWith('-');
-    const value = wholeNumber(isLast ? text.slice(1) : text);
-    if (!Number.isNaN(value)) return isLast ? { last: value } : { offset: value };
-  }
-  throw new UsageError(`${flag} must be earliest, latest, N, -N (the last N) or @ and ${TIME_FORMS}, not '${text}'`);
-}
-
-/** No record has a time in the future: reading would start at the latest one instead. */
-function pastTime(flag: string, timeMs: number): number {
-  if (timeMs <= Date.now() + AHEAD_MS) return timeMs;
-  const [time, now] = [timeMs, Date.now()].map((ms) => `${new Date(ms).toISOString().slice(0, 16)}Z`);
-  throw new UsageError(`${flag}: ${time} is in the future, now it is ${now}; a time without a zone is in UTC`);
 }
 
 /** Parses --level and --token, which depend on each other. Omitted flags are absent in the result. */

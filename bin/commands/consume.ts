@@ -11,7 +11,8 @@ import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { ExitError, UsageError } from '../cli/exit.ts';
 import { requestTimeoutMs, withClient } from '../cli/open-client.ts';
 import { onStopPrinting } from '../cli/signals.ts';
-import { parseCount, parseReadLevels, parseSessionMs, parseStartPlace, parseTime } from '../cli/values.ts';
+import { parseStartPlace, parseTime } from '../cli/times.ts';
+import { parseCount, parseReadLevels, parseSessionMs } from '../cli/values.ts';
 import { consumeInGroup } from '../consume/in-group.ts';
 import { jsonFormat, parseRecordFormat, type RecordFormat } from '../consume/record-format.ts';
 import { StallDetector, type StallDetectorEnv, type StallDetectorOptions } from '../consume/stall-detector.ts';
@@ -107,7 +108,7 @@ async function runConsume(invocation: Invocation): Promise<void> {
         ? to === undefined && group === undefined
           ? 'latest'
           : 'earliest'
-        : parseStartPlace('--offset', offset),
+        : parseStartPlace('--offset', offset, invocation.terminal),
     partitions: partition === undefined ? undefined : [parseCount('--partition', partition)],
     countMax: count === undefined ? undefined : parseCount('--count', count),
     to,
@@ -163,7 +164,7 @@ function endOf(invocation: Invocation): Plan['to'] {
   const until = invocation.text('until');
   if (until === undefined) return stopsAtTail ? 'tail' : undefined;
   if (stopsAtTail) throw new UsageError('--until cannot be combined with --exit-at-tail');
-  return { timestamp: parseTime('--until', until) };
+  return { timestamp: parseTime('--until', until, invocation.terminal) };
 }
 
 function formatOf(invocation: Invocation): RecordFormat {

@@ -8,7 +8,8 @@ import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { ExitError, exitCodeOf, UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
 import { type Column, countOf, groupDigits, renderDocument, renderTable } from '../cli/render.ts';
-import { parseCount, parseStartPlace, type StartPlace } from '../cli/values.ts';
+import { parseStartPlace, type StartPlace } from '../cli/times.ts';
+import { parseCount } from '../cli/values.ts';
 
 interface Move {
   readonly partition: number;
@@ -58,7 +59,7 @@ export const groupReset: Command = {
     const [topic, to, partition] = ['topic', 'to', 'partition'].map((flag) => invocation.text(flag));
     if (topic === undefined) throw new UsageError('--topic is required: the topic whose positions move');
     if (to === undefined) throw new UsageError('--to is required: earliest, latest, a time or an offset');
-    const place = parseStartPlace('--to', to);
+    const place = parseStartPlace('--to', to, invocation.terminal);
     const only = partition === undefined ? undefined : parseCount('--partition', partition);
     await withClient(invocation, (client) => reset(invocation, client, topic, place, only));
   },

@@ -6,59 +6,8 @@ import {
   parseDurationMs,
   parseHeader,
   parseReadLevels,
-  parseStartPlace,
-  parseTime,
   unescapeBytes,
 } from '../../../bin/cli/values.ts';
-
-describe('parseStartPlace', () => {
-  test('accepts every form', () => {
-    expect(parseStartPlace('--to', 'earliest')).toBe('earliest');
-    expect(parseStartPlace('--to', 'latest')).toBe('latest');
-    expect(parseStartPlace('--to', '0')).toEqual({ offset: 0 });
-    expect(parseStartPlace('--to', '42')).toEqual({ offset: 42 });
-    expect(parseStartPlace('--to', '-10')).toEqual({ last: 10 });
-    // As `topic info` prints them.
-    expect(parseStartPlace('--to', '1,504')).toEqual({ offset: 1504 });
-    expect(parseStartPlace('--to', '-1,504')).toEqual({ last: 1504 });
-    expect(parseStartPlace('--to', '@1700000000000')).toEqual({ timestamp: 1_700_000_000_000 });
-    expect(parseStartPlace('--to', '@1700000000')).toEqual({ timestamp: 1_700_000_000_000 });
-    expect(parseStartPlace('--to', '@2024-01-02T03:04:05Z')).toEqual({ timestamp: Date.UTC(2024, 0, 2, 3, 4, 5) });
-    expect(parseStartPlace('--to', '2024-01-02')).toEqual({ timestamp: Date.UTC(2024, 0, 2) });
-  });
-
-  test.each([
-    '',
-    'begin',
-    '1.5',
-    '1e3',
-    'NaN',
-    '0x10',
-    ' 1',
-    '9007199254740992',
-    '-9007199254740992',
-    '@',
-    '@soon',
-    '@-1',
-    '2024-13-01',
-    '@@2024-01-02',
-    // An offset, or an age.
-    '@1504',
-    '2024-02-30',
-    '1,50',
-    '1.504',
-  ])('rejects %j and lists the accepted forms', (text) => {
-    expect(() => parseStartPlace('--to', text)).toThrow(UsageError);
-    expect(() => parseStartPlace('--to', text)).toThrow(/^--to must be earliest, latest, N, -N/);
-  });
-});
-
-test('a start in the future is refused: it would skip all records', () => {
-  const [inTwoMinutes, inTwoHours] = [2, 120].map((minutes) => new Date(Date.now() + minutes * 60_000).toISOString());
-  expect(parseStartPlace('--to', inTwoMinutes!)).toEqual({ timestamp: Date.parse(inTwoMinutes!) });
-  expect(() => parseStartPlace('--to', inTwoHours!)).toThrow(/is in the future.*UTC/);
-  expect(parseTime('--until', inTwoHours!)).toBe(Date.parse(inTwoHours!));
-});
 
 describe('numbers, sizes and durations', () => {
   test('a count is a whole number with a lower bound', () => {
