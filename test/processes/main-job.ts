@@ -1,8 +1,9 @@
 /**
  * Appends and reads the whole package index of this machine: `npm run main-job`. Prints its progress and results; exit
- * code 1 at the first different byte.
+ * code 1 at the first different byte. `npm run main-job -- 1000` takes only the first 1,000 packages.
  */
 import { cpus, release } from 'node:os';
+import { parseCount } from '../../bin/cli/values.ts';
 import { packageIndex } from './support/package-index.ts';
 import { runPackageJob } from './support/package-job.ts';
 
@@ -12,7 +13,10 @@ const GENERATED_PACKAGES = 63_000;
 const megabytes = (bytes: number): string => (bytes / 1e6).toFixed(1);
 const say = (line: string): void => console.log(line);
 
-const { source, records } = await packageIndex(GENERATED_PACKAGES);
+const [limit] = process.argv.slice(2);
+const count = limit === undefined ? undefined : parseCount('the number of packages', limit, 1);
+const { source, records: all } = await packageIndex(count ?? GENERATED_PACKAGES);
+const records = all.slice(0, count);
 say(`${records.length} packages, ${source}; Node ${process.versions.node}, Linux ${release()}, ${cpus().length} cores`);
 const report = await runPackageJob(records, say);
 const rate = (elapsedMs: number): string =>

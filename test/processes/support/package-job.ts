@@ -3,10 +3,9 @@
  * node separately and compares every byte. main-job.ts uses the whole index, main-job.long.test.ts a part.
  */
 import { deepStrictEqual, equal, ok } from 'node:assert/strict';
-import { logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
-import { Running } from './command-line.ts';
+import { Running, runProgram } from './command-line.ts';
 import type { PackageRecord } from './package-index.ts';
 import { TestCluster } from './test-cluster.ts';
 import type { TestNode } from './test-node.ts';
@@ -109,13 +108,17 @@ async function consumeFrom(
   await caughtUp(node, records.length);
 
   const begunMs = performance.now();
-  const words = ['consume', TOPIC, '-o', 'earliest', '-e', '-s', node.address];
-  const raw = await logdriveOk([...words, '-f', 'raw', '-v']);
+  const consume = async (...flags: readonly string[]): ReturnType<typeof runProgram> => {
+    const finished = await runProgram(['consume', TOPIC, '-o', 'earliest', '-e', '-s', node.address, ...flags]);
+    equal(finished.code, 0, finished.stderr);
+    return finished;
+  };
+  const raw = await consume('-f', 'raw', '-v');
   const elapsedMs = performance.now() - begunMs;
   equal(firstDifference(raw.stdout, values), -1, `first byte in which the records of ${node.id} differ`);
   ok(new RegExp(`served by ${node.id}\\b`).test(raw.stderr), `the answer names ${node.id}: ${raw.stderr}`);
 
-  const json = await logdriveOk([...words, '--json']);
+  const json = await consume('--json');
   const lines = json.stdout.toString().trimEnd().split('\n');
   equal(lines.length, records.length, `records of ${node.id}`);
   lines.forEach((line, offset) => {
