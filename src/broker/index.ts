@@ -20,6 +20,7 @@ export { Broker } from './broker.ts';
 export { callerFields } from './caller-broker.ts';
 export type { GroupLag } from './groups/groups.ts';
 export type { Credential, Identity, Principal } from './permissions/principal.ts';
+export { textWithoutSecrets } from './permissions/secrets.ts';
 export { hashOf, randomToken } from './permissions/tokens.ts';
 export { ReadScheduler } from './read-scheduler.ts';
 export { hidingMarker, isOver } from './stream-ends.ts';

@@ -27,6 +27,12 @@ export interface OriginRule {
   readonly isNameChecked: boolean;
 }
 
+/** An entry of `http.origins` as browsers send it. Undefined: no page can have it, as with a wildcard or a path. */
+export function listedOrigin(entry: string): string | undefined {
+  const origin = /^https?:\/\/[^/?#@\\\s]+\/?$/i.test(entry) ? urlIn(entry)?.origin : undefined;
+  return origin?.includes('*') === false ? origin : undefined;
+}
+
 /** Why a request with these headers is refused; undefined when it is not. */
 export function originProblem(rule: OriginRule, headers: IncomingHttpHeaders, isTls: boolean): string | undefined {
   const { origin, host } = headers;
