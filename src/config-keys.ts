@@ -4,7 +4,7 @@
  * with docs/configuration.md.
  */
 import { type TSchema, Type } from 'typebox';
-import { ADDRESS, NODE_ID, ORIGIN, PATH } from './config-text.ts';
+import { ADDRESS, NODE_ID, PATH } from './config-text.ts';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -207,7 +207,7 @@ const schema = group({
     ),
   }),
   http: group({
-    origins: Type.Array(Type.String({ pattern: ORIGIN }), {
+    origins: Type.Array(Type.String(), {
       default: [],
       description: 'Allowed origins of web pages in addition to the own host, such as https://app.example.',
     }),

@@ -198,22 +198,25 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
     return info;
   }
 
-  async closeStream({ topic, stream }: FieldsOf<'closeStream'>): Promise<StreamInfo> {
+  async closeStream({ topic, stream, ifVersion }: FieldsOf<'closeStream'>): Promise<StreamInfo> {
     for (;;) {
       const ends = await this.streamEnds(topic, stream);
       if (ends === undefined) throw noStream(topic, stream);
+      expectVersion(stream, ends, ifVersion);
       if (ends.isClosed) return this.describeStream({ topic, stream });
       // It may be deleted meanwhile: a marker behind that would be a closed stream without records.
-      await this.mark(topic, stream, { [MARKER_HEADER]: 'close' }, { began: ends.began });
+      const isMarked = await this.mark(topic, stream, { [MARKER_HEADER]: 'close' }, ifVersion ?? { began: ends.began });
+      if (isMarked) return this.describeStream({ topic, stream });
     }
   }
 
   /** To trim a stream is to append a marker, too. One that hides the last record must come before the next one. */
-  async trimStream({ topic, stream, before }: FieldsOf<'trimStream'>): Promise<StreamInfo> {
+  async trimStream({ topic, stream, before, ifVersion }: FieldsOf<'trimStream'>): Promise<StreamInfo> {
     const { groupId } = this.#placeOf(topic, stream);
     for (let isDone = false; !isDone; ) {
       const ends = await this.streamEnds(topic, stream);
       if (ends === undefined) throw noStream(topic, stream);
+      expectVersion(stream, ends, ifVersion);
       const { trim } = await this.#ask({ groupId, stream, trimBefore: before });
       if (trim === undefined) break;
       if (await this.hasForks(topic, stream, ends.began)) {
@@ -223,7 +226,7 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
       const texts = { [MARKER_HEADER]: trim.isAll ? 'clear' : 'trim', [TRIM_HEADER]: `${trim.first}` };
       // A Durable Stream goes on from the headers of its last record.
       const kept = trim.isAll && ends.first?.[MARKER_HEADER] === 'create' ? ends.last : {};
-      isDone = await this.mark(topic, stream, { ...kept, ...texts }, trim.isAll ? ends.version : undefined);
+      isDone = await this.mark(topic, stream, { ...kept, ...texts }, trim.isAll ? ends.version : ifVersion);
     }
     return this.describeStream({ topic, stream });
   }
@@ -248,10 +251,11 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
     return false;
   }
 
-  async deleteStream({ topic, stream }: FieldsOf<'deleteStream'>): Promise<object> {
-    await this.#existing({ topic, stream });
-    await this.mark(topic, stream, { [MARKER_HEADER]: 'delete' });
-    return { topic, stream };
+  async deleteStream({ topic, stream, ifVersion }: FieldsOf<'deleteStream'>): Promise<object> {
+    for (;;) {
+      expectVersion(stream, await this.#existing({ topic, stream }), ifVersion);
+      if (await this.mark(topic, stream, { [MARKER_HEADER]: 'delete' }, ifVersion)) return { topic, stream };
+    }
   }
 
   /** See BrokerApi. The marker repeats the headers of the record before it. */
@@ -359,6 +363,13 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
     }
     return partitions[partitionOfKey(key, partitions.length)]!;
   }
+}
+
+/** @throws LogError VERSION_CONFLICT */
+function expectVersion(stream: string, { version }: { readonly version: number }, wanted: number | undefined): void {
+  if (wanted === undefined || wanted === version) return;
+  const what = `Stream ${JSON.stringify(stream)} has version ${version}.`;
+  throw new LogError('VERSION_CONFLICT', what, { details: { version } });
 }
 
 /** @throws LogError OUT_OF_RANGE */
