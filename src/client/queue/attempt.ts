@@ -89,7 +89,7 @@ export class Attempt {
     return () => {
       const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
       // The step that failed may be the one that asks for the answer.
-      return this.#hiddenFailure ?? { kind: 'waiting', names: [...new Set(misses.map(({ name }) => name))] };
+      return this.#hiddenFailure ?? { kind: 'waiting', names: [...new Set(misses.map(({ name }) => name))].sort() };
     };
   }
 

@@ -74,6 +74,15 @@ const NEW_COMMANDS: readonly QueueCommand[] = [
   { kind: 'forget', queue, group: 12, before: 72, ranges: [{ first: 2, last: 4 }] },
 ];
 
+/** Those of feature level 10. */
+const WAIT_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'take', queue, worker: A, perShare: 0, ranges: [{ first: 0, last: 3, share: 0, after: -1 }] },
+  settle({ kind: 'await', dueMs: 8_640_000_000_000_000, error: 'waits', worker: 'host-1', names: ['a', 'ü'] }, 0, 2),
+  { kind: 'reopen', queue, to: '', ranges: [{ first: 1, last: 1 }] },
+  { kind: 'open', queue: 'other', next: 0 },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -81,6 +90,7 @@ function hexOf(bytes: Uint8Array): string {
 test.each([
   ['v1', COMMANDS],
   ['v2', NEW_COMMANDS],
+  ['v3', WAIT_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);

@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { decodeStored, encodeStored } from '../../../src/client/queue/stored-value.ts';
+
+const again = (result: unknown): unknown => (decodeStored(encodeStored({ result })) as { result: unknown }).result;
+const jsonOf = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
+
+test.each<[string, unknown]>([
+  ['a Buffer', Buffer.from('some text').subarray(5)],
+  ['a Uint8Array', Uint8Array.of(1, 255)],
+  ['a part of a Float32Array', Float32Array.of(1, 0.5, 0.25).subarray(1)],
+  ['a BigInt64Array', BigInt64Array.of(-1n)],
+  ['a DataView', new DataView(Uint8Array.of(1, 2).buffer)],
+  ['empty collections', [new Map(), {}, new Set()]],
+  ['nested collections', { b: {}, 7: new Map([[{ id: new Set([1]) }, [new Date(5), new Map([[1, undefined]])]]]) }],
+  ['fields that look like tags', { $collections: { 1: 2 }, $type: 'Buffer', $bytes: 'aGk=', set: new Set(['a']) }],
+])('%s comes back as it was', (_, value) => {
+  expect(again(value)).toStrictEqual(value);
+});
+
+test('an instance of another class is a plain object', () => {
+  class Price {
+    cents = 5;
+  }
+  expect(again(new Price())).toStrictEqual({ cents: 5 });
+});
+
+test('the exact types stand beside what 0.3.0 wrote and reads', () => {
+  const entry = { result: [Buffer.from('hi'), new Map([['a', 1]])] };
+  expect(jsonOf(encodeStored(entry, false))).toEqual({ result: [{ $bytes: 'aGk=' }, {}] });
+  expect(jsonOf(encodeStored(entry))).toEqual({
+    result: [{ $bytes: 'aGk=', $type: 'Buffer' }, {}],
+    $collections: { 2: { kind: 'Map', items: [['a', 1]] } },
+  });
+  expect(decodeStored(encodeStored(entry, false))).toStrictEqual({ result: [Uint8Array.of(104, 105), {}] });
+});

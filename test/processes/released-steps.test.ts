@@ -1,0 +1,43 @@
+/** Steps and answers beside nodes and workers of 0.3.0. */
+import { expect, test } from 'vitest';
+import { type Client, connect, type Job, type JobInfo, utf8 } from '../../src/client/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { hasReleased, Released } from '../support/released.ts';
+import { TestCluster } from './support/test-cluster.ts';
+
+async function postponed({ admin }: Client): Promise<JobInfo[]> {
+  const jobs: JobInfo[] = [];
+  for await (const job of admin.listJobs('orders', 'ship', { state: 'postponed' })) jobs.push(job);
+  return jobs;
+}
+
+test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and with a worker of 0.3.0', async () => {
+  await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
+  await using client = await connect(cluster.node('n3').address, { discover: false });
+  await client.admin.createTopic({ name: 'orders', partitions: 3 });
+  await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true });
+  const orders = client.topic('orders', utf8);
+  for (const [partition, node] of ['n1', 'n2', 'n3'].entries()) {
+    await client.admin.transferLeader('orders', partition, node);
+    await orders.append({ value: 'book', partition });
+  }
+  const results: unknown[] = [];
+  const handler = async (job: Job<string, string>): Promise<void> => {
+    const result = await job.step('quote', () => [Buffer.from('hi'), new Map([['a', 1]])]);
+    await job.waitFor('approval');
+    results.push(result);
+  };
+  const worker = orders.queue('ship').work(handler);
+  await eventually(async () => (await postponed(client)).length === 3, { what: 'all jobs wait' });
+  await worker.drain();
+  const jobs = await postponed(client);
+  // Below feature level 10 they keep their hourly run.
+  expect(jobs.map(({ dueMs }) => typeof dueMs)).toEqual(['number', 'number', 'number']);
+
+  const released = await (await Released.build('0.3.0')).client();
+  await using old = await released.connect(cluster.servers.split(','));
+  old.topic('orders', released.utf8).queue('ship').work(handler);
+  for (const { job } of jobs) await orders.queue('ship').answer(job, 'approval', true);
+  await eventually(() => results.length === 3, { what: 'all jobs continue' });
+  expect(results).toStrictEqual(jobs.map(() => [Uint8Array.of(104, 105), {}]));
+});
