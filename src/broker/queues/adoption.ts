@@ -16,10 +16,14 @@ export interface AdoptionParts {
   readonly log: TopicLog;
 }
 
-/** @throws LogError when a partition cannot be read now. */
-export async function adoptLetters({ relays, catalog, groupId, log }: AdoptionParts, queue: string): Promise<void> {
+/**
+ * @param target The queue of the state machine that gets the dead jobs.
+ * @throws LogError when a partition cannot be read now.
+ */
+export async function adoptLetters(parts: AdoptionParts, queue: string, target: string): Promise<void> {
+  const { relays, catalog, groupId, log } = parts;
   const propose = async (dead: readonly Adopted[], isLast: boolean): Promise<void> => {
-    expectAppended(await log.propose(encodeQueueCommand({ kind: 'adopt', queue, isLast, dead })));
+    expectAppended(await log.propose(encodeQueueCommand({ kind: 'adopt', queue: target, isLast, dead })));
   };
   const topic = catalog.topicOfGroup(groupId);
   const { partition = 0 } = topic?.partitions.find((placed) => placed.groupId === groupId) ?? {};

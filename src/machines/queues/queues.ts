@@ -15,6 +15,9 @@ export const JOBS_LEVEL = 7;
 /** The feature level at which the state knows the names that a job waits for. */
 export const WAITS_LEVEL = 10;
 
+/** Begins the name of a queue that only keeps the dead jobs of deleted queues. It needs no record of the partition. */
+export const ARCHIVE_PREFIX = '.archive.';
+
 const DONE: QueueOutcome = { kind: 'done' };
 
 export class Queues implements StateMachine {
@@ -30,7 +33,8 @@ export class Queues implements StateMachine {
 
   /** The first record that a queue still needs. Undefined: none does. */
   get keepFrom(): number | undefined {
-    const first = Math.min(...[...this.#queues.values()].map((queue) => queue.firstUnsettled));
+    const working = [...this.#queues.values()].filter(({ name }) => !name.startsWith(ARCHIVE_PREFIX));
+    const first = Math.min(...working.map((queue) => queue.firstUnsettled));
     return Number.isFinite(first) ? first : undefined;
   }
 
