@@ -127,6 +127,11 @@ export class ClientJob<V, K> implements Job<V, K> {
     return `${this.#place.host.pool.clusterId}-${this.id}`;
   }
 
+  /** The value as it is stored, before the codec decoded it. Webhooks send it. */
+  get storedValue(): Uint8Array {
+    return this.#held.record.value;
+  }
+
   get signal(): AbortSignal {
     return this.#held.signal;
   }
