@@ -37,8 +37,8 @@ class Scene {
   static async create(): Promise<Scene> {
     const cluster = await withQueue(1);
     await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'mails.steps', streams: true }));
-    const fields = { topic: 'mails', queue: 'send', state: 'waiting' };
-    const { jobs } = await cluster.wait(cluster.broker('n1').run('listJobs', fields));
+    const fields = { topic: 'mails', queue: 'send', state: 'waiting' } as const;
+    const { jobs } = (await cluster.wait(cluster.broker('n1').run('listJobs', fields))) as JobList;
     return new Scene(cluster, jobs[0]!.job);
   }
 

@@ -37,9 +37,12 @@ async function scene(settings = {}, records = 1) {
     waitsFor: (names: string) =>
       eventually(async () => (await jobs('postponed'))[0]?.error === `waits for ${names}`, { what: 'the job waits' }),
     isDone: () =>
-      eventually(async () => (await client.admin.describeQueue('orders', 'ship')).partitions[0]!.firstOpen === records, {
-        what: 'the job is done',
-      }),
+      eventually(
+        async () => (await client.admin.describeQueue('orders', 'ship')).partitions[0]!.firstOpen === records,
+        {
+          what: 'the job is done',
+        },
+      ),
     /** Takes as long as the cluster needs to deliver a released job again. */
     slowly: async (): Promise<void> => {
       for (let time = 0; time < 10; time += 1) await client.topic('orders.steps', utf8).stream('other').append('x');
