@@ -200,3 +200,38 @@ test('a deleted key of a compacted topic stays undefined', async () => {
   const { records } = await client.topic('latest', json(order)).read();
   expect(records.map(({ value }) => value)).toEqual([undefined]);
 });
+
+describe('a value that JSON changes', () => {
+  const dated = z.object({ at: z.date() });
+  const slowly = (schema: StandardSchema): StandardSchema => ({
+    '~standard': { version: 1, vendor: 'test', validate: async (value) => await schema['~standard'].validate(value) },
+  });
+
+  test.each([
+    ['a Date', dated, { at: new Date(0) }],
+    ['a Date, with an asynchronous schema', slowly(dated), { at: new Date(0) }],
+    ['a Set', z.set(z.number()), new Set([1])],
+    ['undefined in an array', z.array(z.number().optional()), [undefined]],
+    ['NaN', z.nan(), Number.NaN],
+  ])('is refused if readers would reject it: %s', async (_, schema, value) => {
+    topics += 1;
+    const { name } = await client.admin.createTopic({ name: `changed-${topics}`, streams: true });
+    const topic = client.topic(name, json(schema as StandardSchema));
+    const refusal = { code: 'INVALID', message: expect.stringContaining('Make the schema accept the JSON form') };
+    await expect(topic.append({ key: 'k', value })).rejects.toMatchObject(refusal);
+    await expect(topic.stream('k').append(value)).rejects.toMatchObject(refusal);
+    expect((await topic.tail()).offset).toBe(0);
+  });
+
+  test('is appended if the schema accepts its JSON', async () => {
+    await client.admin.createTopic({ name: 'coerced' });
+    const topic = client.topic('coerced', json(z.object({ at: z.coerce.date() })));
+    await topic.append({ value: { at: new Date(5) } });
+    expect((await topic.read()).records[0]!.value).toEqual({ at: new Date(5) });
+  });
+
+  test('is left to a derived codec that stores it in another way', () => {
+    const derived = { ...json(dated), encodeValue: () => new Uint8Array(1) };
+    expect(() => derived.checkValue!({ at: new Date(0) })).not.toThrow();
+  });
+});

@@ -3,6 +3,7 @@
  * others. The client wraps their errors, and adds topic, partition and offset.
  */
 import { type RecordHeader, shown, textProblem } from '../../protocol/index.ts';
+import { checkWithJson } from './json-check.ts';
 import { checkSchema, outputOf, type SchemaInput, type SchemaOutput, type StandardSchema } from './schema.ts';
 
 /** The metadata of a record, for decoding. */
@@ -68,8 +69,8 @@ export const utf8: Codec<string, string> = {
 };
 
 /**
- * JSON values with text keys. Without a schema their type is not checked. With one, a producer appends only values that
- * fit, as they are, and a consumer gets what the schema makes of them.
+ * JSON values with text keys. Without a schema their type is not checked. With one, a producer appends a value only if
+ * both the value and its JSON fit, and a consumer gets what the schema makes of that JSON.
  *
  * An empty value, which deletes its key in a compacted topic, is read as undefined.
  */
@@ -82,8 +83,15 @@ export function json(...schemas: readonly unknown[]): Codec<unknown, string> {
   // An undefined one is a mistake, such as a circle of imports.
   const [schema] = schemas;
   checkSchema(schema);
-  const check = (value: unknown): unknown => outputOf(schema, value);
-  return { ...JSON_CODEC, checkValue: check, convertValue: check };
+  return {
+    ...JSON_CODEC,
+    checkValue(this: Codec<unknown, string> | undefined, value) {
+      // A codec that is derived from this one may store values in another way.
+      const isJson = this?.encodeValue === JSON_CODEC.encodeValue && this.decodeValue === JSON_CODEC.decodeValue;
+      return isJson ? checkWithJson(schema, value) : outputOf(schema, value);
+    },
+    convertValue: (value) => outputOf(schema, value),
+  };
 }
 
 const JSON_CODEC: Codec<unknown, string> = {

@@ -35,13 +35,13 @@ const SHOWN_CHARS = 500;
 export class SchemaError extends Error {
   readonly issues: readonly SchemaIssue[];
 
-  constructor(issues: readonly SchemaIssue[]) {
+  constructor(issues: readonly SchemaIssue[], what = 'the value does not fit its schema') {
     const texts = issues.slice(0, SHOWN_ISSUES).map(({ path = [], message }) => {
       const place = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
       return place === '' ? message : `${place}: ${message}`;
     });
     const more = issues.length > SHOWN_ISSUES ? ` and ${issues.length - SHOWN_ISSUES} more` : '';
-    super(`the value does not fit its schema: ${texts.join('; ').slice(0, SHOWN_CHARS)}${more}`);
+    super(`${what}: ${texts.join('; ').slice(0, SHOWN_CHARS)}${more}`);
     this.name = 'SchemaError';
     this.issues = issues;
   }
