@@ -39,6 +39,14 @@ export const webhook: Command = {
       placeholder: 'DURATION',
       defaultText: '15s',
     },
+    'stop-on-gone': {
+      kind: 'switch',
+      description: 'After status 410, make dead letters of all later jobs without a request.',
+    },
+    'job-ids': {
+      kind: 'switch',
+      description: 'Send the job id as webhook-id, as version 0.2.0 did, instead of the event id.',
+    },
   },
   examples: [
     ['$0 webhook orders crm https://crm.example/hook --secrets-file /run/secrets/crm', 'send each order to the CRM'],
@@ -52,6 +60,8 @@ export const webhook: Command = {
       secrets: secretsOf(invocation),
       allow: invocation.list('allow'),
       timeoutMs,
+      stopOnGone: invocation.isOn('stop-on-gone'),
+      idFrom: invocation.isOn('job-ids') ? 'id' : 'eventId',
     });
     const [topic, queue] = [invocation.argument('topic'), invocation.argument('queue')];
     const onFailed = ({ id }: Job<unknown, unknown>, error: unknown): void =>

@@ -50,7 +50,7 @@ export class Breakers {
 }
 
 export class Breaker {
-  /** It wants no more requests. */
+  /** The URL has answered a webhook that has `stopOnGone` with status 410. */
   isGone = false;
 
   readonly #world: BreakerWorld;
@@ -81,7 +81,6 @@ export class Breaker {
     for (;;) {
       const nowMs = clock.monotonicMs();
       if (signal.aborted) return undefined;
-      if (this.isGone) return () => undefined;
       const isTrusted = this.#failures === 0 && nowMs - this.#succeededMs < TRUST_MS;
       if (isTrusted || this.#failures + this.#underWay < DOUBTS_MAX) return this.#begin(false);
       if (this.#failures >= DOUBTS_MAX) {

@@ -2,7 +2,6 @@
  * A handler for work queues that calls another system: it sends each record as Standard Webhooks defines it. A record
  * is done when the answer has a status of 2xx. After any other result but 410 the queue tries again.
  */
-import { validateHeaderValue } from 'node:http';
 import { isIP } from 'node:net';
 import type { Clock, Timers } from '../../env.ts';
 import { BACKOFF_MS_DEFAULT, LogError, shown } from '../../protocol/index.ts';
@@ -12,6 +11,7 @@ import { nodePlatform } from '../connection/platform-node.ts';
 import { type Job, Reject } from '../queue/job.ts';
 import { hostOf, isPublic, normalHost } from './addresses.ts';
 import { Breakers } from './breaker.ts';
+import { type Content, contentOf } from './content.ts';
 import { type Network, systemNetwork } from './network.ts';
 import { type Answer, Sender } from './sender.ts';
 import { secretOf, signatureOf } from './signature.ts';
@@ -28,6 +28,10 @@ export interface WebhookOptions {
   readonly allow?: readonly string[];
   /** How long the receiver may take to answer, ms. */
   readonly timeoutMs?: number;
+  /** After status 410, all later jobs for this URL become dead letters without a request. Default: only that job. */
+  readonly stopOnGone?: boolean;
+  /** The field of the job that is sent as `webhook-id`. Default: 'eventId'. Version 0.2.0 sent 'id'. */
+  readonly idFrom?: 'eventId' | 'id';
 }
 
 export interface WebhookWorld {
@@ -39,7 +43,7 @@ export interface WebhookWorld {
 
 type AnyJob = Job<unknown, unknown>;
 
-/** The receiver wants no more requests to this URL. */
+/** The receiver does not want this record, and perhaps no other one. */
 const GONE = 410;
 const TIMEOUT_MS_DEFAULT = 15_000;
 const TIMEOUT_MS_MAX = 300_000;
@@ -54,7 +58,21 @@ export function webhook(options: WebhookOptions): (job: AnyJob) => Promise<void>
 }
 
 export function webhookIn(world: WebhookWorld, options: WebhookOptions): (job: AnyJob) => Promise<void> {
-  checkOptions('webhook()', options, { url: true, secrets: true, allow: true, timeoutMs: true });
+  checkOptions('webhook()', options, {
+    url: true,
+    secrets: true,
+    allow: true,
+    timeoutMs: true,
+    stopOnGone: true,
+    idFrom: true,
+  });
+  const { stopOnGone = false, idFrom = 'eventId' } = options;
+  if (typeof stopOnGone !== 'boolean') {
+    throw new LogError('INVALID', `stopOnGone is true or false, not ${shown(stopOnGone)}.`);
+  }
+  if (idFrom !== 'eventId' && idFrom !== 'id') {
+    throw new LogError('INVALID', `idFrom is 'eventId' or 'id', not ${shown(idFrom)}.`);
+  }
   const { clock, timers, breakers } = world;
   const allowed = new Set(options.allow?.map(allowedHost));
   const url = urlOf(options.url, allowed);
@@ -67,7 +85,7 @@ export function webhookIn(world: WebhookWorld, options: WebhookOptions): (job: A
 
   const send = async (job: AnyJob, { type, body }: Content): Promise<Answer> => {
     // A job that a test has made may have no other id.
-    const id = job.eventId ?? job.id;
+    const id = job[idFrom] ?? job.id;
     const timestamp = Math.floor(clock.nowMs() / 1_000);
     const headers = {
       'content-type': type,
@@ -90,28 +108,32 @@ export function webhookIn(world: WebhookWorld, options: WebhookOptions): (job: A
     }
   };
 
+  const gone = `${url.host} answered with status ${GONE}: this URL gets nothing more`;
   return async (job) => {
     const content = contentOf(job);
     const breaker = breakers.of(url);
     const leave = await breaker.enter(job.signal);
+    if (stopOnGone && breaker.isGone) {
+      leave?.(undefined);
+      throw new Reject(gone);
+    }
     if (leave === undefined) {
       job.signal.throwIfAborted();
       return await job.postpone({ afterMs: await breaker.sendAway(job.id, job.signal) });
     }
-    const gone = `${url.host} answered with status ${GONE}: this URL gets nothing more`;
-    if (breaker.isGone) throw new Reject(gone);
     let answer: Answer | undefined;
     let afterMs: number | undefined;
     try {
       answer = await send(job, content);
       afterMs = retryAfterMs(answer.headers['retry-after'], clock.nowMs());
     } finally {
-      breaker.isGone ||= answer?.status === GONE;
+      breaker.isGone ||= stopOnGone && answer?.status === GONE;
       leave(answer === undefined && job.signal.aborted ? undefined : isSuccess(answer), afterMs);
     }
     if (isSuccess(answer)) return;
-    if (breaker.isGone) throw new Reject(gone);
+    if (stopOnGone && breaker.isGone) throw new Reject(gone);
     const reason = `${url.host} answered with status ${answer.status}`;
+    if (answer.status === GONE) throw new Reject(reason);
     if (afterMs !== undefined) await job.retry({ afterMs: Math.max(afterMs, backoffMs(job.deliveries)), reason });
     throw new Error(reason);
   };
@@ -143,26 +165,6 @@ function urlOf(given: string | URL, allowed: ReadonlySet<string>): URL {
     throw new LogError('INVALID', `${host} is not a public address, and is not allowed.`);
   }
   return url;
-}
-
-interface Content {
-  readonly type: string;
-  readonly body: Uint8Array;
-}
-
-/** The value as it was produced; the codec may have made an object of it. */
-function contentOf({ value, headers }: AnyJob): Content {
-  const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? '');
-  const body = value instanceof Uint8Array ? value : Buffer.from(text);
-  const header = headers.find(({ key }) => key.toLowerCase() === 'content-type');
-  // Node.js sends each character as one byte, so that these arrive as they are.
-  const type = header === undefined ? 'application/json' : Buffer.from(header.value).toString('latin1');
-  try {
-    validateHeaderValue('content-type', type);
-  } catch (cause) {
-    throw new Reject('its header content-type is not valid in HTTP', { cause });
-  }
-  return { type, body };
 }
 
 /** Seconds or a date. */

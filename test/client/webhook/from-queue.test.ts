@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { json } from '../../../src/client/index.ts';
+import { json, utf8 } from '../../../src/client/index.ts';
 import { webhook } from '../../../src/client/webhook/index.ts';
 import { createBroker } from '../../../src/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
@@ -33,14 +33,16 @@ test('a webhook sends each record of a queue until the receiver has it', async (
   const { id } = await client.admin.createTopic({ name: 'orders' });
   await client.admin.ensureQueue({ topic: 'orders', name: 'crm', backoffMs: [10] });
   const orders = client.topic('orders', json<{ readonly id: number }>());
-  for (const id of [1, 2, 3]) await orders.append({ value: { id } });
+  // JavaScript cannot represent these numbers.
+  const values = [1, 2, 3].map((last) => `{"id":123456789012345678${last}}`);
+  for (const value of values) await client.topic('orders', utf8).append({ value });
   const { port } = server.address() as AddressInfo;
   const secrets = [`whsec_${Buffer.alloc(24).toString('base64')}`];
   const send = webhook({ url: `http://127.0.0.1:${port}/`, secrets, allow: ['127.0.0.1'] });
   const worker = orders.queue('crm').work(send);
   await eventually(() => requests.length === 6, { what: 'two requests for each record' });
   await worker.drain();
-  const lines = [0, 1, 2].map((offset) => `${client.cluster.id}-${id}-0-${offset} {"id":${offset + 1}}`);
+  const lines = [0, 1, 2].map((offset) => `${client.cluster.id}-${id}-0-${offset} ${values[offset]}`);
   expect(requests.toSorted()).toEqual([...lines, ...lines].toSorted());
   const { partitions } = await client.admin.describeQueue('orders', 'crm');
   expect(partitions).toMatchObject([{ held: 0, waiting: 0, leaving: 0, lag: 0 }]);

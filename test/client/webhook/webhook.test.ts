@@ -199,11 +199,49 @@ describe('a webhook', () => {
     await eventually(() => open === 100, { what: 'the oldest answers to be cut off' });
   });
 
-  test('takes 410 for the end of its URL, and of no other one', async () => {
+  test('rejects only the job that got 410, and counts that as a failure of the URL', async () => {
+    const port = await receiver((_, response) => response.writeHead(received.length === 2 ? 204 : 410).end());
+    const rejected = ['Reject', `localhost:${port} answered with status 410`];
+    expect([await run(local(port)), await run(local(port))]).toEqual([rejected, ['done']]);
+    for (let at = 0; at < 5; at += 1) expect(await run(local(port))).toEqual(rejected);
+    expect([(await run(local(port)))[0], received.length]).toEqual(['postpone', 7]);
+  });
+
+  test('without stopOnGone still sends to a URL that another webhook has given up', async () => {
+    const port = await receiver((_, response) => response.writeHead(received.length === 1 ? 410 : 204).end());
+    await run({ ...local(port), stopOnGone: true });
+    expect(await run(local(port))).toEqual(['done']);
+  });
+
+  test("sends the job id with idFrom: 'id'", async () => {
+    const port = await receiver((_, response) => response.writeHead(204).end());
+    await run({ ...local(port), idFrom: 'id' });
+    expect(received[0]!.headers['webhook-id']).toBe('5-0-7');
+    expect(await run({ ...local(port), idFrom: 'key' as never })).toEqual([
+      'LogError',
+      expect.stringContaining('idFrom'),
+    ]);
+  });
+
+  test.each([
+    ['a large number', '{ "id": 1234567890123456789 }', JSON.parse('{"id":1234567890123456789}'), undefined],
+    ['fields that a schema has reordered', '{"b":1.0,"a":2}', { a: 2, b: 1 }, undefined],
+    ['a JSON string', '"hi"', 'hi', undefined],
+    ['text', '"hi"', '"hi"', undefined],
+    ['a field that was removed', '{"id":1,"secret":2}', { id: 1 }, '{"id":1}'],
+    ['another format', 'id=1', { id: 1 }, '{"id":1}'],
+  ])('sends the stored bytes unless the value differs: %s', async (_, stored, value, changed) => {
+    const port = await receiver((_, response) => response.writeHead(204).end());
+    await run(local(port), { value, storedValue: Buffer.from(stored) } as never);
+    expect(received[0]!.body).toBe(changed ?? stored);
+  });
+
+  test('with stopOnGone takes 410 for the end of its URL, and of no other one', async () => {
     const port = await receiver((request, response) => response.writeHead(request.url === '/gone' ? 410 : 204).end());
     const reason = `localhost:${port} answered with status 410: this URL gets nothing more`;
-    for (let at = 0; at < 8; at += 1) expect(await run(local(port, '/gone'))).toEqual(['Reject', reason]);
-    expect(await run(local(port, '/present'))).toEqual(['done']);
+    for (let at = 0; at < 8; at += 1)
+      expect(await run({ ...local(port, '/gone'), stopOnGone: true })).toEqual(['Reject', reason]);
+    expect(await run({ ...local(port, '/present'), stopOnGone: true })).toEqual(['done']);
     expect(received.map(({ url }) => url)).toEqual(['/gone', '/present']);
   });
 
