@@ -36,6 +36,7 @@ import {
   ownedCopy,
   type RecordScratch,
 } from '../records/record.ts';
+import { warnIfSlow } from '../slow-callback.ts';
 import type { Turns } from '../turns.ts';
 import type { BatchBuffers } from './batch-buffers.ts';
 import { ackOf, OpenBatch, type Waiter } from './open-batch.ts';
@@ -368,7 +369,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** Later records wait behind it, so that they keep their order. */
   async #check(waiting: WaitingRecord, checked: Promise<void>): Promise<void> {
     try {
-      await checked;
+      await warnIfSlow(this.#host.platform, "the codec's check of a value, which holds up later records", checked);
     } catch (error) {
       waiting.refusal = error;
     }
