@@ -8,6 +8,11 @@ import { type Column, formatDuration, groupDigits, renderDocument, renderList } 
 
 const timeOf = (ms: number | undefined): string => (ms === undefined ? '-' : new Date(ms).toISOString());
 
+function failureOf({ failure, abandoned }: ScheduleInfo): string {
+  const last = failure === undefined ? '-' : escapeControls(failure);
+  return abandoned === undefined ? last : `${last} (abandoned runs: ${groupDigits(abandoned)})`;
+}
+
 const COLUMNS: readonly Column<ScheduleInfo>[] = [
   { title: 'SCHEDULE', text: (row) => escapeControls(row.name) },
   { title: 'TIMES', text: (row) => row.cron ?? `every ${formatDuration(row.everyMs!)}` },
@@ -15,7 +20,7 @@ const COLUMNS: readonly Column<ScheduleInfo>[] = [
   { title: 'RUNS', text: (row) => groupDigits(row.runs), align: 'right' },
   { title: 'LAST', text: (row) => timeOf(row.lastMs) },
   { title: 'NEXT', text: (row) => timeOf(row.nextMs) },
-  { title: 'FAILURE', text: (row) => (row.failure === undefined ? '-' : escapeControls(row.failure)) },
+  { title: 'FAILURE', text: failureOf },
 ];
 
 export const scheduleList: Command = {
