@@ -66,6 +66,7 @@ import type { FailedLogins } from './failed-logins.ts';
 import type { Credential, Principal } from './principal.ts';
 import type { QuotaRate, Quotas, UserQuota } from './quotas.ts';
 import { allowedBatch } from './reserved-headers.ts';
+import { admitScheduleState, deferredStateError } from './schedule-states.ts';
 import { digestOf } from './tokens.ts';
 
 /** The members of BrokerApi that are no operations. */
@@ -239,6 +240,9 @@ export class Guard implements BrokerApi {
     this.#quota?.use('requestsPerSecond', 1);
     this.#quota?.use('appendBytesPerSecond', request.batch.byteLength);
     if (request.mirrorEpoch !== undefined) this.#expect('manage', { topics: [request.topic] });
+    if (this.#isLimitedToStates(request.topic)) {
+      await admitScheduleState(this.#parts.streams, request, streamsIn(request.batch));
+    }
     // For who restores a topic.
     const isAnywhere = request.isAnywhere === true && this.#mayManage(request.topic);
     const producer = isOwn ? request.producer : this.#ownProducer(request);
@@ -271,6 +275,11 @@ export class Guard implements BrokerApi {
     if (allowed !== undefined) return allowed;
     const name = this.#nameOf(ref, this.#principal.rights);
     throw this.#missing('manage', `topic "${name}" for records with the header \`${MARKER_HEADER}\``);
+  }
+
+  #isLimitedToStates(ref: TopicRef): boolean {
+    if (this.#principal.rights.admin === true) return false;
+    return ('name' in ref ? ref.name : this.#parts.routes.nameOf(ref.id)) === SCHEDULES_TOPIC;
   }
 
   #mayManage(topic: TopicRef): boolean {
@@ -428,6 +437,7 @@ export class Guard implements BrokerApi {
       allowed: (prepared) => {
         const { topic, batch } = prepared;
         this.#expect('append', { topics: [topic], streams: () => streamsIn(batch) });
+        if (this.#isLimitedToStates(topic)) throw deferredStateError();
         this.#quota?.use('appendBytesPerSecond', batch.byteLength);
         return this.#principal.rights.admin === true ? batch : this.#allowed(prepared);
       },
