@@ -189,6 +189,12 @@ const schema = group({
   limits: group({
     recordBytesMax: integer(1 * MiB, 1 * KiB, 4 * MiB, 'Maximum size of one record: key, value and headers.'),
     batchBytesMax: integer(4 * MiB, 4 * KiB, 4 * MiB, 'Maximum size of one encoded record batch.'),
+    delayedBytesMax: integer(
+      0,
+      0,
+      1024 * GiB,
+      'Maximum size of the delayed records that wait for one partition of a topic. 0: no limit.',
+    ),
     connectionsMax: integer(10_000, 1, 1_000_000, 'Maximum number of client connections, HTTP and WebSocket together.'),
     sendBytesMax: integer(
       8 * MiB,

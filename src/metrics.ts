@@ -92,6 +92,7 @@ export type MetricName =
   | 'logdrive_later_overdue_seconds'
   | 'logdrive_later_delivered_total'
   | 'logdrive_later_dropped_total'
+  | 'logdrive_later_refused_total'
   | 'logdrive_later_stopped'
   | 'logdrive_later_undecided'
   | 'logdrive_outbox_open'
@@ -188,9 +189,10 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_relay_stopped: { kind: 'gauge', help: 'Ways to another topic that are stopped, because it is full, has no leader or was deleted, or a person has to decide.', labels: [] },
   logdrive_later_overdue_seconds: { kind: 'gauge', help: 'How long the oldest record for later that is due has waited to be appended, in partitions that this node leads.', labels: [] },
   logdrive_later_delivered_total: { kind: 'counter', help: 'Records for later that were appended to their topics.', labels: [] },
-  logdrive_later_dropped_total: { kind: 'counter', help: 'Records for later that were dropped, because their topic was deleted or their stream closed.', labels: [] },
+  logdrive_later_dropped_total: { kind: 'counter', help: 'Records for later that were dropped, because their topic was deleted, their stream closed, or an operator said so.', labels: [] },
+  logdrive_later_refused_total: { kind: 'counter', help: 'Batches of delayed records that were refused because of `limits.delayedBytesMax`.', labels: [] },
   logdrive_later_stopped: { kind: 'gauge', help: 'Partitions whose records for later are due and cannot be appended.', labels: [] },
-  logdrive_later_undecided: { kind: 'gauge', help: 'Those of them whose records may have been appended, and wait for `logdrive later resolve`.', labels: [] },
+  logdrive_later_undecided: { kind: 'gauge', help: 'Those of them whose records are refused or may have been appended, and wait for `logdrive later resolve`.', labels: [] },
   logdrive_outbox_open: { kind: 'gauge', help: 'Transactions of outboxes whose prepared records wait for a verdict, in partitions that this node leads.', labels: [] },
   logdrive_outbox_unanswered: { kind: 'gauge', help: 'Those of them that should have been decided: the processes of the outbox are asked, and do not know, or there are none.', labels: [] },
   logdrive_outbox_repeated_total: { kind: 'counter', help: 'Commits of outboxes that appended nothing, because another attempt with the same ref was committed.', labels: [] },

@@ -35,6 +35,8 @@ export interface When {
   readonly delayMs: number;
   /** In ms since the epoch. Counts instead of the delay. */
   readonly atMs?: number | undefined;
+  /** `key`: the keys chose the partition, and choose again when the records are due. `explicit`: the caller did. */
+  readonly routing?: string | undefined;
 }
 
 /** One a connection. */

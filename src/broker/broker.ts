@@ -235,7 +235,7 @@ export class Broker {
     this.#queues = new Queues({ ...onTopics, relays: this.#relays, streams: this.#streams, removalClock });
     this.#outboxes = new Outboxes({ ...onTopics, shedding, recordBytesMax, batchBytesMax });
     const ofLater = { produce: this.#produce, admission, shedding, batchBytesMax, outboxes: this.#outboxes };
-    this.#laters = new Laters({ ...onTopics, ...ofLater });
+    this.#laters = new Laters({ ...onTopics, ...ofLater, delayedBytesMax: options.delayedBytesMax });
     this.#idleStreams = new IdleStreams(
       removal.env,
       host,

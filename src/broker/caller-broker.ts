@@ -40,6 +40,7 @@ import type {
   SubscribeRequest,
   TailResult,
 } from './api.ts';
+import { withClientProducer } from './cluster-producers.ts';
 import { type Fetch, withoutEffect } from './fetch.ts';
 import type { Groups } from './groups/groups.ts';
 import type { Laters } from './later/laters.ts';
@@ -122,7 +123,7 @@ export class CallerBroker {
     const { produce, laters, usages, isStopping } = this.#parts;
     if (isStopping()) throw new LogError('DRAINING', undefined, { details: { retryAfterMs: 0 } });
     if (request.later !== undefined) return await laters.accept({ ...request, later: request.later }, this.caller);
-    const result = await produce.append(request, this.caller);
+    const result = await produce.append(withClientProducer(request), this.caller);
     usages.onAppended(result.topicId, result.recordCount, request.batch.byteLength);
     return result;
   }

@@ -159,6 +159,7 @@ export interface CallTypes {
     readonly delayMs: number;
     readonly atMs?: number | undefined;
     readonly producer?: ProducerTuple | undefined;
+    readonly isByKey?: boolean | undefined;
   };
   readonly acceptedLater: {
     readonly id: number;
@@ -167,7 +168,13 @@ export interface CallTypes {
     readonly term: number;
     readonly isDuplicate: boolean;
   };
-  readonly cancelLater: { readonly target: number; readonly id: number; readonly minute: number };
+  readonly cancelLater: {
+    readonly target: number;
+    readonly id: number;
+    readonly minute: number;
+    /** The permissions of a caller who may cancel only records of some streams. */
+    readonly only?: { readonly topic: string; readonly patterns: readonly string[] } | undefined;
+  };
   readonly listLater: {
     readonly targets: readonly number[];
     readonly after: Due;
@@ -265,11 +272,17 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   acceptLater: having<CallTypes['acceptLater']>({
     ...{ target: isCount, delayMs: isCount, atMs: optional(isCount) },
     producer: optional((value) => CALL_CHECKS.producer(value)),
+    isByKey: optional(isFlag),
   }),
   acceptedLater: having<CallTypes['acceptedLater']>({
     ...{ id: isCount, dueMs: isCount, appendTimeMs: isCount, term: isCount, isDuplicate: isFlag },
   }),
-  cancelLater: having<CallTypes['cancelLater']>({ target: isCount, id: isCount, minute: isCount }),
+  cancelLater: having<CallTypes['cancelLater']>({
+    target: isCount,
+    id: isCount,
+    minute: isCount,
+    only: optional(having({ topic: isText, patterns: listOf(isText) })),
+  }),
   listLater: having<CallTypes['listLater']>({
     ...{ targets: listOf(isCount), after: isDue, max: isCount, hasBatches: isFlag },
   }),

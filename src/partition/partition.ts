@@ -31,6 +31,7 @@ import { type SnapshotOutcome, Snapshots } from './snapshots/snapshots.ts';
 import { encodeControl } from './state/control.ts';
 import { PartitionState } from './state/partition-state.ts';
 import type { PendingEntries } from './state/pending-entries.ts';
+import type { ProducerVerdict } from './state/producer-table.ts';
 import { TailCache } from './state/tail-cache.ts';
 import { VotingEligibility } from './state/voting-eligibility.ts';
 import { type PartitionStatus, statusOf } from './status.ts';
@@ -274,6 +275,11 @@ export class Partition implements Replica {
   /** Markers of streams count from there on, because an entry of the log says so. Undefined: there is none. */
   get streamsFrom(): Offset | undefined {
     return this.#state.streamsFrom;
+  }
+
+  /** What the log, committed or not, says of one sequence number of a producer. */
+  checkProducer(producer: ProducerTuple): ProducerVerdict {
+    return this.#state.producers.check(producer, 1);
   }
 
   /** Takes no records into partitions where their streams will not be, for a while. */

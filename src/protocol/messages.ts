@@ -205,6 +205,7 @@ export const MESSAGES = {
       timeoutMs: [6, 'count32?'],
       delayMs: [7, 'u64'], // from now on
       atMs: [8, 'u64?'], // not 0: counts instead of the delay, in ms since the epoch
+      routing: [9, 'text?'], // key: the keys choose the partition again when it is due; explicit: it stays
     },
   },
 } as const;

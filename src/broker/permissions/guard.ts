@@ -414,6 +414,7 @@ export class Guard implements BrokerApi {
       const run = (either?: AbortSignal): Promise<object> => {
         if (operation === 'listStreams') return this.#listStreams(fields as FieldsOf<'listStreams'>, carryOut);
         if (operation === 'prepare') return this.#prepare(fields as FieldsOf<'prepare'>);
+        if (operation === 'cancelLater') return this.#cancelLater(fields as FieldsOf<'cancelLater'>);
         if (operation === 'syncConsumer') return this.#syncConsumer(fields as FieldsOf<'syncConsumer'>, either);
         return carryOut(either);
       };
@@ -442,6 +443,13 @@ export class Guard implements BrokerApi {
         return this.#principal.rights.admin === true ? batch : this.#allowed(prepared);
       },
     });
+  }
+
+  /** A caller with a permission on some streams cancels only their records. */
+  #cancelLater(fields: FieldsOf<'cancelLater'>): Promise<object> {
+    const { admin, append = [] } = this.#principal.rights;
+    const isWhole = admin === true || isCovered(append, fields.topic);
+    return this.#parts.laters.cancelLater(fields, undefined, isWhole ? undefined : append);
   }
 
   /** A worker that begins with ensureQueue() finds its queue without the right to create it, as it finds its topic. */
@@ -754,7 +762,7 @@ function subjectsOf(operation: OperationName, fields: Fields): Subjects {
   return {
     topics: names.map((name) => ({ name })),
     ...(stream !== undefined && { streams: () => [stream] }),
-    isPartial: operation === 'listStreams',
+    isPartial: operation === 'listStreams' || operation === 'cancelLater',
     newTopics: letters === false ? [] : [letters],
     name: group ?? lock ?? outbox,
   };
