@@ -4,6 +4,7 @@
  */
 import { decodeCall, encodeCall, type SteeredJobs } from '../../cluster/index.ts';
 import {
+  ARCHIVE_PREFIX,
   areFirstOffsets,
   CATALOG_GROUP,
   type CatalogQueue,
@@ -53,6 +54,7 @@ import { limitReached } from '../limit-reached.ts';
 import { expectWriter } from '../mirrored-topic.ts';
 import type { OnTopics } from '../on-topics.ts';
 import { queueVersionOf } from '../queue-versions.ts';
+import { EarlierLetters } from '../relay/earlier-letters.ts';
 import { readDeadLetter, recordIn } from '../relay/letters.ts';
 import type { Relays } from '../relay/relays.ts';
 import type { RemovalClock } from '../removal-clock.ts';
@@ -61,7 +63,7 @@ import type { Streams } from '../streams.ts';
 import { adoptLetters } from './adoption.ts';
 import { JobOperations } from './job-operations.ts';
 import { JobStreams } from './job-streams.ts';
-import { type JobsView, jobsOf } from './jobs.ts';
+import { type JobsView, jobsOf, stateOf } from './jobs.ts';
 import { joinedLog } from './joined-log.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { LostLetters } from './lost-letters.ts';
@@ -84,6 +86,9 @@ interface Led {
   readonly queues: Map<string, QueueLeader>;
   /** Queues whose earlier dead letters are being looked for. */
   readonly adopting: Map<string, Promise<void>>;
+  /** Deleted queues whose state is being removed. */
+  readonly closing: Map<string, Promise<void>>;
+  readonly earlier: EarlierLetters;
 }
 
 const NO_JOBS = { waiting: 0, running: 0, postponed: 0, dead: 0, oldestSeconds: 0, donePerSecond: 0 };
@@ -124,7 +129,10 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
   /** See TopicMachine.lead. */
   lead(...[groupId, machine, own]: Parameters<TopicMachine['lead']>): () => void {
     const log = joinedLog(own, this.#parts.env.timers);
-    const led: Led = { groupId, machine: machine as QueueMachine, log, queues: new Map(), adopting: new Map() };
+    const state = { machine: machine as QueueMachine, log };
+    const scan = (queue: string, archive: string): Promise<void> => this.#adoptAll(led, queue, archive);
+    const earlier = new EarlierLetters({ ...state, env: this.#parts.env, scan });
+    const led: Led = { ...state, groupId, earlier, queues: new Map(), adopting: new Map(), closing: new Map() };
     const endRelay = this.#parts.relays.lead(groupId, led.machine, log);
     this.#led.set(groupId, led);
     this.#reconcile(led);
@@ -292,11 +300,39 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     // Created by another caller meanwhile.
     if (topic?.queues?.some((queue) => queue.name === name)) return;
     this.#reconcile(led);
+    await this.#close(led, name);
+  }
+
+  /** Removes the state of a deleted queue. One call at a time: a second `close` could hit the next queue of its name. */
+  #close(led: Led, name: string): Promise<void> {
+    const running = led.closing.get(name) ?? this.#closeNow(led, name).finally(() => led.closing.delete(name));
+    led.closing.set(name, running);
+    return running;
+  }
+
+  #closeSoon(led: Led, name: string): void {
+    this.#close(led, name).catch((error: unknown) => {
+      // The next tick tries again. Any other error is a broken invariant.
+      if (!LogError.is(error)) throw error;
+      this.#seenTopics = undefined;
+      this.#parts.env.logger.debug({ err: error, queue: name }, 'a deleted queue cannot be closed yet; retrying');
+    });
+  }
+
+  async #closeNow(led: Led, name: string): Promise<void> {
     await led.queues.get(name)?.end();
     const queue = led.machine.get(name);
     if (queue === undefined) return;
     if (isLeaving(queue))
       throw new LogError('NOT_YET', `Rejected records of a deleted queue "${name}" are being moved.`);
+    try {
+      if (this.#isNew()) await led.earlier.archive(queue);
+    } catch (error) {
+      // Until it is closed, the queue holds back the retention that would free the disk.
+      if (!LogError.is(error) || error.code !== 'STORAGE_FULL') throw error;
+      const text = 'the disk is full: a later queue of this name may not find the dead letters of the deleted one';
+      this.#parts.env.logger.warn({ queue: name }, text);
+    }
     expectAppended(await led.log.propose(encodeQueueCommand({ kind: 'close', queue: name })));
   }
 
@@ -367,6 +403,8 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
   async #steer(led: Led, leader: QueueLeader, name: string, steer: SteeredJobs): Promise<Steered> {
     // Those of earlier versions are dead jobs too.
     if (steer.state === 'dead' || steer.offset !== undefined) await this.#adopt(led, name);
+    const isDead = steer.offset !== undefined && stateOf(this.#viewOf(led, leader, name), steer.offset) === 'dead';
+    if (steer.state === 'dead' || (steer.state === undefined && isDead)) await led.earlier.restore(name);
     // The letter that is named may be among those that are being moved.
     if (steer.copy !== undefined) await leader.arrival(led.machine.get(name)?.routes.get(steer.copy.group)?.lot ?? []);
     if (hasAgeFilter(steer) && steer.from === 0) await leader.arrival(leavingOf(led.machine.get(name)));
@@ -411,9 +449,9 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     return running;
   }
 
-  #adoptAll({ groupId, log }: Led, queue: string): Promise<void> {
+  #adoptAll({ groupId, log }: Led, queue: string, target: string = queue): Promise<void> {
     const { relays, host } = this.#parts;
-    return adoptLetters({ relays, log, groupId, catalog: host.catalog }, queue);
+    return adoptLetters({ relays, log, groupId, catalog: host.catalog }, queue, target);
   }
 
   /** @throws LogError UNSUPPORTED while a node is too old. */
@@ -544,10 +582,10 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     const wanted = new Set(topic.queues?.map(({ name }) => name));
     this.#parts.relays.know(groupId, topic.queues ?? []);
     for (const queue of machine.all()) {
-      if (wanted.has(queue.name) || queue.name === REDRIVE) continue;
+      if (wanted.has(queue.name) || queue.name === REDRIVE || queue.name.startsWith(ARCHIVE_PREFIX)) continue;
       // What workers have rejected goes to the dead letters first.
       if (isLeaving(queue)) this.#seenTopics = undefined;
-      else this.#propose(led, { kind: 'close', queue: queue.name });
+      else this.#closeSoon(led, queue.name);
     }
     for (const [name, queue] of queues) {
       // Markers are no work since the topic was switched to streams: its queues begin again.
@@ -563,6 +601,10 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     }
     for (const queue of topic.queues ?? []) {
       if (queues.has(queue.name) || led.adopting.has(queue.name)) continue;
+      if (led.closing.has(queue.name)) {
+        this.#seenTopics = undefined;
+        continue;
+      }
       const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
       if (machine.get(queue.name) !== undefined) this.#begin(led, topic, partition, queue.name);
       else {
@@ -572,7 +614,8 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
         // Its dead letters are in the backup.
         else if (queue.firstOffsets !== undefined) this.#propose(led, open, () => this.#adoptSoon(led, queue.name));
         else {
-          // In one entry: the letters of an earlier queue of this name are not its own.
+          // In one entry: the letters of an earlier queue of this name are not its own until a redrive asks for them.
+          for (const command of led.earlier.beforeOpen(queue.name, open.next)) this.#propose(led, command);
           this.#propose(led, open);
           this.#propose(led, { kind: 'adopt', queue: queue.name, isLast: true, dead: [] }, begin);
         }

@@ -1,0 +1,103 @@
+/** Dead letters of a queue that was deleted and created again, on simulated nodes. */
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { EarlierLetters } from '../../../src/broker/relay/earlier-letters.ts';
+import { ARCHIVE_PREFIX, encodeQueueCommand, Queues } from '../../../src/machines/index.ts';
+import type { JobList } from '../../../src/protocol/index.ts';
+import { A, acked, leaderOf, take, withQueue } from '../queues/workers.ts';
+import { THREE } from '../support/clients.ts';
+import { crashAll } from '../support/endings.ts';
+import type { SimCluster } from '../support/sim-cluster.ts';
+
+afterEach(crashAll);
+
+const run = (cluster: SimCluster, name: string, fields: object = {}): Promise<object> =>
+  cluster.wait(cluster.broker('n1').run(name, { topic: 'mails', queue: 'send', ...fields }));
+const warningsOf = (cluster: SimCluster): readonly unknown[] =>
+  THREE.flatMap((id) => cluster.node(id).lines).filter((line) => JSON.stringify(line).includes('earlier queue'));
+
+async function withDeadJobs(count: number): Promise<SimCluster> {
+  const cluster = await withQueue(count);
+  for (let left = count; left > 0; left -= 1_000) {
+    const { taken } = await cluster.wait(take(cluster, A, { max: 1_000 }));
+    const settle = taken.map((range) => ({ ...range, how: 'reject', reason: 'no address' }) as const);
+    await cluster.wait(take(cluster, A, { settle, max: 0 }));
+  }
+  await cluster.time.advance(2_000);
+  return cluster;
+}
+
+/** Acknowledges the jobs that the queue delivers. */
+async function work(cluster: SimCluster): Promise<readonly string[]> {
+  const { taken, values } = await cluster.wait(take(cluster, A));
+  await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
+  return values;
+}
+
+async function recreate(cluster: SimCluster, from = 'latest'): Promise<void> {
+  await run(cluster, 'deleteQueue');
+  await run(cluster, 'createQueue', { from });
+}
+
+test.each([3, 2])('a redrive finds those that were neither redriven nor dropped, with %i nodes up', async (count) => {
+  const cluster = await withDeadJobs(4);
+  if (count === 2) await cluster.crash('n3');
+  await cluster.ready();
+  await run(cluster, 'dropJobs', { state: 'dead', count: 1 });
+  await run(cluster, 'redriveQueue', { count: 1 });
+  expect(await work(cluster)).toEqual(['m1']);
+  await recreate(cluster);
+  await recreate(cluster);
+  expect(((await run(cluster, 'listJobs', { state: 'dead' })) as JobList).jobs).toEqual([]);
+  expect(await run(cluster, 'redriveQueue', { reason: 'address' })).toMatchObject({ records: 2 });
+  expect(await work(cluster)).toEqual(['m2', 'm3']);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 0 });
+  await recreate(cluster);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 0 });
+  expect(warningsOf(cluster)).toEqual([]);
+});
+
+test('a redrive does not repeat a job that the new queue has delivered itself', async () => {
+  const cluster = await withDeadJobs(2);
+  await recreate(cluster, 'earliest');
+  expect(await work(cluster)).toEqual(['m0', 'm1']);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 0 });
+});
+
+test('all are kept when the leader crashes during the deletion', async () => {
+  const cluster = await withDeadJobs(2_500);
+  const leader = await leaderOf(cluster);
+  const archive = vi.spyOn(EarlierLetters.prototype, 'archive');
+  onTestFinished(() => archive.mockRestore());
+  await run(cluster, 'deleteQueue');
+  while (archive.mock.calls.length === 0) await cluster.time.advance(1);
+  await cluster.time.advance(5);
+  await cluster.crash(leader);
+  await cluster.start(leader);
+  await cluster.ready();
+  await run(cluster, 'createQueue', { from: 'latest' });
+  expect(archive.mock.calls.length).toBeGreaterThan(1);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 2_500 });
+});
+
+test('each letter is sent once, with a warning, if the queue was deleted without an archive', async () => {
+  const cluster = await withDeadJobs(2);
+  await run(cluster, 'dropJobs', { state: 'dead', count: 1 });
+  // As a leader of 0.3.0 deletes it.
+  const archive = vi.spyOn(EarlierLetters.prototype, 'archive').mockResolvedValue();
+  onTestFinished(() => archive.mockRestore());
+  await recreate(cluster);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 2 });
+  expect(await work(cluster)).toEqual(['m0', 'm1']);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 0 });
+  expect(warningsOf(cluster)).toHaveLength(1);
+});
+
+test('an archive neither holds back retention nor lets records count as settled', () => {
+  const machine = new Queues();
+  const open = (queue: string, next: number): unknown =>
+    machine.apply(encodeQueueCommand({ kind: 'open', queue, next }), { index: 1, appendTimeMs: 0 });
+  open(`${ARCHIVE_PREFIX}send`, 5);
+  expect(machine.keepFrom).toBeUndefined();
+  open('send', 9);
+  expect(machine.keepFrom).toBe(9);
+});
