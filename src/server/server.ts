@@ -17,6 +17,7 @@ import {
   type Peers,
   ReadScheduler,
   randomToken,
+  textWithoutSecrets,
 } from '../broker/index.ts';
 import { type Config, isLoopback, parseAddress } from '../config.ts';
 import type { Env, Logger } from '../env.ts';
@@ -35,7 +36,7 @@ import { flushesAtOnce, nodeEnv } from './node-env.ts';
 import { PeerLinks } from './peers/links.ts';
 import { PrometheusMetrics } from './prometheus.ts';
 import type { ClientSocket } from './socket/client-socket.ts';
-import type { OriginRule } from './socket/origin.ts';
+import { listedOrigin, type OriginRule } from './socket/origin.ts';
 import { PartialMessageLimit } from './socket/partial-message-limit.ts';
 import { UnknownCallers } from './socket/unknown-callers.ts';
 import { Certificates, type TlsPort } from './tls/certificates.ts';
@@ -150,7 +151,7 @@ export class NodeServer {
     const own = [host, ...(config.advertise === undefined ? [] : [parseAddress(config.advertise).host])];
     const ownNames = own.map((name) => name.toLowerCase());
     this.#origin = {
-      origins: config.http.origins.map((origin) => new URL(origin).origin),
+      origins: config.http.origins.flatMap((entry) => listedOrigin(entry) ?? []),
       ownNames,
       isCertified: (name) => this.#certificates.get('client')?.current.leaf.checkHost(name) !== undefined,
       isNameChecked: isLoopback(host) || (config.tls.dir !== undefined && !config.insecure),
@@ -158,6 +159,10 @@ export class NodeServer {
   }
 
   async start(): Promise<void> {
+    for (const entry of this.#config.http.origins.filter((each) => listedOrigin(each) === undefined)) {
+      const what = 'an entry of http.origins is ignored: an origin is a scheme and a host, without wildcard or path';
+      this.#env.logger.warn({ entry: textWithoutSecrets(entry) }, what);
+    }
     await this.#openCertificates();
     if (this.#options.isListening !== false) await this.#listen();
     const { nodeId, peers, peerListen } = this.#config;
