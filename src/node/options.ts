@@ -46,6 +46,8 @@ export interface BrokerOptions extends ClientUrls {
   /** Absent: only the size of a batch is limited. */
   readonly recordBytesMax?: number;
   readonly batchBytesMax: number;
+  /** Limit of the delayed records that wait for one partition. Absent or 0: there is none. */
+  readonly delayedBytesMax?: number | undefined;
   readonly appendBytesMax: number;
   readonly inflightBytesMax: number;
   readonly uncommittedBytesMax: number;

@@ -467,6 +467,7 @@ export class NodeServer {
       segmentBytes: wal.segmentBytes,
       recordBytesMax: limits.recordBytesMax,
       batchBytesMax: limits.batchBytesMax,
+      delayedBytesMax: limits.delayedBytesMax,
       appendBytesMax: raft.appendBytesMax,
       inflightBytesMax: raft.inflightBytesMax,
       uncommittedBytesMax: raft.uncommittedBytesMax,
