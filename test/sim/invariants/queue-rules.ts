@@ -159,6 +159,11 @@ function changedRecordProblem(
     return worker === change.worker && deliveries === old.deliveries + 1 ? undefined : 'was given out wrongly';
   }
   if (grant !== old.grant) return 'has a new grant without a take';
+  if (change.kind === 'reopen') {
+    // An answer ends the delay of a job.
+    const isWoken = old.worker === undefined && worker === undefined && deliveries === old.deliveries;
+    return isWoken && isIn(offset, change.ranges) ? undefined : 'was woken wrongly';
+  }
   if (change.kind === 'lose' || change.kind === 'lost')
     return change.worker === old.worker ? undefined : 'was lost by another worker';
   const isSettled = change.kind === 'settle' && change.grant === grant && isIn(offset, change.ranges);

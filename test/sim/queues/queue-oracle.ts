@@ -62,6 +62,8 @@ interface Working {
 export class QueueOracle {
   readonly #queue: string;
   readonly keys: KeyOracle;
+  /** How far other workloads have moved the wall clocks ahead. */
+  skippedMs: () => number = () => 0;
   readonly #isNew = firstSteps();
   readonly #findGroup: (partition: number) => number;
   /** The Raft groups of partitions. */
@@ -202,7 +204,7 @@ export class QueueOracle {
 
   /** Retries that are due after the run, since most clocks were ahead when they were put off, and what they hold up. */
   #lateOf(group: number): ReadonlySet<number> {
-    const late = [...this.#partitionOf(group).records].filter(([, story]) => isLate(story));
+    const late = [...this.#partitionOf(group).records].filter(([, story]) => isLate(story, this.skippedMs()));
     return new Set(late.flatMap(([offset]) => [offset, ...this.keys.behind(group, offset)]));
   }
 
@@ -253,6 +255,6 @@ function isUnderWay({ worker, signal }: Working): boolean {
   return !signal.aborted && !worker.isStopped();
 }
 
-function isLate({ end, dueMs }: Story): boolean {
-  return end === undefined && dueMs > RUN_ENDS_MS;
+function isLate({ end, dueMs }: Story, skippedMs: number): boolean {
+  return end === undefined && dueMs > RUN_ENDS_MS + skippedMs;
 }

@@ -3,13 +3,14 @@
  * over, they have to settle every record.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { failure, type SimClient } from '../clients/client-world.ts';
+import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS } from '../groups/members.ts';
 import type { KeyRules } from './key-oracle.ts';
 import type { LetterOracle } from './letter-oracle.ts';
 import type { QueueOracle } from './queue-oracle.ts';
 import { QueueWorker } from './queue-worker.ts';
+import { none } from './settling.ts';
 
 export const JOBS_TOPIC = 'jobs';
 export const DEAD_TOPIC = 'jobs.dead';
@@ -28,6 +29,7 @@ export async function useQueue(
   const { admin } = it.sdk;
   const rules = it.random.pick(RULES);
   oracle.keys.rules = rules;
+  oracle.skippedMs = () => it.process.scheduler.skippedMs;
   const streams = rules.share !== undefined;
   await retry(it, ['TOPIC_EXISTS'], () => admin.createTopic({ name: JOBS_TOPIC, partitions: PARTITIONS, streams }));
   await retry(it, [], () => admin.ensureQueue({ topic: JOBS_TOPIC, name: QUEUE, ...SETTINGS, ...rules }));
@@ -111,10 +113,4 @@ async function sendBack(it: SimClient): Promise<void> {
     await it.sleep(random.below(1_500));
     await sdk.admin.redriveQueue(JOBS_TOPIC, QUEUE).catch(none);
   }
-}
-
-/** For a request that may fail. @throws an error that is a defect. */
-function none(error: unknown): undefined {
-  failure(error);
-  return undefined;
 }

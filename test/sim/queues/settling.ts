@@ -1,0 +1,41 @@
+/** What the workloads of queues, steps and schedules share: calls that may fail, and waiting for the final state. */
+import { failure, type SimClient } from '../clients/client-world.ts';
+import { Violation } from '../invariants/view.ts';
+
+const SETTLE_MS = 25_000;
+const POLL_MS = 100;
+
+/** Ignores the failure of a request. @throws an error that is a defect. */
+export function none(error: unknown): undefined {
+  failure(error);
+  return undefined;
+}
+
+export async function untilOver(it: SimClient): Promise<void> {
+  while (!it.world.isOver) await it.sleep(POLL_MS);
+}
+
+/** Polls until nothing is left to do. @throws Violation with the last problem, if it remains. */
+export async function settle(
+  it: SimClient,
+  problemOf: () => string | undefined | Promise<string | undefined>,
+  withinMs = SETTLE_MS,
+): Promise<void> {
+  const { scheduler } = it.process;
+  const endMs = scheduler.nowMs + withinMs;
+  for (let problem = await problemOf(); problem !== undefined; problem = await problemOf()) {
+    if (scheduler.nowMs >= endMs) throw new Violation(`${problem}, ${withinMs} ms after all nodes recovered`);
+    await it.sleep(POLL_MS);
+  }
+}
+
+export async function listOf<T>(items: AsyncIterable<T>): Promise<readonly T[]> {
+  const list: T[] = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+/** Whether the process is dead or paused, so that it cannot react to a signal. */
+export function isStopped({ process }: SimClient): boolean {
+  return process.isOver || process.isPaused;
+}

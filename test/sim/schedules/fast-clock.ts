@@ -1,0 +1,34 @@
+/**
+ * The wall clock of the processes that have schedules. Minutes pass on it in each simulated second, so that runs are
+ * due, late and missed within one simulation. Schedules never compare it with the clocks of the nodes.
+ */
+import type { PlatformChange } from '../clients/client-world.ts';
+import { EPOCH_MS } from '../world/process.ts';
+import type { Scheduler } from '../world/scheduler.ts';
+
+const SPEED = 120;
+
+export class FastClock {
+  readonly #scheduler: Scheduler;
+  #speed = SPEED;
+  #offsetMs = EPOCH_MS;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  nowMs(): number {
+    return Math.floor(this.#offsetMs + this.#scheduler.nowMs * this.#speed);
+  }
+
+  /** Sets the clock, which runs at normal speed from now on. Its timers stay fast, so processes notice soon. */
+  slowDownAt(nowMs: number): void {
+    this.#speed = 1;
+    this.#offsetMs = nowMs - this.#scheduler.nowMs;
+  }
+
+  readonly platform: PlatformChange = ({ env: { clock, timers } }) => ({
+    clock: { nowMs: () => this.nowMs(), monotonicMs: () => clock.monotonicMs() },
+    wallTimers: { after: (delayMs, fn) => timers.after(delayMs / SPEED, () => void fn()) },
+  });
+}

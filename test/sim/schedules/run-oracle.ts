@@ -1,0 +1,117 @@
+/**
+ * Checks the runs of one schedule (P24).
+ *
+ * - No run begins before its time, and the record of a run is appended once.
+ * - Two handlers run at the same time only if one of them was stopped or told to stop. Their tokens grow.
+ * - No handler begins a run that the schedule has listed as done.
+ * - Missed runs are made up for as the policy says, also after a change of the options and after a run that failed.
+ * - A run that has begun is repeated until it succeeds, or until the next one is due.
+ */
+import type { ScheduledRun } from '../../../src/client/schedule/schedule.ts';
+import type { SimClient } from '../clients/client-world.ts';
+import { Violation } from '../invariants/view.ts';
+import { isStopped } from '../queues/settling.ts';
+import type { FastClock } from './fast-clock.ts';
+import type { Timetable } from './timetable.ts';
+
+/** The time of a record's run is known in whole seconds. */
+const ROUNDING_MS = 1_000;
+
+export class RunOracle {
+  readonly timetable: Timetable;
+  readonly #clock: FastClock;
+  readonly #fail: (error: unknown) => void;
+  /** Whether a run has succeeded, by its time. */
+  readonly #runs = new Map<number, boolean>();
+  /** The runs that fail in every attempt. */
+  readonly hopeless = new Set<number>();
+  readonly #running = new Map<ScheduledRun, SimClient>();
+  #hasHopelessFailure = false;
+  #token = 0;
+  /** When the first call of schedule() resolved. */
+  #definedMs: number | undefined;
+  #listedMs = 0;
+
+  constructor(timetable: Timetable, clock: FastClock, fail: (error: unknown) => void) {
+    this.timetable = timetable;
+    this.#clock = clock;
+    this.#fail = fail;
+  }
+
+  get runs(): number {
+    return this.#runs.size;
+  }
+
+  hasBegun(dueMs: number): boolean {
+    return this.#runs.has(dueMs);
+  }
+
+  defined(): void {
+    this.#definedMs ??= this.#clock.nowMs();
+  }
+
+  /** schedules() has shown this run as the last one. */
+  listed(lastMs: number): void {
+    this.#listedMs = Math.max(this.#listedMs, lastMs);
+  }
+
+  appended(dueMs: number): void {
+    if (this.#runs.has(dueMs)) this.#violated(dueMs, 'has appended its record twice');
+    if (dueMs > this.#clock.nowMs()) this.#violated(dueMs, 'has appended its record early');
+    this.#runs.set(dueMs, true);
+  }
+
+  began(process: SimClient, run: ScheduledRun): void {
+    const { dueMs, token } = run;
+    if (dueMs > this.#clock.nowMs()) this.#violated(dueMs, 'begins early');
+    if (dueMs <= this.#listedMs) this.#violated(dueMs, 'begins again after it was listed as done');
+    if (token <= this.#token) this.#violated(dueMs, `has token ${token} after ${this.#token}`);
+    for (const [{ signal }, other] of this.#running) {
+      if (!signal.aborted && !isStopped(other)) this.#violated(dueMs, `begins while ${other.name} runs a handler`);
+    }
+    this.#token = token;
+    this.#running.set(run, process);
+    if (!this.#runs.has(dueMs)) this.#runs.set(dueMs, false);
+  }
+
+  ended(run: ScheduledRun, hasSucceeded: boolean): void {
+    this.#running.delete(run);
+    if (hasSucceeded) this.#runs.set(run.dueMs, true);
+    this.#hasHopelessFailure = this.hopeless.has(run.dueMs);
+  }
+
+  /** Whether the last attempt was one of a hopeless run, and has ended since the last call. */
+  takeHopelessFailure(): boolean {
+    const hasFailed = this.#hasHopelessFailure;
+    this.#hasHopelessFailure = false;
+    return hasFailed;
+  }
+
+  /** The run that the schedule still owes, if any. @param sinceMs A run at this time or later must not be missed. */
+  owed(sinceMs = Number.POSITIVE_INFINITY): string | undefined {
+    const { name, periodMs, hasExtraRuns, missed, versions } = this.timetable;
+    const what = `schedule ${name} ${JSON.stringify(versions)}`;
+    if (this.#definedMs === undefined) return `${what} is not defined`;
+    const nowMs = this.#clock.nowMs();
+    const times = [...this.#runs.keys(), this.#definedMs].sort((a, b) => a - b);
+    const gap = times.findIndex((atMs, at) => (times[at + 1] ?? nowMs) - atMs > periodMs + ROUNDING_MS);
+    if (missed === 'all' && gap >= 0) return `${what} has left out the run after ${timeOf(times[gap]!)}`;
+    const lastMs = times.at(-1)!;
+    const isBehind = missed !== 'none' && nowMs - lastMs > periodMs + ROUNDING_MS;
+    if (isBehind || (sinceMs <= nowMs && lastMs < sinceMs - ROUNDING_MS)) {
+      return `${what} has had no run since ${timeOf(lastMs)}, at ${timeOf(nowMs)}`;
+    }
+    const latestMs = Math.max(...this.#runs.keys());
+    const isCurrent = !hasExtraRuns && nowMs - latestMs < periodMs;
+    if (!isCurrent || this.#runs.get(latestMs) === true || this.hopeless.has(latestMs)) return undefined;
+    return `${what} has begun the run of ${timeOf(latestMs)}, and does not finish it`;
+  }
+
+  #violated(dueMs: number, what: string): void {
+    this.#fail(new Violation(`the run of ${timeOf(dueMs)} of schedule ${this.timetable.name} ${what}`));
+  }
+}
+
+function timeOf(ms: number): string {
+  return new Date(ms).toISOString().slice(11, 19);
+}

@@ -1,0 +1,27 @@
+/** Finds the committed records of a schedule in the logs. Their producer epoch is the time of their run in seconds. */
+import type { LoggedRecords } from '../invariants/logged-records.ts';
+import type { Invariant } from '../invariants/view.ts';
+
+export function followRuns(logged: LoggedRecords, value: string, onRun: (dueMs: number) => void): Invariant {
+  /** The entries with such a record that are not committed yet, by group, index and term. */
+  const pending = new Map<string, { group: number; index: number; term: number; dueMs: number }>();
+  const seen = new Set<string>();
+  return {
+    appended({ id: group }, _, entries) {
+      for (const { header } of entries) {
+        const { index, term, producer } = header;
+        if (producer === undefined || logged.of(group, index, term)[0]?.value !== value) continue;
+        const key = `${group}/${index}/${term}`;
+        if (!seen.has(key)) pending.set(key, { group, index, term, dueMs: producer.epoch * 1_000 });
+        seen.add(key);
+      }
+    },
+    committed({ id, commit, committedTerms }) {
+      for (const [key, { group, index, term, dueMs }] of pending) {
+        if (group !== id || index > commit) continue;
+        pending.delete(key);
+        if (committedTerms.get(index) === term) onRun(dueMs);
+      }
+    },
+  };
+}

@@ -1,0 +1,110 @@
+/**
+ * Processes share two schedules. They die, stall and start again with other options, handlers throw and hang, and the
+ * topic of the records gets more partitions. After the faults, the runs that are owed have to happen, and the next ones.
+ */
+import type { SimClient } from '../clients/client-world.ts';
+import { retry } from '../clients/operators.ts';
+import { Members } from '../groups/members.ts';
+import { listOf, none, settle, untilOver } from '../queues/settling.ts';
+import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
+import { Application, RECORD } from './application.ts';
+import { FastClock } from './fast-clock.ts';
+import { RunOracle } from './run-oracle.ts';
+import { followRuns } from './scheduled-records.ts';
+import { timetableOf } from './timetable.ts';
+
+const PARTITIONS_MAX = 4;
+/** A process that died with the lock of a schedule keeps it for 30 s. */
+const SETTLE_MS = 38_000;
+
+export const SCHEDULES: Workload = {
+  name: 'schedules',
+  chance: 0.08,
+  // The owner of a lock measures its session itself.
+  excludes: ['clock-drift'],
+  create,
+};
+
+function create(context: WorkloadContext): WorkloadRun {
+  let records: RunOracle | undefined;
+  return {
+    invariants: [followRuns(context.logged, RECORD.value, (dueMs) => records?.appended(dueMs))],
+    run(it) {
+      const clock = new FastClock(it.process.scheduler);
+      const oracleOf = (name: string): RunOracle => new RunOracle(timetableOf(name, it.random), clock, context.fail);
+      records = oracleOf('invoices');
+      return useSchedules(it, context, clock, records, oracleOf('report'));
+    },
+  };
+}
+
+async function useSchedules(
+  it: SimClient,
+  { newClient }: WorkloadContext,
+  clock: FastClock,
+  records: RunOracle,
+  handlers: RunOracle,
+): Promise<void> {
+  const { random, sdk } = it;
+  await retry(it, [], () => sdk.admin.ensureTopic({ name: RECORD.topic }));
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  const hangChance = random.pick([0, 0, 0, 0.2]);
+  const members = new Members({
+    it,
+    slots: ['app1', 'app2', 'app3'].slice(random.below(3)),
+    newClient: (name) => newClient(name, clock.platform),
+    workOf: (client) => new Application(client, { records, handlers, hangChance, released }),
+  });
+  members.startAll();
+  await Promise.all([members.disturbUntilHealed(), watch(it, handlers), random.chance(0.6) && addPartitions(it)]);
+  clock.slowDownAt(clock.nowMs());
+  await untilOver(it);
+  // First what is owed from the time of the faults. Then each schedule has to make its next run, whatever its policy.
+  const upcoming = [records, handlers];
+  const targets = new Map<RunOracle, number>();
+  const problemOf = async (): Promise<string | undefined> => {
+    members.startAll();
+    const owed = records.owed(targets.get(records)) ?? handlers.owed(targets.get(handlers));
+    // A run that fails for good is abandoned only as time passes.
+    if (owed !== undefined && handlers.takeHopelessFailure())
+      clock.slowDownAt(clock.nowMs() + handlers.timetable.periodMs);
+    const [oracle] = upcoming;
+    if (owed !== undefined || oracle === undefined) return owed;
+    const nextMs = await nextRunOf(it, oracle, clock);
+    if (nextMs === undefined) return 'the schedules cannot be listed';
+    clock.slowDownAt(nextMs);
+    targets.set(upcoming.shift()!, nextMs);
+    return 'the next run has not happened';
+  };
+  await settle(it, problemOf, SETTLE_MS);
+  release();
+  await members.drain();
+  it.world.done['scheduled record'] = records.runs;
+}
+
+/** The next time that all versions of the schedule name. */
+async function nextRunOf(it: SimClient, { timetable }: RunOracle, clock: FastClock): Promise<number | undefined> {
+  const { name, periodMs } = timetable;
+  const info = (await listOf(it.sdk.schedules()).catch(none))?.find((each) => each.name === name);
+  if (info === undefined) return undefined;
+  const phaseMs = info.cron === undefined ? info.nextMs : 0;
+  return phaseMs + (Math.floor((clock.nowMs() - phaseMs) / periodMs) + 1) * periodMs;
+}
+
+async function watch(it: SimClient, oracle: RunOracle): Promise<void> {
+  for (; !it.world.isHealed; await it.sleep(it.random.below(1_500))) {
+    const infos = await listOf(it.sdk.schedules()).catch(none);
+    oracle.listed(infos?.find(({ name }) => name === oracle.timetable.name)?.lastMs ?? 0);
+  }
+}
+
+async function addPartitions(it: SimClient): Promise<void> {
+  for (let partitions = 2; partitions <= PARTITIONS_MAX; partitions += 1) {
+    await it.sleep(it.random.below(3_000));
+    if (it.world.isHealed) return;
+    await it.sdk.admin.setPartitions(RECORD.topic, partitions).then(() => it.count('schedule repartitioned'), none);
+  }
+}

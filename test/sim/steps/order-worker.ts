@@ -1,0 +1,109 @@
+/** A worker whose handler runs steps and waits for answers, as the value of each job says. */
+import type { Job } from '../../../src/client/queue/job.ts';
+import { json } from '../../../src/client/records/codec.ts';
+import type { SimClient } from '../clients/client-world.ts';
+import { SESSION_MS, type Work } from '../groups/members.ts';
+import { none } from '../queues/settling.ts';
+import { type Order, type Part, QUEUE, TOPIC } from './orders.ts';
+import type { Attempt, StepOracle } from './step-oracle.ts';
+
+/** Longer than all the time that a run skips. */
+const PARKED_MS = 1_000 * 86_400_000;
+
+export class OrderWorker implements Work {
+  readonly #it: SimClient;
+  readonly #oracle: StepOracle;
+  readonly #results: readonly ((run: number) => unknown)[];
+  readonly #stopping = new AbortController();
+
+  constructor(it: SimClient, oracle: StepOracle, results: readonly ((run: number) => unknown)[]) {
+    this.#it = it;
+    this.#oracle = oracle;
+    this.#results = results;
+  }
+
+  async run(): Promise<void> {
+    const { random, sdk } = this.#it;
+    const options = {
+      concurrency: random.pick([2, 10]),
+      timeoutMs: random.pick([SESSION_MS, 60_000, 60_000]),
+      signal: this.#stopping.signal,
+    };
+    const queue = sdk.topic(TOPIC, json<Order>()).queue(QUEUE);
+    await queue.work((job) => this.#handle(job), options).closed.catch(none);
+  }
+
+  drain(): void {
+    this.#stopping.abort();
+  }
+
+  async #handle(job: Job<Order, unknown>): Promise<void> {
+    const attempt = this.#oracle.began(this.#it, job);
+    try {
+      for (const [at, part] of job.value.parts.entries()) {
+        await this.#do(attempt, part, `${part}${at}`);
+        if (attempt.isPostponed) return;
+      }
+      this.#oracle.finished(attempt);
+      this.#it.count('job with steps done');
+    } finally {
+      attempt.running -= 1;
+    }
+  }
+
+  async #do(attempt: Attempt, part: Part, name: string): Promise<unknown> {
+    const { random } = this.#it;
+    switch (part) {
+      case 'step':
+        return await this.#step(attempt, name);
+      case 'parallel':
+        return await Promise.all(['a', 'b', 'c'].map((branch) => this.#step(attempt, name + branch)));
+      case 'wait':
+        return await this.#waitFor(attempt, name);
+      case 'either': {
+        const first = Promise.any([`${name} canceled`, name].map((each) => this.#waitFor(attempt, each)));
+        return await (random.chance(0.5) ? first : first.catch(({ errors }) => Promise.reject(errors[0])));
+      }
+      case 'beside':
+        return await Promise.all([this.#step(attempt, name), this.#waitFor(attempt, name)]);
+      case 'fallback':
+        return await this.#step(attempt, name, 0.8).catch(() => this.#waitFor(attempt, name));
+      case 'nap':
+        return random.chance(0.5) && (await this.#postpone(attempt, random.below(200)));
+      case 'park':
+        await this.#postpone(attempt, PARKED_MS);
+        return this.#oracle.parked(attempt);
+    }
+  }
+
+  async #postpone(attempt: Attempt, afterMs: number): Promise<void> {
+    attempt.isPostponed = true;
+    await attempt.job.postpone({ afterMs });
+  }
+
+  async #step(attempt: Attempt, name: string, failureChance = 0.15): Promise<void> {
+    const it = this.#it;
+    const { random, world } = it;
+    const result = await attempt.job.step(name, async (key) => {
+      const run = this.#oracle.stepBegan(attempt, name, key);
+      attempt.running += 1;
+      await it.sleep(random.below(random.chance(0.03) ? 2 * SESSION_MS : random.pick([5, 5, 200])));
+      attempt.running -= 1;
+      if (!world.isOver && random.chance(failureChance)) throw new Error(`${name} has failed`);
+      const make = random.pick(this.#results);
+      this.#oracle.stepReturns(attempt, name, make(run));
+      return make(run);
+    });
+    this.#oracle.stepResolved(attempt, name, result);
+  }
+
+  async #waitFor(attempt: Attempt, name: string): Promise<void> {
+    const ended = this.#oracle.waiting(attempt, name);
+    try {
+      ended(await attempt.job.waitFor<string>(name));
+    } catch (error) {
+      if ((error as Error).message.includes(`waits for ${JSON.stringify(name)}`)) ended(undefined);
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * Jobs with steps that wait for people. Workers die and stall, two people answer early, late and against each other,
+ * hours pass, and idle streams are deleted. After the faults every question is answered, and every job has to finish.
+ */
+import { json } from '../../../src/client/records/codec.ts';
+import { CATALOG_GROUP, WAITS_LEVEL } from '../../../src/machines/index.ts';
+import { jobIdOf, LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
+import type { SimClient } from '../clients/client-world.ts';
+import { retry } from '../clients/operators.ts';
+import { Members, SESSION_MS } from '../groups/members.ts';
+import { listOf, none, settle, untilOver } from '../queues/settling.ts';
+import { HOUR_MS } from '../workloads/skip-time.ts';
+import type { Workload, WorkloadContext } from '../workloads/workload.ts';
+import { OrderWorker } from './order-worker.ts';
+import { type Order, QUEUE, someParts, someResults, TOPIC } from './orders.ts';
+import { type OrderStory, StepOracle } from './step-oracle.ts';
+
+/** Producers are forgotten after a week, and other workloads skip time too. */
+const SKIPPED_MS_MAX = 30 * HOUR_MS;
+const PEOPLE = ['ann', 'bob'];
+/** No job becomes a dead letter. */
+const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 10_000, backoffMs: [10, 100], deadLetters: false } as const;
+
+export const STEPS: Workload = {
+  name: 'steps',
+  chance: 0.1,
+  // Workers measure their lease themselves, and the oracle of compaction knows no skipped time.
+  excludes: ['clock-drift', 'compaction'],
+  create: (context) => ({ run: (it) => new Shop(it, context).run() }),
+};
+
+class Shop {
+  readonly #it: SimClient;
+  readonly #context: WorkloadContext;
+  readonly #oracle: StepOracle;
+  /** The questions for which answer() has returned a final response, by job and name. */
+  readonly #closed = new Set<string>();
+  /** The catalog has the feature level of waiting jobs from this index on, at the latest. */
+  #raisedIndex: number | undefined;
+
+  constructor(it: SimClient, context: WorkloadContext) {
+    this.#it = it;
+    this.#context = context;
+    this.#oracle = new StepOracle(context.fail, () => this.#nodesThatWake());
+  }
+
+  async run(): Promise<void> {
+    const it = this.#it;
+    const { random, sdk } = it;
+    const partitions = random.pick([1, 1, 2]);
+    let topicId = 0;
+    await retry(it, [], async () => {
+      topicId = Number((await sdk.admin.ensureTopic({ name: TOPIC, partitions })).id);
+    });
+    await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, steps: true, ...SETTINGS }));
+    const results = someResults(random);
+    const members = new Members({
+      it,
+      slots: ['shipper1', 'shipper2'],
+      newClient: this.#context.newClient,
+      workOf: (client) => new OrderWorker(client, this.#oracle, results),
+    });
+    members.startAll();
+    await Promise.all([
+      members.disturbUntilHealed(),
+      this.#order(topicId, partitions),
+      ...PEOPLE.map((person) => this.#answerSome(person)),
+      random.chance(0.5) && this.#passTime(),
+      random.chance(0.3) && this.#shortenRetention(),
+    ]);
+    await untilOver(it);
+    await settle(it, () => {
+      members.startAll();
+      return this.#finish();
+    });
+    await members.drain();
+  }
+
+  /** Names the running processes of the nodes, if each of them has applied the feature level of waiting jobs. */
+  #nodesThatWake(): string | undefined {
+    const view = this.#context.view();
+    this.#raisedIndex ??= view.catalog.level >= WAITS_LEVEL ? view.groups.get(CATALOG_GROUP)!.commit : undefined;
+    const index = this.#raisedIndex ?? Number.POSITIVE_INFINITY;
+    const running = [...this.#it.world.cluster.nodes.values()].filter(({ process }) => process !== undefined);
+    const isApplied = running.every(
+      ({ partitions }) => (partitions.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0) >= index,
+    );
+    return isApplied ? running.map(({ process }) => process!.number).join() : undefined;
+  }
+
+  async #order(topicId: number, partitions: number): Promise<void> {
+    const it = this.#it;
+    const { random, sdk, world } = it;
+    const kinds = someParts(random);
+    for (let made = 0; made === 0 || !world.isHealed; made += 1) {
+      const parts = Array.from({ length: 1 + random.below(3) }, () => random.pick(kinds));
+      const [value, partition] = [{ name: `order ${made}`, parts }, random.below(partitions)];
+      it.countOperation();
+      const { offset } = (await sdk.topic(TOPIC, json<Order>()).append({ value, partition }).catch(none)) ?? {};
+      if (offset !== undefined) this.#oracle.storyOf(jobIdOf({ offset, headers: [] }, { topicId, partition }), value);
+      await it.sleep(random.below(600));
+    }
+  }
+
+  async #answerSome(person: string): Promise<void> {
+    const it = this.#it;
+    const { random, world } = it;
+    for (; !world.isHealed; await it.sleep(random.below(600))) {
+      const stories = this.#oracle.unfinished.filter(({ questions }) => questions.size > 0);
+      if (stories.length === 0) continue;
+      const story = random.chance(0.3) ? stories.at(-1)! : random.pick(stories);
+      await this.#answer(story, random.pick([...story.questions.keys()]), person);
+    }
+  }
+
+  async #answer(story: OrderStory, name: string, person: string): Promise<void> {
+    const it = this.#it;
+    story.questions.get(name)!.sent.add(person);
+    it.countOperation();
+    try {
+      await it.sdk.topic(TOPIC).queue(QUEUE).answer(story.id, name, person);
+      this.#oracle.answered(story, name, person);
+      it.count('job answered');
+    } catch (error) {
+      none(error);
+      if (!LogError.is(error) || error.code !== 'VERSION_CONFLICT') return;
+    }
+    this.#closed.add(`${story.id} ${name}`);
+  }
+
+  async #passTime(): Promise<void> {
+    const it = this.#it;
+    const { random, sdk, world, process } = it;
+    for (await it.sleep(random.below(2_000)); !world.isHealed; await it.sleep(random.below(2_000))) {
+      const jobs = await listOf(sdk.admin.listJobs(TOPIC, QUEUE, { state: 'postponed' })).catch(none);
+      for (const { job, error } of jobs ?? []) if (error?.startsWith('waits for')) this.#oracle.listedAsWaiting(job);
+      if (process.scheduler.skippedMs > SKIPPED_MS_MAX) return;
+      process.scheduler.skippedMs += random.pick([2, 2, 26]) * HOUR_MS;
+      it.count('hours passed');
+    }
+  }
+
+  async #shortenRetention(): Promise<void> {
+    const it = this.#it;
+    await it.sleep(it.random.below(1_000));
+    const streamIdleMs = it.random.pick([1_000, HOUR_MS]);
+    await it.sdk.admin.setRetention(stepsTopicOf(TOPIC), { streamIdleMs }).catch(none);
+  }
+
+  /** Answers what is still open. @returns what keeps the run from ending. */
+  async #finish(): Promise<string | undefined> {
+    const { process, sdk } = this.#it;
+    const answers = this.#oracle.open.flatMap((story) =>
+      [...story.questions.keys()]
+        .filter((name) => !this.#closed.has(`${story.id} ${name}`))
+        .map((name) => this.#answer(story, name, PEOPLE[0]!)),
+    );
+    await Promise.all(answers);
+    const jobs = await listOf(sdk.admin.listJobs(TOPIC, QUEUE, { state: 'postponed' })).catch(none);
+    const nowMs = process.env.clock.nowMs();
+    const isLate = ({ dueMs = 0 }): boolean => dueMs > nowMs + 1_000 && dueMs < nowMs + 2 * HOUR_MS;
+    // A delay that began while most clocks were ahead ends late.
+    if (this.#context.kinds.includes('clock-jump') && jobs?.some(isLate)) process.scheduler.skippedMs += 2 * HOUR_MS;
+    // The outcome of a long postpone() may be unknown to its worker.
+    const isParked = (id: string): boolean =>
+      jobs?.some(({ job, dueMs = 0, error }) => {
+        return job === id && dueMs > nowMs + 2_400 * HOUR_MS && error?.startsWith('waits for') !== true;
+      }) === true;
+    const left = this.#oracle.open.find(({ id, order }) => !(order.parts.includes('park') && isParked(id)));
+    if (left === undefined) return undefined;
+    const state = JSON.stringify(jobs?.find(({ job }) => job === left.id));
+    return `job ${left.id} (${left.order.parts}) has all its answers and is not done: ${state}`;
+  }
+}
