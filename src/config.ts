@@ -65,6 +65,7 @@ export interface Config {
   readonly limits: {
     readonly recordBytesMax: number;
     readonly batchBytesMax: number;
+    readonly delayedBytesMax: number;
     readonly connectionsMax: number;
     readonly sendBytesMax: number;
     readonly cacheBytesMax: number;

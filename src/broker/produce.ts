@@ -29,8 +29,6 @@ import type { ReadScheduler } from './read-scheduler.ts';
 import { type BatchLimits, checkBatch } from './record-check.ts';
 import type { Shedding } from './shedding.ts';
 
-export { expectKeys } from './record-check.ts';
-
 export interface ProduceParts {
   readonly nodeId: string;
   readonly batchBytesMax: number;

@@ -58,7 +58,7 @@ export function checkDeferredBatch(route: Route, batch: Uint8Array, limits: Batc
 }
 
 /** Compaction keeps the latest record of each key, so a record without a key would be kept forever. */
-export function expectKeys(route: Route, batch: Uint8Array): void {
+function expectKeys(route: Route, batch: Uint8Array): void {
   let keyless = 0;
   visitKeys(batch, ({ key }) => {
     if (key === undefined) keyless += 1;

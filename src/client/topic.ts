@@ -223,10 +223,11 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
   }
 
   async appendLater(records: NewRecord<In, K> | readonly NewRecord<In, K>[], options: LaterOptions): Promise<Later> {
-    const later = whenOf(options);
+    const when = whenOf(options);
     const { signal } = options;
     const { laterAppends, requests } = this.#host;
     const { batch, targets, encoded } = this.#sealed(isList(records) ? records : [records]);
+    const later = { ...when, routing: targets.some((target) => typeof target === 'number') ? 'explicit' : 'key' };
     return await laterAppends.run(this.name, async () => {
       await whenChecked(encoded);
       return await this.#withTopic(signal, async (topic) => {

@@ -453,6 +453,7 @@ export class Host {
         const log: StreamLog = {
           reads: opened!.reads,
           append: (batch, header, producer) => opened!.append(batch, header, producer, { isAnywhere: true }),
+          checkProducer: (producer) => opened!.checkProducer(producer),
           trim: (before) => opened!.proposeTrim(before),
           propose: (command) => opened!.proposeCommand(command, true),
           isLeading: async () => (await opened!.readIndex(true)).kind === 'confirmed',

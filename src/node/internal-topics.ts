@@ -3,7 +3,7 @@
  * the leader's side, such as timers and waiting requests. Some also hold records. Clients neither see nor reach them.
  */
 import type { StateMachine } from '../machines/index.ts';
-import type { AppendOutcome, Reads } from '../partition/index.ts';
+import type { AppendOutcome, ProducerVerdict, Reads } from '../partition/index.ts';
 import type { BatchHeader, ProducerTuple } from '../protocol/index.ts';
 
 /** The log of a partition, for the node that leads it. */
@@ -24,6 +24,8 @@ export interface StreamLog extends TopicLog {
   readonly reads: TopicLog['reads'] & Pick<Reads, 'streamRow' | 'offsetsOf' | 'offsetOfTime' | 'hasStreams'>;
   /** As Partition.append(), into any partition. */
   append(batch: Uint8Array, header: BatchHeader, producer: ProducerTuple | undefined): Promise<AppendOutcome>;
+  /** As Partition.checkProducer(). */
+  checkProducer(producer: ProducerTuple): ProducerVerdict;
   /** Deletes all records below an offset. */
   trim(before: number): Promise<AppendOutcome>;
 }

@@ -36,16 +36,12 @@ export class Deliveries {
     });
   }
 
-  /** Some records of a batch were dropped. */
-  thinned(id: number): void {
+  /** Some records of a batch were dropped, or wait in other batches from now on. */
+  revised(id: number, moved: readonly Tracked[], hasDropped: boolean): void {
     const wait = this.#waits.get(id)?.wait;
-    if (wait !== undefined) wait.hasDropped = true;
-  }
-
-  /** Some records of a batch wait in other batches from now on. */
-  moved(id: number, to: readonly Tracked[]): void {
-    const wait = this.#waits.get(id)?.wait;
-    if (wait !== undefined) this.#track(wait, to);
+    if (wait === undefined) return;
+    wait.hasDropped ||= hasDropped;
+    this.#track(wait, moved);
   }
 
   /** Nothing of a batch waits under its id any more. */
@@ -57,14 +53,13 @@ export class Deliveries {
     if (wait.ids.size === 0) this.#finish(wait, wait.hasDropped ? 'dropped' : 'delivered');
   }
 
-  dropped(id: number): void {
-    this.thinned(id);
-    this.settled(id);
-  }
-
   /** The topic of a target was deleted. */
   droppedAll(target: number): void {
-    for (const [id, tracked] of this.#waits) if (tracked.target === target) this.dropped(id);
+    for (const [id, tracked] of this.#waits) {
+      if (tracked.target !== target) continue;
+      tracked.wait.hasDropped = true;
+      this.settled(id);
+    }
   }
 
   /** Another node leads, or this one stops. */

@@ -36,18 +36,32 @@ import {
 import type { When } from '../api.ts';
 import { expectAppended } from '../leader-requests.ts';
 import { answerOf } from '../produce.ts';
+import { Backlog } from './backlog.ts';
+import { BucketIndex } from './bucket-index.ts';
 import { Deliveries, type Delivery } from './deliveries.ts';
+import { ROUTING_LEVEL } from './later-topic.ts';
 import type { Held, Item } from './minute.ts';
 import { Minutes } from './minutes.ts';
 import { Mover } from './mover.ts';
+import { type Revision, recordsOfRevisions } from './revisions.ts';
+import { splitByKey } from './routing.ts';
+import { producerFor } from './sequences.ts';
 import { TargetSender, type TargetSenderParts } from './target-sender.ts';
-import { deletionOf, encodeCancelled, nameOf, recordOf, type Waiting } from './waiting.ts';
+import { cancellationOf, deletionOf, nameOf, type Part, recordOf, type Waiting } from './waiting.ts';
 
-export interface LaterLeaderParts extends Omit<TargetSenderParts, 'minutes' | 'deliveries' | 'readyMs' | 'isEnded' | 'log'> {
+export interface LaterLeaderParts
+  extends Omit<TargetSenderParts, 'minutes' | 'deliveries' | 'revise' | 'readyMs' | 'isEnded' | 'log'> {
   readonly log: StreamLog;
   /** The log is needed from this offset on, also if nothing is due there. */
   keptFrom(): number;
+  /** Limit of the bytes that wait for one target. Undefined: there is none. */
+  readonly waitingBytesMax?: number | undefined;
+  /** A batch was refused because of that limit. */
+  onFull(): void;
 }
+
+/** When a batch is due, and how it was routed. */
+type Wanted = Pick<When, 'delayMs' | 'atMs'> & Pick<Waiting, 'isByKey'>;
 
 export interface Accepted {
   readonly id: number;
@@ -93,6 +107,8 @@ export class LaterLeader {
   readonly #minutes: Minutes;
   readonly #mover: Mover;
   readonly #deliveries: Deliveries;
+  readonly #index: BucketIndex;
+  readonly #backlog: Backlog | undefined;
   /** For lists and cancellations. Undefined: there were none for a while. */
   #listing: { readonly minutes: Minutes; readonly timer: TimerHandle } | undefined;
   readonly #senders = new Map<number, TargetSender>();
@@ -105,6 +121,7 @@ export class LaterLeader {
   /** The minute in which it was last looked for some that can be deleted. */
   #deletedAt = 0;
   #trimmedAt = 0;
+  readonly #beganMs: number;
   /** Of the last record that this leader has appended. */
   #appendTimeMs = 0;
   #closedMs = 0;
@@ -122,12 +139,18 @@ export class LaterLeader {
 
   constructor(parts: LaterLeaderParts) {
     this.#parts = parts;
+    this.#beganMs = parts.env.clock.nowMs();
     this.#minutes = new Minutes(parts.log.reads, parts.env.timers);
     this.#deliveries = new Deliveries(parts.env.timers);
+    this.#index = new BucketIndex(parts.env.timers, (minute) => this.#minutes.isUsed(minute));
+    this.#backlog = parts.waitingBytesMax === undefined ? undefined : this.#newBacklog(parts.waitingBytesMax);
     this.#mover = new Mover({
       env: parts.env,
       log: parts.log,
       isUsed: (minute) => this.#minutes.isUsed(minute),
+      hasMoved: (minute) => this.#minutes.hasMoved(minute),
+      isDeleted: (target) => parts.catalog().isDeleted(target),
+      onDropped: parts.onDropped,
       nearMinute: () => minuteOf(this.#closedMs) + NEAR_MINUTES,
       append: async (dueMs, batch) => void expectAppended(await this.#append(dueMs, batch, undefined)),
       isEnded: () => this.#isEnded,
@@ -136,6 +159,29 @@ export class LaterLeader {
     // They may have a lot under way.
     for (const target of parts.machine.targets) this.#senderOf(target);
     void this.#look();
+  }
+
+  #newBacklog(bytesMax: number): Backlog {
+    const { env, machine } = this.#parts;
+    return new Backlog({
+      clock: env.clock,
+      bytesMax,
+      buckets: () => this.#usedMinutes(),
+      count: async (minute) => {
+        await Promise.allSettled(this.#appends.keys());
+        const bytes = new Map<number, number>();
+        if (this.#isEnded || !this.#minutes.isUsed(minute)) return bytes;
+        const loaded = await this.#forPeople().load(minute, Number.POSITIVE_INFINITY);
+        for (const target of loaded.targets) {
+          let sum = 0;
+          for (const item of loaded.left(target, machine.way(target))) sum += item.bytes;
+          bytes.set(target, sum);
+        }
+        return bytes;
+      },
+      presentMinute: () => minuteOf(this.#closedMs),
+      isEnded: () => this.#isEnded,
+    });
   }
 
   /** Another node leads, or this one stops. */
@@ -160,7 +206,7 @@ export class LaterLeader {
 
   /** Those of them about which a person has to decide. */
   get undecided(): number {
-    return [...this.#senders.values()].filter(({ trouble }) => trouble?.isUndecided === true).length;
+    return [...this.#senders.values()].filter(({ trouble }) => trouble?.needsOperator === true).length;
   }
 
   /** How long the oldest record that is due has waited since. */
@@ -176,13 +222,12 @@ export class LaterLeader {
 
   // Accepting.
 
-  /** @throws LogError INVALID when it is too far away. */
-  async accept(
-    target: number,
-    { delayMs, atMs }: When,
-    batch: Uint8Array,
-    producer?: ProducerTuple,
-  ): Promise<Accepted> {
+  /** @throws LogError INVALID when it is too far away, STORAGE_FULL when too much waits for the target. */
+  async accept(target: number, wanted: Wanted, batch: Uint8Array, given?: ProducerTuple): Promise<Accepted> {
+    const { delayMs, atMs, isByKey } = wanted;
+    const { log } = this.#parts;
+    if (this.#backlog !== undefined) await this.#backlog.makeRoom(target, batch.length);
+    const producer = given && (await this.#producerFor(given, target));
     while (this.#opened !== undefined) await this.#opened;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     const nowMs = this.#nowMs;
@@ -191,9 +236,13 @@ export class LaterLeader {
       throw new LogError('INVALID', `A record can wait for ${LATER_MS_MAX / 86_400_000} days at most.`);
     }
     const dueMs = Math.max(wantedMs, this.#closedMs + 1);
-    const waiting = recordOf({ target, dueMs, batch, isCommitted: false });
+    // A retry takes no room, and must get the answer of the first attempt.
+    const isRetry = producer !== undefined && log.checkProducer(producer).kind === 'known';
+    if (!isRetry && this.#backlog?.reserve(target, minuteOf(dueMs), batch.length) === false) throw this.#full(target);
+    const waiting = recordOf({ target, dueMs, batch, isCommitted: false, isByKey });
     const record = encodeRecordBatch([waiting], { nowMs, crc32c });
     const outcome = await this.#append(dueMs, record, producer);
+    if (outcome.kind !== 'appended' || outcome.isDuplicate) this.#backlog?.shrunk(target, minuteOf(dueMs));
     const { baseOffset: id, appendTimeMs, term, isDuplicate } = answerOf(outcome, producer, record);
     if (id === undefined) {
       throw new LogError('SEQUENCE_GAP', 'These records were accepted before, too long ago to say where they wait.', {
@@ -203,7 +252,25 @@ export class LaterLeader {
     this.#lookAt(dueMs);
     // What waits is the first one, with its own time.
     const first = isDuplicate ? (await this.#minutes.read([id]))[0] : undefined;
+    // A batch for another target took the sequence number meanwhile. Now the log shows that.
+    if (first !== undefined && first.target !== target) return await this.accept(target, wanted, batch, given);
     return { id, dueMs: first?.dueMs ?? dueMs, appendTimeMs, term, isDuplicate };
+  }
+
+  #producerFor(given: ProducerTuple, target: number): Promise<ProducerTuple> {
+    const { log, catalog } = this.#parts;
+    const targetAt = async (offset: number): Promise<number | undefined> =>
+      offset < log.reads.tail ? (await this.#minutes.read([offset]))[0]?.target : undefined;
+    return producerFor({ log, isScoped: catalog().level >= ROUTING_LEVEL, targetAt }, given, target);
+  }
+
+  #full(target: number): LogError {
+    const { catalog, waitingBytesMax: limitBytes, onFull } = this.#parts;
+    onFull();
+    const topic = catalog().topicOfGroup(target)?.name;
+    const what = `The delayed records for this partition of topic "${topic}" would exceed ${limitBytes} bytes.`;
+    const advice = 'Cancel some, wait until they are due, or raise limits.delayedBytesMax.';
+    return new LogError('STORAGE_FULL', `${what} ${advice}`, { details: { limitBytes: limitBytes! } });
   }
 
   /**
@@ -212,13 +279,18 @@ export class LaterLeader {
    * @param waitMs How long `delivery` waits for the records to reach their topics. It never rejects.
    */
   async commit(
-    parts: readonly Pick<Waiting, 'target' | 'batch'>[],
+    prepared: readonly Part[],
     verdict: readonly NewRecord[],
     waitMs = 0,
   ): Promise<{ readonly delivery: Promise<Delivery> }> {
     while (this.#opened !== undefined) await this.#opened;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
+    // Partitions may have been added since the prepare. Routing now keeps the order of commits for each key.
+    const parts = prepared.flatMap((part) => {
+      const topic = this.#parts.catalog().topicOfGroup(part.target);
+      return topic === undefined ? [part] : splitByKey(topic, part);
+    });
     const waiting = parts.map((part) => recordOf({ ...part, dueMs, isCommitted: true }));
     const batch = encodeRecordBatch([...waiting, ...verdict], { nowMs: this.#nowMs, crc32c });
     const { baseOffset } = answerOf(await this.#append(dueMs, batch, undefined), undefined, batch);
@@ -227,35 +299,71 @@ export class LaterLeader {
     return { delivery: this.#deliveries.wait(tracked, this.#isEnded ? 0 : waitMs) };
   }
 
-  /** @returns false: it is too late, or there is no such record. */
-  async cancel(target: number, id: number, minute: number): Promise<boolean> {
+  /** See TargetSenderParts.revise. */
+  async #revise(revisions: readonly Revision[], rewinds: number): Promise<boolean> {
     while (this.#opened !== undefined) await this.#opened;
-    const { reads } = this.#parts.log;
-    if (id >= reads.tail) return false;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    // Batches that were due can be canceled again once the clock has gone back.
+    if (rewinds !== this.#parts.machine.rewinds) return false;
+    const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
+    const batch = encodeRecordBatch(recordsOfRevisions(revisions, dueMs), { nowMs: this.#nowMs, crc32c });
+    let next = answerOf(await this.#append(dueMs, batch, undefined), undefined, batch).baseOffset!;
+    this.#lookAt(dueMs);
+    for (const { waiting, kept, moved, dropped } of revisions) {
+      const tracked = moved.map(({ target }) => ({ id: next++, target }));
+      this.#deliveries.revised(waiting.id, tracked, dropped > 0);
+      if (kept === undefined) this.#deliveries.settled(waiting.id);
+    }
+    return true;
+  }
+
+  /**
+   * @param isAllowed Whether the caller may cancel a batch. Absent: it may cancel all of the target.
+   * @returns false: it is too late, or there is no such record for this caller.
+   */
+  async cancel(
+    target: number,
+    id: number,
+    minute: number,
+    isAllowed?: (batch: Uint8Array) => boolean,
+  ): Promise<boolean> {
+    const { log, machine } = this.#parts;
+    if (id >= log.reads.tail) return false;
+    const { rewinds } = machine;
     const [first] = await this.#minutes.read([id]);
     const waiting = first ?? (await this.#copyOf(target, id, minute));
+    // A new leader's clock may be behind the time at which the batch was due and moved.
+    if (await this.#minutes.isMoved(first === undefined ? minute : minuteOf(first.dueMs), id)) return false;
     if (typeof waiting === 'boolean') return waiting;
     if (waiting.target !== target || waiting.id !== id || waiting.isCommitted) return false;
+    if (isAllowed?.(waiting.batch) === false) return false;
+    while (this.#opened !== undefined) await this.#opened;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    if (rewinds !== machine.rewinds) return await this.cancel(target, id, minute, isAllowed);
     const { dueMs } = waiting;
-    const way = this.#parts.machine.way(target);
-    // It may have been sent before the clock went back.
-    if (dueMs <= this.#closedMs || isSent(way, waiting) || way.lot?.places.includes(waiting.place) === true) {
+    const way = machine.way(target);
+    // It may have been sent before the clock went back. A lot may hold a newer copy of it.
+    if (dueMs <= this.#closedMs || isSent({ sent: way.lot ? [...way.sent, way.lot] : way.sent }, waiting)) {
       await Promise.allSettled(this.#appends.keys());
       // Sent records stay for a while, and so does what cancelled others.
-      return (await this.#minutes.load(minuteOf(dueMs), Number.POSITIVE_INFINITY)).isCancelled(id);
+      const loaded = await this.#minutes.load(minuteOf(dueMs), Number.POSITIVE_INFINITY);
+      return loaded.isCancelled(id) && !(await this.#minutes.isMoved(minuteOf(dueMs), id));
     }
-    const record = encodeCancelled(waiting, this.#nowMs);
+    const record = encodeRecordBatch([cancellationOf(waiting)], { nowMs: this.#nowMs, crc32c });
     answerOf(await this.#append(dueMs, record, undefined), undefined, record);
+    this.#backlog?.shrunk(target, minuteOf(dueMs));
     return true;
   }
 
   /** As it is in its minute. True: it was cancelled. False: it is not there. */
-  async #copyOf(target: number, id: number, minute: number): Promise<Omit<Waiting, 'batch'> | boolean> {
+  async #copyOf(target: number, id: number, minute: number): Promise<Waiting | boolean> {
     const minutes = this.#forPeople();
     if (!minutes.isUsed(minute)) return false;
     const loaded = await minutes.load(minute, Number.POSITIVE_INFINITY);
     if (loaded.isCancelled(id)) return true;
-    for (const item of loaded.left(target, this.#parts.machine.way(target))) if (item.id === id) return item;
+    for (const item of loaded.left(target, this.#parts.machine.way(target))) {
+      if (item.id === id) return (await minutes.read([item.place]))[0] ?? false;
+    }
     return false;
   }
 
@@ -272,7 +380,7 @@ export class LaterLeader {
   }
 
   /**
-   * A person has decided about records that may have arrived.
+   * An operator has decided about records that were refused or may have arrived.
    * @returns how many that were.
    */
   async resolve(targets: readonly number[], isDropped: boolean): Promise<number> {
@@ -294,12 +402,8 @@ export class LaterLeader {
     const page = async (until?: Due): Promise<LaterPage> => ({ listed: await minutes.read(places), until });
     const first = Math.max(machine.firstMinute, minuteOf(after.dueMs));
     let bytes = 0;
-    for (let minute = first; minute <= this.#lastMinute; minute += 1) {
-      if (minute % MINUTES_AT_ONCE === 0) await new Promise<void>((resolve) => env.timers.soon(resolve));
-      // On a busy machine there may be no time for three months of minutes.
-      const isLate = minute > first && minute % MINUTES_AT_ONCE === 0 && env.clock.monotonicMs() >= byMs;
-      if (isLate) return await page({ dueMs: minute * MINUTE_MS - 1, id: Number.MAX_SAFE_INTEGER });
-      if (!minutes.isUsed(minute)) continue;
+    for (const minute of await this.#usedMinutes()) {
+      if (minute < first || !minutes.isUsed(minute)) continue;
       const loaded = await minutes.load(minute, Number.POSITIVE_INFINITY);
       const items = targets.flatMap((target) => firstOf(loaded.left(target, machine.way(target), after), max));
       for (const { id, dueMs, place, bytes: length } of items.sort((a, b) => (isAfter(a, b) ? 1 : -1))) {
@@ -311,6 +415,12 @@ export class LaterLeader {
       if (env.clock.monotonicMs() >= byMs) return await page(until);
     }
     return await page();
+  }
+
+  #usedMinutes(): Promise<readonly number[]> {
+    const { firstMinute } = this.#parts.machine;
+    // Before the first round of all, nothing was accepted.
+    return firstMinute === 0 ? Promise.resolve([]) : this.#index.used(firstMinute, this.#lastMinute);
   }
 
   /**
@@ -325,6 +435,7 @@ export class LaterLeader {
   #append(dueMs: number, record: Uint8Array, producer: ProducerTuple | undefined): Promise<AppendOutcome> {
     const appended = this.#parts.log.append(record, readBatchHeader(record), producer);
     this.#appends.set(appended, dueMs);
+    this.#index.add(minuteOf(dueMs));
     void appended.then((outcome) => {
       this.#appends.delete(appended);
       if (outcome.kind === 'appended' && !outcome.isDuplicate) this.#appendTimeMs = outcome.appendTimeMs;
@@ -418,9 +529,15 @@ export class LaterLeader {
   #senderOf(target: number): TargetSender {
     let sender = this.#senders.get(target);
     if (sender === undefined) {
-      const { log, ...parts } = this.#parts;
-      const own = { log, minutes: this.#minutes, readyMs: () => this.#readyMs, isEnded: () => this.#isEnded };
-      sender = new TargetSender({ ...parts, ...own, deliveries: this.#deliveries }, target);
+      const parts: TargetSenderParts = {
+        ...this.#parts,
+        minutes: this.#minutes,
+        deliveries: this.#deliveries,
+        revise: (revisions, rewinds) => this.#revise(revisions, rewinds),
+        readyMs: () => this.#readyMs,
+        isEnded: () => this.#isEnded,
+      };
+      sender = new TargetSender(parts, target);
       this.#senders.set(target, sender);
     }
     return sender;
@@ -441,31 +558,39 @@ export class LaterLeader {
       for (const minute of minutes) {
         this.#over.delete(minute);
         this.#minutes.drop(minute);
+        this.#backlog?.forget(minute);
       }
     }
     let first = this.#nextMinute;
     for (const minute of this.#over) first = Math.min(first, minute);
+    this.#index.deleteBefore(first);
     if (done.length > 0) await this.#propose({ kind: 'pass', minute: first });
     if (this.#mover.copied !== undefined && first > this.#mover.copied.minute) {
       await this.#trimTo(this.#mover.copied.before);
       this.#mover.copied = undefined;
     }
-    // Before an append of its own, this leader does not know how late the clocks of others were.
-    if (this.#appendTimeMs > 0 && present >= this.#trimmedAt + TRIM_MINUTES) {
+    if (present >= this.#trimmedAt + TRIM_MINUTES && (await this.#knowsLastMinute())) {
       await this.#trim(first);
       this.#trimmedAt = present;
     }
     this.#deletedAt = present;
   }
 
+  /** Whether no earlier leader, with a clock far ahead, can have accepted a record after `#lastMinute`. */
+  async #knowsLastMinute(): Promise<boolean> {
+    if (this.#appendTimeMs > 0) return true;
+    // Without appends the log does not grow, so there is no hurry.
+    if (this.#nowMs < this.#beganMs + TRIM_MINUTES * MINUTE_MS) return false;
+    const { reads } = this.#parts.log;
+    const found = await reads.offsetOfTime(this.#nowMs + TRIM_MINUTES * MINUTE_MS);
+    return found.kind === 'offset' && found.offset >= reads.tail;
+  }
+
   /** Erased records leave a trace each. All that is in front of the first one that waits can go. */
   async #trim(first: number): Promise<void> {
-    const { env, log } = this.#parts;
-    let before = log.reads.tail;
-    const last = this.#lastMinute;
-    for (let minute = first; minute <= last; minute += 1) {
-      if (minute % MINUTES_AT_ONCE === 0) await new Promise<void>((resolve) => env.timers.soon(resolve));
-      before = Math.min(before, this.#minutes.firstOf(minute) ?? before);
+    let before = this.#parts.log.reads.tail;
+    for (const minute of await this.#usedMinutes()) {
+      if (minute >= first) before = Math.min(before, this.#minutes.firstOf(minute) ?? before);
     }
     await this.#trimTo(before);
     // A leader that is new, and perhaps not for long, copies nothing.

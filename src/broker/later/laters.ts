@@ -10,6 +10,7 @@ import {
   decodeRecords,
   type FieldsOf,
   type Handlers,
+  isStreamCovered,
   type LATER_OPERATIONS,
   LATER_PER_PAGE_MAX,
   type LaterInfo,
@@ -27,14 +28,17 @@ import { checkDeferredBatch } from '../record-check.ts';
 import { TICK_MS } from '../running-time.ts';
 import type { Shedding } from '../shedding.ts';
 import { LaterLeader } from './later-leader.ts';
-import { LATER_TOPIC } from './later-topic.ts';
+import { LATER_TOPIC, ROUTING_LEVEL } from './later-topic.ts';
 import type { Outboxes } from './outboxes.ts';
+import { isChosenByKey } from './routing.ts';
 
 export interface LatersParts extends OnTopics {
   readonly produce: Produce;
   readonly admission: Admission;
   readonly shedding: Shedding;
   readonly batchBytesMax: number;
+  /** Limit of the bytes that wait for one partition. Absent or 0: there is none. */
+  readonly delayedBytesMax?: number | undefined;
   readonly outboxes: Outboxes;
 }
 
@@ -66,10 +70,17 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
 
   /** See InternalTopic.lead. */
   lead(...[partition, machine, log]: Parameters<InternalTopic['lead']>): () => void {
-    const { env, metrics, host, produce, batchBytesMax, outboxes } = this.#parts;
+    const { env, metrics, host, topics, produce, batchBytesMax, delayedBytesMax, outboxes } = this.#parts;
     const { groupId } = host.catalog.topic(LATER_TOPIC.name)!.partitions[partition]!;
     const leader: LaterLeader = new LaterLeader({
-      ...{ env, groupId, machine: machine as Later, log, batchBytesMax },
+      env,
+      groupId,
+      machine: machine as Later,
+      log,
+      batchBytesMax,
+      waitingBytesMax: delayedBytesMax === 0 ? undefined : delayedBytesMax,
+      onFull: () => metrics.add('logdrive_later_refused_total'),
+      tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
       catalog: () => host.catalog,
       append: (request) => produce.append(request, this.#caller),
       onSent: (records) => metrics.add('logdrive_later_delivered_total', records),
@@ -108,11 +119,13 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
     const route = routes.partition(request.topic, request.partition);
     checkDeferredBatch(route, batch, { batchBytesMax });
     const target = route.partition.groupId;
+    const isByKey = isChosenByKey(route.topic, { target, batch }, later.routing);
     admission.admit(caller, batch.length);
     try {
       const waiting = await topics.ensureInternal(LATER_TOPIC);
+      if (producer !== undefined || isByKey === true) await topics.tryRaiseLevel(ROUTING_LEVEL);
       const { groupId } = sourceOf(waiting, target);
-      const call = { groupId, accept: { target, delayMs: later.delayMs, atMs: later.atMs, producer } };
+      const call = { groupId, accept: { target, delayMs: later.delayMs, atMs: later.atMs, producer, isByKey } };
       const deadlineMs = env.clock.monotonicMs() + Math.min(timeoutMs, REQUEST_MS);
       const options = { bytes: [batch], isRepeatable: producer !== undefined };
       const { accepted } = await this.#send(call, deadlineMs, options);
@@ -134,13 +147,18 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
       encodeCall(fields, batches);
     if (accept !== undefined)
       return answer({ accepted: await leader.accept(accept.target, accept, bytes, accept.producer) });
-    if (cancel !== undefined)
-      return answer({ isCancelled: await leader.cancel(cancel.target, cancel.id, cancel.minute) });
+    if (cancel !== undefined) {
+      const { target, id, minute, only } = cancel;
+      const isAllowed = only && ((batch: Uint8Array): boolean => isWithin(only, batch));
+      return answer({ isCancelled: await leader.cancel(target, id, minute, isAllowed) });
+    }
     if (resolve !== undefined) return answer({ records: await leader.resolve(resolve.targets, resolve.isDropped) });
     const { targets, after, max, hasBatches } = list!;
     const { listed, until } = await leader.list(targets, after, { max, bytesMax: LISTED_BYTES_MAX });
     const trouble = targets.map((target) => leader.troubleOf(target) ?? '');
-    const rows = listed.map(({ batch, place: _, ...due }) => ({ ...due, ...factsOf(batch), bytes: batch.length }));
+    const rows = listed.map(({ id, dueMs, target, isCommitted, batch }) => {
+      return { id, dueMs, target, isCommitted, ...factsOf(batch), bytes: batch.length };
+    });
     return answer({ listed: rows, until, trouble }, hasBatches ? listed.map(({ batch }) => batch) : undefined);
   }
 
@@ -189,13 +207,24 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
     };
   }
 
-  async cancelLater({ topic: name, id }: FieldsOf<'cancelLater'>): Promise<{ readonly cancelled: boolean }> {
+  /** @param patterns The permissions of a caller who may append only to some streams of the topic. */
+  async cancelLater(
+    { topic: name, id }: FieldsOf<'cancelLater'>,
+    _signal?: AbortSignal,
+    patterns?: readonly string[],
+  ): Promise<{ readonly cancelled: boolean }> {
     const { partition, offset, minute } = parseLaterId(id);
-    const { routes, host } = this.#parts;
+    const { routes, host, topics } = this.#parts;
+    // A leader of 0.3.0 would ignore the patterns.
+    if (patterns !== undefined && !(await topics.tryRaiseLevel(ROUTING_LEVEL))) {
+      const what = `Until all nodes run version 0.4.0, canceling needs the right \`append\` on all of topic "${name}".`;
+      throw new LogError('FORBIDDEN', what);
+    }
+    const only = patterns && { topic: name, patterns };
     const target = routes.partition({ name }, partition).partition.groupId;
     const waiting = host.catalog.topic(LATER_TOPIC.name);
     if (waiting === undefined) return { cancelled: false };
-    const call = { groupId: sourceOf(waiting, target).groupId, cancel: { target, id: offset, minute } };
+    const call = { groupId: sourceOf(waiting, target).groupId, cancel: { target, id: offset, minute, only } };
     const { isCancelled = false } = await this.#send(call, undefined, { isRepeatable: true });
     return { cancelled: isCancelled };
   }
@@ -225,6 +254,14 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
 
 function sourceOf({ partitions }: CatalogTopic, target: number): CatalogPartition {
   return partitions[target % partitions.length]!;
+}
+
+/** Whether every record of a batch belongs to a stream that the patterns cover. */
+function isWithin({ topic, patterns }: { topic: string; patterns: readonly string[] }, batch: Uint8Array): boolean {
+  return decodeRecords(batch).every(({ key }) => {
+    const stream = textOf(key);
+    return stream !== undefined && isStreamCovered(patterns, topic, stream);
+  });
 }
 
 function factsOf(batch: Uint8Array): { readonly records: number; readonly key?: string } {

@@ -16,14 +16,6 @@ export interface Item extends Omit<Waiting, 'batch'> {
   batch: Uint8Array | undefined;
 }
 
-export interface Chosen {
-  readonly items: readonly Item[];
-  /** Nothing is left up to this place. */
-  readonly last: Due;
-  /** Records that the target does not take, up to there. */
-  readonly refused: number;
-}
-
 /** Bytes of all batches in memory. */
 export interface Held {
   bytes: number;
@@ -173,40 +165,29 @@ export class Minute {
   *left(target: number, way: Way, after?: Due): Generator<Item> {
     const items = this.#items.get(target) ?? [];
     let at = this.#passed.get(target) ?? 0;
-    for (; at < items.length && isSent(way, items[at]!); at += 1) this.#release(items[at]!);
+    const isLeft = (item: Item): boolean => !isSent(way, item) && !this.#cancelled.has(item.id);
+    for (; at < items.length && !isLeft(items[at]!); at += 1) this.#release(items[at]!);
     this.#passed.set(target, at);
     if (after !== undefined) at = Math.max(at, placeBehind(items, after));
     for (; at < items.length; at += 1) {
       const item = items[at]!;
-      if (!isSent(way, item) && !this.#cancelled.has(item.id)) yield item;
+      if (isLeft(item)) yield item;
     }
   }
 
-  /**
-   * The next records for a target: at least one, if any is due.
-   * @param refused Ids of those that it does not take.
-   */
-  choose(
-    target: number,
-    way: Way,
-    { untilMs, bytesMax, refused }: { untilMs: number; bytesMax: number; refused: ReadonlySet<number> },
-  ): Chosen | undefined {
+  /** The next batches for a target: at least one, if any is due. */
+  choose(target: number, way: Way, { untilMs, bytesMax }: { untilMs: number; bytesMax: number }): readonly Item[] {
     const items: Item[] = [];
-    let last: Due | undefined;
-    let [bytes, records, refusals] = [0, 0, 0];
+    let [bytes, records] = [0, 0];
     for (const item of this.left(target, way)) {
       if (item.dueMs > untilMs) break;
-      if (refused.has(item.id)) refusals += item.records;
-      else {
-        bytes += item.bytes;
-        records += item.records;
-        const isFull = items.length === ITEMS_MAX || records > BATCH_RECORDS_MAX || bytes > bytesMax;
-        if (isFull && items.length > 0) break;
-        items.push(item);
-      }
-      last = { dueMs: item.dueMs, id: item.id };
+      bytes += item.bytes;
+      records += item.records;
+      const isFull = items.length === ITEMS_MAX || records > BATCH_RECORDS_MAX || bytes > bytesMax;
+      if (isFull && items.length > 0) break;
+      items.push(item);
     }
-    return last && { items, last, refused: refusals };
+    return items;
   }
 
   /** When the next record behind this time is due. Undefined: none of this minute. */

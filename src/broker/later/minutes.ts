@@ -1,7 +1,7 @@
 /** The minutes of a partition of `.later`: those in memory, and what its log has of the others. */
 import type { Timers } from '../../env.ts';
-import { type Held, type LaterReads, Minute, readAt, withoutIndex } from './minute.ts';
-import { nameOf, readWaiting, type Waiting } from './waiting.ts';
+import { type Held, type LaterReads, Minute, offsetsBehind, readAt, withoutIndex } from './minute.ts';
+import { bucketOf, movedNameOf, nameOf, readWaiting, type Waiting } from './waiting.ts';
 
 /** With fewer, targets that are behind would load the same minutes again and again. */
 const LOADED_MAX = 8;
@@ -45,6 +45,28 @@ export class Minutes {
     return loaded;
   }
 
+  /** Whether records of the bucket were moved to other partitions, also if that is not committed yet. */
+  hasMoved(minute: number): boolean {
+    if (!this.#reads.hasStreams) throw withoutIndex();
+    return this.#reads.streamRow(movedNameOf(minute)) !== undefined;
+  }
+
+  /** Whether records of one batch were. */
+  async isMoved(minute: number, id: number): Promise<boolean> {
+    if (!this.hasMoved(minute)) return false;
+    const wanted = Buffer.from(String(id));
+    let isMoved = false;
+    for (let after = id; !isMoved; ) {
+      const offsets = await offsetsBehind(this.#reads, movedNameOf(minute), after);
+      if (offsets.length === 0) break;
+      await readAt(this.#reads, offsets, ({ value }) => {
+        isMoved ||= wanted.equals(value);
+      });
+      after = offsets.at(-1)!;
+    }
+    return isMoved;
+  }
+
   /** What is due in minutes that were read may be incomplete. */
   clear(): void {
     for (const minute of [...this.#loaded.keys()]) this.drop(minute);
@@ -62,7 +84,8 @@ export class Minutes {
       this.#reads,
       [...places].sort((a, b) => a - b),
       (record) => {
-        const waiting = readWaiting(record);
+        // The caller of a cancellation can name any offset.
+        const waiting = bucketOf(record) >= 0 ? readWaiting(record) : undefined;
         if (typeof waiting === 'object') found.set(waiting.place, waiting);
       },
     );

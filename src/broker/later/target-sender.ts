@@ -15,6 +15,9 @@
  *   - After 3 the place of the last record hides all of them. Nothing that comes later is due before it: the leader
  *     accepts only what is due after the time that it has closed (later-leader.ts).
  *
+ * Records that belong to another partition by now are moved before 1, and those that the target refuses for good are
+ * dropped after their lot was aborted (revisions.ts). So a lot never changes while its outcome is unknown.
+ *
  * The target forgets a producer seven days after its last append. So a way that was idle for a day begins a new epoch.
  * A lot that surely never arrived is given back, and has no age. A person decides about one that may have arrived more
  * than six days ago.
@@ -22,6 +25,7 @@
 import type { Env } from '../../env.ts';
 import {
   type Catalog,
+  type CatalogTopic,
   encodeLaterCommand,
   type Later,
   type LaterCommand,
@@ -29,14 +33,16 @@ import {
   type Way,
 } from '../../machines/index.ts';
 import type { StreamLog } from '../../node/index.ts';
-import { crc32c } from '../../partition/index.ts';
-import { assert, decodeRecords, encodeRecordBatch, FAILURE_TEXT_CHARS_MAX, LogError } from '../../protocol/index.ts';
+import { assert, decodeRecords, LogError } from '../../protocol/index.ts';
 import type { AppendRequest } from '../api.ts';
 import { clusterProducerId } from '../cluster-producers.ts';
 import { expectAppended } from '../leader-requests.ts';
 import type { Deliveries } from './deliveries.ts';
-import type { Chosen } from './minute.ts';
+import { ROUTING_LEVEL } from './later-topic.ts';
+import type { Item } from './minute.ts';
 import type { Minutes } from './minutes.ts';
+import { type Revision, rerouted, withoutRefused } from './revisions.ts';
+import { batchOf, followsKeys, hasStrayKeys } from './routing.ts';
 import type { Waiting } from './waiting.ts';
 
 export interface TargetSenderParts {
@@ -48,7 +54,14 @@ export interface TargetSenderParts {
   readonly deliveries: Deliveries;
   readonly log: Pick<StreamLog, 'propose'>;
   readonly batchBytesMax: number;
-  catalog(): Pick<Catalog, 'topicOfGroup' | 'isDeleted'>;
+  catalog(): Pick<Catalog, 'topicOfGroup' | 'isDeleted' | 'level'>;
+  tryRaiseLevel(level: number): Promise<unknown>;
+  /**
+   * Commits changes to waiting batches.
+   * @param rewinds How often the clock had gone back when they were chosen.
+   * @returns false: it went back since, and nothing was changed.
+   */
+  revise(revisions: readonly Revision[], rewinds: number): Promise<boolean>;
   append(request: AppendRequest): Promise<unknown>;
   /** Everything that is due until then can be read, and nothing more will be. */
   readyMs(): number;
@@ -61,8 +74,20 @@ export interface TargetSenderParts {
 /** Why nothing more is sent for now. */
 export interface Trouble {
   readonly what: string;
-  /** It does not end by itself. */
-  readonly isUndecided: boolean;
+  /** An operator must decide whether to resend or drop. */
+  readonly needsOperator: boolean;
+  /** An operator may decide that, also about a stall that can end by itself. */
+  readonly isResolvable: boolean;
+}
+
+/** An append of a lot that has failed. */
+interface Attempt {
+  readonly way: Way;
+  readonly waiting: readonly Waiting[];
+  /** The name of the topic. */
+  readonly name: string;
+  /** Nobody has sent the lot before. */
+  readonly isFirst: boolean;
 }
 
 /** Of the records of a lot, unless a single batch has more. */
@@ -75,17 +100,24 @@ const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 10_000;
 /** The target does not know the producer any more. */
 const FORGOTTEN: readonly string[] = ['SEQUENCE_GAP', 'PRODUCER_FENCED'];
+/** The target will refuse the same batch again. */
+const FINAL: readonly string[] = ['TOO_LARGE', 'INVALID', 'FORBIDDEN'];
 
 export class TargetSender {
   readonly #parts: TargetSenderParts;
   readonly #target: number;
   /** With records for the target that may not have been sent. */
   readonly #minutes = new Set<number>();
-  /** Those that the target does not take, such as records of a closed stream. */
-  readonly #refused = new Set<number>();
+  /** Buckets that were revised since they were last read. */
+  readonly #revised = new Set<number>();
+  /** What `later resolve --drop` drops: the records that the target refused in the last attempt. */
+  #refused: readonly Revision[] | undefined;
+  /** Batches that are still to be sent one by one, to find the one for which their lot was refused. */
+  #singly = 0;
   #trouble: Trouble | undefined;
   #oldestMs: number | undefined;
-  #isSending = false;
+  /** Sending or resolving, of which one runs at a time. It never rejects with a LogError. */
+  #work: Promise<unknown> | undefined;
   #isOver = false;
   #retryAtMs = 0;
   #retryMs = RETRY_MS_MIN;
@@ -111,7 +143,7 @@ export class TargetSender {
 
   /** It works on what was due before the minute. */
   isBehind(minute: number): boolean {
-    return this.#isSending && this.#trouble === undefined && (this.#firstMinute ?? minute) < minute;
+    return this.#work !== undefined && this.#trouble === undefined && (this.#firstMinute ?? minute) < minute;
   }
 
   /** The minute has records for the target. */
@@ -127,12 +159,12 @@ export class TargetSender {
   send(): void {
     const { env, isEnded, machine, catalog } = this.#parts;
     const target = this.#target;
-    if (this.#isSending || isEnded() || env.clock.monotonicMs() < this.#retryAtMs) return;
+    if (this.#work !== undefined || isEnded() || env.clock.monotonicMs() < this.#retryAtMs) return;
     if (this.#minutes.size === 0 && machine.way(target).lot === undefined && !catalog().isDeleted(target)) return;
-    this.#isSending = true;
-    this.#sendAll()
+    this.#work = this.#sendAll()
       .then(
         () => {
+          this.#refused = undefined;
           this.#trouble = undefined;
           this.#oldestMs = undefined;
           this.#retryMs = RETRY_MS_MIN;
@@ -144,26 +176,53 @@ export class TargetSender {
         },
       )
       .finally(() => {
-        this.#isSending = false;
+        this.#work = undefined;
       });
   }
 
-  /** Sends records again that may have arrived, or drops them. @returns how many. */
+  /** Sends records again that were refused or may have arrived, or drops them. @returns how many. */
   async resolve(isDropped: boolean): Promise<number> {
+    if (this.#trouble?.isResolvable !== true) return 0;
+    while (this.#work !== undefined) await this.#work;
+    const resolved = this.#resolve(isDropped);
+    // The caller gets the error.
+    this.#work = Promise.allSettled([resolved]);
+    try {
+      return await resolved;
+    } finally {
+      this.#work = undefined;
+      this.#retryAtMs = 0;
+    }
+  }
+
+  async #resolve(isDropped: boolean): Promise<number> {
+    const { machine } = this.#parts;
     const target = this.#target;
-    const { lot, epoch, sequence } = this.#parts.machine.way(target);
-    if (lot === undefined || this.#trouble?.isUndecided !== true || this.#isSending) return 0;
+    const { lot, epoch, sequence } = machine.way(target);
+    const refused = this.#refused;
+    if (lot === undefined) {
+      if (refused === undefined) return 0;
+      if (isDropped) {
+        this.#refused = undefined;
+        await this.#dropRefused(refused, 'an operator dropped delayed records that their topic refuses');
+      }
+      return droppedBy(refused);
+    }
+    if (this.#trouble?.needsOperator !== true) return 0;
     if (isDropped) await this.#propose({ kind: 'relayed', target, epoch, sequence });
     await this.#propose({ kind: 'recall', target, epoch: epoch + 1 });
-    this.#retryAtMs = 0;
     return lot.records;
   }
 
   async #sendAll(): Promise<void> {
-    const { machine, minutes, catalog, isEnded, readyMs, batchBytesMax, onDropped } = this.#parts;
+    const { machine, minutes, catalog, isEnded, readyMs, batchBytesMax } = this.#parts;
     const target = this.#target;
     while (!isEnded()) {
       if (catalog().isDeleted(target)) return await this.#drop();
+      for (const minute of this.#revised) {
+        await minutes.load(minute, Number.POSITIVE_INFINITY);
+        this.#revised.delete(minute);
+      }
       const way = machine.way(target);
       if (way.lot !== undefined) {
         await this.#deliver(way, undefined);
@@ -174,21 +233,12 @@ export class TargetSender {
       const minute = this.#firstMinute;
       if (minute === undefined || minute > minuteOf(untilMs)) return;
       const loaded = await minutes.load(minute, untilMs);
-      const bytesMax = Math.min(LOT_BYTES_MAX, batchBytesMax);
-      const chosen = loaded.choose(target, way, { untilMs, bytesMax, refused: this.#refused });
-      if (chosen === undefined) {
-        // More may be due in the present one.
-        if (minute === minuteOf(untilMs)) return;
-        this.#minutes.delete(minute);
-        continue;
-      }
-      if (chosen.items.length > 0) await this.#begin(way, chosen, rewinds);
-      else await this.#propose({ kind: 'drop', target, rewinds, ...chosen.last });
-      if (chosen.refused > 0) {
-        for (const id of this.#refused) this.#parts.deliveries.dropped(id);
-        this.#refused.clear();
-        onDropped(chosen.refused);
-      }
+      const bytesMax = this.#singly > 0 ? 0 : Math.min(LOT_BYTES_MAX, batchBytesMax);
+      const items = loaded.choose(target, way, { untilMs, bytesMax });
+      if (items.length > 0) await this.#begin(way, items, rewinds);
+      // More may be due in the present one.
+      else if (minute === minuteOf(untilMs)) return;
+      else this.#minutes.delete(minute);
     }
   }
 
@@ -216,7 +266,7 @@ export class TargetSender {
     this.#isOver = true;
   }
 
-  async #begin(way: Way, { items, last }: Chosen, rewinds: number): Promise<void> {
+  async #begin(way: Way, items: readonly Item[], rewinds: number): Promise<void> {
     const { env, machine, minutes } = this.#parts;
     const target = this.#target;
     const isOld = way.sinceMs > 0 && env.clock.nowMs() - way.sinceMs > IDLE_MS_MAX;
@@ -229,18 +279,44 @@ export class TargetSender {
     const missing = places.filter((_, at) => held[at] === undefined);
     const read = new Map((await minutes.read(missing)).map(({ place, batch }) => [place, batch]));
     const known = items.map((item, at): Waiting => ({ ...item, batch: held[at] ?? read.get(item.place)! }));
+    this.#refused = undefined;
+    if (await this.#reroute(known, rewinds)) return;
+    const { dueMs, id } = items.at(-1)!;
+    const last = { dueMs, id };
     const isBegun = await this.#propose({ kind: 'lot', target, ...place, rewinds, places, records, last });
     if (isBegun) await this.#deliver(machine.way(target), known);
   }
 
+  /** Moves the records whose keys belong to other partitions by now. @returns false if there are none to move. */
+  async #reroute(batches: readonly Waiting[], rewinds: number): Promise<boolean> {
+    const topic = this.#topic;
+    const strays = batches.filter((waiting) => hasStrayKeys(topic, waiting) && followsKeys(topic, waiting));
+    if (!strays.every((waiting) => this.#mayMove(waiting))) await this.#parts.tryRaiseLevel(ROUTING_LEVEL);
+    const movable = strays.filter((waiting) => this.#mayMove(waiting));
+    if (movable.length === 0) return false;
+    await this.#revise(rerouted(topic, movable), rewinds);
+    return true;
+  }
+
+  /** A leader of 0.3.0 would report a moved batch as canceled. */
+  #mayMove({ isCommitted }: Waiting): boolean {
+    return isCommitted || this.#parts.catalog().level >= ROUTING_LEVEL;
+  }
+
+  /** @throws LogError NOT_YET */
+  get #topic(): CatalogTopic {
+    const topic = this.#parts.catalog().topicOfGroup(this.#target);
+    if (topic === undefined) throw new LogError('NOT_YET', 'This node does not know the topic yet.');
+    return topic;
+  }
+
   /** @param known What is in the lot, which nobody has sent yet. Undefined: it has to be read, and may have arrived. */
   async #deliver(way: Way, known: readonly Waiting[] | undefined): Promise<void> {
-    const { env, groupId, catalog, minutes, append, onSent } = this.#parts;
+    const { env, groupId, minutes, deliveries, append, onSent } = this.#parts;
     const target = this.#target;
     const { epoch, sequence, sinceMs } = way;
     const lot = way.lot!;
-    const topic = catalog().topicOfGroup(target);
-    if (topic === undefined) throw new LogError('NOT_YET', 'This node does not know the topic yet.');
+    const topic = this.#topic;
     const nowMs = env.clock.nowMs();
     if (nowMs - sinceMs > LOT_MS_MAX) {
       throw undecided(lot.records, topic.name, `has not acknowledged them since ${new Date(sinceMs).toISOString()}`);
@@ -250,61 +326,82 @@ export class TargetSender {
     this.#oldestMs = waiting[0]!.dueMs;
     const { partition } = topic.partitions.find((placed) => placed.groupId === target)!;
     const producer = { id: clusterProducerId(groupId), epoch, sequence };
-    const where = { topic: { id: topic.id }, partition, isAnywhere: true, redirect: false } as const;
+    // Otherwise the target refuses records outside their stream, of which this node may not know yet.
+    const isAnywhere = waiting.some(
+      (one) => hasStrayKeys(topic, one) && !(followsKeys(topic, one) && this.#mayMove(one)),
+    );
+    const where = { topic: { id: topic.id }, partition, isAnywhere, redirect: false } as const;
     try {
       await append({ ...where, batch: joined(waiting), producer, timeoutMs: APPEND_MS });
     } catch (error) {
       if (!LogError.is(error)) throw error;
-      if (error.code === 'CLOSED_STREAM') {
-        this.#refuse(waiting, error);
-        // Also when it was sent before: the target knows producers before streams, so that nothing of it arrived.
-        await this.#propose({ kind: 'recall', target, epoch: epoch + 1 });
-        return;
-      }
-      const isForgotten = FORGOTTEN.includes(error.code);
-      if (known !== undefined && error.outcome === 'none') {
-        const next = isForgotten ? Math.max(epoch, error.details.epoch ?? 0) + 1 : epoch;
-        await this.#propose({ kind: 'recall', target, epoch: next });
-        if (isForgotten) return;
-      }
-      throw isForgotten ? undecided(lot.records, topic.name, 'does not know any more what it got') : error;
+      return await this.#onRefusal(error, { way, waiting, name: topic.name, isFirst: known !== undefined });
     }
+    this.#singly = Math.max(0, this.#singly - 1);
     await this.#propose({ kind: 'relayed', target, epoch, sequence });
     onSent(lot.records);
-    for (const { id } of waiting) this.#parts.deliveries.settled(id);
+    for (const { id } of waiting) deliveries.settled(id);
   }
 
-  /** Remembers the batches with the records that the error names. They will not be part of the next lot. */
-  #refuse(waiting: readonly Waiting[], error: LogError): void {
-    const { env, catalog } = this.#parts;
-    const text = String(error.details.records);
-    // The end of a long list may be cut within a number.
-    const records = text
-      .split(',')
-      .slice(0, text.length < FAILURE_TEXT_CHARS_MAX ? undefined : -1)
-      .map(Number);
-    let before = 0;
-    for (const { id, batch } of waiting) {
-      const end = before + decodeRecords(batch).length;
-      if (records.some((at) => at >= before && at < end)) this.#refused.add(id);
-      before = end;
+  /** Aborts a lot that is known not to have arrived. @throws LogError unless the sender can go on at once. */
+  async #onRefusal(error: LogError, { way, waiting, name, isFirst }: Attempt): Promise<void> {
+    const target = this.#target;
+    const { code, details } = error;
+    const { records } = way.lot!;
+    // A target checks producers before streams, so a lot that is refused for its streams did not arrive earlier either.
+    const isForStreams = details.records !== undefined;
+    const isForgotten = FORGOTTEN.includes(code);
+    if (!isForStreams && !(isFirst && error.outcome === 'none')) {
+      if (isForgotten) throw undecided(records, name, 'does not know any more what it got');
+      throw FINAL.includes(code) ? undecided(records, name, `refuses them now (${error.message})`) : error;
     }
-    assert(this.#refused.size > 0, 'an append is refused for one of its records');
-    const fields = { topic: catalog().topicOfGroup(this.#target)?.name, batches: this.#refused.size, err: error };
-    env.logger.warn(fields, 'records for later were dropped: their stream is closed');
+    // A new epoch fences late requests with the aborted lot.
+    const epoch = isForStreams || isForgotten ? Math.max(way.epoch, details.epoch ?? 0) + 1 : way.epoch;
+    await this.#propose({ kind: 'recall', target, epoch });
+    if (isForgotten) return;
+    if (code === 'CLOSED_STREAM') {
+      const refused = withoutRefused(waiting, error);
+      return await this.#dropRefused(refused, 'records for later were dropped: their stream is closed');
+    }
+    if (code === 'INVALID' && isForStreams) {
+      throw new LogError('NOT_YET', 'The records belong to another partition by now, and will be sent there.');
+    }
+    if (code === 'TOO_LARGE' && waiting.length > 1) {
+      this.#singly = waiting.length;
+      return;
+    }
+    if (!FINAL.includes(code) && code !== 'STREAMS_FULL') throw error;
+    this.#refused = withoutRefused(waiting, error);
+    const advice = `To drop the refused records, run \`logdrive later resolve ${name} --drop\`.`;
+    throw new LogError(code, `${error.message} ${advice}`, { cause: error });
+  }
+
+  async #dropRefused(revisions: readonly Revision[], message: string): Promise<void> {
+    const { env, machine, catalog, onDropped } = this.#parts;
+    assert(revisions.length > 0, 'an append is refused for one of its records');
+    if (!(await this.#revise(revisions, machine.rewinds))) return;
+    const records = droppedBy(revisions);
+    onDropped(records);
+    env.logger.warn({ topic: catalog().topicOfGroup(this.#target)?.name, batches: revisions.length, records }, message);
+  }
+
+  #revise(revisions: readonly Revision[], rewinds: number): Promise<boolean> {
+    // Before the append, which may also take effect if it fails.
+    for (const { waiting } of revisions) this.#revised.add(minuteOf(waiting.dueMs));
+    return this.#parts.revise(revisions, rewinds);
   }
 
   #failed(error: LogError): void {
     const { env, isEnded, catalog } = this.#parts;
     // Another node leads the partition, and goes on.
     if (isEnded() || error.code === 'NOT_LEADER') return;
-    const isUndecided = FORGOTTEN.includes(error.code);
+    const needsOperator = FORGOTTEN.includes(error.code) || FINAL.includes(error.code);
     if (error.message !== this.#trouble?.what) {
       const fields = { topic: catalog().topicOfGroup(this.#target)?.name, target: this.#target, err: error };
-      if (isUndecided) env.logger.error(fields, 'records that are due wait until a person decides about them');
+      if (needsOperator) env.logger.error(fields, 'records that are due wait until a person decides about them');
       else env.logger.warn(fields, 'records that are due cannot be appended; retrying');
     }
-    this.#trouble = { what: error.message, isUndecided };
+    this.#trouble = { what: error.message, needsOperator, isResolvable: needsOperator || this.#refused !== undefined };
     this.#retryAtMs = env.clock.monotonicMs() + this.#retryMs;
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
   }
@@ -312,6 +409,10 @@ export class TargetSender {
   async #propose(command: LaterCommand): Promise<boolean> {
     return expectAppended(await this.#parts.log.propose(encodeLaterCommand(command))).result as boolean;
   }
+}
+
+function droppedBy(revisions: readonly Revision[]): number {
+  return revisions.reduce((sum, { dropped }) => sum + dropped, 0);
 }
 
 function undecided(records: number, topic: string, why: string): LogError {
@@ -323,6 +424,5 @@ function undecided(records: number, topic: string, why: string): LogError {
 /** One batch with the records of all. The target writes into it. */
 function joined(waiting: readonly Waiting[]): Uint8Array {
   if (waiting.length === 1) return new Uint8Array(waiting[0]!.batch);
-  const records = waiting.flatMap(({ batch }) => decodeRecords(batch));
-  return encodeRecordBatch(records, { nowMs: 0, crc32c, isStored: true });
+  return batchOf(waiting.flatMap(({ batch }) => decodeRecords(batch)));
 }

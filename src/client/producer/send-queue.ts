@@ -11,6 +11,8 @@ import type { AckMessage, LogError, ProducerTuple } from '../../protocol/index.t
 export interface When {
   readonly delayMs: number;
   readonly atMs?: number | undefined;
+  /** `key`: the keys chose the partition, and choose again when the records are due. `explicit`: the caller did. */
+  readonly routing?: string | undefined;
 }
 
 /** A complete batch. Exactly one of its two callbacks is called, once. */

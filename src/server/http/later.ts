@@ -35,7 +35,7 @@ export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): When | undefine
 export async function appendLater(
   world: AppendDependencies,
   target: AppendTarget,
-  later: When,
+  when: When,
   { body, isJson }: { readonly body: Uint8Array; readonly isJson: boolean },
 ): Promise<AcceptedLater> {
   const records: readonly NewRecord[] = isJson ? recordsOfJson(body) : [{ value: body }];
@@ -44,6 +44,7 @@ export async function appendLater(
   if (others.length > 0) throw new LogError('INVALID', 'records for later must belong to one partition');
   const { topic: name, producer } = target;
   const batch = encode(world, records);
+  const later = { ...when, routing: target.partition === undefined ? 'key' : 'explicit' };
   const request = { topic: { name }, partition: partition!, batch, producer, redirect: false, later };
   const result = await world.broker.append(request);
   world.onAppended(result, batch.byteLength);

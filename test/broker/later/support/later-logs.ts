@@ -40,6 +40,8 @@ interface Target {
   producers: ProducerTable;
   readonly arrived: Arrived[];
   isFull: boolean;
+  /** It refuses batches with more bytes, as a node of 0.3.0 with a lowered limit does. */
+  bytesMax?: number;
 }
 
 export class LaterLogs {
@@ -47,11 +49,13 @@ export class LaterLogs {
   readonly life: Life = { isOver: false, skewMs: 0 };
   readonly machine: Later = new Later();
   readonly catalog: Catalog = new Catalog();
-  readonly targets: ReadonlyMap<number, Target> = new Map(
+  readonly targets: Map<number, Target> = new Map(
     TARGETS.map((target) => [target, { producers: new ProducerTable(), arrived: [], isFull: false }]),
   );
   readonly lines: { readonly level: string; readonly message: string; readonly fields: object }[] = [];
   dropped = 0;
+  /** How often a stream of `.later` was looked up. */
+  lookups = 0;
   /** How long it takes to find the records of a minute. */
   readMs = 1;
   fateOf: (step: Step) => Fate = () => 'done';
@@ -74,7 +78,9 @@ export class LaterLogs {
     const at = (index: number) => ({ index, appendTimeMs: 0 });
     const topic = (name: string) => ({ kind: 'create-topic', name, partitions: 1, replicas: 1, retention: {} });
     const birth = { kind: 'birth', clusterId: 'c', nodes: [{ id: 'n1', diskUuid: 'd1' }] };
-    for (const [index, command] of [birth, topic('a'), topic('b')].entries()) this.catalog.apply(command, at(index));
+    const raise = { kind: 'raise-level', level: 10 };
+    for (const [index, command] of [birth, topic('a'), topic('b'), raise].entries())
+      this.catalog.apply(command, at(index));
     this.leader = this.#newLeader();
   }
 
@@ -85,9 +91,25 @@ export class LaterLogs {
     this.leader = this.#newLeader();
   }
 
+  /** Gives topic `a` more partitions. @returns the targets of all. */
+  grow(partitions: number): readonly number[] {
+    this.catalog.apply({ kind: 'set-partitions', name: 'a', partitions, replicas: 1 }, { index: 8, appendTimeMs: 0 });
+    const groups = this.catalog.topic('a')!.partitions.map(({ groupId }) => groupId);
+    for (const group of groups.filter((one) => !this.targets.has(one))) {
+      this.targets.set(group, { producers: new ProducerTable(), arrived: [], isFull: false });
+    }
+    return groups;
+  }
+
   /** Of the log of `.later`. */
   get earliest(): number {
     return this.#earliest;
+  }
+
+  /** Of the batches that are not trimmed. */
+  get storedBytes(): number {
+    const stored = this.#batches.filter((batch) => readBatchHeader(batch).baseOffset >= this.#earliest);
+    return stored.reduce((sum, { length }) => sum + length, 0);
   }
 
   get nowMs(): number {
@@ -145,6 +167,12 @@ export class LaterLogs {
     };
     const log: StreamLog = {
       reads: this.#reads(),
+      checkProducer: ({ id, epoch, sequence }) => {
+        const baseOffset = this.#known.get(`${id} ${epoch} ${sequence}`);
+        if (baseOffset === undefined) return { kind: 'new' };
+        const found = { baseOffset, index: 1, term: 1, appendTimeMs: 1 };
+        return { kind: 'known', knownCount: 1, found, nextSequence: sequence + 1 };
+      },
       isLeading: async () => !isDeposed(),
       append: async (batch, header, producer) => {
         // Some take longer than others.
@@ -168,13 +196,18 @@ export class LaterLogs {
       ...{ env, groupId: SOURCE, machine: this.machine, log, batchBytesMax: BATCH_BYTES_MAX },
       catalog: () => this.catalog,
       append: (request) => this.#request('append', () => this.#arrive(request), true),
+      tryRaiseLevel: async () => undefined,
+      onFull: () => undefined,
       onSent: () => undefined,
       onDropped: (records) => {
         this.dropped += records;
       },
       keptFrom: () => this.outbox.keptFrom,
     });
-    this.outbox = new OutboxLeader({ env, log, later: leader }, () => undefined);
+    this.outbox = new OutboxLeader(
+      { env, log, later: leader },
+      { onRepeated: () => undefined, onEnd: () => undefined },
+    );
     return leader;
   }
 
@@ -217,12 +250,13 @@ export class LaterLogs {
     return appended(offset, this.#next(), undefined, this.#appendTimeMs);
   }
 
-  #arrive({ topic, batch, producer }: AppendRequest): void {
+  #arrive({ topic, partition, batch, producer }: AppendRequest): void {
     const placed = this.catalog.topicById((topic as { id: number }).id);
     if (placed === undefined) throw new LogError('TOPIC_NOT_FOUND');
-    const target = this.targets.get(placed.partitions[0]!.groupId)!;
+    const target = this.targets.get(placed.partitions[partition]!.groupId)!;
     const records = decodeRecords(batch);
     if (target.isFull) throw new LogError('STORAGE_FULL');
+    if (batch.length > (target.bytesMax ?? batch.length)) throw new LogError('TOO_LARGE');
     const verdict = target.producers.check(producer!, records.length);
     if (verdict.kind === 'known') {
       if (verdict.knownCount < records.length) throw new Error('a lot has changed');
@@ -261,8 +295,10 @@ export class LaterLogs {
       hasStreams: true,
       offsetOfTime: async (timeMs) => ({ kind: 'offset', offset: logs.#times.filter((atMs) => atMs < timeMs).length }),
       streamRow: (name) => {
+        logs.lookups += 1;
         const row = logs.#streams.get(textOf(name));
         const [first, last] = [row?.offsets[0] ?? 0, row?.offsets.at(-1) ?? 0];
+        if (last < logs.#earliest) return undefined;
         return row && { first, last, version: last, isClosed: false, isDeleted: row.isDeleted };
       },
       offsetsOf: async (name, behind, max) => {

@@ -97,8 +97,8 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     edits: [
       {
         file: OUTBOX,
-        from: 'return await later.commit(parts, verdict);',
-        to: 'return await later.commit(parts, []).then(() => this.#write(verdict));',
+        from: 'await later.commit(parts, [...verdict, ...marks], TRACKED_MS);',
+        to: 'await later.commit(parts, [], TRACKED_MS); await this.#write([...verdict, ...marks]);',
       },
     ],
   },

@@ -1,0 +1,112 @@
+/**
+ * Limits the bytes that wait for one target. The leader adds what it accepts, and counts a bucket again only when the
+ * limit is in the way. It is a soft limit: a new leader accepts records while it counts what the log has.
+ */
+import type { Clock } from '../../env.ts';
+import { LogError } from '../../protocol/index.ts';
+
+export interface BacklogParts {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly bytesMax: number;
+  /** The buckets that hold records. */
+  buckets(): Promise<readonly number[]>;
+  /** The bytes that wait in a bucket, by target. */
+  count(minute: number): Promise<ReadonlyMap<number, number>>;
+  /** Records of buckets up to this one may have been sent. */
+  presentMinute(): number;
+  isEnded(): boolean;
+}
+
+interface Tally {
+  total: number;
+  readonly byMinute: Map<number, number>;
+  /** Buckets that may hold less than was counted. */
+  readonly shrunk: Set<number>;
+  /** Monotonic time of the last recount. */
+  countedMs: number;
+}
+
+/** A target at its limit is counted again at most this often. */
+const RECOUNT_MS = 1_000;
+
+export class Backlog {
+  readonly #parts: BacklogParts;
+  readonly #tallies = new Map<number, Tally>();
+  #isBegun = false;
+
+  constructor(parts: BacklogParts) {
+    this.#parts = parts;
+  }
+
+  /** Discounts what was sent or canceled, if the bytes do not fit otherwise. @throws LogError when the log fails. */
+  async makeRoom(target: number, bytes: number): Promise<void> {
+    const { clock, bytesMax, count, presentMinute } = this.#parts;
+    this.#begin();
+    const tally = this.#tallies.get(target);
+    if (tally === undefined || tally.total + bytes <= bytesMax) return;
+    if (clock.monotonicMs() < tally.countedMs + RECOUNT_MS) return;
+    tally.countedMs = clock.monotonicMs();
+    for (const [minute, counted] of [...tally.byMinute]) {
+      if (!tally.shrunk.delete(minute) && minute > presentMinute()) continue;
+      const waiting = (await count(minute)).get(target) ?? 0;
+      // What was reserved meanwhile stays.
+      if (tally.byMinute.has(minute)) this.#add(target, minute, Math.min(0, waiting - counted));
+    }
+  }
+
+  /** @returns false if the bytes do not fit. */
+  reserve(target: number, minute: number, bytes: number): boolean {
+    if ((this.#tallies.get(target)?.total ?? 0) + bytes > this.#parts.bytesMax) return false;
+    this.#add(target, minute, bytes);
+    return true;
+  }
+
+  /** A batch of the bucket was canceled, or was not appended after all. */
+  shrunk(target: number, minute: number): void {
+    this.#tallies.get(target)?.shrunk.add(minute);
+  }
+
+  /** The bucket was deleted. */
+  forget(minute: number): void {
+    for (const [target, { byMinute }] of this.#tallies) this.#add(target, minute, -(byMinute.get(minute) ?? 0));
+  }
+
+  #add(target: number, minute: number, bytes: number): void {
+    if (bytes === 0) return;
+    const tally = this.#tallies.get(target) ?? newTally();
+    const before = tally.byMinute.get(minute) ?? 0;
+    const after = Math.max(0, before + bytes);
+    tally.total += after - before;
+    if (after > 0) tally.byMinute.set(minute, after);
+    else {
+      tally.byMinute.delete(minute);
+      tally.shrunk.delete(minute);
+    }
+    if (tally.total > 0) this.#tallies.set(target, tally);
+    else this.#tallies.delete(target);
+  }
+
+  #begin(): void {
+    if (this.#isBegun) return;
+    this.#isBegun = true;
+    this.#countAll().catch((error: unknown) => {
+      // The delivery round reports a log that cannot be read. The next batch begins the count again.
+      if (!LogError.is(error)) throw error;
+      this.#isBegun = false;
+    });
+  }
+
+  async #countAll(): Promise<void> {
+    const { buckets, count, isEnded } = this.#parts;
+    for (const minute of await buckets()) {
+      if (isEnded()) return;
+      for (const [target, bytes] of await count(minute)) {
+        this.#add(target, minute, Math.max(0, bytes - (this.#tallies.get(target)?.byMinute.get(minute) ?? 0)));
+      }
+    }
+  }
+}
+
+function newTally(): Tally {
+  return { total: 0, byMinute: new Map(), shrunk: new Set(), countedMs: Number.NEGATIVE_INFINITY };
+}

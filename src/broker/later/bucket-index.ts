@@ -1,0 +1,49 @@
+/**
+ * The time buckets of a partition of `.later` that hold records, so that a list costs by what waits. The log can only
+ * be asked for one bucket at a time: a leader asks for each one once, and adds those that it appends to.
+ */
+import type { Timers } from '../../env.ts';
+
+/** Buckets that are looked up in one event-loop tick. */
+const BUCKETS_AT_ONCE = 5_000;
+
+export class BucketIndex {
+  readonly #timers: Pick<Timers, 'soon'>;
+  readonly #isUsed: (minute: number) => boolean;
+  readonly #used = new Set<number>();
+  /** Undefined: a bucket was added or deleted since. */
+  #sorted: readonly number[] | undefined;
+  /** The first bucket that was not looked up yet. */
+  #next = 0;
+
+  constructor(timers: Pick<Timers, 'soon'>, isUsed: (minute: number) => boolean) {
+    this.#timers = timers;
+    this.#isUsed = isUsed;
+  }
+
+  add(minute: number): void {
+    if (!this.#used.has(minute)) this.#sorted = undefined;
+    this.#used.add(minute);
+  }
+
+  /** No earlier bucket holds records any more. */
+  deleteBefore(first: number): void {
+    for (const minute of this.#used) if (minute < first && this.#used.delete(minute)) this.#sorted = undefined;
+  }
+
+  /**
+   * All buckets that hold records, in order. Some may have become empty.
+   * @param first No earlier bucket holds any, and none after `last`.
+   * @throws LogError NOT_YET
+   */
+  async used(first: number, last: number): Promise<readonly number[]> {
+    // Concurrent callers share the cursor.
+    for (this.#next = Math.max(this.#next, first); this.#next <= last; ) {
+      if (this.#isUsed(this.#next)) this.add(this.#next);
+      this.#next += 1;
+      if (this.#next % BUCKETS_AT_ONCE === 0) await new Promise<void>((resolve) => this.#timers.soon(resolve));
+    }
+    this.#sorted ??= [...this.#used].sort((a, b) => a - b);
+    return this.#sorted;
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * Changes to waiting batches that are due: records move to the partition of their key, or are dropped because their
+ * topic refuses them. A batch is revised only while no append of it is in flight or has an unknown outcome.
+ *
+ * All records of a revision go into one batch of `.later`, which the log has whole or not at all:
+ *
+ *   - What moves becomes a new waiting batch of the other partition. It is due at once and cannot be canceled.
+ *   - What stays becomes a copy under the old id and due time. A bucket takes the newest copy, so it keeps its turn.
+ *   - If nothing stays, the old id is canceled.
+ *
+ * After a crash the next leader therefore finds either the old batch, and revises it, or the result.
+ */
+import type { CatalogTopic } from '../../machines/index.ts';
+import { decodeRecords, FAILURE_TEXT_CHARS_MAX, type LogError, type NewRecord } from '../../protocol/index.ts';
+import { batchOf, splitByKey } from './routing.ts';
+import { cancellationOf, movedNoteOf, type Part, recordOf, replacementOf, type Waiting } from './waiting.ts';
+
+export interface Revision {
+  readonly waiting: Waiting;
+  /** The records that still wait for the same target. Undefined: none. */
+  readonly kept: Uint8Array | undefined;
+  readonly moved: readonly Part[];
+  /** How many records are dropped. */
+  readonly dropped: number;
+}
+
+/** New waiting batches per step, unless a single revision has more. */
+const MOVED_MAX = 4_000;
+
+/** Moves the stray records of the first batches. The others are left for the next step. */
+export function rerouted(topic: CatalogTopic, batches: readonly Waiting[]): readonly Revision[] {
+  const revisions: Revision[] = [];
+  let count = 0;
+  for (const waiting of batches) {
+    const parts = splitByKey(topic, waiting);
+    const moved = parts.filter(({ target }) => target !== waiting.target);
+    revisions.push({ waiting, kept: parts.find(({ target }) => target === waiting.target)?.batch, moved, dropped: 0 });
+    count += moved.length;
+    if (count >= MOVED_MAX) break;
+  }
+  return revisions;
+}
+
+/** Drops the records that an error names, or all if it names none. @param batches What the refused append held. */
+export function withoutRefused(batches: readonly Waiting[], { details }: LogError): readonly Revision[] {
+  const refused = details.records === undefined ? undefined : indexesIn(String(details.records));
+  let before = 0;
+  return batches.flatMap((waiting) => {
+    const records = decodeRecords(waiting.batch);
+    const kept = records.filter((_, at) => refused?.has(before + at) === false);
+    before += records.length;
+    const dropped = records.length - kept.length;
+    return dropped === 0 ? [] : [{ waiting, kept: kept.length === 0 ? undefined : batchOf(kept), moved: [], dropped }];
+  });
+}
+
+function indexesIn(text: string): ReadonlySet<number> {
+  // The end of a long list may be cut within a number. The next attempt is refused for the rest.
+  const whole = text.split(',').slice(0, text.length < FAILURE_TEXT_CHARS_MAX ? undefined : -1);
+  return new Set(whole.map(Number));
+}
+
+/** The records for `.later`, the moved batches first. @param dueMs When those are due. */
+export function recordsOfRevisions(revisions: readonly Revision[], dueMs: number): readonly NewRecord[] {
+  return [
+    ...revisions.flatMap(({ moved }) => moved.map((part) => recordOf({ ...part, dueMs, isCommitted: true }))),
+    ...revisions.flatMap(({ waiting, kept, moved }) => [
+      kept === undefined ? cancellationOf(waiting) : replacementOf({ ...waiting, batch: kept }),
+      ...(moved.length > 0 ? [movedNoteOf(waiting)] : []),
+    ]),
+  ];
+}

@@ -1,0 +1,83 @@
+/**
+ * Which partition gets a waiting record. A record whose partition came from its key is routed again when it is due,
+ * since partitions may have been added. A record without a key stays, and so does a batch with an explicit partition.
+ */
+import type { CatalogTopic } from '../../machines/index.ts';
+import { crc32c } from '../../partition/index.ts';
+import {
+  type DecodedRecord,
+  decodeRecords,
+  encodeRecordBatch,
+  LogError,
+  partitionOfKey,
+  visitKeys,
+} from '../../protocol/index.ts';
+import type { Part, Waiting } from './waiting.ts';
+
+/**
+ * Whether the keys of a new batch chose its partition. Undefined: it has no keys.
+ * @param routing What the client says. Without it, the keys count as having chosen if they all hash to the partition.
+ * @throws LogError INVALID
+ */
+export function isChosenByKey(topic: CatalogTopic, part: Part, routing: string | undefined): boolean | undefined {
+  if (routing !== undefined && routing !== 'key' && routing !== 'explicit') {
+    throw new LogError('INVALID', 'routing is "key" or "explicit".');
+  }
+  let hasKeys = false;
+  visitKeys(part.batch, ({ key }) => {
+    hasKeys ||= key !== undefined;
+  });
+  if (!hasKeys) return undefined;
+  return routing === undefined ? !hasStrayKeys(topic, part) : routing === 'key';
+}
+
+/** Whether a key of the batch hashes to another partition than its target, among `count` partitions. */
+export function hasStrayKeys(
+  { partitions }: CatalogTopic,
+  { target, batch }: Part,
+  count = partitions.length,
+): boolean {
+  if (partitions.length === 1) return false;
+  let isStray = false;
+  visitKeys(batch, ({ key }) => {
+    isStray ||= key !== undefined && partitions[partitionOfKey(key, count)]!.groupId !== target;
+  });
+  return isStray;
+}
+
+/** Whether the records of a batch go where their keys belong. */
+export function followsKeys(topic: CatalogTopic, waiting: Waiting): boolean {
+  if (waiting.isCommitted) return true;
+  return waiting.isByKey ?? earlierCounts(topic).some((count) => !hasStrayKeys(topic, waiting, count));
+}
+
+/**
+ * The partition counts that a topic may have had, for batches of 0.3.0, which do not say how they were routed.
+ * Partitions that were created together have consecutive group ids. In a topic with streams every count is assumed,
+ * because a record that stayed would be in no stream.
+ */
+function earlierCounts({ partitions, wasSwitched }: CatalogTopic): readonly number[] {
+  return partitions.flatMap(({ groupId }, at) =>
+    at > 0 && (wasSwitched === true || groupId !== partitions[at - 1]!.groupId + 1) ? [at] : [],
+  );
+}
+
+/** One batch for each partition that gets some of the records. Records with one key keep their order. */
+export function splitByKey(topic: CatalogTopic, part: Part): readonly Part[] {
+  if (!hasStrayKeys(topic, part)) return [part];
+  const { partitions } = topic;
+  const groups = new Map<number, DecodedRecord[]>();
+  for (const record of decodeRecords(part.batch)) {
+    const { key } = record;
+    const target = key === undefined ? part.target : partitions[partitionOfKey(key, partitions.length)]!.groupId;
+    const group = groups.get(target);
+    if (group === undefined) groups.set(target, [record]);
+    else group.push(record);
+  }
+  return [...groups].map(([target, records]) => ({ target, batch: batchOf(records) }));
+}
+
+/** Records that were admitted before, as one batch. */
+export function batchOf(records: readonly DecodedRecord[]): Uint8Array {
+  return encodeRecordBatch(records, { nowMs: 0, crc32c, isStored: true });
+}
