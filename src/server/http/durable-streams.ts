@@ -11,9 +11,10 @@ import { joined, readPage, UseNotes } from '../streams/pages.ts';
 import { endHeaders, positionOf, tokenOf } from '../streams/position.ts';
 import { Refusal } from '../streams/refusal.ts';
 import { headersOf, isText } from '../streams/settings.ts';
-import { DurableStream, endOf, type StreamState, type StreamWorld, startOf } from '../streams/stream.ts';
+import { DurableStream, endOf, type StreamState, type StreamWorld, startOf, tagsOf } from '../streams/stream.ts';
 import { EVENT_HEADERS } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
+import { Preconditions } from './preconditions.ts';
 import { hasTag, producerOf } from './values.ts';
 
 /** As long as the cursor of live reads stays the same. */
@@ -45,10 +46,10 @@ export async function answerDurable(world: StreamWorld, given: DurableRequest): 
       case 'POST':
         return await append(stream, given);
       case 'DELETE':
-        await stream.delete();
+        await stream.delete(conditionsOf(request));
         return await reply.code(204).send();
       case 'HEAD':
-        return describe(await stream.find(), reply);
+        return describe(await find(stream, request), reply);
       default:
         return await read(stream, given);
     }
@@ -60,7 +61,8 @@ export async function answerDurable(world: StreamWorld, given: DurableRequest): 
 async function create(stream: DurableStream, { request, reply, body, signal }: DurableRequest): Promise<unknown> {
   const { headers } = request;
   const isClosing = isClosed(request);
-  const { isNew, settings, end } = await createStream(stream, { headers, body, isClosing, signal });
+  const conditions = conditionsOf(request);
+  const { isNew, settings, end } = await createStream(stream, { headers, body, isClosing, conditions, signal });
   if (isNew) {
     // A proxy that ends TLS says so.
     const [protocol] = /^https?\b/.exec(String(headers['x-forwarded-proto'])) ?? [request.protocol];
@@ -79,12 +81,23 @@ async function append(stream: DurableStream, { request, reply, body }: DurableRe
     isClosing: isClosed(request),
     sequence: headers['stream-seq'] as string | undefined,
     producer,
+    conditions: conditionsOf(request),
   });
   reply.headers(endHeaders(appended.end, appended.isClosed));
   if (producer !== undefined) {
     reply.headers({ 'producer-epoch': producer.epoch, 'producer-seq': appended.producerSequence ?? producer.sequence });
   }
   return reply.code(producer === undefined || appended.isDuplicate || body.length === 0 ? 204 : 200).send();
+}
+
+function conditionsOf({ method, headers }: HttpRequest): Preconditions | undefined {
+  return Preconditions.of(method, headers);
+}
+
+async function find(stream: DurableStream, request: HttpRequest): Promise<StreamState> {
+  const state = await stream.find();
+  conditionsOf(request)?.expect(tagsOf(state));
+  return state;
 }
 
 function describe(state: StreamState, reply: HttpReply): HttpReply {
@@ -98,7 +111,7 @@ async function read(stream: DurableStream, { request, reply, signal }: DurableRe
   }
   if (live !== undefined && offset === undefined) throw new LogError('INVALID', 'a live read needs an offset');
   const wanted = offset === undefined || offset === 'now' ? offset : positionOf(String(offset));
-  const state = await stream.find();
+  const state = await find(stream, request);
   const from = wanted === 'now' ? endOf(state) : startOf(state, wanted);
   const { settings } = state;
   const { env } = stream.world;

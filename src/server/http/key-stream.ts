@@ -3,7 +3,7 @@
  * each event is the offset of its record, so that a browser that lost its connection goes on there by itself.
  */
 import type { Readable } from 'node:stream';
-import type { BrokerApi, Reader, ReadResult } from '../../broker/index.ts';
+import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../broker/index.ts';
 import { parseJson, recordOfJson } from '../../json.ts';
 import {
   BATCH_RECORDS_MAX,
@@ -18,17 +18,22 @@ import {
   markerOf,
   type NewRecord,
   objectOf,
+  type ProducerTuple,
   partitionOfKey,
   READ_BYTES_MAX,
   READ_RECORDS_DEFAULT,
   READ_RECORDS_MAX,
   STREAM_NAME_BYTES_MAX,
+  type StreamRight,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
+import { untilFirst } from '../streams/stream.ts';
 import { checkRecord } from './append.ts';
 import { RETRY } from './events.ts';
+import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { type EventsOptions, type Followed, RecordEvents } from './record-events.ts';
+import { appendOnce } from './stream-producer.ts';
 import { numberOf } from './values.ts';
 
 export interface KeyStreamAppends extends Omit<ReadDependencies, 'turns' | 'onRead'> {
@@ -48,6 +53,13 @@ interface StreamAppended {
   readonly version: number | null;
   readonly count: number;
   readonly timestamp: number;
+  /** The producer had sent this request before. */
+  readonly duplicate: boolean;
+}
+
+interface AppendGuards {
+  readonly ifVersion: number | 'new' | undefined;
+  readonly producer: ProducerTuple | undefined;
 }
 
 interface StreamPage {
@@ -69,7 +81,38 @@ export function wantedVersion(
     throw new LogError('INVALID', 'If-None-Match is * for a stream that must be new, and excludes If-Match');
   }
   if (match === undefined) return undefined;
-  return numberOf(String(match).replace(/^"(.*)"$/, '$1'), 'If-Match', 0);
+  return numberOf(unquoted(String(match)), 'If-Match', 0);
+}
+
+/** The current version of a stream, for which the conditions hold. @throws LogError VERSION_CONFLICT, NOT_FOUND */
+export async function matchingVersion(
+  broker: BrokerApi,
+  right: StreamRight,
+  { topic, stream }: StreamNames,
+  conditions: Preconditions,
+): Promise<number> {
+  await broker.expectOnStream(right, topic, stream);
+  const version = (await broker.streamEnds(topic, stream))?.version;
+  if (version === undefined) throw noStream(topic, stream);
+  conditions.expect((tag) => tag === String(version), version);
+  return version;
+}
+
+/** Runs an operation on a version for which the conditions hold. They are evaluated again if the version changes. */
+export function whileConditionsHold(
+  broker: BrokerApi,
+  right: StreamRight,
+  names: StreamNames,
+  conditions: Preconditions,
+  run: (ifVersion: number) => Promise<object>,
+): Promise<object> {
+  return untilFirst(async () => {
+    const running = run(await matchingVersion(broker, right, names, conditions));
+    return await running.catch((error) => {
+      if (LogError.is(error) && error.code === 'VERSION_CONFLICT') return undefined;
+      throw error;
+    });
+  });
 }
 
 export async function appendToStream(
@@ -77,7 +120,7 @@ export async function appendToStream(
   names: StreamNames,
   query: Fields,
   body: { readonly isJson: boolean; readonly bytes: Uint8Array },
-  ifVersion: number | 'new' | undefined,
+  { ifVersion, producer }: AppendGuards,
 ): Promise<StreamAppended> {
   checkNames(query, ['close'], 'parameter');
   if (query.close !== undefined && query.close !== 'true') throw new LogError('INVALID', 'close is true, or left out');
@@ -91,9 +134,10 @@ export async function appendToStream(
   const partition = await partitionOf(broker, names);
   const batch = encodeRecordBatch(all, { nowMs: env.clock.nowMs(), crc32c });
   const request = { topic: { name: names.topic }, partition, batch, producer: undefined, redirect: false, ifVersion };
-  const result = await broker.append(request);
+  const result = await (producer === undefined ? broker.append(request) : appendOnce(broker, names, request, producer));
   const version = lastOffsetOf(result) ?? null;
-  return { stream: names.stream, partition, version, count: records.length, timestamp: result.appendTimeMs };
+  const { appendTimeMs: timestamp, isDuplicate: duplicate } = result;
+  return { stream: names.stream, partition, version, count: records.length, timestamp, duplicate };
 }
 
 function recordsOf({ isJson, bytes }: { readonly isJson: boolean; readonly bytes: Uint8Array }): readonly NewRecord[] {

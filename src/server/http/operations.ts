@@ -9,34 +9,68 @@ import {
   type ClusterInfo,
   checkNames,
   type Fields,
+  LogError,
   OPERATIONS,
   type OperationName,
   objectOf,
+  type StreamRight,
 } from '../../protocol/index.ts';
+import type { HttpRequest } from './exchange.ts';
+import { whileConditionsHold } from './key-stream.ts';
+import { expectNoVersion, Preconditions, unquoted } from './preconditions.ts';
 import { numberOf } from './values.ts';
 
 /** These have a meaning without a body; for the others an empty one is more likely a mistake. */
 const WITHOUT_BODY: ReadonlySet<OperationName> = new Set(['drainNode', 'createToken', 'createSession']);
 
-interface GivenFields {
-  readonly path: Readonly<Record<string, string>>;
-  readonly query: Fields;
-  readonly body: unknown;
-}
+/** Earlier versions ignored the body of these, so it is only read if it has their one field. */
+const ONLY_IF_VERSION: ReadonlySet<OperationName> = new Set(['closeStream', 'deleteStream']);
 
 /** @returns JSON. */
 export async function runOperation(
   broker: BrokerApi,
   name: OperationName,
-  given: GivenFields,
+  request: HttpRequest,
   signal: AbortSignal,
 ): Promise<string> {
-  const result = await broker.run(name, fieldsOf(name, given), signal);
+  const result = await runIfConditionsHold(broker, name, request, signal);
   const answer = name === 'cluster' ? clusterAnswer(result as ClusterInfo) : result;
   return JSON.stringify(answer, (_, value) => (value === undefined ? null : value));
 }
 
-function fieldsOf(name: OperationName, { path, query, body }: GivenFields): Fields {
+/** If-Match and If-None-Match become the `ifVersion` of an operation that has one. */
+function runIfConditionsHold(
+  broker: BrokerApi,
+  name: OperationName,
+  request: HttpRequest,
+  signal: AbortSignal,
+): Promise<object> {
+  const { method, headers, params } = request;
+  const fields = fieldsOf(name, request);
+  const conditions = Preconditions.of(method, headers);
+  if (conditions === undefined) return broker.run(name, fields, signal);
+  const row = OPERATIONS[name];
+  const run = (ifVersion: unknown): Promise<object> => {
+    if (ifVersion === undefined || !Object.hasOwn(row.fields, 'ifVersion')) return broker.run(name, fields, signal);
+    if ((fields.ifVersion ?? ifVersion) === ifVersion) return broker.run(name, { ...fields, ifVersion }, signal);
+    throw new LogError('VERSION_CONFLICT', 'ifVersion in the body and the condition in the headers cannot both hold');
+  };
+  const { topic, stream } = params;
+  if (topic !== undefined && stream !== undefined) {
+    return whileConditionsHold(broker, row.permission as StreamRight, { topic, stream }, conditions, run);
+  }
+  if (Object.hasOwn(row.fields, 'ifVersion')) return run(versionIn(headers));
+  expectNoVersion(method, headers);
+  return run(undefined);
+}
+
+/** The version that a user or an issuer must have. */
+function versionIn({ 'if-match': match, 'if-none-match': noneMatch }: HttpRequest['headers']): string | undefined {
+  if (match !== undefined && match !== '*') return unquoted(match);
+  return noneMatch === '*' ? 'new' : undefined;
+}
+
+function fieldsOf(name: OperationName, { params: path, query, body }: HttpRequest): Fields {
   const { fields, http } = OPERATIONS[name];
   const isRead = http.startsWith('GET ');
   const members = Object.keys(fields).filter((field) => !Object.hasOwn(path, field));
@@ -49,7 +83,10 @@ function fieldsOf(name: OperationName, { path, query, body }: GivenFields): Fiel
   const inUrl = Object.entries({ ...query, ...path }).map(([field, text]) => [field, valueInUrl(field, text)]);
   if (isRead) return Object.fromEntries(inUrl);
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
-  const isEmpty = members.length === 0 || (bytes.byteLength === 0 && WITHOUT_BODY.has(name));
+  const isEmpty =
+    members.length === 0 ||
+    (bytes.byteLength === 0 && WITHOUT_BODY.has(name)) ||
+    (ONLY_IF_VERSION.has(name) && !Buffer.from(bytes).includes('"ifVersion"'));
   return { ...(isEmpty ? {} : objectOf(parseJson(bytes), members, 'the body')), ...Object.fromEntries(inUrl) };
 }
 

@@ -20,10 +20,18 @@ import { type AppendDependencies, type AppendTarget, appendJson, appendRaw } fro
 import { answerDurable } from './durable-streams.ts';
 import { EVENT_HEADERS } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
-import { appendToStream, followStream, readOneStream, type StreamNames, wantedVersion } from './key-stream.ts';
+import {
+  appendToStream,
+  followStream,
+  matchingVersion,
+  readOneStream,
+  type StreamNames,
+  wantedVersion,
+} from './key-stream.ts';
 import { appendLater, whenOf } from './later.ts';
 import { appendNdjson } from './ndjson.ts';
 import { runOperation } from './operations.ts';
+import { expectNoVersion, Preconditions } from './preconditions.ts';
 import { problemOf } from './problem.ts';
 import { sendProblem } from './problem-response.ts';
 import { type ReadDependencies, readRecords } from './read.ts';
@@ -81,9 +89,8 @@ export class Routes {
         url,
         status,
         query: 'own',
-        run: async ({ params, query, body }, reply, broker) => {
-          const given = { path: params, query, body };
-          const answer = await runOperation(broker, name as OperationName, given, this.#world.signalOf(reply));
+        run: async (request, reply, broker) => {
+          const answer = await runOperation(broker, name as OperationName, request, this.#world.signalOf(reply));
           return status === 204 ? undefined : reply.type(JSON_TYPE).send(answer);
         },
       };
@@ -97,7 +104,8 @@ export class Routes {
       {
         method: 'POST',
         url: '/v1/topics/:topic/queues/:queue/take',
-        run: async ({ params, body }, reply, broker) => {
+        run: async ({ method, headers, params, body }, reply, broker) => {
+          expectNoVersion(method, headers);
           const dependencies = { broker, env: this.#world.env, turns: this.#world.turns };
           const names = params as { readonly topic: string; readonly queue: string };
           return reply.type(JSON_TYPE).send(await takeJobs(dependencies, names, body, this.#world.signalOf(reply)));
@@ -123,6 +131,7 @@ export class Routes {
     const onHalfLine = (bytes: number): void => this.#world.halfSent.set(socket, bytes);
     const world: AppendDependencies = { broker, env, crc32c, recordBytesMax, batchBytesMax, onAppended, onHalfLine };
     try {
+      expectNoVersion(request.method, request.headers);
       const target = this.#target(request);
       const type = request.mediaType;
       const body = request.body as (Buffer & Readable) | undefined;
@@ -174,6 +183,7 @@ export class Routes {
   }
 
   async #read(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
+    expectNoVersion(request.method, request.headers);
     const signal = this.#world.signalOf(reply);
     const topic = topicOf(request);
     const query = request.query;
@@ -214,13 +224,15 @@ export class Routes {
     const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
     const world = { broker, env, crc32c, recordBytesMax };
     const query = request.query;
-    const version = wantedVersion(request.headers);
-    const appended = await appendToStream(world, namesOf(request), query, { isJson, bytes }, version);
+    const guards = { ifVersion: wantedVersion(request.headers), producer: producerOf(request.headers) };
+    const appended = await appendToStream(world, namesOf(request), query, { isJson, bytes }, guards);
     return reply.type(JSON_TYPE).send(appended);
   }
 
   async #readStream(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
     const names = namesOf(request);
+    const conditions = Preconditions.of(request.method, request.headers);
+    if (conditions !== undefined) await matchingVersion(broker, 'read', names, conditions);
     if (request.method === 'HEAD') {
       const { version, records, isClosed, isDeleted } = await broker.run('describeStream', names);
       if (isDeleted) throw noStream(names.topic, names.stream);

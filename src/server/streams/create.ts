@@ -3,6 +3,7 @@
  * read from there. That stream gets a marker that names the fork, and is kept as long as the fork is.
  */
 import { type HeaderTexts, idOfSource, LogError, lastOffsetOf, type NewRecord, SOURCE } from '../../protocol/index.ts';
+import type { Preconditions } from '../http/preconditions.ts';
 import { headerText } from '../http/values.ts';
 import { readPage } from './pages.ts';
 import { type Position, positionOf } from './position.ts';
@@ -18,6 +19,7 @@ import {
   type StreamState,
   type StreamWorld,
   startOf,
+  tagsOf,
   untilFirst,
   valuesOf,
 } from './stream.ts';
@@ -27,6 +29,7 @@ export interface Creation {
   readonly headers: Headers;
   readonly body: Uint8Array;
   readonly isClosing: boolean;
+  readonly conditions: Preconditions | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -59,6 +62,7 @@ export async function createStream(stream: DurableStream, creation: Creation): P
   await stream.expectRight('append');
   return await untilFirst(async () => {
     const known = await stream.look();
+    creation.conditions?.expect(known === undefined || stream.isOver(known) ? undefined : tagsOf(known));
     if (known !== undefined && !stream.isOver(known)) {
       if (!isAsWanted(known, creation))
         throw conflict('the stream exists with another type, lifetime, state or source');

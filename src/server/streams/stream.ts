@@ -44,9 +44,11 @@ import {
   type StreamRight,
 } from '../../protocol/index.ts';
 import { checkRecord } from '../http/append.ts';
+import type { IsCurrent, Preconditions } from '../http/preconditions.ts';
+import { ONLY_DUPLICATES } from '../http/stream-producer.ts';
 import { idOf } from '../http/values.ts';
 import { jsonElements } from './json-elements.ts';
-import { endHeaders, type Position } from './position.ts';
+import { endHeaders, type Position, tokenOf } from './position.ts';
 import { conflict, Refusal } from './refusal.ts';
 import { isJson, isSameType, type Settings, settingsOf } from './settings.ts';
 
@@ -85,6 +87,7 @@ export interface NewContent {
   readonly isClosing: boolean;
   readonly sequence: string | undefined;
   readonly producer: ProducerTuple | undefined;
+  readonly conditions: Preconditions | undefined;
 }
 
 export interface StreamAppended {
@@ -160,7 +163,7 @@ export class DurableStream {
   }
 
   async append(content: NewContent): Promise<StreamAppended> {
-    const { contentType, body, isClosing, sequence, producer } = content;
+    const { contentType, body, isClosing, sequence, producer, conditions } = content;
     if (body.length === 0 && !isClosing) throw new LogError('INVALID', 'the body is empty');
     return await untilFirst(async () => {
       const state = await this.find();
@@ -175,12 +178,13 @@ export class DurableStream {
       const first = sequence !== undefined && stated === undefined ? [marker(SEQUENCE_MARKER)] : [];
       const records = [...first, ...values, ...(isClosing ? [marker('close')] : [])];
       if (kept !== undefined) records.push(withHeader(records.pop()!, SEQUENCE_HEADER, kept));
-      // A duplicate is recognised before the condition is checked: what is behind can be nothing else.
+      const refusal = isBehind ? behind(last) : conditions?.failure(tagsOf(state));
+      if (refusal !== undefined && producer === undefined) throw refusal;
       const unmarked: Condition = { began: state.began, marked: state.version };
-      const condition: Condition = isBehind ? 'new' : kept === undefined ? unmarked : state.version;
-      if (isBehind && producer === undefined) throw behind(last);
+      const unchanged = kept === undefined && conditions === undefined ? unmarked : state.version;
+      const condition = refusal === undefined ? unchanged : ONLY_DUPLICATES;
       const result = await this.#appendOpen(state, content, records, condition);
-      if (result === undefined && isBehind) throw behind(last);
+      if (result === undefined && refusal !== undefined) throw refusal;
       return result;
     });
   }
@@ -220,15 +224,18 @@ export class DurableStream {
     }
   }
 
-  async delete(): Promise<void> {
+  async delete(conditions: Preconditions | undefined): Promise<void> {
     const { topic, broker } = this.world;
     const ends = await broker.streamEnds(topic, this.name);
     if (ends !== undefined && ends.first?.[MARKER_HEADER] !== 'create') {
+      // Without its beginning the stream cannot be read, so it has no entity tag.
+      conditions?.expect(() => false);
       await broker.run('deleteStream', { topic, stream: this.name });
       return;
     }
     await untilFirst(async () => {
       const state = await this.find();
+      conditions?.expect(tagsOf(state));
       const headers = (await this.hasForks(state)) ? hidingMarker(state.isClosed) : { [MARKER_HEADER]: 'delete' };
       return (await broker.markStream(topic, this.name, state.version, headers)) || undefined;
     });
@@ -271,6 +278,12 @@ export class DurableStream {
 
 export function endOf({ began, version: offset, segments }: StreamState): Position {
   return { segment: segments.length - 1, began, offset };
+}
+
+/** The current entity tags of a stream: its Stream-Next-Offset, and the ETag of each read that reached its end. */
+export function tagsOf(state: StreamState): IsCurrent {
+  const end = tokenOf(endOf(state));
+  return (tag) => tag === end || tag.split(':')[1] === end;
 }
 
 /** @throws LogError TRIMMED when the position is one of a stream that was deleted; INVALID behind the end. */
