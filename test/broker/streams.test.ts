@@ -518,7 +518,8 @@ describe('trimming a stream', () => {
     });
     await chats.cluster.wait(chats.append([['a', '3']], 2));
     expect(await left(chats)).toEqual(['3']);
-    const { version } = await chats.cluster.wait(chats.cluster.broker('n1').run('closeStream', a));
+    await chats.cluster.wait(chats.cluster.broker('n1').run('closeStream', a));
+    const { version } = await info(chats);
     expect(await trim(chats, version + 1)).toMatchObject({ version, records: 0, isClosed: true });
     expect(await failure(chats.cluster.wait(chats.append([['a', '4']])))).toMatchObject({ code: 'CLOSED_STREAM' });
   });
