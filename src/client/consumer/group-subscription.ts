@@ -5,6 +5,7 @@
  * A partition that moves to another consumer is drained: no new records, the record in hand is handled, its position is
  * saved, and then the partition is released.
  */
+
 import {
   type AssignedPartition,
   type GrantedPartition,
@@ -26,6 +27,7 @@ import { type Ending, isEnding } from '../ending.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
+import { warnIfSlow } from '../slow-callback.ts';
 import { GroupMember } from './group-member.ts';
 import { MergedRecords } from './merged-records.ts';
 import { PartitionReader } from './partition-reader.ts';
@@ -266,7 +268,12 @@ export class ConsumerSubscription<V, K>
       this.#owned.set(owned.partition, owned);
     }
     try {
-      await this.#options.onGained?.(gained.map(({ partition }) => partition));
+      const result = this.#options.onGained?.(gained.map(({ partition }) => partition));
+      await warnIfSlow(
+        this.#host.platform,
+        `onGained of group "${this.#options.group}", which holds up its partitions`,
+        result,
+      );
     } catch (error) {
       this.fail(callbackError('onGained', error));
     }
@@ -353,7 +360,8 @@ export class ConsumerSubscription<V, K>
   async #callOnLost(lost: readonly OwnedPartition[]): Promise<void> {
     if (lost.length === 0) return;
     try {
-      await this.#options.onLost?.(lost.map(({ partition }) => partition));
+      const result = this.#options.onLost?.(lost.map(({ partition }) => partition));
+      await warnIfSlow(this.#host.platform, `onLost of group "${this.#options.group}"`, result);
     } catch (error) {
       throw callbackError('onLost', error);
     }

@@ -12,6 +12,7 @@ import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
 import { type Ending, isEnding } from '../ending.ts';
 import type { Failure } from '../failures.ts';
+import { warnIfSlow } from '../slow-callback.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import type { HandlerEnd, Outcome } from './attempt.ts';
 import type { ClientJob } from './client-job.ts';
@@ -292,7 +293,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     const { onFailed } = this.#options;
     this.#host.failures.report(failureOf(job, this.#ref.queue, error), onFailed !== undefined);
     try {
-      await onFailed?.(job, error);
+      await warnIfSlow(this.#host.platform, `onFailed of queue "${this.#ref.queue}"`, onFailed?.(job, error));
     } catch (thrown) {
       const cause = new Error(`onFailed threw: ${textOf(thrown)}`, { cause: thrown });
       this.#host.failures.report(failureOf(job, this.#ref.queue, cause));
