@@ -1,4 +1,6 @@
+import { DELAYED } from '../delayed/workload.ts';
+import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import type { Workload } from './workload.ts';
 
 /** All workloads. Each has a random stream of its own, so a new one does not change the runs without it. */
-export const WORKLOADS: readonly Workload[] = [];
+export const WORKLOADS: readonly Workload[] = [DELAYED, OUTBOX_WORKLOAD];

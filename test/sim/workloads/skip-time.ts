@@ -6,7 +6,7 @@ import type { Scheduler } from '../world/scheduler.ts';
 export const MINUTE_MS = 60_000;
 export const HOUR_MS = 60 * MINUTE_MS;
 
-const SKIPS_MS = [20_000, MINUTE_MS, 7 * MINUTE_MS, 2 * HOUR_MS, 26 * HOUR_MS];
+const SKIPS_MS = [20_000, MINUTE_MS, 7 * MINUTE_MS, 7 * MINUTE_MS, 2 * HOUR_MS, 2 * HOUR_MS, 26 * HOUR_MS];
 /** Stays well below the six days after which an operator has to decide about a delivery with an unknown outcome. */
 const SKIPPED_MS_MAX = 60 * HOUR_MS;
 
