@@ -6,25 +6,27 @@ import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
 import type { DelayedCall, DelayedOracle } from './delayed-oracle.ts';
 import type { Targets } from './targets.ts';
 
-const SHORT_DELAYS_MS = [0, 0, 10, 30, 30, 300];
-const LONG_DELAYS_MS = [2_000, 2 * MINUTE_MS, 3 * HOUR_MS, 30 * HOUR_MS];
+const SHORT_DELAYS_MS = [0, 0, 10, 30, 30, 300, 3_000];
+const LONG_DELAYS_MS = [2 * MINUTE_MS, 3 * HOUR_MS, 30 * HOUR_MS];
 const BURST_MAX = 16;
+
+/** Which timers wait for minutes or hours. With `growing`, all for that topic do, so that it can be switched to streams. */
+export type LongDelays = 'none' | 'some' | 'growing';
 
 export class Timers {
   readonly #it: SimClient;
   readonly #oracle: DelayedOracle;
   readonly #targets: Targets;
-  /** Nothing for the growing topic is due soon, so that the topic can still be switched to streams. */
-  readonly #keepsGrowingEmpty: boolean;
+  readonly #longDelays: LongDelays;
   /** Acknowledged calls that no cancel is running for. */
   readonly #set: { readonly call: DelayedCall; readonly later: Later }[] = [];
   #made = 0;
 
-  constructor(it: SimClient, oracle: DelayedOracle, targets: Targets, keepsGrowingEmpty: boolean) {
+  constructor(it: SimClient, oracle: DelayedOracle, targets: Targets, longDelays: LongDelays) {
     this.#it = it;
     this.#oracle = oracle;
     this.#targets = targets;
-    this.#keepsGrowingEmpty = keepsGrowingEmpty;
+    this.#longDelays = longDelays;
   }
 
   /** Makes bursts of concurrent calls, each burst for one topic. */
@@ -41,14 +43,14 @@ export class Timers {
         await it.sleep(random.next() * gapMs);
       }
       await Promise.all(calls);
-      await it.sleep(random.below(500));
+      await it.sleep(random.below(900));
     }
   }
 
   async #append(topic: string): Promise<void> {
     const { random, sdk, name, process } = this.#it;
     const targets = this.#targets;
-    const isLong = random.chance(0.2) || (this.#keepsGrowingEmpty && topic === targets.growing);
+    const isLong = this.#longDelays !== 'none' && (random.chance(0.2) || (this.#longDelays === 'growing' && topic === targets.growing));
     const afterMs = Math.floor(random.next() * random.pick(isLong ? LONG_DELAYS_MS : SHORT_DELAYS_MS));
     const at = random.chance(0.3) ? process.env.clock.nowMs() + afterMs : undefined;
     const hasKeys = random.chance(0.8);

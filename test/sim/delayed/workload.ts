@@ -8,7 +8,7 @@ import { Arrivals } from './arrivals.ts';
 import { DelayedOracle } from './delayed-oracle.ts';
 import { delayWithOneProducer, repeatInPart } from './own-producers.ts';
 import { shortValue, Targets } from './targets.ts';
-import { Timers } from './timers.ts';
+import { type LongDelays, Timers } from './timers.ts';
 
 const NAME = 'delayed';
 /** Time for every node to catch up with the catalog after the faults. */
@@ -31,10 +31,11 @@ export const DELAYED: Workload = {
       const oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, kinds.includes('clock-jump'));
       await targets.create(it);
       const clients = ['timers-1', 'timers-2'].map((name) => context.newClient(name));
-      const keepsGrowingEmpty = random.chance(0.3);
+      // Long delays make a run longer, because nodes need some seconds to agree on skipped time.
+      const longDelays = random.pick<LongDelays>(['none', 'none', 'none', 'some', 'growing']);
       await Promise.all([
         targets.change(it),
-        ...clients.map((client) => new Timers(client, oracle, targets, keepsGrowingEmpty).run()),
+        ...clients.map((client) => new Timers(client, oracle, targets, longDelays).run()),
         random.chance(0.5) && delayWithOneProducer(it, oracle, targets),
         random.chance(0.5) && repeatInPart(it, arrivals, targets, anomalies),
       ]);
