@@ -40,7 +40,12 @@ export async function delayWithOneProducer(it: SimClient, oracle: DelayedOracle,
 }
 
 /** Appends to streams at once. A batch often begins with the records of the previous one, and adds new ones. */
-export async function repeatInPart(it: SimClient, arrivals: Arrivals, targets: Targets, anomalies: Anomalies): Promise<void> {
+export async function repeatInPart(
+  it: SimClient,
+  arrivals: Arrivals,
+  targets: Targets,
+  anomalies: Anomalies,
+): Promise<void> {
   const { world, random } = it;
   const producer = { id: 'e'.repeat(32), epoch: 0, sequence: 0 };
   let previous: readonly TargetRecord[] = [];

@@ -50,7 +50,9 @@ export class Timers {
   async #append(topic: string): Promise<void> {
     const { random, sdk, name, process } = this.#it;
     const targets = this.#targets;
-    const isLong = this.#longDelays !== 'none' && (random.chance(0.2) || (this.#longDelays === 'growing' && topic === targets.growing));
+    const isLong =
+      this.#longDelays !== 'none' &&
+      (random.chance(0.2) || (this.#longDelays === 'growing' && topic === targets.growing));
     const afterMs = Math.floor(random.next() * random.pick(isLong ? LONG_DELAYS_MS : SHORT_DELAYS_MS));
     const at = random.chance(0.3) ? process.env.clock.nowMs() + afterMs : undefined;
     const hasKeys = random.chance(0.8);

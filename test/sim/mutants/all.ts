@@ -1,6 +1,7 @@
 /** All mutants, in the order of results.md. */
 import { BROKER_MUTANTS } from './list/broker.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
+import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
@@ -34,4 +35,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...GROUP_MUTANTS,
   ...QUEUE_MUTANTS,
   ...STREAM_MUTANTS,
+  ...DELIVERY_MUTANTS,
 ];

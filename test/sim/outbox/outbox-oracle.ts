@@ -112,7 +112,10 @@ export class OutboxOracle {
       const begun = attempts.filter((attempt) => this.#hasArrived(attempt));
       for (const attempt of begun) {
         for (const { value, topic } of this.#missingOf(attempt))
-          missing.push(['partial-transaction', `${shortValue(value)} never arrived in ${topic}, unlike others of ${ref}`]);
+          missing.push([
+            'partial-transaction',
+            `${shortValue(value)} never arrived in ${topic}, unlike others of ${ref}`,
+          ]);
       }
       if (begun.length > 0 || !attempts.some(isCommitted)) continue;
       if (!attempts.some((attempt) => mayArrive(attempt) && this.#missingOf(attempt).length === 0))
@@ -154,5 +157,7 @@ function mayArrive({ outcome, verdict, isRepeat, sent, transaction }: Attempt): 
 /** Whether the attempt has the verdict commit, or cannot get another one. */
 function isCommitted({ outcome, verdict, sent, transaction }: Attempt): boolean {
   if (verdict === 'commit') return true;
-  return outcome === 'prepared' && transaction.isStored && !sent.has('rollback') && !transaction.answers.has('rollback');
+  return (
+    outcome === 'prepared' && transaction.isStored && !sent.has('rollback') && !transaction.answers.has('rollback')
+  );
 }

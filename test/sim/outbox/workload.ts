@@ -29,7 +29,10 @@ export const OUTBOX_WORKLOAD: Workload = {
       await targets.create(it);
       const clients = ['checkout-1', 'checkout-2'].map((name) => context.newClient(name));
       const refs: string[] = [];
-      await Promise.all([targets.change(it), ...clients.map((client) => new Checkout(client, oracle, targets, refs).run())]);
+      await Promise.all([
+        targets.change(it),
+        ...clients.map((client) => new Checkout(client, oracle, targets, refs).run()),
+      ]);
       await decideTheRest(it, oracle);
       await Promise.all(clients.map(({ sdk }) => sdk.close()));
       await it.waitFor(() => oracle.missing().length === 0, DELIVERY_MS);

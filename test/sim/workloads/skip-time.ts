@@ -4,7 +4,7 @@ import { EPOCH_MS } from '../world/process.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 
 export const MINUTE_MS = 60_000;
-export const HOUR_MS = 60 * MINUTE_MS;
+export const HOUR_MS = 3_600_000;
 
 const SKIPS_MS = [20_000, MINUTE_MS, 7 * MINUTE_MS, 7 * MINUTE_MS, 2 * HOUR_MS, 2 * HOUR_MS, 26 * HOUR_MS];
 /** Stays well below the six days after which an operator has to decide about a delivery with an unknown outcome. */

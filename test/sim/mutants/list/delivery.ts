@@ -1,0 +1,72 @@
+/** Mistakes that release 0.3.0 had in the delivery of delayed records and of outbox transactions. */
+import type { Mutant } from '../mutant.ts';
+
+const OUTBOX = 'src/broker/later/outbox-leader.ts';
+
+export const DELIVERY_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'late-cancel-marks-bucket',
+    mistake: 'A late cancel marks a time bucket as read while records that are due in it are still being appended.',
+    edits: [
+      {
+        file: 'src/broker/later/later-leader.ts',
+        from: 'const loaded = await this.#minutes.load(minuteOf(dueMs), Number.POSITIVE_INFINITY);',
+        to: 'const loaded = await this.#minutes.load(minuteOf(dueMs), this.#closedMs);',
+      },
+    ],
+  },
+  {
+    id: 'remainder-unchecked',
+    mistake: 'The new part of a partly repeated batch is appended to a closed stream.',
+    edits: [
+      {
+        file: 'src/partition/replication/append-queue.ts',
+        from: 'return remainder && this.#allowedByStreams(remainder, lastKnown);',
+        to: 'return remainder;',
+      },
+    ],
+  },
+  {
+    id: 'neighbors-dropped',
+    mistake: 'A record for a closed stream takes the other records of its batch along.',
+    edits: [
+      {
+        file: 'src/broker/later/revisions.ts',
+        from: 'kept: kept.length === 0 ? undefined : batchOf(kept)',
+        to: 'kept: undefined',
+      },
+    ],
+  },
+  {
+    id: 'sequences-shared',
+    mistake: 'The delayed records of a producer share their sequence numbers between target partitions.',
+    edits: [
+      {
+        file: 'src/broker/later/sequences.ts',
+        from: 'const scoped = scopedProducer(given, `later ${target}`);',
+        to: 'const scoped = given;',
+      },
+    ],
+  },
+  {
+    id: 'routed-when-accepted',
+    mistake: 'A delayed record keeps the partition that its key had before partitions were added.',
+    edits: [
+      {
+        file: 'src/broker/later/routing.ts',
+        from: 'if (waiting.isCommitted) return true;',
+        to: 'return waiting.isCommitted;',
+      },
+    ],
+  },
+  {
+    id: 'ref-appended-twice',
+    mistake: 'An attempt that is prepared after the commit of its ref is appended too.',
+    edits: [{ file: OUTBOX, from: 'return offset >= oldest.offset;', to: 'return false;' }],
+  },
+  {
+    id: 'commit-not-awaited',
+    mistake: 'The commit of an outbox resolves before its records are in their topics.',
+    edits: [{ file: OUTBOX, from: 'this.#track(name, delivery);', to: "this.#track(name, Promise.resolve('delivered'));" }],
+  },
+];
