@@ -146,7 +146,8 @@ export class Runner {
     try {
       const record = encodeScheduled(this.#host, given);
       const topic = await this.#host.directory.refresh(given.topic);
-      const target = targetOf(known.state.target, dueMs, topic, given.key ?? this.#task.name);
+      const { clusterId } = this.#host.pool;
+      const target = targetOf(known.state.target, { dueMs, clusterId }, topic, given.key ?? this.#task.name);
       const stored = await this.#store.write(known, { ...begun(known.state, dueMs), target });
       if (stored === undefined) return 'continue';
       current = stored;

@@ -41,11 +41,17 @@ export function encodeScheduled({ platform, pool }: SenderHost, given: Scheduled
 }
 
 /** The partition for a run: the stored one, unless that is of another run, another topic or a deleted topic. */
-export function targetOf(stored: Target | undefined, dueMs: number, topic: TopicInfo, key: string): Target {
+export function targetOf(
+  stored: Target | undefined,
+  { dueMs, clusterId }: Pick<Target, 'dueMs' | 'clusterId'>,
+  topic: TopicInfo,
+  key: string,
+): Target {
+  const isSameRun = stored?.dueMs === dueMs && stored.clusterId === clusterId;
   // Topic ids grow, and the metadata of this process may be older than that of the process that chose.
-  if (stored?.dueMs === dueMs && stored.topic === topic.name && stored.topicId >= topic.id) return stored;
+  if (isSameRun && stored.topic === topic.name && stored.topicId >= topic.id) return stored;
   const partition = partitionOfKey(TEXT.encode(key), topic.partitions.length);
-  return { dueMs, topic: topic.name, topicId: topic.id, partition };
+  return { dueMs, clusterId, topic: topic.name, topicId: topic.id, partition };
 }
 
 /**
@@ -61,11 +67,11 @@ export async function appendOnce(
   host: SenderHost,
   record: RecordScratch,
   producerId: string,
-  { dueMs, ...partition }: Target,
+  { dueMs, topic, topicId, partition }: Target,
 ): Promise<void> {
   const bytes = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: host.platform.crc32c });
   const producer = { producerId, epoch: Math.floor(dueMs / 1_000) };
-  const sender = new PartitionSender(host, partition, producer, 1, () => undefined);
+  const sender = new PartitionSender(host, { topic, topicId, partition }, producer, 1, () => undefined);
   try {
     await new Promise<void>((resolve, reject) => {
       sender.submit({ bytes, recordCount: 1, onAck: () => resolve(), onFailure: reject });

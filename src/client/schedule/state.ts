@@ -39,6 +39,8 @@ export interface ScheduleState extends Times {
 /** The partition that gets the record of a run. It is stored before the first append. */
 export interface Target {
   readonly dueMs: number;
+  /** A mirror copies the state into another cluster, where the topic id means nothing. */
+  readonly clusterId: string | undefined;
   readonly topic: string;
   readonly topicId: number;
   readonly partition: number;

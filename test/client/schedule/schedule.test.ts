@@ -179,12 +179,13 @@ describe('a record', () => {
     await states().append({
       ...(await lastState()),
       failedMs: dueMs,
-      target: { dueMs, topic: 'jobs', topicId, partition: 0 },
+      target: { dueMs, clusterId: client.cluster.id, topic: 'jobs', topicId, partition: 0 },
     });
     await client.schedule('s', HOURLY, { ...RECORD, key: 'invoices' });
     await broker.advance(HOUR_MS);
     await advanceUntil(async () => (await info()).runs === 1);
     expect(await client.topic('jobs').stream('invoices').info()).toMatchObject({ records: 1 });
+    expect(failures).toEqual([expect.stringContaining('where its stream is')]);
   });
 
   test("waits for its topic, says why, and loses no run with missed: 'all'", async () => {

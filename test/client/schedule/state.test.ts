@@ -92,8 +92,10 @@ describe('changed times', () => {
 
 test('the stored partition counts for its run and topic, whatever the partition count is now', () => {
   const topic = (id: number): TopicInfo => ({ name: 'jobs', id, partitions: [{}] }) as unknown as TopicInfo;
-  const stored = { dueMs: at(1), topic: 'jobs', topicId: 5, partition: 3 };
-  expect([targetOf(stored, at(1), topic(5), 'k'), targetOf(stored, at(1), topic(4), 'k')]).toEqual([stored, stored]);
-  expect(targetOf(stored, at(2), topic(5), 'k')).toEqual({ ...stored, dueMs: at(2), partition: 0 });
-  expect(targetOf(stored, at(1), topic(6), 'k')).toEqual({ ...stored, topicId: 6, partition: 0 });
+  const run = { dueMs: at(1), clusterId: 'a' };
+  const stored = { ...run, topic: 'jobs', topicId: 5, partition: 3 };
+  expect([targetOf(stored, run, topic(5), 'k'), targetOf(stored, run, topic(4), 'k')]).toEqual([stored, stored]);
+  expect(targetOf(stored, { ...run, dueMs: at(2) }, topic(5), 'k')).toMatchObject({ dueMs: at(2), partition: 0 });
+  expect(targetOf(stored, run, topic(6), 'k')).toMatchObject({ topicId: 6, partition: 0 });
+  expect(targetOf(stored, { ...run, clusterId: 'b' }, topic(4), 'k')).toMatchObject({ topicId: 4, partition: 0 });
 });
