@@ -7,7 +7,7 @@
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -34,10 +34,22 @@ export const MODULE_PATHS: Readonly<Record<ModuleName, string>> = {
 };
 const ALL_MODULES = Object.keys(MODULE_PATHS) as ModuleName[];
 
+/** The tables that declare the commands, configuration keys, metrics, errors and operations of a version. */
+export type Tables = Pick<typeof import('../../bin/command-list.ts'), 'COMMANDS'> &
+  Pick<typeof import('../../bin/cli/command.ts'), 'GLOBAL_FLAGS'> &
+  Pick<typeof import('../../src/config-keys.ts'), 'CONFIG_KEYS'> &
+  Pick<typeof import('../../src/metrics.ts'), 'METRICS'> &
+  Pick<typeof import('../../src/protocol/index.ts'), 'ERROR_TABLE'> &
+  Partial<Pick<typeof import('../../src/protocol/index.ts'), 'OPERATIONS'>>;
+
+const TABLE_FILES = ['./bin/command-list.ts', './src/config-keys.ts', './src/metrics.ts', './src/protocol/index.ts'];
+
 interface Release {
   readonly commit: string;
   /** The file that replaces the package string-width in the bundle. */
   readonly textWidth: string;
+  /** The file with the flags that all commands have. */
+  readonly globalFlags: string;
   readonly modules: readonly ModuleName[];
 }
 
@@ -47,16 +59,19 @@ const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
     commit: '1eaa5c1d4163751bc2d9f9c8eaa404059ede02f4',
     textWidth: './bin/text-width.ts',
+    globalFlags: './bin/command.ts',
     modules: ['logdrive', 'logdrive/client'],
   },
   '0.2.0': {
     commit: 'dd9967bfa4384f1787e1ef2691650a63a8ad6bdc',
     textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
     modules: ALL_MODULES,
   },
   '0.3.0': {
     commit: 'b13f5f27f1490f9baf29b1d81a5ae7c502f3386d',
     textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
     modules: ALL_MODULES,
   },
 };
@@ -103,7 +118,11 @@ export class Released {
     return this.module('logdrive/client');
   }
 
-  /** A file of this version's repository, such as a page of its manual. */
+  tables(): Promise<Tables> {
+    return import(pathToFileURL(join(this.#dir, 'dist/tables.js')).href);
+  }
+
+  /** A file of this version's repository. */
   file(path: string): string {
     return execFileSync('git', ['show', `${RELEASES[this.version].commit}:${path}`], { encoding: 'utf8' });
   }
@@ -128,6 +147,8 @@ async function buildInto(dir: string, release: Release): Promise<void> {
     const archive = execFileSync('git', ['archive', release.commit, ...files], { maxBuffer: 1024 ** 3 });
     execFileSync('tar', ['-x', '-C', sources], { input: archive });
     await symlink(resolve('node_modules'), join(sources, 'node_modules'));
+    const tables = [...TABLE_FILES, release.globalFlags].map((path) => `export * from '${path}';\n`);
+    await writeFile(join(sources, 'tables.ts'), tables.join(''));
     await bundle(sources, output, release);
     await copyFile(join(sources, 'package.json'), join(output, 'package.json'));
     await rename(output, dir).catch((error) => {
@@ -159,7 +180,7 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     external: ['@node-rs/crc32'],
     logLevel: 'error',
   };
-  const paths = ['bin/logdrive', ...modules.map((name) => MODULE_PATHS[name])];
+  const paths = ['bin/logdrive', 'tables', ...modules.map((name) => MODULE_PATHS[name])];
   await build({
     ...common,
     entryPoints: Object.fromEntries(paths.map((path) => [path, `${path}.ts`])),
