@@ -51,6 +51,7 @@ import {
   recordBytes,
 } from '../../protocol/index.ts';
 import type { AppendRequest, AppendResult } from '../api.ts';
+import { clusterProducerId } from '../cluster-producers.ts';
 import { expectAppended } from '../leader-requests.ts';
 import { type Found, readRecords } from './letters.ts';
 
@@ -228,7 +229,8 @@ export class RouteSender {
     const letters = known ?? (await this.#read(state, offsets, Number.POSITIVE_INFINITY));
     assert(letters.records.length === offsets.length, 'a lot is sent whole, since all of it is settled');
     const { partition } = topic.partitions.find(({ groupId }) => groupId === target)!;
-    const producer = { id: this.#producerId(state), epoch, sequence };
+    // A queue that was deleted and created again is a new producer.
+    const producer = { id: clusterProducerId(this.#parts.groupId, state.id), epoch, sequence };
     const batch = encodeRecordBatch(letters.records, { nowMs, crc32c, isStored: true });
     const where = { topic: { id: topic.id }, partition, isAnywhere: true, redirect: false } as const;
     const request = { ...where, batch, producer, timeoutMs: APPEND_MS };
@@ -273,11 +275,6 @@ export class RouteSender {
       if (isTooLarge || typeof record === 'string') missing.push(offset);
     }
     return { records, missing };
-  }
-
-  /** The queue is in it as well as its partition: one that was deleted and created again begins anew. */
-  #producerId({ id }: Queue): string {
-    return [this.#parts.groupId, id].map((number) => number.toString(16).padStart(16, '0')).join('');
   }
 
   get #route(): Route | undefined {
