@@ -35,7 +35,7 @@ export function isChosenByKey(topic: CatalogTopic, part: Part, routing: string |
 export function hasStrayKeys(
   { partitions }: CatalogTopic,
   { target, batch }: Part,
-  count = partitions.length,
+  count: number = partitions.length,
 ): boolean {
   if (partitions.length === 1) return false;
   let isStray = false;
