@@ -412,13 +412,6 @@ function relationProblems(config: Config, invalidKeys: ReadonlySet<string>): str
     new Set(Object.values(peers).map((address) => address.toLowerCase())).size === Object.keys(peers).length,
     'peers must not contain the same address twice',
   );
-  for (const origin of config.http.origins) {
-    must(
-      'http.origins',
-      urlIn(origin) !== undefined,
-      `http.origins: no page can have the origin ${JSON.stringify(origin)}`,
-    );
-  }
   const { listen, peerListen, advertise = listen } = config;
   const ofPeers = Object.entries(peers).map(([id, address]) => [`peers.${id}`, address] as const);
   for (const [key, address] of [...Object.entries({ listen, peerListen, advertise }), ...ofPeers]) {
