@@ -46,10 +46,11 @@ class ExpiringQueue {
     await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC }));
     this.#usedMs = this.#nowMs;
     const spec = { topic: TOPIC, name: QUEUE, holdMs: SESSION_MS, deadLetters: false } as const;
-    await retry(it, [], () => sdk.admin.ensureQueue(spec));
+    const period = random.chance(0.7) && { expiresAfterMs: random.pick(PERIODS_MS) };
+    await retry(it, [], () => sdk.admin.ensureQueue({ ...spec, ...period }));
     for (let shifts = 0; (shifts < SHIFTS_MIN || !world.isHealed) && this.#exists(); shifts += 1) {
-      await Promise.all([this.#work(random.pick([300, 1_500])), random.chance(0.5) && this.#changePeriod()]);
-      if (random.chance(0.7)) await this.#changePeriod();
+      await Promise.all([this.#work(random.pick([300, 1_500, 1_500])), random.chance(0.15) && this.#changePeriod()]);
+      if (random.chance(0.9)) await this.#changePeriod();
       await it.sleep(random.below(400));
     }
     await untilOver(it);

@@ -19,7 +19,7 @@ export async function untilOver(it: SimClient): Promise<void> {
 export async function settle(
   it: SimClient,
   problemOf: () => string | undefined | Promise<string | undefined>,
-  withinMs = SETTLE_MS,
+  withinMs: number = SETTLE_MS,
 ): Promise<void> {
   const { scheduler } = it.process;
   const endMs = scheduler.nowMs + withinMs;

@@ -11,7 +11,7 @@ import { none } from '../queues/settling.ts';
 import { MINUTE_MS } from '../workloads/skip-time.ts';
 import type { RunOracle } from './run-oracle.ts';
 
-export const RECORD = { topic: 'invoices', value: 'write the invoices' } as const satisfies ScheduledRecord;
+export const RECORD = { topic: 'invoices', value: 'write the invoices' } as const;
 
 const TIMEOUT_MS = 2 * MINUTE_MS;
 

@@ -23,8 +23,10 @@ export class RunOracle {
   readonly #fail: (error: unknown) => void;
   /** Whether a run has succeeded, by its time. */
   readonly #runs = new Map<number, boolean>();
+  /** The Raft group that has the record of a run, by the time of the run. */
+  readonly #groups = new Map<number, number>();
   /** The runs that fail in every attempt. */
-  readonly hopeless = new Set<number>();
+  readonly hopeless: Set<number> = new Set();
   readonly #running = new Map<ScheduledRun, SimClient>();
   #hasHopelessFailure = false;
   #token = 0;
@@ -55,8 +57,10 @@ export class RunOracle {
     this.#listedMs = Math.max(this.#listedMs, lastMs);
   }
 
-  appended(dueMs: number): void {
-    if (this.#runs.has(dueMs)) this.#violated(dueMs, 'has appended its record twice');
+  appended(dueMs: number, group: number): void {
+    const first = this.#groups.get(dueMs);
+    if (first !== undefined) this.#violated(dueMs, `has appended its record twice, in groups ${first} and ${group}`);
+    this.#groups.set(dueMs, group);
     if (dueMs > this.#clock.nowMs()) this.#violated(dueMs, 'has appended its record early');
     this.#runs.set(dueMs, true);
   }
@@ -88,7 +92,7 @@ export class RunOracle {
   }
 
   /** The run that the schedule still owes, if any. @param sinceMs A run at this time or later must not be missed. */
-  owed(sinceMs = Number.POSITIVE_INFINITY): string | undefined {
+  owed(sinceMs: number = Number.POSITIVE_INFINITY): string | undefined {
     const { name, periodMs, hasExtraRuns, missed, versions } = this.timetable;
     const what = `schedule ${name} ${JSON.stringify(versions)}`;
     if (this.#definedMs === undefined) return `${what} is not defined`;

@@ -28,7 +28,7 @@ export const SCHEDULES: Workload = {
 function create(context: WorkloadContext): WorkloadRun {
   let records: RunOracle | undefined;
   return {
-    invariants: [followRuns(context.logged, RECORD.value, (dueMs) => records?.appended(dueMs))],
+    invariants: [followRuns(context.logged, RECORD.value, (dueMs, group) => records?.appended(dueMs, group))],
     run(it) {
       const clock = new FastClock(it.process.scheduler);
       const oracleOf = (name: string): RunOracle => new RunOracle(timetableOf(name, it.random), clock, context.fail);
