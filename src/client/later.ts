@@ -44,8 +44,18 @@ export function whenOf(options: LaterOptions): When {
 }
 
 /** @param ack With the place where the records wait. */
-export function laterOf(requests: Requests, topic: string, { partition, baseOffset, dueMs = 0 }: AckMessage): Later {
+export function laterOf(requests: Requests, topic: string, ack: AckMessage): Later {
+  const { topicId, partition, baseOffset, dueMs = 0 } = ack;
   const id = laterId(partition, baseOffset!, dueMs);
-  const cancel = async (): Promise<boolean> => (await requests.run('cancelLater', { topic, id })).cancelled;
+  const cancel = async (): Promise<boolean> => {
+    try {
+      // A topic that was deleted and created again may have another record with this id.
+      return (await requests.run('cancelLater', { topic, id, topicId })).cancelled;
+    } catch (error) {
+      // A node of version 0.3.0 refuses the field.
+      if (!LogError.is(error) || error.code !== 'INVALID') throw error;
+      return (await requests.run('cancelLater', { topic, id })).cancelled;
+    }
+  };
   return { id, topic, partition, dueMs, cancel };
 }

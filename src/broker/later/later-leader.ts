@@ -333,9 +333,11 @@ export class LaterLeader {
     const [first] = await this.#minutes.read([id]);
     const waiting = first ?? (await this.#copyOf(target, id, minute));
     // A new leader's clock may be behind the time at which the batch was due and moved.
-    if (await this.#minutes.isMoved(first === undefined ? minute : minuteOf(first.dueMs), id)) return false;
+    if (await this.#minutes.isMoved(minute, id)) return false;
     if (typeof waiting === 'boolean') return waiting;
     if (waiting.target !== target || waiting.id !== id || waiting.isCommitted) return false;
+    // The id may be one of an earlier topic with the same name, whose records waited in another partition of `.later`.
+    if (minuteOf(waiting.dueMs) !== minute) return false;
     if (isAllowed?.(waiting.batch) === false) return false;
     while (this.#opened !== undefined) await this.#opened;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
@@ -346,12 +348,12 @@ export class LaterLeader {
     if (dueMs <= this.#closedMs || isSent({ sent: way.lot ? [...way.sent, way.lot] : way.sent }, waiting)) {
       await Promise.allSettled(this.#appends.keys());
       // Sent records stay for a while, and so does what cancelled others.
-      const loaded = await this.#minutes.load(minuteOf(dueMs), Number.POSITIVE_INFINITY);
-      return loaded.isCancelled(id) && !(await this.#minutes.isMoved(minuteOf(dueMs), id));
+      const loaded = await this.#minutes.load(minute, Number.POSITIVE_INFINITY);
+      return loaded.isCancelled(id) && !(await this.#minutes.isMoved(minute, id));
     }
     const record = encodeRecordBatch([cancellationOf(waiting)], { nowMs: this.#nowMs, crc32c });
     answerOf(await this.#append(dueMs, record, undefined), undefined, record);
-    this.#backlog?.shrunk(target, minuteOf(dueMs));
+    this.#backlog?.shrunk(target, minute);
     return true;
   }
 

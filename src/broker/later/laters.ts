@@ -209,12 +209,17 @@ export class Laters implements Handlers<typeof LATER_OPERATIONS> {
 
   /** @param patterns The permissions of a caller who may append only to some streams of the topic. */
   async cancelLater(
-    { topic: name, id }: FieldsOf<'cancelLater'>,
+    { topic: name, id, topicId }: FieldsOf<'cancelLater'>,
     _signal?: AbortSignal,
     patterns?: readonly string[],
   ): Promise<{ readonly cancelled: boolean }> {
     const { partition, offset, minute } = parseLaterId(id);
     const { routes, host, topics } = this.#parts;
+    // Ids are unique within one topic only. An older topic than the caller's means that this node's catalog lags.
+    const { id: present } = routes.topic({ name });
+    if (topicId !== undefined && present > topicId) return { cancelled: false };
+    if (topicId !== undefined && present < topicId)
+      throw new LogError('NOT_YET', 'This node does not know the topic yet.');
     // A leader of 0.3.0 would ignore the patterns.
     if (patterns !== undefined && !(await topics.tryRaiseLevel(ROUTING_LEVEL))) {
       const what = `Until all nodes run version 0.4.0, canceling needs the right \`append\` on all of topic "${name}".`;

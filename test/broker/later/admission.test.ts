@@ -167,3 +167,20 @@ test('limits.delayedBytesMax refuses a topic until records are canceled or due, 
   await cluster.time.advance(1_000);
   await expectFull();
 });
+
+test('the id of a deleted topic cancels no record of the next topic with its name', async () => {
+  const cluster = await started(['n1']);
+  const api = cluster.broker('n1');
+  const atMs = cluster.time.nowMs + 120_000;
+  await cluster.createTopic('orders');
+  const old = await cluster.wait(later(cluster, ['old'], { delayMs: 0, atMs }));
+  await cluster.wait(api.run('deleteTopic', { topic: 'orders' }));
+  await cluster.createTopic('orders');
+  const next = await cluster.wait(later(cluster, ['next'], { delayMs: 0, atMs }));
+  expect(next.baseOffset).toBe(old.baseOffset);
+  const fields = { topic: 'orders', id: laterId(0, old.baseOffset!, atMs), topicId: old.topicId };
+  expect(await cluster.wait(api.run('cancelLater', fields))).toEqual({ cancelled: false });
+  expect(await cluster.wait(cancel(cluster, { ...old, dueMs: atMs - 60_000 }))).toBe(false);
+  await cluster.time.advance(121_000);
+  expect(await valuesIn(cluster)).toEqual(['next']);
+});
