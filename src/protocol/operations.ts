@@ -647,7 +647,7 @@ export const LATER_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'append',
-    fields: { topic: 'text', id: 'text' },
+    fields: { topic: 'text', id: 'text', topicId: 'count?' },
     result: 'cancelled',
     level: 8,
     sentence: 'Cancel a record that is to be appended later. `cancelled` is false when it was too late.',
