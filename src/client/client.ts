@@ -84,7 +84,7 @@ export interface Client extends AsyncDisposable {
 }
 
 export interface DrainOptions {
-  /** Time for work that runs, ms. Then its signal aborts, and others get it. Default: no limit, but 15 s for a loop over jobs. */
+  /** Time for work that runs, ms. Then its signal aborts, and others get it. Default: no limit. */
   readonly timeoutMs?: number;
 }
 
