@@ -303,7 +303,8 @@ function remainderOf(
     settle: (outcome) => {
       if (outcome.kind !== 'appended') {
         // A refusal names records by their index in the batch that the producer sent.
-        settle('at' in outcome ? { ...outcome, at: outcome.at.map((index) => index + knownCount) } : outcome);
+        const inWhole = (index: number): number => index + knownCount;
+        settle('at' in outcome ? { ...outcome, at: outcome.at.map(inWhole), isPartlyKnown: true } : outcome);
         return;
       }
       const newOffset = outcome.baseOffset!;

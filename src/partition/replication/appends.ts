@@ -15,8 +15,8 @@ export type AppendRefusal =
   | { readonly kind: 'not-next'; readonly tail: number }
   /** A part of it had to be cut off, and its records cannot be read. */
   | { readonly kind: 'malformed'; readonly error: LogError }
-  | StreamRefusal
-  | Misplaced
+  /** `isPartlyKnown`: only the new part of a partly repeated batch was refused. Its first records are in the log. */
+  | ((StreamRefusal | Misplaced) & { readonly isPartlyKnown?: boolean })
   /** The versions of streams are not known yet. */
   | { readonly kind: 'not-indexed' }
   /** This node accepted it and then lost the leadership or the entry. Another leader may still commit it. */
