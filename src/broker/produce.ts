@@ -17,6 +17,7 @@ import {
   type BatchHeader,
   checkProducedBatch,
   LogError,
+  type LogErrorOptions,
   type ProducerTuple,
   readBatchHeader,
   visitKeys,
@@ -310,7 +311,7 @@ export function answerOf(
     case 'stream-closed': {
       const [first, ...others] = streamsIn(batch, outcome.at);
       const what = others.length === 0 ? `${first} is closed.` : `${first} and ${others.length} more are closed.`;
-      throw new LogError('CLOSED_STREAM', `Stream ${what}`, { details: { records: outcome.at.join() } });
+      throw new LogError('CLOSED_STREAM', `Stream ${what}`, refusedRecords(outcome));
     }
     case 'misplaced': {
       const { partition, at } = outcome;
@@ -318,7 +319,7 @@ export function answerOf(
       const which = at.length === 1 ? '' : `, the first of ${at.length},`;
       const what = `A record with the key ${first}${which} belongs to partition ${partition}, where its stream is.`;
       const advice = 'Send it there, or let the key choose the partition.';
-      throw new LogError('INVALID', `${what} ${advice}`, { details: { partition, records: at.join() } });
+      throw new LogError('INVALID', `${what} ${advice}`, refusedRecords(outcome, { partition }));
     }
     case 'version': {
       const { actual: version } = outcome;
@@ -327,7 +328,7 @@ export function answerOf(
       throw new LogError('VERSION_CONFLICT', `Stream ${name} has version ${version}.`, { details: { version } });
     }
     case 'streams-full':
-      throw new LogError('STREAMS_FULL', undefined, { details: { records: outcome.at.join() } });
+      throw new LogError('STREAMS_FULL', undefined, refusedRecords(outcome));
     case 'not-indexed':
       throw notIndexed();
     case 'many-streams':
@@ -343,4 +344,15 @@ export function answerOf(
     default:
       return outcome satisfies never;
   }
+}
+
+/**
+ * Names the refused records of a batch. After the outcome `none` a producer sends the others again in a new epoch,
+ * which would duplicate those that are in the log already.
+ */
+function refusedRecords(
+  { at, isPartlyKnown }: { readonly at: readonly number[]; readonly isPartlyKnown?: boolean },
+  details?: { readonly partition: number },
+): LogErrorOptions {
+  return { details: { ...details, records: at.join() }, ...(isPartlyKnown === true && { outcome: 'unknown' }) };
 }
