@@ -164,6 +164,10 @@ describe('a producer of a stream', () => {
     expect((await send(`POST ${at}`, producer(0), 'a')).json).toMatchObject({ duplicate: true });
     await send(`POST ${at}`, producer(1), 'c');
     expect(await valuesIn(at)).toEqual(['b', 'c']);
+    await send(`POST ${at}/trim`, {}, { before: (await append(at, 'd')) + 1 });
+    expect((await send(`POST ${at}`, producer(1), 'c')).json).toMatchObject({ duplicate: true });
+    await send(`POST ${at}`, producer(2), 'e');
+    expect(await valuesIn(at)).toEqual(['e']);
   });
 });
 
