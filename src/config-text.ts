@@ -5,8 +5,6 @@
 
 export const NODE_ID = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$';
 export const ADDRESS = '^(\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+):[0-9]{1,5}$';
-/** Without a path, a user or a wildcard, which no page has in its origin. */
-export const ORIGIN = '^[Hh][Tt][Tt][Pp][Ss]?://[^/?#@*\\\\\\s]+/?$';
 /** Rejects quotes and ~, which are still in the value if no shell has processed it, and URLs, which are no folders. */
 export const PATH = '^(?![~$"\'\\s]|file:).*[^\\s"\']$';
 /** As a URL has them, which knows 127.1 and LOCALHOST too. */
@@ -16,7 +14,6 @@ export const LOOPBACK_HOST: RegExp = /^(localhost|127(\.\d{1,3}){3}|\[::1\])$/;
 export const PATTERN_MEANINGS: Readonly<Record<string, string>> = {
   [NODE_ID]: 'must be 1 to 64 letters, digits, dots, underscores and hyphens, beginning with a letter or digit',
   [ADDRESS]: 'must be host:port, such as 10.0.0.1:4437 or [::1]:4437',
-  [ORIGIN]: 'must be origins such as https://app.example: each host by its name, without path and wildcard',
   [PATH]:
     'must be a path without quotes or spaces around it, and without ~, $ or file: at its start, which are not replaced',
 };

@@ -137,13 +137,6 @@ describe('sources of values', () => {
     ]);
   });
 
-  test.each(['https://*.example', '*', 'app.example', 'https://a.example/x', 'https://u@a.example', 'http://a:99999'])(
-    'no page has the origin %s, so it is refused',
-    (origin) => {
-      expect(problemsOf({ file: file({ http: { origins: [origin] } }) })).toEqual([expect.stringContaining('origin')]);
-    },
-  );
-
   test('peers is a list of id=address', () => {
     const flags = { peers: 'n2=127.0.0.1:2,n1=127.0.0.1:1,n3=127.0.0.1:3' };
     expect(Object.entries(loadConfig({ flags }).config.peers)).toEqual([
