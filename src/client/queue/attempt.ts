@@ -12,12 +12,16 @@ export type Outcome =
 /** How a handler has ended: it returned, or it threw. */
 export type HandlerEnd = Exclude<Outcome, { kind: 'waiting' }>;
 
-/** A waitFor() that found no answer. */
-interface Miss {
+/** A call of waitFor(). */
+export interface Wait {
   readonly name: string;
+  /** The races that the call takes part in: see watchRaces(). */
+  readonly races: ReadonlySet<unknown>;
+}
+
+/** A waitFor() that found no answer. */
+interface Miss extends Wait {
   readonly error: LogError;
-  /** How many answers the attempt had received when this call began. */
-  readonly answersBefore: number;
 }
 
 /** How deep a thrown value is searched for the error of a waitFor(). */
@@ -28,7 +32,7 @@ export class Attempt {
   readonly #running = new Set<Promise<unknown>>();
   readonly #lookups = new Set<Promise<unknown>>();
   readonly #misses: Miss[] = [];
-  #answers = 0;
+  readonly #answered: Wait[] = [];
   readonly #stepErrors = new Set<unknown>();
   /** The first step that failed after a miss. The handler may never see its error. */
   #hiddenFailure: HandlerEnd | undefined;
@@ -44,9 +48,10 @@ export class Attempt {
     return this.#openMisses.length > 0;
   }
 
-  /** An answer that was returned after a miss began makes that miss one of several alternatives, as in Promise.any(). */
+  /** A miss does not count if an alternative in the same Promise.any() or Promise.race() has an answer. */
   get #openMisses(): readonly Miss[] {
-    return this.#misses.filter(({ answersBefore }) => answersBefore === this.#answers);
+    const isWon = (race: unknown): boolean => this.#answered.some(({ races }) => races.has(race));
+    return this.#misses.filter(({ races }) => ![...races].some(isWon));
   }
 
   isMiss(error: unknown): boolean {
@@ -64,9 +69,9 @@ export class Attempt {
   }
 
   /** @param lookUp Reads the answer; undefined if there is none. */
-  waitFor(name: string, lookUp: () => Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
+  waitFor(wait: Wait, lookUp: () => Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
-    return tracked(this.#running, this.#answer(name, lookUp()));
+    return tracked(this.#running, this.#answer(wait, lookUp()));
   }
 
   /** Refuses further calls. Resolves when those that have begun have ended. */
@@ -82,7 +87,7 @@ export class Attempt {
   outcomeAfter(end: HandlerEnd): () => Outcome {
     const thrown = end.kind === 'failed' ? causesOf(end.error) : [];
     if (thrown.some((error) => this.#stepErrors.has(error))) return () => end;
-    // Promise.all() throws a miss although another call has its answer.
+    // A handler that throws a miss needs that answer, even if an alternative has one.
     const open = this.#openMisses;
     const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
     if (!needsAll && open.length === 0) return () => end;
@@ -93,17 +98,16 @@ export class Attempt {
     };
   }
 
-  async #answer(name: string, lookup: Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
-    const answersBefore = this.#answers;
+  async #answer(wait: Wait, lookup: Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
     const answer = await tracked(this.#lookups, lookup);
     if (answer !== undefined) {
-      this.#answers += 1;
+      this.#answered.push(wait);
       return answer.value;
     }
     // Answers come before misses, so that Promise.race() does not depend on which read is faster.
     await Promise.allSettled(this.#lookups);
-    const error = new LogError('NOT_HELD', `The job waits for ${JSON.stringify(name)}: this attempt is over.`);
-    this.#misses.push({ name, error, answersBefore });
+    const error = new LogError('NOT_HELD', `The job waits for ${JSON.stringify(wait.name)}: this attempt is over.`);
+    this.#misses.push({ ...wait, error });
     throw error;
   }
 

@@ -13,9 +13,10 @@ import { onAbort } from '../connection/on-abort.ts';
 import { number } from '../connection/options.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { StreamHost } from '../stream/stream.ts';
-import { Attempt, type Outcome } from './attempt.ts';
+import { Attempt, type Outcome, type Wait } from './attempt.ts';
 import { settlementOfFailure } from './failure.ts';
 import type { Job, PostponeOptions, RetryOptions } from './job.ts';
+import { watchRaces } from './races.ts';
 import { type JobSteps, stepsOf } from './steps.ts';
 
 export type HowSettled = Omit<JobSettlement, keyof JobRange>;
@@ -140,10 +141,15 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.#ownAttempt.step(() => this.#ownSteps.run(name, run));
   }
 
-  async waitFor<T = unknown>(name: string): Promise<T> {
+  waitFor<T = unknown>(name: string): Promise<T> {
+    const races = new Set<unknown>();
+    return watchRaces(this.#answerTo<T>({ name, races }), races);
+  }
+
+  async #answerTo<T>(wait: Wait): Promise<T> {
     const attempt = this.#ownAttempt;
     try {
-      return (await attempt.waitFor(name, () => this.#ownSteps.answerTo(name))) as T;
+      return (await attempt.waitFor(wait, () => this.#ownSteps.answerTo(wait.name))) as T;
     } catch (error) {
       if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });

@@ -151,6 +151,34 @@ describe('waitFor()', () => {
     expect([results, failures]).toEqual([[[1, 2]], []]);
   });
 
+  const same = (answer: unknown): unknown => answer;
+  test.each<[string, (job: Order) => Promise<unknown>]>([
+    ['Promise.all()', (job) => Promise.all([job.waitFor('ann'), job.waitFor('bob')])],
+    ['one callback for both', (job) => Promise.all(['ann', 'bob'].map((name) => job.waitFor(name).then(same)))],
+    ['Promise.allSettled()', (job) => Promise.allSettled([job.waitFor('ann'), job.waitFor('bob')])],
+    ['one after the other', (job) => job.waitFor('ann').catch(() => job.waitFor('bob'))],
+  ])('keeps a partly answered job whose handler catches everything: %s', async (_, both) => {
+    const { work, queue, id, waitsFor, isDone } = await scene();
+    await queue.answer(id, 'bob', 2);
+    work((job) => both(job).catch(() => undefined));
+    await waitsFor('"ann"');
+    await queue.answer(id, 'ann', 1);
+    await isDone();
+  });
+
+  test('in Promise.any() continues through then(), inside a step, and with other work after it', async () => {
+    const { work, queue, id, slowly, isDone } = await scene();
+    const verdicts: string[] = [];
+    await queue.answer(id, 'canceled', true);
+    work(async (job) => {
+      const either = () => Promise.any(['approved', 'canceled'].map((name) => job.waitFor(name).then(() => name)));
+      verdicts.push(await job.step('verdict', either));
+      await slowly();
+    });
+    await isDone();
+    expect(verdicts).toEqual(['canceled']);
+  });
+
   test('holds the job back even if the handler catches its error', async () => {
     const { work, waitsFor, failures } = await scene();
     const codes: unknown[] = [];
