@@ -82,12 +82,10 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
     checkOptions('jobs()', options, { inHand: true, signal: true });
     const inHand = integer('inHand', options.inHand ?? CONCURRENCY_DEFAULT, 1, CONCURRENCY_MAX);
     const loop = new JobLoop(this.#host, this.#ref, { inHand, signal: options.signal });
-    let isAbandoned = true;
     try {
       for (let job = await loop.next(); job !== undefined; job = await loop.next()) yield job;
-      isAbandoned = false;
     } finally {
-      await loop.leave(isAbandoned);
+      await loop.leave();
     }
   }
 }

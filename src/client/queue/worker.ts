@@ -43,13 +43,8 @@ export interface HandlerOptions<V, K> {
 
 /** Jobs that are in hand when their loop has ended are handed back after so many times of `holdMs`. */
 const HOLDS_AFTER_LOOP = 3;
-/**
- * How long a drain() of the client without `timeoutMs` waits for the jobs of a loop. It needs a limit, because the loop
- * may itself be waiting for that drain(), or for more jobs to fill a batch.
- */
-const LOOP_DRAIN_MS = 15_000;
-/** The same after a `break` or an error, when it is likely that nobody will settle them. */
-const ABANDONED_DRAIN_MS = 3_000;
+/** How long a drain() of the client without `timeoutMs` waits for an abandoned job. Docker allows 10 s for a stop. */
+const ABANDONED_DRAIN_MS = 8_000;
 
 const DONE: HandlerEnd = { kind: 'done' };
 
@@ -67,8 +62,11 @@ export class JobLoop<V, K> implements OpenSubscription {
   /** The first of these timers hands back the jobs that are still in flight. */
   readonly #graces: TimerHandle[] = [];
   #isGraceOver = false;
-  /** The application has left the loop by `break` or an error. */
-  #isAbandoned = false;
+  /** The job of the current iteration. It remains set after a `break` or an error. */
+  #current: ClientJob<V, K> | undefined;
+  /** An iteration has ended with its job unsettled, so the application also works on jobs outside the loop's body. */
+  #settlesLater = false;
+  #isLeft = false;
   /** Set while the client drains. */
   #ending: Ending | undefined;
 
@@ -90,18 +88,21 @@ export class JobLoop<V, K> implements OpenSubscription {
   async next(): Promise<ClientJob<V, K> | undefined> {
     const { clock } = this.#host.platform;
     if (this.#givenMs !== undefined) this.#pace.ended(clock.monotonicMs() - this.#givenMs);
+    if (this.#current?.isSettled === false && !this.#current.isLost) this.#settlesLater = true;
+    this.#current = undefined;
     this.#isWaiting = true;
     this.#jobs.changed();
     const job = await this.#jobs.next();
     this.#isWaiting = false;
     this.#givenMs = clock.monotonicMs();
     if (job !== undefined) this.#inHand.add(job);
+    this.#current = job;
     return job;
   }
 
   /** The loop is over. What the application still has in hand stays its own for a while. */
-  async leave(isAbandoned: boolean): Promise<void> {
-    this.#isAbandoned = isAbandoned;
+  async leave(): Promise<void> {
+    this.#isLeft = true;
     const ended = this.drain();
     if (this.#countInHand() === 0) return await ended;
     this.#endGraceAfter(HOLDS_AFTER_LOOP * this.#jobs.holdMs, () => true);
@@ -112,16 +113,20 @@ export class JobLoop<V, K> implements OpenSubscription {
       this.#ending = ending;
       this.#jobs.limit(ending);
     }
-    if (this.#ending !== undefined && this.#countInHand() > 0) {
+    if (this.#ending !== undefined && this.#isLeft && this.#countInHand() > 0) {
       const { hasLimit } = this.#ending;
-      this.#endGraceAfter(this.#isAbandoned ? ABANDONED_DRAIN_MS : LOOP_DRAIN_MS, () => !hasLimit());
+      this.#endGraceAfter(ABANDONED_DRAIN_MS, () => !hasLimit() && this.#isAbandoned);
     }
     if (this.#ended === undefined) {
       this.#ended = this.#end();
       // After an error in the loop nobody waits for it.
       this.#ended.catch(() => undefined);
     }
-    return this.#ended;
+    if (ending === undefined || ending.hasLimit() || this.#isLeft) return this.#ended;
+    // A loop that awaits this drain() cannot be told from one that works on a long job.
+    const what =
+      'the jobs of a loop over jobs(). If that loop awaits drain(), settle its jobs first, or pass timeoutMs';
+    return warnIfSlow(this.#host.platform, what, this.#ended);
   }
 
   endWithClient(cause?: unknown): void {
@@ -140,6 +145,11 @@ export class JobLoop<V, K> implements OpenSubscription {
       this.#offSignal?.();
       this.#host.onSubscriptionClosed(this);
     }
+  }
+
+  /** Whether the loop was left in the middle of a job, and nothing suggests that the application still works on it. */
+  get #isAbandoned(): boolean {
+    return this.#current !== undefined && !this.#settlesLater && this.#current.attempt?.isIdle !== false;
   }
 
   #endGraceAfter(ms: number, applies: () => boolean): void {

@@ -1,10 +1,15 @@
 /** The ways in which programs call drain() while they have jobs. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
 
 shareBroker();
+
+const SLOW = { timeout: 60_000 };
+/** Longer than drain() waits for an abandoned job. */
+const LONG_JOB_MS = 9_000;
 
 async function queueOf(topic: string) {
   const client = connect();
@@ -19,28 +24,39 @@ async function countsOf(admin: Client['admin'], topic: string): Promise<object> 
   return { held, waiting };
 }
 
-test('after a break, it hands back the job that nobody settles', async () => {
+test('after a break, it hands back the job that nobody settles', SLOW, async () => {
   const { client, queue } = await queueOf('break');
   for await (const _ of queue.jobs()) break;
   await client.drain();
   expect(await countsOf(connect().admin, 'break')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('awaited inside the loop, it ends', { timeout: 60_000 }, async () => {
+test('after a break, it waits for jobs that run in the background', SLOW, async () => {
+  const { client, queue } = await queueOf('background');
+  await client.topic('background', utf8).append({ value: 'pen' });
+  const running: Promise<void>[] = [];
+  for await (const job of queue.jobs()) {
+    if (running.push(sleep(LONG_JOB_MS).then(() => job.ack())) === 2) break;
+  }
+  await Promise.all([client.drain(), ...running]);
+  expect(await countsOf(connect().admin, 'background')).toEqual({ held: 0, waiting: 0 });
+});
+
+test('awaited inside the loop, it ends after timeoutMs', async () => {
   const { client, queue } = await queueOf('inside');
   for await (const job of queue.jobs()) {
-    await client.drain();
+    await client.drain({ timeoutMs: 100 });
     expect(job.signal.aborted).toBe(true);
   }
   expect(await countsOf(connect().admin, 'inside')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('it waits for a job that the loop is working on', async () => {
+test('it waits for a job that the loop is working on', SLOW, async () => {
   const { client, queue } = await queueOf('working');
   let drained: Promise<void> | undefined;
   for await (const job of queue.jobs()) {
     drained = client.drain();
-    await client.admin.describeTopic('working');
+    await sleep(2 * LONG_JOB_MS);
     await job.ack();
   }
   await drained;
