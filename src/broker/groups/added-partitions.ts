@@ -54,9 +54,9 @@ export class AddedPartitions {
       if (grant > 0) divided = Math.max(divided, partition + 1);
     }
     // A group that begins with the topic has all of it.
-    if (divided === 0) return to;
-    const from = Math.min(to, Math.max(divided, this.#begun.get(topicId) ?? 0));
-    this.#begun.set(topicId, Math.max(from, this.#begun.get(topicId) ?? 0));
+    const begun = Math.max(divided === 0 ? to : divided, this.#begun.get(topicId) ?? 0);
+    this.#begun.set(topicId, begun);
+    const from = Math.min(to, begun);
     if (from < to && !this.#waiting.has(topicId)) {
       this.#waiting.set(topicId, { from, to, sinceMs: this.#nowMs(), nextLookMs: 0, tails: undefined });
     }

@@ -78,6 +78,15 @@ describe('partitions that are added', () => {
     expect(await owned(one)).toEqual([0, 1]);
   });
 
+  test('do not include a partition that was assigned only once, to a consumer that left', async () => {
+    const one = led({ partitions: 2 });
+    await Promise.all([one.joined('a', ALIVE), one.joined('b', { sessionMs: 3_000 })]);
+    expect(await owned(one)).toEqual([0]);
+    one.topics.tails = [5, 5];
+    await one.time.advance(5_000);
+    expect(await owned(one)).toEqual([0, 1]);
+  });
+
   test('wait with another leader too, and while one of the earlier ones does not answer', async () => {
     const { one, handle } = await grown();
     one.topics.tails = [undefined, 1, 0];
