@@ -29,8 +29,8 @@ export interface ScheduleState extends Times {
   readonly failure?: string | undefined;
   /** The due time of the begun run. Under this name, processes of 0.3.0 do not count that run as missed either. */
   readonly failedMs?: number | undefined;
-  /** When the begun run failed for the first time. */
-  readonly failingSinceMs?: number | undefined;
+  /** When a run failed for the first time. A process of 0.3.0 may have settled that run since. */
+  readonly firstFailure?: { readonly dueMs: number; readonly atMs: number } | undefined;
   readonly target?: Target | undefined;
   /** Runs of earlier times that were unsettled when the times changed, oldest first. */
   readonly owed?: readonly Period[] | undefined;
@@ -96,7 +96,7 @@ export function begun(state: ScheduleState, dueMs: number): ScheduleState {
   if (state.failedMs === dueMs) return state;
   const previousMs = latestDueMs(state, dueMs - 1);
   const before = previousMs === undefined ? state : settledUntil(state, previousMs);
-  return { ...before, failedMs: dueMs, failingSinceMs: undefined };
+  return { ...before, failedMs: dueMs };
 }
 
 export function done(state: ScheduleState, dueMs: number): ScheduleState {
@@ -110,8 +110,8 @@ export function done(state: ScheduleState, dueMs: number): ScheduleState {
  */
 export function charged(state: ScheduleState, dueMs: number, nowMs: number): ScheduleState {
   if (state.missed !== 'all') return state;
-  if (state.failingSinceMs === undefined) return { ...state, failingSinceMs: nowMs };
-  return runAfter(state, state.failingSinceMs) <= nowMs ? settledUntil(state, dueMs) : state;
+  if (state.firstFailure?.dueMs !== dueMs) return { ...state, firstFailure: { dueMs, atMs: nowMs } };
+  return runAfter(state, state.firstFailure.atMs) <= nowMs ? settledUntil(state, dueMs) : state;
 }
 
 /** Moves the cursor to a run. A begun run that it passes is abandoned, and the others are skipped. */
@@ -124,7 +124,7 @@ export function settledUntil(state: ScheduleState, dueMs: number): ScheduleState
     owed: withRuns(owedOf(state).map((period) => ({ ...period, afterMs: Math.max(period.afterMs, dueMs) }))),
     abandoned: isAbandoning ? (state.abandoned ?? 0) + 1 : state.abandoned,
     failedMs: undefined,
-    failingSinceMs: undefined,
+    firstFailure: undefined,
     target: undefined,
   };
 }

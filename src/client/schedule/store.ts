@@ -95,11 +95,11 @@ export function unreadableError(name: string): LogError {
 function stateIn(value: Uint8Array): ScheduleState | undefined {
   try {
     const state: ScheduleState = JSON.parse(TEXT.decode(value));
-    const { id, runs, abandoned = 0, failure = '', owed = [], lastMs = 0, failedMs = 0, failingSinceMs = 0 } = state;
-    const times = [lastMs, failedMs, failingSinceMs, ...owed.map(({ untilMs }) => untilMs)];
-    const hasTexts = typeof id === 'string' && typeof failure === 'string';
+    const { id, runs, abandoned = 0, failure = '', owed = [], lastMs = 0, failedMs = 0, firstFailure } = state;
+    const times = [lastMs, failedMs, firstFailure ? firstFailure.atMs : 0, ...owed.map(({ untilMs }) => untilMs)];
+    const hasStrings = typeof id === 'string' && typeof failure === 'string';
     const hasNumbers = [runs, abandoned].every(Number.isSafeInteger) && times.every(isTime);
-    return hasTexts && hasNumbers && [state, ...owed].every(isSeries) ? state : undefined;
+    return hasStrings && hasNumbers && [state, ...owed].every(isSeries) ? state : undefined;
   } catch {
     return undefined;
   }

@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
+import { hasReleased, Released } from '../../support/released.ts';
 
 test('a user can store only a short history of small records under a name', async () => {
   await using broker = await testBroker({ listen: true });
@@ -12,6 +14,13 @@ test('a user can store only a short history of small records under a name', asyn
   const stream = schedules.stream('billing');
   await expect(stream.append('x'.repeat(20_000))).rejects.toMatchObject({ code: 'TOO_LARGE' });
   await expect(stream.appendLater('x', { afterMs: 1 })).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  const outbox = reader.outbox('billing', { check: () => 'rollback' });
+  await expect(
+    outbox.prepare([{ topic: '.schedules', key: 'billing', value: 'x' }], { ref: 'a' }),
+  ).rejects.toMatchObject({
+    code: 'FORBIDDEN',
+    message: expect.stringContaining('no delayed or prepared records'),
+  });
   for (let batch = 0; batch < 5; batch += 1) await stream.appendBatch(Array(100).fill('x'));
   const { offset } = await stream.append('last');
   expect((await stream.info()).records).toBeLessThan(200);
@@ -19,4 +28,22 @@ test('a user can store only a short history of small records under a name', asyn
   const { offset: full } = await stream.appendBatch(Array(200).fill('x'), { ifVersion: offset });
   await stream.append('next', { ifVersion: full });
   expect(await stream.info()).toMatchObject({ records: 2 });
+});
+
+test.runIf(hasReleased)('a process of 0.3.0 continues when the node trims its history', async () => {
+  await using broker = await testBroker({ listen: true });
+  const client = broker.client();
+  await client.admin.setUser({ name: 'shop', names: ['s', 's.schedule'] });
+  const { token } = await client.admin.createToken('shop');
+  await using old = await (await (await Released.build('0.3.0')).client()).connect(broker.url!, { auth: { token } });
+  const stream = client.topic('.schedules', utf8).stream('s');
+  // 0.3.0 does not trim while runs fail, and stores each new message.
+  const state = { everyMs: 1_000, timeZone: 'UTC', missed: 'one', id: 'a'.repeat(32), runs: 99, afterMs: 0 };
+  await stream.appendBatch(Array(300).fill(JSON.stringify(state)));
+  let runs = 0;
+  await old.schedule('s', { everyMs: 1_000 }, () => (runs += 1));
+  await eventually(() => runs >= 2, { what: 'two runs' });
+  const { value: listed } = await old.schedules()[Symbol.asyncIterator]().next();
+  expect(listed.runs).toBeGreaterThan(99);
+  expect((await stream.info()).records).toBeLessThan(10);
 });
