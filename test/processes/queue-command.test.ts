@@ -1,5 +1,6 @@
 /** `logdrive queue` and `logdrive webhook` against a real node. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -199,5 +200,21 @@ test('webhook sends jobs over TLS, and the last status is the reason of a dead l
   expect(signatures.sort()).toEqual(['{"id":1} 2', '{"id":2} 2', '{"id":2} 2']);
   expect(await deadLettersOf('hooks')).toEqual([{ value: '{"id":2}', reason, deliveries: 2 }]);
   expect(stderr).not.toContain(readFileSync(secrets, 'utf8').split('\n')[0]);
+  receiver.close();
+});
+
+test('webhook --job-ids sends the job id, and --stop-on-gone sends nothing after status 410', async () => {
+  await withQueue('gone', '', ['1', '2']);
+  const ids: unknown[] = [];
+  const receiver = createHttpServer((request, response) => {
+    ids.push(request.headers['webhook-id']);
+    response.writeHead(410).end();
+  });
+  await new Promise<void>((resolve) => receiver.listen(0, '127.0.0.1', resolve));
+  const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/`;
+  const env = { LOGDRIVE_WEBHOOK_SECRETS: `whsec_${Buffer.alloc(32).toString('base64')}` };
+  start(words(`webhook gone work ${url} --allow 127.0.0.1 -c 1 --job-ids --stop-on-gone`), { env });
+  await done('gone');
+  expect([ids, (await deadLettersOf('gone')).length]).toEqual([[expect.stringMatching(/^\d+-0-0$/)], 2]);
   receiver.close();
 });

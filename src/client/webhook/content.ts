@@ -12,6 +12,8 @@ export interface Content {
 type SentJob = Pick<Job<unknown, unknown>, 'value' | 'headers'> & { readonly storedValue?: Uint8Array };
 
 const TEXT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+/** A string or a number in valid JSON. */
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** @throws Reject if the record's content type cannot be sent. */
 export function contentOf(job: SentJob): Content {
@@ -27,23 +29,52 @@ export function contentOf(job: SentJob): Content {
 }
 
 /**
- * Encoding a parsed value again would round its large numbers, so the stored bytes are sent. The exception is a value
- * that a codec, a schema or the application has changed: it may have removed fields that the receiver must not see.
+ * Parsing rounds large numbers, so the stored JSON is sent. The exception is a value that a codec, a schema or the
+ * application has changed: it may have removed fields that the receiver must not see.
  */
 function bodyOf({ value, storedValue }: SentJob): Uint8Array {
   if (value instanceof Uint8Array) return value;
+  if (typeof value === 'string') return Buffer.from(value);
   const json = JSON.stringify(value) ?? '';
-  if (storedValue !== undefined && isSameJson(storedValue, json)) return storedValue;
-  return Buffer.from(typeof value === 'string' ? value : json);
+  const stored = storedValue && parse(storedValue);
+  if (storedValue === undefined || stored === undefined || json === '') return Buffer.from(json);
+  const sent: unknown = JSON.parse(json);
+  // A schema may have changed only the order of the fields.
+  if (JSON.stringify(stored.value) === json || isDeepStrictEqual(stored.value, sent)) return storedValue;
+  const literals: unknown = JSON.parse(
+    stored.text.replace(TOKEN, (token) => (token[0] === '"' ? token : `"${token}"`)),
+  );
+  return Buffer.from(encode(sent, stored.value, literals));
 }
 
-function isSameJson(stored: Uint8Array, json: string): boolean {
+/** @returns undefined if the bytes are not JSON. */
+function parse(bytes: Uint8Array): { readonly text: string; readonly value: unknown } | undefined {
   try {
-    const normalized = JSON.stringify(JSON.parse(TEXT.decode(stored)));
-    // A schema may have changed only the order of the fields.
-    return normalized === json || isDeepStrictEqual(JSON.parse(normalized), JSON.parse(json));
+    const text = TEXT.decode(bytes);
+    return { text, value: JSON.parse(text) };
   } catch {
-    // The stored bytes are not JSON.
-    return false;
+    return undefined;
   }
+}
+
+/**
+ * The JSON of `sent`. A number that `stored` has at the same path keeps its stored digits.
+ * @param literals `stored` with the source text of each number in its place.
+ */
+function encode(sent: unknown, stored: unknown, literals: unknown): string {
+  if (typeof sent === 'number' && sent === stored) return literals as string;
+  // In an array of another length, the same index may be another item.
+  if (!isObject(sent) || !isObject(stored) || lengthOf(sent) !== lengthOf(stored)) return JSON.stringify(sent);
+  const field = (key: string): string => encode(sent[key], stored[key], (literals as typeof stored)[key]);
+  const keys = Object.keys(sent);
+  if (Array.isArray(sent)) return `[${keys.map(field).join(',')}]`;
+  return `{${keys.map((key) => `${JSON.stringify(key)}:${field(key)}`).join(',')}}`;
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null;
+}
+
+function lengthOf(value: object): number | undefined {
+  return Array.isArray(value) ? value.length : undefined;
 }

@@ -226,9 +226,17 @@ describe('a webhook', () => {
   test.each([
     ['a large number', '{ "id": 1234567890123456789 }', JSON.parse('{"id":1234567890123456789}'), undefined],
     ['fields that a schema has reordered', '{"b":1.0,"a":2}', { a: 2, b: 1 }, undefined],
-    ['a JSON string', '"hi"', 'hi', undefined],
+    ['a string from json(), as 0.3.0 sends it', '"<a/>"', '<a/>', '<a/>'],
     ['text', '"hi"', '"hi"', undefined],
     ['a field that was removed', '{"id":1,"secret":2}', { id: 1 }, '{"id":1}'],
+    [
+      'large numbers beside fields that were removed, changed and added',
+      '{"secret":"\\"1","ids":[1234567890123456781,1234567890123456782],"n":-1.5e3,"a":{"id":9007199254740993}}',
+      { ids: Array(2).fill(Number('1234567890123456781')), n: 2, a: { id: 2 ** 53, more: [null, {}] } },
+      '{"ids":[1234567890123456781,1234567890123456782],"n":2,"a":{"id":9007199254740993,"more":[null,{}]}}',
+    ],
+    ['an array whose items have moved', '[9007199254740993,9007199254740992]', [2 ** 53], '[9007199254740992]'],
+    ['no value', '', undefined, ''],
     ['another format', 'id=1', { id: 1 }, '{"id":1}'],
   ])('sends the stored bytes unless the value differs: %s', async (_, stored, value, changed) => {
     const port = await receiver((_, response) => response.writeHead(204).end());
