@@ -45,6 +45,11 @@ test.runIf(hasReleased)(
     await n3.ready();
     // The client's producers go on with their sequences, and its metadata of topic a is stale.
     await using operator = await connect(cluster.servers.split(','));
+    const isRaised = async (): Promise<boolean> => {
+      await client.topic('b', utf8).appendLater({ key: 'ann', value: 'raises the level' }, { afterMs: 3_600_000 });
+      return (await client.admin.cluster()).featureLevel === 10;
+    };
+    await eventually(isRaised, { what: 'feature level 10' });
     await operator.admin.setPartitions('a', 4);
     for (const key of KEYS) await client.topic('a', utf8).appendLater({ key, value: key }, { afterMs: 0 });
     const routed = KEYS.map((key) => `${key} in ${partitionOfKey(Buffer.from(key), 4)}`);
