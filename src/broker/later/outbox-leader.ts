@@ -210,7 +210,7 @@ export class OutboxLeader {
       }
       await this.#step(refOf(known.open), async () => {
         if (verdict === 'commit') await this.#commit(name);
-        else await this.#write(this.#verdictRecords(name, 'rollback'));
+        else await this.#discard(name, 'rollback');
         this.#remove(name);
       });
     });
@@ -243,7 +243,7 @@ export class OutboxLeader {
     const { open } = this.#known.get(name)!;
     // A mark is missing if an older version prepared the attempt, or a leader died between two batches of marks.
     if (open.isRepeated === true || (await this.#isRefCommitted(open))) {
-      await this.#write(this.#verdictRecords(name, 'repeated'));
+      await this.#discard(name, 'repeated');
       const { outbox, ref, id } = open;
       env.logger.warn({ outbox, ref, id }, 'a commit appended nothing: its ref was committed before');
       this.#events.onRepeated();
@@ -274,7 +274,21 @@ export class OutboxLeader {
     });
   }
 
-  #verdictRecords(name: string, outcome: Outcome): readonly NewRecord[] {
+  /**
+   * Writes a verdict that appends nothing. A node without disk space or memory for streams accepts only the deletion,
+   * which frees both. The verdict is then remembered for as long as the deleted stream.
+   */
+  async #discard(name: string, outcome: Exclude<Outcome, 'commit'>): Promise<void> {
+    const [deletion, entry] = this.#verdictRecords(name, outcome);
+    try {
+      await this.#write([deletion, entry]);
+    } catch (error) {
+      if (!LogError.is(error) || (error.code !== 'STORAGE_FULL' && error.code !== 'STREAMS_FULL')) throw error;
+      await this.#write([deletion]);
+    }
+  }
+
+  #verdictRecords(name: string, outcome: Outcome): readonly [deletion: NewRecord, entry: NewRecord] {
     const headers = [{ key: VERDICT_HEADER, value: Buffer.from(verdictOf(outcome)) }];
     return [deletionOf(Buffer.from(name), headers), this.#verdicts.recordOf(name, outcome)];
   }
