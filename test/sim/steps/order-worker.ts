@@ -97,13 +97,12 @@ export class OrderWorker implements Work {
     this.#oracle.stepResolved(attempt, name, result);
   }
 
-  async #waitFor(attempt: Attempt, name: string): Promise<void> {
+  /** Not async: Promise.any() must get a promise that is derived from that of waitFor(). */
+  #waitFor(attempt: Attempt, name: string): Promise<void> {
     const ended = this.#oracle.waiting(attempt, name);
-    try {
-      ended(await attempt.job.waitFor<string>(name));
-    } catch (error) {
-      if ((error as Error).message.includes(`waits for ${JSON.stringify(name)}`)) ended(undefined);
+    return attempt.job.waitFor<string>(name).then(ended, (error: Error) => {
+      if (error.message.includes(`waits for ${JSON.stringify(name)}`)) ended(undefined);
       throw error;
-    }
+    });
   }
 }
