@@ -70,7 +70,7 @@ export class Application implements Work {
     const { random, world } = it;
     const { handlers, hangChance, released } = this.#parts;
     const mayFail = !world.isHealed;
-    if (mayFail && !handlers.hasBegun(run.dueMs) && random.chance(0.1)) handlers.hopeless.add(run.dueMs);
+    if (mayFail && !handlers.hasBegun(run.dueMs) && random.chance(0.25)) handlers.hopeless.add(run.dueMs);
     handlers.began(it, run);
     if (mayFail && random.chance(hangChance)) await released;
     else await it.sleep(random.below(mayFail ? random.pick([10, 10, 1_500]) : 10));

@@ -105,7 +105,8 @@ class Shop {
   async #answerSome(person: string): Promise<void> {
     const it = this.#it;
     const { random, world } = it;
-    for (; !world.isHealed; await it.sleep(random.below(600))) {
+    const pauseMs = random.pick([600, 4_000]);
+    for (; !world.isHealed; await it.sleep(random.below(pauseMs))) {
       const stories = this.#oracle.unfinished.filter(({ questions }) => questions.size > 0);
       if (stories.length === 0) continue;
       const story = random.chance(0.3) ? stories.at(-1)! : random.pick(stories);
@@ -131,12 +132,15 @@ class Shop {
   async #passTime(): Promise<void> {
     const it = this.#it;
     const { random, sdk, world, process } = it;
-    for (await it.sleep(random.below(2_000)); !world.isHealed; await it.sleep(random.below(2_000))) {
+    while (!world.isHealed) {
+      await it.sleep(random.below(1_000));
       const jobs = await listOf(sdk.admin.listJobs(TOPIC, QUEUE, { state: 'postponed' })).catch(none);
       for (const { job, error } of jobs ?? []) if (error?.startsWith('waits for')) this.#oracle.listedAsWaiting(job);
       if (process.scheduler.skippedMs > SKIPPED_MS_MAX) return;
       process.scheduler.skippedMs += random.pick([2, 2, 26]) * HOUR_MS;
       it.count('hours passed');
+      // Nodes take up the new time when they next compare their clocks.
+      await it.sleep(random.below(3_000));
     }
   }
 
