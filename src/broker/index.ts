@@ -23,6 +23,7 @@ export type { Credential, Identity, Principal } from './permissions/principal.ts
 export { textWithoutSecrets } from './permissions/secrets.ts';
 export { hashOf, randomToken } from './permissions/tokens.ts';
 export { ReadScheduler } from './read-scheduler.ts';
+export { checkRecordSize } from './record-check.ts';
 export { hidingMarker, isOver } from './stream-ends.ts';
 export { noStream } from './streams.ts';
 export type { TopicUsage } from './topic-usage.ts';

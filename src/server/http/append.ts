@@ -2,7 +2,7 @@
  * POST /v1/topics/{t}/records: a JSON body is one record batch for each partition that its records belong to; anything
  * else is one raw record. NDJSON is in ndjson.ts.
  */
-import type { AppendRequest, AppendResult, BrokerApi } from '../../broker/index.ts';
+import { type AppendRequest, type AppendResult, type BrokerApi, checkRecordSize } from '../../broker/index.ts';
 import type { Env } from '../../env.ts';
 import { parseJson, recordOfJson } from '../../json.ts';
 import {
@@ -143,16 +143,8 @@ export async function partitioner(
 }
 
 /** @throws LogError TOO_LARGE */
-export function checkRecord(
-  { recordBytesMax }: Pick<AppendDependencies, 'recordBytesMax'>,
-  { key, value, headers = [] }: NewRecord,
-): void {
-  let actualBytes = value.byteLength + (key?.byteLength ?? 0);
-  for (const header of headers) actualBytes += Buffer.byteLength(header.key) + header.value.byteLength;
-  if (actualBytes <= recordBytesMax) return;
-  throw new LogError('TOO_LARGE', `a record of ${actualBytes} bytes is over the limit of ${recordBytesMax}`, {
-    details: { limitBytes: recordBytesMax, actualBytes },
-  });
+export function checkRecord({ recordBytesMax }: Pick<AppendDependencies, 'recordBytesMax'>, record: NewRecord): void {
+  checkRecordSize(record, recordBytesMax);
 }
 
 export interface SealedBatch {
