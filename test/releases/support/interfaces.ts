@@ -1,6 +1,6 @@
 /**
- * The types that a release exports, read from its source text. Regular expressions are enough for that, because the text
- * is formatted uniformly and never changes.
+ * The types that a release exports, read from its source text. Regular expressions are enough for that, because the
+ * text is formatted uniformly and never changes.
  */
 import { posix } from 'node:path';
 import type { Released } from '../../support/released.ts';
