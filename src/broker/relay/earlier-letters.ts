@@ -7,7 +7,10 @@
  *
  * An archive with `hasAdopted` is complete: letters that it lacks were redriven or dropped. A queue that starts past
  * the first record and finds no archive gets an incomplete one. That is filled from the dead-letter topic, which does
- * not tell what became of its letters. A leader of 0.3.0 deletes archives.
+ * not tell what became of its letters.
+ *
+ * A leader of 0.3.0 deletes archives. Until that is applied it takes one for a queue, and `retention.settled` trims
+ * what it has settled. So an archive settles nothing that its queue had not settled.
  */
 import type { Env } from '../../env.ts';
 import {
@@ -17,9 +20,10 @@ import {
   type Queue,
   type QueueCommand,
   type Queues as QueueMachine,
+  rangesOf,
 } from '../../machines/index.ts';
 import type { TopicLog } from '../../node/index.ts';
-import { QUEUES_PER_TOPIC_MAX } from '../../protocol/index.ts';
+import { NUMBER_MAX, QUEUES_PER_TOPIC_MAX } from '../../protocol/index.ts';
 import { expectAppended } from '../leader-requests.ts';
 
 export interface EarlierLettersParts {
@@ -50,16 +54,19 @@ export class EarlierLetters {
     const archive = this.#parts.machine.get(queue);
     if (archive === undefined) return start === 0 ? [] : [{ kind: 'open', queue, next: start }];
     // The new queue delivers these jobs anyway. A redrive would run them again after they have succeeded.
-    return start >= archive.next ? [] : [{ kind: 'skip', queue, ranges: [{ first: start, last: archive.next - 1 }] }];
+    const forget = forgetFrom(archive, start);
+    const mayFindThemAgain = !archive.hasAdopted && (forget.length > 0 || start < archive.next);
+    return mayFindThemAgain ? [...forget, { kind: 'adopt', queue, isLast: true, dead: [] }] : forget;
   }
 
   /** Archives the dead jobs of a deleted queue, before it is closed. */
-  async archive({ name, dead, routes, hasAdopted }: Queue): Promise<void> {
+  async archive(deleted: Queue): Promise<void> {
     const { machine } = this.#parts;
+    const { name } = deleted;
     const queue = ARCHIVE_PREFIX + name;
     await this.#restoring.get(name);
     const known = machine.get(queue);
-    if (dead.size + routes.size === 0 || !hasAdopted) {
+    if (deleted.dead.size + deleted.routes.size === 0 || !deleted.hasAdopted) {
       if (known?.hasAdopted === false && known.dead.size === 0) await this.#propose({ kind: 'close', queue });
       return;
     }
@@ -69,11 +76,13 @@ export class EarlierLetters {
         this.#propose({ kind: 'adopt', queue, isLast: true, dead: [] }),
       ]);
     }
-    await this.#copy(name, queue, async (last) => {
+    for (const dead of deadJobsOf(deleted)) {
       // A queue adopts only jobs that it has settled.
-      const first = machine.get(queue)?.next ?? 0;
-      if (last >= first) await this.#propose({ kind: 'skip', queue, ranges: [{ first, last }] });
-    });
+      await Promise.all([
+        this.#propose({ kind: 'skip', queue, ranges: rangesOf(dead.map(({ offset }) => offset)) }),
+        this.#propose({ kind: 'adopt', queue, isLast: false, dead }),
+      ]);
+    }
     const orphans = [...machine.all()].filter(
       (other) => other.name.startsWith(ARCHIVE_PREFIX) && !machine.get(other.name.slice(ARCHIVE_PREFIX.length)),
     );
@@ -97,26 +106,16 @@ export class EarlierLetters {
     const archive = machine.get(queue);
     if (archive === undefined) return;
     if (!archive.hasAdopted) {
+      const onlyArchived = (): number =>
+        [...archive.dead.from(0)].filter(({ offset }) => !machine.get(name)?.dead.has(offset)).length;
+      const known = onlyArchived();
       await scan(name, queue);
-      const letters = [...archive.dead.from(0)].filter(({ offset }) => !machine.get(name)?.dead.has(offset)).length;
+      const letters = onlyArchived() - known;
       const text = 'found dead letters of an earlier queue of this name; it may have redriven or dropped them already';
       if (letters > 0) env.logger.warn({ queue: name, letters }, text);
     }
-    if (archive.dead.size === 0) return;
-    await this.#copy(queue, name);
-    await this.#propose({ kind: 'skip', queue, ranges: [{ first: 0, last: archive.next - 1 }] });
-  }
-
-  /** @param prepare Called before each entry, with the offset of its last job. */
-  async #copy(source: string, target: string, prepare?: (last: number) => Promise<void>): Promise<void> {
-    for (let from = 0; ; ) {
-      const dead = deadJobsOf(this.#parts.machine.get(source), from);
-      const last = dead.at(-1)?.offset;
-      if (last === undefined) return;
-      await prepare?.(last);
-      await this.#propose({ kind: 'adopt', queue: target, isLast: false, dead });
-      from = last + 1;
-    }
+    for (const dead of deadJobsOf(archive)) await this.#propose({ kind: 'adopt', queue: name, isLast: false, dead });
+    for (const command of forgetFrom(archive, 0)) await this.#propose(command);
   }
 
   async #propose(command: QueueCommand): Promise<void> {
@@ -124,13 +123,25 @@ export class EarlierLetters {
   }
 }
 
-/** The next dead jobs that have a dead letter. */
-function deadJobsOf(queue: Queue | undefined, from: number): readonly Adopted[] {
-  const jobs: Adopted[] = [];
-  for (const { offset, timeMs, deliveries, share, copy } of queue?.dead.from(from) ?? []) {
-    if (copy === undefined) continue;
-    const reason = queue?.notes.get(offset)?.error ?? '';
-    if (jobs.push({ offset, timeMs, deliveries, share, copy, reason }) === JOBS_AT_ONCE) break;
+/** The dead jobs that have a dead letter, in batches for one entry each. The queue may change between two batches. */
+function* deadJobsOf(queue: Queue): Generator<readonly Adopted[]> {
+  for (let from = 0; ; ) {
+    const jobs: Adopted[] = [];
+    for (const { offset, timeMs, deliveries, share, copy } of queue.dead.from(from)) {
+      if (copy === undefined) continue;
+      const reason = queue.notes.get(offset)?.error ?? '';
+      if (jobs.push({ offset, timeMs, deliveries, share, copy, reason }) === JOBS_AT_ONCE) break;
+    }
+    if (jobs.length === 0) return;
+    from = jobs.at(-1)!.offset + 1;
+    yield jobs;
   }
-  return jobs;
+}
+
+/** The commands that remove the jobs from `first` on from an archive. Unlike `skip`, they settle no other offsets. */
+function forgetFrom({ name: queue, dead }: Queue, first: number): readonly QueueCommand[] {
+  const groups = new Set<number>();
+  for (const { copy } of dead.from(first)) if (copy !== undefined) groups.add(copy.group);
+  const ranges = [{ first, last: NUMBER_MAX }];
+  return Array.from(groups, (group) => ({ kind: 'forget', queue, group, before: NUMBER_MAX, ranges }));
 }

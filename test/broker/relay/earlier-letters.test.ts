@@ -1,10 +1,10 @@
 /** Dead letters of a queue that was deleted and created again, on simulated nodes. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { EarlierLetters } from '../../../src/broker/relay/earlier-letters.ts';
+import { EarlierLetters, type EarlierLettersParts } from '../../../src/broker/relay/earlier-letters.ts';
 import { ARCHIVE_PREFIX, encodeQueueCommand, Queues } from '../../../src/machines/index.ts';
-import type { JobList } from '../../../src/protocol/index.ts';
-import { A, acked, leaderOf, take, withQueue } from '../queues/workers.ts';
-import { THREE } from '../support/clients.ts';
+import { type JobList, LogError } from '../../../src/protocol/index.ts';
+import { A, acked, B, leaderOf, take, withQueue } from '../queues/workers.ts';
+import { append, THREE } from '../support/clients.ts';
 import { crashAll } from '../support/endings.ts';
 import type { SimCluster } from '../support/sim-cluster.ts';
 
@@ -100,4 +100,83 @@ test('an archive neither holds back retention nor lets records count as settled'
   expect(machine.keepFrom).toBeUndefined();
   open('send', 9);
   expect(machine.keepFrom).toBe(9);
+});
+
+/** A queue that starts at offset 1, so that it cannot rule out an earlier one, and whose only job is dead. */
+async function withLateQueue(): Promise<SimCluster> {
+  const cluster = await withQueue(1, { from: 'latest' });
+  await cluster.wait(append(cluster, 'mails', ['m1']));
+  await rejectNext(cluster);
+  return cluster;
+}
+
+async function rejectNext(cluster: SimCluster): Promise<void> {
+  const { taken } = await cluster.wait(take(cluster, A, { max: 1 }));
+  await cluster.wait(take(cluster, A, { settle: taken.map((range) => ({ ...range, how: 'reject' })), max: 0 }));
+  await cluster.time.advance(2_000);
+}
+
+test('a scan of the dead-letter topic does not bring back a job that the new queue has delivered itself', async () => {
+  const cluster = await withLateQueue();
+  await recreate(cluster, 'earliest');
+  expect(await work(cluster)).toEqual(['m0', 'm1']);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 0 });
+});
+
+test('the dead jobs of a queue that started late are found without a warning', async () => {
+  const cluster = await withLateQueue();
+  await recreate(cluster);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 1 });
+  expect(await work(cluster)).toEqual(['m1']);
+  expect(warningsOf(cluster)).toEqual([]);
+});
+
+/** Finds the state machine of the partition's leader, once it has an archive. */
+function spyOnMachine(): () => Queues {
+  const all = vi.spyOn(Queues.prototype, 'all');
+  onTestFinished(() => all.mockRestore());
+  const hasArchive = (machine: Queues): boolean => machine.get(`${ARCHIVE_PREFIX}send`) !== undefined;
+  return () => (all.mock.contexts as Queues[]).findLast(hasArchive)!;
+}
+
+test('to a leader of 0.3.0, an archive has not settled what the deleted queue had not', async () => {
+  const cluster = await withQueue(3, { holdMs: 60_000 });
+  const machine = spyOnMachine();
+  await cluster.wait(take(cluster, B, { max: 1 }));
+  await rejectNext(cluster);
+  await run(cluster, 'deleteQueue');
+  await cluster.time.advance(1_000);
+  // That leader takes the archive for a queue, and `retention.settled` trims up to this offset.
+  expect(machine().get(`${ARCHIVE_PREFIX}send`)?.firstUnsettled).toBe(0);
+  await run(cluster, 'createQueue', { from: 'latest' });
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 1 });
+  expect(machine().get(`${ARCHIVE_PREFIX}send`)?.firstUnsettled).toBe(0);
+});
+
+test('a queue is deleted without an archive if the disk is full', async () => {
+  const cluster = await withDeadJobs(1);
+  const archive = vi.spyOn(EarlierLetters.prototype, 'archive').mockRejectedValue(new LogError('STORAGE_FULL'));
+  onTestFinished(() => archive.mockRestore());
+  await recreate(cluster);
+  expect(JSON.stringify(cluster.node(await leaderOf(cluster)).lines)).toContain('may not find the dead letters');
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 1 });
+});
+
+test('a partition keeps the archives of the last 64 deleted queues', async () => {
+  const machine = new Queues();
+  let index = 0;
+  const propose = async (command: Uint8Array): Promise<object> => {
+    index += 1;
+    return { kind: 'appended', result: machine.apply(command, { index, appendTimeMs: 0 }) };
+  };
+  const earlier = new EarlierLetters({ machine, log: { propose } } as unknown as EarlierLettersParts);
+  const names = Array.from({ length: 66 }, (_, at) => `q${at}`);
+  const dead = [{ offset: 0, timeMs: 1, deliveries: 1, share: 0, copy: { group: 2, offset: 0 }, reason: '' }];
+  for (const queue of names) {
+    await propose(encodeQueueCommand({ kind: 'open', queue, next: 1 }));
+    await propose(encodeQueueCommand({ kind: 'adopt', queue, isLast: true, dead }));
+    await earlier.archive(machine.get(queue)!);
+    await propose(encodeQueueCommand({ kind: 'close', queue }));
+  }
+  expect([...machine.all()].map(({ name }) => name)).toEqual(names.slice(2).map((name) => ARCHIVE_PREFIX + name));
 });
