@@ -28,14 +28,17 @@ const STEER_MS = 3_000;
 const JOBS_AT_ONCE = 2_000;
 
 export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Promise<Steered> {
-  const { view, monotonicMs, change, nextTurn } = parts;
+  const { view, monotonicMs, nextTurn } = parts;
   const { offset, state, max } = wanted;
   if (offset !== undefined) {
     const is = stateOf(view(), offset);
     checkAgeFilter(wanted, state ?? is);
     const isWanted = is !== undefined && (state === undefined || state === is);
     const isChanged = max > 0 && isWanted && (await fits(parts, wanted, describe(view(), offset, is)));
-    return { records: isChanged ? await change([offset]) : 0, state: is };
+    if (!isChanged) return { records: 0, state: is };
+    // Only a search for a reason reads the dead letter.
+    const changed = wanted.reason === undefined ? parts.change([offset]) : changeIfStill(parts, is, [offset]);
+    return { records: await changed, state: is };
   }
   checkAgeFilter(wanted, state);
   const untilMs = monotonicMs() + STEER_MS;
@@ -48,15 +51,19 @@ export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Prom
       if (await fits(parts, wanted, job)) chosen.push(job.offset);
       from = job.offset + 1;
     }
-    // A job may have changed its state while dead letters were read.
-    const current = view();
-    const unchanged = chosen.filter((offset) => stateOf(current, offset) === state);
-    if (unchanged.length > 0) records += await change(unchanged);
+    records += await changeIfStill(parts, state!, chosen);
     const isAll = jobs.length < JOBS_AT_ONCE && from > (jobs.at(-1)?.offset ?? -1);
     if (isAll) return { records };
     if (records >= max || monotonicMs() >= untilMs) return { records, next: from };
     await nextTurn();
   }
+}
+
+/** A job may have changed its state while dead letters were read. @returns how many jobs were changed. */
+async function changeIfStill(parts: SteeringParts, state: JobState, offsets: readonly number[]): Promise<number> {
+  const view = parts.view();
+  const unchanged = offsets.filter((offset) => stateOf(view, offset) === state);
+  return unchanged.length === 0 ? 0 : await parts.change(unchanged);
 }
 
 type AgeFilter = Pick<SteeredJobs, 'olderThanMs' | 'newerThanMs'>;

@@ -71,3 +71,22 @@ test('a reason is found in postponed jobs, and anywhere in the long error of a d
     expect(await run(cluster, 'dropJobs', { state, reason: 'timeout' })).toMatchObject({ records });
   }
 });
+
+test.each([{ state: 'dead' }, { offset: 0 }] as const)(
+  'a job that is redriven while its dead letter is read is not dropped by %o',
+  async (which) => {
+    const queue = new Queue('send', 1, 1);
+    queue.adopt([{ offset: 0, timeMs: 1, deliveries: 1, share: 0, copy: { group: 2, offset: 0 }, reason: '' }], true);
+    const parts = {
+      view: () => ({ queue, tail: 1, nowMs: 2, nameOf: () => undefined }),
+      monotonicMs: () => 0,
+      change: async (offsets: readonly number[]) => offsets.length,
+      reasonIn: async () => {
+        expect(queue.reopen([{ first: 0, last: 0 }], queue, 2)).toBe(1);
+        return 'no address';
+      },
+      nextTurn: async () => {},
+    };
+    expect(await steerJobs(parts, { ...which, reason: 'address', from: 0, max: 1 })).toMatchObject({ records: 0 });
+  },
+);
