@@ -684,7 +684,9 @@ export class ClientAdmin implements Admin {
     await this.#run('savePositions', { group, positions }, options);
   }
 
-  setUser({ name, version, ...user }: UserSpec, options?: AdminCallOptions): Promise<UserInfo> {
+  setUser(spec: UserSpec, options?: AdminCallOptions): Promise<UserInfo> {
+    // The spread leaves out the version of a listed user that was edited in place.
+    const { name, version, ...user } = { ...spec };
     return this.#runIf(version, 'setUser', { user: name, ...user }, options);
   }
 

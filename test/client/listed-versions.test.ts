@@ -28,6 +28,14 @@ test('a copy of a listed user has no condition, while its JSON has the version',
   await expect(admin.setUser({ ...user, read: ['b'], version })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
 });
 
+test('a listed user that is edited in place has no condition', async () => {
+  const admin = await newAdmin();
+  await admin.setUser({ name: 'shop', read: ['orders'] });
+  const listed = await firstOf(admin.listUsers());
+  Reflect.deleteProperty(listed, 'tokens');
+  expect(await admin.setUser(Object.assign(listed, { name: 'shop2' }))).toMatchObject({ read: ['orders'] });
+});
+
 test('a listed issuer can be written back as it is, unless its version is named', async () => {
   const admin = await newAdmin();
   const key = generateKeyPairSync('ed25519').publicKey.export({ format: 'jwk' }) as PublicKey;
