@@ -59,3 +59,32 @@ test.runIf(hasReleased)('transactions commit beside a node of 0.3.0, and while a
   await cluster.node('n2').kill();
   await commitAll('one down');
 });
+
+test.runIf(hasReleased)('a leader of 0.3.0 continues what an upgraded one began, and hands it back', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.3.0' } });
+  await using client = await connect(cluster.servers);
+  await client.admin.createTopic({ name: 'orders' });
+  const node = cluster.node('n1');
+  const restart = async (options?: { readonly executable: string }): Promise<void> => {
+    await node.drain();
+    node.start(options);
+    await node.ready();
+  };
+  const attempt = (ref: string) => prepare(client, 'checkout', ref);
+  const [committed, rolledBack, open] = [await attempt('a'), await attempt('b'), await attempt('c')];
+  await restart();
+  await committed.commit();
+  await rolledBack.rollback();
+  const repeat = await attempt('a');
+
+  await restart({ executable: (await Released.build('0.3.0')).executable });
+  for (const prepared of [committed, repeat, open]) expect(await prepared.commit()).toBe('pending');
+  await expect(committed.rollback()).rejects.toMatchObject({ code: 'DECIDED' });
+  await expect(rolledBack.commit()).rejects.toMatchObject({ code: 'DECIDED' });
+
+  await restart();
+  await expect(open.rollback()).rejects.toMatchObject({ code: 'DECIDED' });
+  for (const ref of ['a', 'c']) expect(await (await attempt(ref)).commit()).toBe('repeated');
+  await (await attempt('b')).commit();
+  await expectOrders(client, ['a', 'b', 'c']);
+});
