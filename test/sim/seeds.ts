@@ -194,4 +194,12 @@ const EFFECTS = [
   'stream closed',
   'stream delete',
   'stream call to deposed leader',
+  'delayed record canceled',
+  'cancel too late',
+  'commit delivered',
+  'commit repeated',
+  'outbox check',
+  'time skipped',
+  'job with steps done',
+  'scheduled run done',
 ] as const;

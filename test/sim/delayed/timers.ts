@@ -6,9 +6,10 @@ import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
 import type { DelayedCall, DelayedOracle } from './delayed-oracle.ts';
 import type { Targets } from './targets.ts';
 
-const SHORT_DELAYS_MS = [0, 0, 10, 30, 30, 300, 3_000];
+/** In gaps between two calls of a burst, so that most records become due while others are being accepted. */
+const SHORT_DELAYS = [0, 0, 0, 8, 8, 8, 16, 1_000];
 const LONG_DELAYS_MS = [2 * MINUTE_MS, 3 * HOUR_MS, 30 * HOUR_MS];
-const BURST_MAX = 16;
+const BURST_MAX = 32;
 
 /** Which timers wait for minutes or hours. With `growing`, all for that topic do, so that it can be switched to streams. */
 export type LongDelays = 'none' | 'some' | 'growing';
@@ -35,25 +36,25 @@ export class Timers {
     const { world, random } = it;
     while (!world.isOver) {
       const topic = this.#targets.pickTopic(random);
-      const gapMs = random.pick([1, 3, 8]);
+      const gapMs = random.pick([1, 2, 4]);
       const calls: Promise<void>[] = [];
       for (let left = 1 + random.below(BURST_MAX); left > 0; left -= 1) {
         it.countOperation();
-        calls.push(random.chance(0.3) ? this.#cancel(topic) : this.#append(topic));
+        calls.push(random.chance(0.4) ? this.#cancel(topic) : this.#append(topic, gapMs));
         await it.sleep(random.next() * gapMs);
       }
       await Promise.all(calls);
-      await it.sleep(random.below(900));
+      await it.sleep(random.below(1_200));
     }
   }
 
-  async #append(topic: string): Promise<void> {
+  async #append(topic: string, gapMs: number): Promise<void> {
     const { random, sdk, name, process } = this.#it;
     const targets = this.#targets;
     const isLong =
       this.#longDelays !== 'none' &&
       (random.chance(0.2) || (this.#longDelays === 'growing' && topic === targets.growing));
-    const afterMs = Math.floor(random.next() * random.pick(isLong ? LONG_DELAYS_MS : SHORT_DELAYS_MS));
+    const afterMs = Math.floor(random.next() * (isLong ? random.pick(LONG_DELAYS_MS) : gapMs * random.pick(SHORT_DELAYS)));
     const at = random.chance(0.3) ? process.env.clock.nowMs() + afterMs : undefined;
     const hasKeys = random.chance(0.8);
     const partition = hasKeys ? undefined : random.below(topic === targets.growing ? targets.partitions : 1);

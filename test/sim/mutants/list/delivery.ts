@@ -1,6 +1,7 @@
 /** Mistakes that release 0.3.0 had in the delivery of delayed records and of outbox transactions. */
 import type { Mutant } from '../mutant.ts';
 
+const LEADER = 'src/broker/later/later-leader.ts';
 const OUTBOX = 'src/broker/later/outbox-leader.ts';
 
 export const DELIVERY_MUTANTS: readonly Mutant[] = [
@@ -9,9 +10,9 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     mistake: 'A late cancel marks a time bucket as read while records that are due in it are still being appended.',
     edits: [
       {
-        file: 'src/broker/later/later-leader.ts',
-        from: 'const loaded = await this.#minutes.load(minuteOf(dueMs), Number.POSITIVE_INFINITY);',
-        to: 'const loaded = await this.#minutes.load(minuteOf(dueMs), this.#closedMs);',
+        file: LEADER,
+        from: 'const loaded = await this.#minutes.load(minute, Number.POSITIVE_INFINITY);',
+        to: 'const loaded = await this.#minutes.load(minute, this.#closedMs);',
       },
     ],
   },
@@ -46,6 +47,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
         from: 'const scoped = scopedProducer(given, `later ${target}`);',
         to: 'const scoped = given;',
       },
+      { file: LEADER, from: 'first !== undefined && first.target !== target', to: 'false' },
     ],
   },
   {
