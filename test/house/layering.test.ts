@@ -99,7 +99,12 @@ const MODULES: readonly Module[] = [
       ...['env', 'metrics', 'byte-fields', 'pieces', 'sorting', 'fifo', 'due-queue', 'json', 'url'],
     ],
     packages: ['node:assert'],
-    homes: { 'permissions/tokens.ts': ['node:crypto'], 'permissions/signatures.ts': ['jose'] },
+    homes: {
+      'cluster-producers.ts': ['node:crypto'],
+      'later/outbox-verdicts.ts': ['node:crypto'],
+      'permissions/tokens.ts': ['node:crypto'],
+      'permissions/signatures.ts': ['jose'],
+    },
   },
   {
     name: 'server',
@@ -127,7 +132,8 @@ const MODULES: readonly Module[] = [
       'webhook/network.ts': ['node:dns', 'node:net', 'node:stream'],
       'webhook/sender.ts': ['node:http', 'node:net', 'node:stream', 'node:tls'],
       'webhook/signature.ts': ['node:crypto'],
-      'webhook/webhook.ts': ['node:http', 'node:net'],
+      'webhook/content.ts': ['node:http', 'node:util'],
+      'webhook/webhook.ts': ['node:net'],
       'connection/socket-node.ts': ['ws', 'node:http', 'node:tls'],
       'connection/tls-node.ts': ['node:tls'],
       // The real clock, timers, chance and checksum of Node; platform-browser.ts has those of a browser.
