@@ -304,7 +304,7 @@ export const PARTS = {
     // of a retry, for which the queue else has its own; or of a return: nobody gets the job before
     delayMs: [3, 'delay?', 4],
     reason: [5, 'text?'],
-    // of a return with a delay and the reason `waits for "A", "B"`: from feature level 10 on, only an answer ends the delay
+    // with a return whose reason is `waits for "A", "B"`: at feature level 10, only an answer ends its delay
     isUntilAnswered: [6, 'flag?', 'until_answered'],
   },
   // Gives work of a queue to a worker, and takes back what it settled.
