@@ -1,7 +1,7 @@
 /**
  * The producer ids under which the cluster itself appends: delayed records, committed outbox records, dead letters and
- * redriven jobs. A partition knows a producer by its id alone, so a client that appended under such an id would turn the
- * cluster's next records into duplicates. The ids are therefore reserved, and no secret.
+ * redriven jobs. A partition knows a producer by its id alone, so a client that appended under such an id would turn
+ * the cluster's next records into duplicates. The ids are therefore reserved, and no secret.
  */
 import { createHash } from 'node:crypto';
 import type { ProducerTuple } from '../protocol/index.ts';

@@ -489,8 +489,8 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
   /**
    * Has the catalog's leader append a command. Resolves with its outcome once it is applied here too, so that the
    * client finds the change on this node.
-   * @param ifVersion The version of the user, issuer or queue that the command replaces. If a queue has another one, the
-   *   outcome is 'changed'.
+   * @param ifVersion The version of the user, issuer or queue that the command replaces. If a queue has another one,
+   *   the outcome is 'changed'.
    * @throws LogError VERSION_CONFLICT if a user or issuer has another version
    */
   async change(

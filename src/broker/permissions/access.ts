@@ -114,7 +114,10 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
     return { user: name, token: id };
   }
 
-  /** Exchanges a token for a session. A link, which is a session of at most a minute, can be exchanged once for a longer one. */
+  /**
+   * Exchanges a token for a session. A link, which is a session of at most a minute, can be exchanged once for a longer
+   * one.
+   */
   async createSession(
     { kind, identity: { name }, token }: Principal,
     { expiresInMs = USER_SESSION_MS }: FieldsOf<'createSession'>,

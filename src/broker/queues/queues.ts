@@ -303,7 +303,9 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     await this.#close(led, name);
   }
 
-  /** Removes the state of a deleted queue. One call at a time: a second `close` could hit the next queue of its name. */
+  /**
+   * Removes the state of a deleted queue. One call at a time: a second `close` could hit the next queue of its name.
+   */
   #close(led: Led, name: string): Promise<void> {
     const running = led.closing.get(name) ?? this.#closeNow(led, name).finally(() => led.closing.delete(name));
     led.closing.set(name, running);

@@ -78,7 +78,9 @@ export interface JobPlace {
   readonly queue: string;
 }
 
-/** Where the cluster does not guarantee the wake-up, a waiting job runs again after this time to look for its answer. */
+/**
+ * Where the cluster does not guarantee the wake-up, a waiting job runs again after this time to look for its answer.
+ */
 const LOOK_AGAIN_MS = 3_600_000;
 /** How long a job of a loop stays in flight for its running steps. A worker has its own `timeoutMs`. */
 const LOOP_STEPS_MS = 600_000;

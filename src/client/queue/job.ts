@@ -31,7 +31,8 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   step<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T>;
   /**
    * Returns what `answer()` of the queue has given this job under the name. Without an answer it throws: let that error
-   * leave the handler. The job then waits without a worker, for days if necessary, and runs again when the answer comes.
+   * leave the handler. The job then waits without a worker, for days if necessary, and runs again when the answer
+   * comes.
    */
   waitFor<T = unknown>(name: string): Promise<T>;
   /** It is done. Resolves when no worker gets it again. @throws LogError NOT_HELD when another worker has it. */
