@@ -1,4 +1,4 @@
-/** Finds the committed records of a schedule in the logs. Their producer epoch is the time of their run in seconds. */
+/** Finds the committed records of a schedule in the logs. Their producer epoch is their run's time in seconds. */
 import type { LoggedRecords } from '../invariants/logged-records.ts';
 import type { Invariant } from '../invariants/view.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Processes share two schedules. They die, stall and start again with other options, handlers throw and hang, and the
- * topic of the records gets more partitions. After the faults, the runs that are owed have to happen, and the next ones.
+ * topic of the records gets more partitions. After the faults, the owed runs have to happen, and the next ones.
  */
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
