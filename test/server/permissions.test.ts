@@ -250,8 +250,8 @@ test('a worker finds its queue without the right to create it', async () => {
 });
 
 describe.each(Object.entries(OPERATIONS) as [OperationName, OperationRow][])('%s', (name, { permission, fields }) => {
-  // Its list has the streams that the caller may read.
-  const named = name === 'listStreams' ? { ...fields, stream: 'text' as const } : fields;
+  // These name no stream, and reach only the streams on which the caller has the permission.
+  const named = name === 'listStreams' || name === 'cancelLater' ? { ...fields, stream: 'text' as const } : fields;
   test.each(Object.keys(USERS))('by a user with the right: %s', async (user) => {
     const body = { kind: 'operation', name, fields: fieldsOf(name), isLegacy: false } as const;
     expectAnswer(permission, user, await overHttp(name, user), named);
