@@ -124,7 +124,9 @@ export class Mover {
   }
 
   async #copy(records: readonly DecodedRecord[]): Promise<void> {
-    const { env, isUsed, hasMoved, isDeleted, append, onDropped } = this.#parts;
+    const { env, isUsed, hasMoved, isDeleted, nearMinute, append, onDropped } = this.#parts;
+    // A batch that fell due meanwhile may be revised, and a copy of the original would replace the revision.
+    this.#near = Math.max(this.#near, nearMinute());
     const needed: DecodedRecord[] = [];
     let dropped = 0;
     for (const record of records) {
