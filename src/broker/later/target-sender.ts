@@ -164,7 +164,6 @@ export class TargetSender {
     this.#work = this.#sendAll()
       .then(
         () => {
-          this.#refused = undefined;
           this.#trouble = undefined;
           this.#oldestMs = undefined;
           this.#retryMs = RETRY_MS_MIN;
@@ -200,15 +199,15 @@ export class TargetSender {
     const target = this.#target;
     const { lot, epoch, sequence } = machine.way(target);
     const refused = this.#refused;
-    if (lot === undefined) {
-      if (refused === undefined) return 0;
+    if (refused !== undefined) {
       if (isDropped) {
         this.#refused = undefined;
+        if (lot !== undefined) await this.#propose({ kind: 'recall', target, epoch: epoch + 1 });
         await this.#dropRefused(refused, 'an operator dropped delayed records that their topic refuses');
       }
       return droppedBy(refused);
     }
-    if (this.#trouble?.needsOperator !== true) return 0;
+    if (lot === undefined || this.#trouble?.needsOperator !== true) return 0;
     if (isDropped) await this.#propose({ kind: 'relayed', target, epoch, sequence });
     await this.#propose({ kind: 'recall', target, epoch: epoch + 1 });
     return lot.records;
@@ -217,6 +216,7 @@ export class TargetSender {
   async #sendAll(): Promise<void> {
     const { machine, minutes, catalog, isEnded, readyMs, batchBytesMax } = this.#parts;
     const target = this.#target;
+    this.#refused = undefined;
     while (!isEnded()) {
       if (catalog().isDeleted(target)) return await this.#drop();
       for (const minute of this.#revised) {
@@ -279,7 +279,6 @@ export class TargetSender {
     const missing = places.filter((_, at) => held[at] === undefined);
     const read = new Map((await minutes.read(missing)).map(({ place, batch }) => [place, batch]));
     const known = items.map((item, at): Waiting => ({ ...item, batch: held[at] ?? read.get(item.place)! }));
-    this.#refused = undefined;
     if (await this.#reroute(known, rewinds)) return;
     const { dueMs, id } = items.at(-1)!;
     const last = { dueMs, id };
@@ -312,7 +311,7 @@ export class TargetSender {
 
   /** @param known What is in the lot, which nobody has sent yet. Undefined: it has to be read, and may have arrived. */
   async #deliver(way: Way, known: readonly Waiting[] | undefined): Promise<void> {
-    const { env, groupId, minutes, deliveries, append, onSent } = this.#parts;
+    const { env, groupId, minutes, deliveries, catalog, append, onSent } = this.#parts;
     const target = this.#target;
     const { epoch, sequence, sinceMs } = way;
     const lot = way.lot!;
@@ -326,16 +325,18 @@ export class TargetSender {
     this.#oldestMs = waiting[0]!.dueMs;
     const { partition } = topic.partitions.find((placed) => placed.groupId === target)!;
     const producer = { id: clusterProducerId(groupId), epoch, sequence };
-    // Otherwise the target refuses records outside their stream, of which this node may not know yet.
-    const isAnywhere = waiting.some(
-      (one) => hasStrayKeys(topic, one) && !(followsKeys(topic, one) && this.#mayMove(one)),
-    );
+    const isFirst = known !== undefined;
+    // Without `isAnywhere` the target refuses records outside their stream, of which this node may not know yet.
+    // A leader of 0.3.0 always sets it, and its request may still arrive, so such a lot must not be refused and moved.
+    const isAnywhere =
+      (!isFirst && catalog().level < ROUTING_LEVEL) ||
+      waiting.some((one) => hasStrayKeys(topic, one) && !(followsKeys(topic, one) && this.#mayMove(one)));
     const where = { topic: { id: topic.id }, partition, isAnywhere, redirect: false } as const;
     try {
       await append({ ...where, batch: joined(waiting), producer, timeoutMs: APPEND_MS });
     } catch (error) {
       if (!LogError.is(error)) throw error;
-      return await this.#onRefusal(error, { way, waiting, name: topic.name, isFirst: known !== undefined });
+      return await this.#onRefusal(error, { way, waiting, name: topic.name, isFirst });
     }
     this.#singly = Math.max(0, this.#singly - 1);
     await this.#propose({ kind: 'relayed', target, epoch, sequence });
@@ -351,11 +352,14 @@ export class TargetSender {
     // A target checks producers before streams, so a lot that is refused for its streams did not arrive earlier either.
     const isForStreams = details.records !== undefined;
     const isForgotten = FORGOTTEN.includes(code);
-    if (!isForStreams && !(isFirst && error.outcome === 'none')) {
+    const isOnlyRequest = isFirst && error.outcome === 'none';
+    // The target may have room again when an earlier request arrives, so the lot keeps its epoch and sequence.
+    if (code === 'STREAMS_FULL' && !isOnlyRequest) throw this.#offerDrop(error, waiting, name);
+    if (!isForStreams && !isOnlyRequest) {
       if (isForgotten) throw undecided(records, name, 'does not know any more what it got');
       throw FINAL.includes(code) ? undecided(records, name, `refuses them now (${error.message})`) : error;
     }
-    // A new epoch fences late requests with the aborted lot.
+    // Late requests with the aborted lot are refused for the same reason, and fenced once the new epoch has appended.
     const epoch = isForStreams || isForgotten ? Math.max(way.epoch, details.epoch ?? 0) + 1 : way.epoch;
     await this.#propose({ kind: 'recall', target, epoch });
     if (isForgotten) return;
@@ -371,9 +375,14 @@ export class TargetSender {
       return;
     }
     if (!FINAL.includes(code) && code !== 'STREAMS_FULL') throw error;
+    throw this.#offerDrop(error, waiting, name);
+  }
+
+  /** Remembers the refused records for `later resolve --drop`. @returns the error, with that advice. */
+  #offerDrop(error: LogError, waiting: readonly Waiting[], name: string): LogError {
     this.#refused = withoutRefused(waiting, error);
     const advice = `To drop the refused records, run \`logdrive later resolve ${name} --drop\`.`;
-    throw new LogError(code, `${error.message} ${advice}`, { cause: error });
+    return new LogError(error.code, `${error.message} ${advice}`, { cause: error });
   }
 
   async #dropRefused(revisions: readonly Revision[], message: string): Promise<void> {

@@ -1,9 +1,9 @@
 /** Due batches that are moved, refused or dead, while leaders fail at each step. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Accepted } from '../../../src/broker/later/later-leader.ts';
 import { minuteOf } from '../../../src/machines/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
-import { encodeRecordBatch, partitionOfKey } from '../../../src/protocol/index.ts';
+import { encodeRecordBatch, LogError, partitionOfKey } from '../../../src/protocol/index.ts';
 import { type Fate, LaterLogs, type Step } from './support/later-logs.ts';
 
 const KEYS = ['ann', 'bob', 'cem', 'dee', 'eve', 'fay'];
@@ -123,6 +123,57 @@ test('a batch that its target refuses for good is named, and is the only one tha
   logs.elect();
   await logs.time.advance(2_000);
   expect([[...logs.valuesOf(1)].sort(), logs.dropped, logs.leader.stopped]).toEqual([['a', 'b'], 1, 0]);
+});
+
+describe('while the request of an earlier leader is still on its way', () => {
+  const streamsFull = (): LogError => new LogError('STREAMS_FULL', undefined, { details: { records: '0' } });
+
+  /** The leader's append of a committed batch is delayed in the network. */
+  async function withLateAppend(values: readonly string[]): Promise<LaterLogs> {
+    const logs = await started();
+    logs.fateOf = (step) => (step === 'append' ? 'late' : 'done');
+    await settled(logs, logs.leader.commit([{ target: 1, batch: batchOf(values) }], []));
+    logs.fateOf = () => 'done';
+    return logs;
+  }
+
+  test('records that were refused for lack of memory arrive once', async () => {
+    const logs = await withLateAppend(['ann', 'bob']);
+    logs.targets.get(1)!.refusalOf = streamsFull;
+    logs.elect();
+    await logs.time.advance(2_000);
+    logs.targets.get(1)!.refusalOf = undefined;
+    await logs.arriveLate();
+    await logs.time.advance(12_000);
+    expect(logs.valuesOf(1)).toEqual(['ann', 'bob']);
+  });
+
+  test('an operator can drop those that are refused, and the others arrive', async () => {
+    const logs = await withLateAppend(['ann', 'bob']);
+    logs.targets.get(1)!.refusalOf = ({ batch }) => (Buffer.from(batch).includes('ann') ? streamsFull() : undefined);
+    logs.elect();
+    await logs.time.advance(2_000);
+    expect(await settled(logs, logs.leader.resolve([1], false))).toBe(1);
+    expect(await settled(logs, logs.leader.resolve([1], true))).toBe(1);
+    await logs.time.advance(2_000);
+    await logs.arriveLate();
+    expect([logs.valuesOf(1), logs.dropped, logs.leader.stopped]).toEqual([['bob'], 1, 0]);
+  });
+
+  test('records that a leader of 0.3.0 has sent are not moved', async () => {
+    const away = KEYS.filter((key) => partitionOfKey(Buffer.from(key), 4) !== 0);
+    const logs = await withLateAppend(away);
+    vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(9);
+    const targets = logs.grow(4);
+    const misplaced = new LogError('INVALID', undefined, { details: { records: '0' } });
+    logs.targets.get(1)!.refusalOf = ({ isAnywhere }) => (isAnywhere === true ? undefined : misplaced);
+    logs.elect();
+    await logs.time.advance(3_000);
+    // Version 0.3.0 always sends `isAnywhere`.
+    logs.targets.get(1)!.refusalOf = undefined;
+    await logs.arriveLate();
+    expect(targets.flatMap((target) => logs.valuesOf(target)).sort()).toEqual(away);
+  });
 });
 
 test('a cancellation that is too late hides no record that is still on its way to the log', async () => {

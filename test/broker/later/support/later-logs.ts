@@ -42,6 +42,8 @@ interface Target {
   isFull: boolean;
   /** It refuses batches with more bytes, as a node of 0.3.0 with a lowered limit does. */
   bytesMax?: number;
+  /** Why its streams refuse a batch that is not a duplicate. */
+  refusalOf?: ((request: AppendRequest) => LogError | undefined) | undefined;
 }
 
 export class LaterLogs {
@@ -250,7 +252,8 @@ export class LaterLogs {
     return appended(offset, this.#next(), undefined, this.#appendTimeMs);
   }
 
-  #arrive({ topic, partition, batch, producer }: AppendRequest): void {
+  #arrive(request: AppendRequest): void {
+    const { topic, partition, batch, producer } = request;
     const placed = this.catalog.topicById((topic as { id: number }).id);
     if (placed === undefined) throw new LogError('TOPIC_NOT_FOUND');
     const target = this.targets.get(placed.partitions[partition]!.groupId)!;
@@ -264,6 +267,8 @@ export class LaterLogs {
     }
     if (verdict.kind === 'gap') throw new LogError('SEQUENCE_GAP');
     if (verdict.kind === 'fenced') throw new LogError('PRODUCER_FENCED', undefined, { details: verdict });
+    const refusal = target.refusalOf?.(request);
+    if (refusal !== undefined) throw refusal;
     const header = {
       kind: 'batch',
       flags: 0,
