@@ -301,7 +301,8 @@ class Simulation {
       paceMs,
       hasLeases: this.#plan.features.includes('leases'),
       // Workloads need every record of their own topics and of the internal ones.
-      mayTrim: (group) => this.#workloads.length === 0 && !KEPT_TOPICS.some((name) => this.#groupsOf(name).includes(group)),
+      mayTrim: (group) =>
+        this.#workloads.length === 0 && !KEPT_TOPICS.some((name) => this.#groupsOf(name).includes(group)),
       mayVoteOut: () => !this.#cluster.node(this.#harm.unlucky).faults.mayLackData,
     });
   }

@@ -11,7 +11,7 @@ const SHORT_DELAYS = [0, 0, 0, 8, 8, 8, 16, 1_000];
 const LONG_DELAYS_MS = [2 * MINUTE_MS, 3 * HOUR_MS, 30 * HOUR_MS];
 const BURST_MAX = 32;
 
-/** Which timers wait for minutes or hours. With `growing`, all for that topic do, so that it can be switched to streams. */
+/** Which timers wait for long. With `growing`, all for that topic do, so that it can be switched to streams. */
 export type LongDelays = 'none' | 'some' | 'growing';
 
 export class Timers {
@@ -54,7 +54,9 @@ export class Timers {
     const isLong =
       this.#longDelays !== 'none' &&
       (random.chance(0.2) || (this.#longDelays === 'growing' && topic === targets.growing));
-    const afterMs = Math.floor(random.next() * (isLong ? random.pick(LONG_DELAYS_MS) : gapMs * random.pick(SHORT_DELAYS)));
+    const afterMs = Math.floor(
+      random.next() * (isLong ? random.pick(LONG_DELAYS_MS) : gapMs * random.pick(SHORT_DELAYS)),
+    );
     const at = random.chance(0.3) ? process.env.clock.nowMs() + afterMs : undefined;
     const hasKeys = random.chance(0.8);
     const partition = hasKeys ? undefined : random.below(topic === targets.growing ? targets.partitions : 1);

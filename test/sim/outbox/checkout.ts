@@ -1,6 +1,6 @@
 /**
- * An application with an outbox. It commits, rolls back, stalls or gives up in the middle, and tries a transaction again
- * with the same `ref`, also while another process does. Its checks throw and hang until the faults end.
+ * An application with an outbox. It commits, rolls back, stalls or gives up in the middle, and tries a transaction
+ * again with the same `ref`, also while another process does. Its checks throw and hang until the faults end.
  */
 import type { Outbox, Prepared } from '../../../src/client/outbox.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';

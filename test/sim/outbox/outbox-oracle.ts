@@ -135,7 +135,9 @@ export class OutboxOracle {
     }
   }
 
-  /** Counted from the start of the run, because a node follows skipped time only when it hears of it from the others. */
+  /**
+   * Counted from the start of the run, because a node follows skipped time only when it hears of it from the others.
+   */
   get #isWithinADay(): boolean {
     return this.#scheduler.skippedMs < REMEMBERED_MS;
   }

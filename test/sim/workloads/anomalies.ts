@@ -18,7 +18,8 @@ export class Anomalies {
   /** @throws Violation with the first anomaly of each kind. */
   check(): void {
     const lines = [...this.#found].map(
-      ([kind, { first, count }]) => `${kind} in ${this.#workload}: ${first}${count > 1 ? ` (and ${count - 1} more)` : ''}`,
+      ([kind, { first, count }]) =>
+        `${kind} in ${this.#workload}: ${first}${count > 1 ? ` (and ${count - 1} more)` : ''}`,
     );
     if (lines.length > 0) throw new Violation(`what clients saw breaks promises:\n${lines.join('\n')}`);
   }

@@ -44,8 +44,8 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/broker/later/sequences.ts',
-        from: 'const scoped = scopedProducer(given, `later ${target}`);',
-        to: 'const scoped = given;',
+        from: 'if (isKnown(log, scoped)) return scoped;',
+        to: 'return given;',
       },
       { file: LEADER, from: 'first !== undefined && first.target !== target', to: 'false' },
     ],
@@ -69,6 +69,8 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
   {
     id: 'commit-not-awaited',
     mistake: 'The commit of an outbox resolves before its records are in their topics.',
-    edits: [{ file: OUTBOX, from: 'this.#track(name, delivery);', to: "this.#track(name, Promise.resolve('delivered'));" }],
+    edits: [
+      { file: OUTBOX, from: 'this.#track(name, delivery);', to: "this.#track(name, Promise.resolve('delivered'));" },
+    ],
   },
 ];

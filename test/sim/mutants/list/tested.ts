@@ -42,8 +42,8 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     edits: [
       {
         file: ROUTE_SENDER,
-        from: 'const producer = { id: this.#producerId(state), epoch, sequence };',
-        to: 'const producer = { id: this.#producerId(state), epoch: env.clock.nowMs() % 2 ** 31, sequence: 0 };',
+        from: 'const producer = { id: clusterProducerId(this.#parts.groupId, state.id), epoch, sequence };',
+        to: 'const producer = { id: clusterProducerId(this.#parts.groupId, state.id), epoch: env.clock.nowMs() % 2 ** 31, sequence: 0 };',
       },
     ],
   },
