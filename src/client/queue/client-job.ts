@@ -155,10 +155,18 @@ export class ClientJob<V, K> implements Job<V, K> {
     } catch (error) {
       if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });
-        this.#defer(attempt, () => this.end(outcome()));
+        this.#defer(attempt, () => (attempt.isIdle ? this.end(outcome()) : this.#endUnfinished()));
       }
       throw error;
     }
+  }
+
+  /** A job does not wait for an answer while the step that asks for it may be unfinished. */
+  #endUnfinished(): Promise<void> | undefined {
+    if (this.signal.aborted) return this.interrupt();
+    const error = new LogError('TIMEOUT', `The steps took longer than ${LOOP_STEPS_MS} ms.`);
+    this.abort(error);
+    return this.end({ kind: 'failed', error });
   }
 
   /** Undefined: the job has used neither steps nor answers. */
@@ -178,8 +186,9 @@ export class ClientJob<V, K> implements Job<V, K> {
     if (outcome.kind === 'failed') return this.#holder.settle(this.#held, settlementOfFailure(outcome.error));
     const reason = waitingReasonOf(outcome.names);
     this.abort(new LogError('NOT_HELD', `The job ${reason}: this attempt is over.`));
-    // The cluster learns the names from the reason, so it must get all of it.
-    const isUntilAnswered = reason.length <= REASON_CHARS_MAX;
+    // The cluster needs the whole reason for the names. It finds answers by the job's offset, not by an origin header.
+    const hasOwnId = this.id === `${this.#place.topicId}-${this.partition}-${this.offset}`;
+    const isUntilAnswered = hasOwnId && reason.length <= REASON_CHARS_MAX;
     return this.#holder.settle(this.#held, { how: 'return', delayMs: LOOK_AGAIN_MS, reason, isUntilAnswered });
   }
 

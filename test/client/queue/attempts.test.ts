@@ -216,6 +216,34 @@ describe('waitFor()', () => {
     expect(await jobs('postponed')).toMatchObject([{ error: 'waits for "approval"' }]);
   });
 
+  test('in a loop does not wait if drain() interrupts the step that asks', async () => {
+    const { broker, client, jobs } = await scene();
+    const worker = broker.client();
+    for await (const job of worker.topic('orders', utf8).queue('ship').jobs()) {
+      await new Promise((begun) => void job.step('ask', () => new Promise(() => begun(true))));
+      await expect(job.waitFor('approval')).rejects.toMatchObject({ code: 'NOT_HELD' });
+      await worker.drain({ timeoutMs: 1 });
+    }
+    expect(await jobs('postponed')).toEqual([]);
+    for await (const job of client.topic('orders', utf8).queue('ship').jobs()) {
+      await job.ack();
+      break;
+    }
+  });
+
+  test('finds the answer within an hour if the job has the id of its origin', async () => {
+    const { broker, client, work, queue, id, waitsFor } = await scene();
+    const answers: unknown[] = [];
+    await client.topic('orders', utf8).append({ value: 'copy', headers: { 'logdrive-origin': id } });
+    work(async (job) =>
+      job.value === 'copy' ? answers.push(await job.waitFor('approval')) : job.reject('no address'),
+    );
+    await waitsFor('"approval"');
+    await queue.answer(id, 'approval', true);
+    await broker.advance(DAY_MS / 24);
+    await eventually(() => answers.length === 1, { what: 'the job continues' });
+  });
+
   test('keeps steps and answers for months without running the job, and only while the job exists', async () => {
     // More jobs than the search for idle streams has in one page.
     const { broker, client, work, queue, id, jobs } = await scene({}, 120);
