@@ -613,9 +613,11 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
         const begin = (): void => this.#begin(led, topic, partition, queue.name);
         const open = { kind: 'open', queue: queue.name, next: firstOf(queue, partition, led.log) } as const;
         if (!this.#isNew()) this.#propose(led, open, begin);
-        // Its dead letters are in the backup.
-        else if (queue.firstOffsets !== undefined) this.#propose(led, open, () => this.#adoptSoon(led, queue.name));
-        else {
+        else if (queue.firstOffsets !== undefined) {
+          // Its dead letters are in the backup, so it needs no new archive.
+          for (const command of led.earlier.forgetDelivered(queue.name, open.next)) this.#propose(led, command);
+          this.#propose(led, open, () => this.#adoptSoon(led, queue.name));
+        } else {
           // In one entry: the letters of an earlier queue of this name are not its own until a redrive asks for them.
           for (const command of led.earlier.beforeOpen(queue.name, open.next)) this.#propose(led, command);
           this.#propose(led, open);

@@ -51,9 +51,15 @@ export class EarlierLetters {
   /** The commands that precede the opening of a queue whose first job is at `start`. */
   beforeOpen(name: string, start: number): readonly QueueCommand[] {
     const queue = ARCHIVE_PREFIX + name;
+    const needsArchive = start > 0 && this.#parts.machine.get(queue) === undefined;
+    return needsArchive ? [{ kind: 'open', queue, next: start }] : this.forgetDelivered(name, start);
+  }
+
+  /** A new queue delivers the jobs from `start` on anyway. A redrive would run them again after they have succeeded. */
+  forgetDelivered(name: string, start: number): readonly QueueCommand[] {
+    const queue = ARCHIVE_PREFIX + name;
     const archive = this.#parts.machine.get(queue);
-    if (archive === undefined) return start === 0 ? [] : [{ kind: 'open', queue, next: start }];
-    // The new queue delivers these jobs anyway. A redrive would run them again after they have succeeded.
+    if (archive === undefined) return [];
     const forget = forgetFrom(archive, start);
     const mayFindThemAgain = !archive.hasAdopted && (forget.length > 0 || start < archive.next);
     return mayFindThemAgain ? [...forget, { kind: 'adopt', queue, isLast: true, dead: [] }] : forget;

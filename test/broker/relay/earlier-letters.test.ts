@@ -63,6 +63,15 @@ test('a redrive does not repeat a job that the new queue has delivered itself', 
   expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 0 });
 });
 
+test('a redrive does not repeat a job that a queue with firstOffsets has delivered itself', async () => {
+  const cluster = await withDeadJobs(2);
+  await run(cluster, 'deleteQueue');
+  await run(cluster, 'createQueue', { firstOffsets: [1] });
+  expect(await work(cluster)).toEqual(['m1']);
+  await run(cluster, 'redriveQueue');
+  expect(await work(cluster)).toEqual(['m0']);
+});
+
 test('all are kept when the leader crashes during the deletion', async () => {
   const cluster = await withDeadJobs(2_500);
   const leader = await leaderOf(cluster);
