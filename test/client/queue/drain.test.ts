@@ -1,15 +1,40 @@
 /** The ways in which programs call drain() while they have jobs. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
-import { type Client, utf8 } from '../../../src/client/index.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
 
 shareBroker();
 
-const SLOW = { timeout: 60_000 };
 /** Longer than drain() waits for an abandoned job. */
 const LONG_JOB_MS = 9_000;
+
+/** @returns a function that fires, ahead of time, the pending timers of clients whose delay is at most `ms`. */
+function watchTimers(): (ms: number) => Promise<void> {
+  const { after } = nodePlatform.timers;
+  const pending = new Map<() => void, number>();
+  const spy = vi.spyOn(nodePlatform.timers, 'after').mockImplementation((delayMs, fn) => {
+    const cancel = (): void => {
+      pending.delete(fire);
+      timer.cancel();
+    };
+    const fire = (): void => {
+      cancel();
+      fn();
+    };
+    const timer = after(delayMs, fire);
+    pending.set(fire, delayMs);
+    return { cancel };
+  });
+  onTestFinished(() => spy.mockRestore());
+  const { admin } = connect();
+  const roundTrip = (): Promise<unknown> => admin.ensureTopic({ name: 'round-trip' });
+  return async (ms) => {
+    await roundTrip();
+    for (const [fire, delayMs] of [...pending]) if (delayMs <= ms && pending.has(fire)) fire();
+    await roundTrip();
+  };
+}
 
 async function queueOf(topic: string) {
   const client = connect();
@@ -24,21 +49,23 @@ async function countsOf(admin: Client['admin'], topic: string): Promise<object> 
   return { held, waiting };
 }
 
-test('after a break, it hands back the job that nobody settles', SLOW, async () => {
+test('after a break, it hands back the job that nobody settles', async () => {
+  const elapse = watchTimers();
   const { client, queue } = await queueOf('break');
   for await (const _ of queue.jobs()) break;
-  await client.drain();
+  await Promise.all([client.drain(), elapse(LONG_JOB_MS)]);
   expect(await countsOf(connect().admin, 'break')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('after a break, it waits for jobs that run in the background', SLOW, async () => {
+test('after a break, it waits for jobs that run in the background', async () => {
+  const elapse = watchTimers();
   const { client, queue } = await queueOf('background');
   await client.topic('background', utf8).append({ value: 'pen' });
-  const running: Promise<void>[] = [];
-  for await (const job of queue.jobs()) {
-    if (running.push(sleep(LONG_JOB_MS).then(() => job.ack())) === 2) break;
-  }
-  await Promise.all([client.drain(), ...running]);
+  const running: { ack(): Promise<void> }[] = [];
+  for await (const job of queue.jobs()) if (running.push(job) === 2) break;
+  const drained = client.drain();
+  await elapse(LONG_JOB_MS);
+  await Promise.all([drained, ...running.map((job) => job.ack())]);
   expect(await countsOf(connect().admin, 'background')).toEqual({ held: 0, waiting: 0 });
 });
 
@@ -51,12 +78,13 @@ test('awaited inside the loop, it ends after timeoutMs', async () => {
   expect(await countsOf(connect().admin, 'inside')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('it waits for a job that the loop is working on', SLOW, async () => {
+test('it waits for a job that the loop is working on', async () => {
+  const elapse = watchTimers();
   const { client, queue } = await queueOf('working');
   let drained: Promise<void> | undefined;
   for await (const job of queue.jobs()) {
     drained = client.drain();
-    await sleep(2 * LONG_JOB_MS);
+    await elapse(2 * LONG_JOB_MS);
     await job.ack();
   }
   await drained;
