@@ -144,14 +144,14 @@ export class Runner {
   async #append(given: ScheduledRecord, known: Stored, dueMs: number): Promise<Outcome> {
     let current = known;
     try {
-      const record = encodeScheduled(this.#host, given);
+      const batch = encodeScheduled(this.#host, given);
       const topic = await this.#host.directory.refresh(given.topic);
       const { clusterId } = this.#host.pool;
       const target = targetOf(known.state.target, { dueMs, clusterId }, topic, given.key ?? this.#task.name);
       const stored = await this.#store.write(known, { ...begun(known.state, dueMs), target });
       if (stored === undefined) return 'continue';
       current = stored;
-      await appendOnce(this.#host, record, stored.state.id, target);
+      await appendOnce(this.#host, batch, stored.state.id, target);
     } catch (caught) {
       const error = asLogError(caught);
       // Only the version whose target was refused may be replaced.

@@ -4,14 +4,7 @@
  */
 import { encodeRecordBatch, isBytes, LogError, partitionOfKey, type TopicInfo } from '../../protocol/index.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
-import {
-  checkRecordBytes,
-  encodeHeaders,
-  type NewRecord,
-  newScratch,
-  type RecordScratch,
-  typeNameOf,
-} from '../records/record.ts';
+import { encodeHeaders, type NewRecord, newScratch, typeNameOf } from '../records/record.ts';
 import type { Target } from './state.ts';
 
 /** What is appended to a topic at each run. */
@@ -24,8 +17,11 @@ export interface ScheduledRecord {
 
 const TEXT = new TextEncoder();
 
-/** @throws LogError INVALID, TOO_LARGE */
-export function encodeScheduled({ platform, pool }: SenderHost, given: ScheduledRecord): RecordScratch {
+/**
+ * Returns the batch of a run. Only the limit of a batch applies, because version 0.3.0 appended all that fits one.
+ * @throws LogError INVALID, TOO_LARGE
+ */
+export function encodeScheduled({ platform, pool }: SenderHost, given: ScheduledRecord): Uint8Array {
   const { key, value, headers } = given;
   if (typeof value !== 'string' && !isBytes(value)) {
     const what = `The value of a scheduled record is a string or a Uint8Array, not ${typeNameOf(value)}.`;
@@ -36,8 +32,12 @@ export function encodeScheduled({ platform, pool }: SenderHost, given: Scheduled
   record.key = key === undefined || key === null ? undefined : TEXT.encode(key);
   record.headers = encodeHeaders(headers ?? []);
   record.timestampMs = platform.clock.nowMs();
-  checkRecordBytes(record, pool.limits?.recordBytesMax ?? Number.POSITIVE_INFINITY);
-  return record;
+  const batch = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: platform.crc32c });
+  const limitBytes = pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
+  if (batch.length <= limitBytes) return batch;
+  throw new LogError('TOO_LARGE', `A scheduled record takes ${batch.length} bytes; the limit is ${limitBytes}.`, {
+    details: { limitBytes, actualBytes: batch.length },
+  });
 }
 
 /** The partition for a run: the stored one, unless that is of another run, another topic or a deleted topic. */
@@ -65,11 +65,10 @@ export function isMisplaced(error: LogError): boolean {
 /** Two runs are never due in the same second, so each has an epoch of its own. */
 export async function appendOnce(
   host: SenderHost,
-  record: RecordScratch,
+  bytes: Uint8Array,
   producerId: string,
   { dueMs, topic, topicId, partition }: Target,
 ): Promise<void> {
-  const bytes = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: host.platform.crc32c });
   const producer = { producerId, epoch: Math.floor(dueMs / 1_000) };
   const sender = new PartitionSender(host, { topic, topicId, partition }, producer, 1, () => undefined);
   try {

@@ -205,6 +205,12 @@ describe('a record', () => {
   });
 });
 
+test('a record above limits.recordBytesMax is appended if it fits a batch, as in version 0.3.0', async () => {
+  await client.schedule('s', HOURLY, { ...RECORD, value: new Uint8Array(1_100_000) });
+  await broker.advance(HOUR_MS);
+  expect([await tails(), failures]).toEqual([[1], []]);
+});
+
 describe('schedule() refuses', () => {
   test.each([
     ['an object as value', HOURLY, { ...RECORD, value: {} }, 'INVALID'],
