@@ -39,7 +39,7 @@ export async function runOperation(
 }
 
 /** If-Match and If-None-Match become the `ifVersion` of an operation that has one. */
-function runIfConditionsHold(
+async function runIfConditionsHold(
   broker: BrokerApi,
   name: OperationName,
   request: HttpRequest,
@@ -60,7 +60,12 @@ function runIfConditionsHold(
     return whileConditionsHold(broker, row.permission as StreamRight, { topic, stream }, conditions, run);
   }
   if (Object.hasOwn(row.fields, 'ifVersion')) return run(versionIn(headers));
-  expectNoVersion(method, headers);
+  if (name === 'deleteUser' || name === 'deleteIssuer') {
+    // These operations have no ifVersion, so the version is compared just before them.
+    const { versions = {} } = await broker.run(name === 'deleteUser' ? 'listUsers' : 'listIssuers', {}, signal);
+    const version = new Map(Object.entries(versions)).get(params.user ?? params.issuer!);
+    if (version !== undefined) conditions.expect((tag) => tag === version);
+  } else expectNoVersion(method, headers);
   return run(undefined);
 }
 
