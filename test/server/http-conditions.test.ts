@@ -157,6 +157,38 @@ describe('a producer of a stream', () => {
     }
   });
 
+  test('is refused for a gap after a deletion, also where the deleted stream would have continued', async () => {
+    const at = newStream();
+    for (const sequence of [0, 1]) await send(`POST ${at}`, producer(sequence), 'old');
+    await send(`DELETE ${at}`);
+    for (const expected of [0, 1]) {
+      expect((await send(`POST ${at}`, producer(2), '2')).json).toMatchObject({ code: 'SEQUENCE_GAP', expected });
+      await send(`POST ${at}`, producer(expected), `${expected}`);
+    }
+    await send(`POST ${at}`, producer(2), '2');
+    expect(await valuesIn(at)).toEqual(['0', '1', '2']);
+  });
+
+  test('loses and repeats nothing if its requests to a recreated stream overlap', async () => {
+    const at = newStream();
+    const values = ['0', '1', '2', '3'];
+    for (const sequence of [0, 1]) await send(`POST ${at}`, producer(sequence), 'old');
+    await send(`DELETE ${at}`);
+    const request = (value: string) => send(`POST ${at}`, producer(Number(value)), value);
+    await Promise.all([...values, ...values].map(request));
+    for (const value of values) expect((await request(value)).status).toBe(200);
+    expect(await valuesIn(at)).toEqual(values);
+  });
+
+  test('starts at 0 again after retention has removed the whole stream', async () => {
+    await call('POST /v1/topics', { name: 'brief', streams: true });
+    const at = '/v1/topics/brief/streams/chat';
+    for (const sequence of [0, 1, 2]) await send(`POST ${at}`, producer(sequence), 'old');
+    expect((await call('POST /v1/topics/brief/trim', { partition: 0, before: 3 })).status).toBe(200);
+    for (const sequence of [0, 1, 2, 3]) await send(`POST ${at}`, producer(sequence), `${sequence}`);
+    expect(await valuesIn(at)).toEqual(['0', '1', '2', '3']);
+  });
+
   test('goes on after a trim, and its trimmed records are not appended again', async () => {
     const at = newStream();
     await send(`POST ${at}`, producer(0), 'a');
@@ -203,6 +235,14 @@ test('a user is replaced only if the condition holds', async () => {
   expect([await put({ 'if-none-match': '*' }, 'a'), await put({ 'if-none-match': '*' }, 'b')]).toEqual([200, 412]);
   const { alice } = (await send('GET /v1/access/users')).json.versions as Record<string, string>;
   expect([await put(ifMatch(alice), 'c'), await put(ifMatch(alice), 'd')]).toEqual([200, 412]);
+});
+
+test('a user is deleted only if the condition holds', async () => {
+  const at = '/v1/access/users/bob';
+  await send(`PUT ${at}`, {}, { read: ['a'] });
+  const { bob } = (await send('GET /v1/access/users')).json.versions as Record<string, string>;
+  expect(await statusOf(`DELETE ${at}`, ifMatch('outdated'))).toBe(412);
+  for (const status of [204, 404]) expect(await statusOf(`DELETE ${at}`, ifMatch(bob))).toBe(status);
 });
 
 test('no tag matches a resource without versions', async () => {

@@ -1,10 +1,13 @@
 /**
  * Idempotent appends to /v1/topics/{topic}/streams/{stream}. As for Durable Streams, Producer-Seq counts the requests
- * to one stream, and starts at 0 again when the stream is deleted and its name is reused.
+ * to one stream, and starts at 0 again when the stream no longer exists.
  *
- * A partition knows only producer ids, so each stream gets an id of its own. That id cannot contain the offset at which
- * the stream begins, because the first append creates the stream. It contains a generation instead: if an append looks
- * like a duplicate, but everything under that id went to an earlier stream of the name, the next generation is tried.
+ * A partition knows only producer ids, so a producer gets a new id, a generation, for each stream that has had the
+ * name. The id cannot contain the offset at which the stream begins, because the first append creates the stream.
+ * It contains the last offset of the previous generation instead, so the generations form a chain.
+ *
+ * The generation is chosen regardless of the request's sequence, and only the end of the chain takes appends. Otherwise
+ * a sequence that continues a deleted stream would be accepted, and all lower ones would count as duplicates.
  */
 import type { AppendRequest, AppendResult, BrokerApi } from '../../broker/index.ts';
 import { LogError, type ProducerTuple } from '../../protocol/index.ts';
@@ -15,24 +18,93 @@ export const ONLY_DUPLICATES: number = Number.MAX_SAFE_INTEGER;
 
 const GENERATIONS_MAX = 100;
 
-export async function appendOnce(
-  broker: BrokerApi,
-  { topic, stream }: { readonly topic: string; readonly stream: string },
-  request: AppendRequest,
-  given: ProducerTuple,
-): Promise<AppendResult> {
-  for (let generation = 0; generation < GENERATIONS_MAX; generation += 1) {
-    const producer = { ...given, id: idOf(`stream ${generation} ${stream} ${given.id}`), countsBatches: true };
-    const result = await broker.append({ ...request, producer });
-    if (!result.isDuplicate) return result;
-    const began = (await broker.streamEnds(topic, stream))?.began;
-    if (began === undefined) continue;
-    if (result.baseOffset !== undefined && result.baseOffset >= began) return result;
-    // The offset of an older request may be forgotten, but never that of the producer's last one.
-    const sequence = (result.nextSequence ?? producer.sequence + 1) - 1;
-    const last = await broker.append({ ...request, producer: { ...producer, sequence }, ifVersion: ONLY_DUPLICATES });
-    if (last.baseOffset === undefined || last.baseOffset >= began) return { ...result, baseOffset: undefined };
+export interface ProducerAppend {
+  readonly topic: string;
+  readonly stream: string;
+  readonly producer: ProducerTuple;
+  readonly request: AppendRequest;
+  /** A small batch for the same stream, with which the partition is asked about a producer. It is never appended. */
+  readonly probe: Uint8Array;
+}
+
+interface Generation {
+  readonly id: string;
+  readonly nextSequence: number;
+  /** The offset of its last request. */
+  readonly offset: number;
+}
+
+/** Undefined: the stream or the producer changed meanwhile, and nothing was appended. */
+export async function tryAppendOnce(broker: BrokerApi, append: ProducerAppend): Promise<AppendResult | undefined> {
+  const { topic, stream, request } = append;
+  const chain = await generationsOf(broker, append);
+  if (chain === undefined) return undefined;
+  const last = chain.at(-1);
+  // The stream is read after the chain: if it does not have a request that was seen there, it never will.
+  const began = last && (await broker.streamEnds(topic, stream))?.began;
+  // A batch that was sent to another node must not be changed by the next attempt.
+  const batch = new Uint8Array(request.batch);
+  if (last !== undefined && began !== undefined && began <= last.offset) {
+    const ifVersion = request.ifVersion ?? { began };
+    return await broker.append({ ...request, batch, producer: tupleOf(append, last.id), ifVersion }).catch((error) => {
+      if (request.ifVersion === undefined && LogError.is(error) && error.code === 'VERSION_CONFLICT') return undefined;
+      throw error;
+    });
   }
-  const what = `This producer has written to ${GENERATIONS_MAX} deleted streams of this name. Raise Producer-Epoch.`;
-  throw new LogError('SEQUENCE_GAP', what);
+  if (last !== undefined && (await nextSequenceOf(broker, append, last.id)) !== last.nextSequence) return undefined;
+  if (chain.length === GENERATIONS_MAX) {
+    const what = `This producer has written to ${GENERATIONS_MAX} deleted streams of this name. Raise Producer-Epoch.`;
+    throw new LogError('SEQUENCE_GAP', what);
+  }
+  const received = append.producer.sequence;
+  if (received > 0) {
+    throw new LogError('SEQUENCE_GAP', `Sequence 0 was expected, not ${received}.`, {
+      details: { expected: 0, received },
+    });
+  }
+  const result = await broker.append({ ...request, batch, producer: tupleOf(append, idAfter(append, last)) });
+  // The generation exists after all, and may belong to a deleted stream.
+  return result.isDuplicate ? undefined : result;
+}
+
+/**
+ * The generations of the producer's epoch, oldest first. Undefined: the producer has appended meanwhile.
+ * @throws LogError PRODUCER_FENCED
+ */
+async function generationsOf(broker: BrokerApi, append: ProducerAppend): Promise<readonly Generation[] | undefined> {
+  const chain: Generation[] = [];
+  while (chain.length < GENERATIONS_MAX) {
+    const id = idAfter(append, chain.at(-1));
+    const nextSequence = await nextSequenceOf(broker, append, id);
+    if (nextSequence === 0) break;
+    const { baseOffset: offset } = await probe(broker, append, id, nextSequence - 1);
+    // A partition remembers only the offsets of a producer's latest requests.
+    if (offset === undefined) return undefined;
+    chain.push({ id, nextSequence, offset });
+  }
+  return chain;
+}
+
+/** The partition names the expected sequence when it refuses a gap. 0: it does not know the id in this epoch. */
+async function nextSequenceOf(broker: BrokerApi, append: ProducerAppend, id: string): Promise<number> {
+  try {
+    await probe(broker, append, id, Number.MAX_SAFE_INTEGER);
+  } catch (error) {
+    if (LogError.is(error) && error.code === 'SEQUENCE_GAP') return Number(error.details.expected);
+    throw error;
+  }
+  throw new LogError('INTERNAL', 'A partition accepted a gap in the sequence of a producer.');
+}
+
+function probe(broker: BrokerApi, append: ProducerAppend, id: string, sequence: number): Promise<AppendResult> {
+  const producer = { ...tupleOf(append, id), sequence };
+  return broker.append({ ...append.request, batch: append.probe, producer, ifVersion: ONLY_DUPLICATES });
+}
+
+function idAfter({ stream, producer }: ProducerAppend, previous: Generation | undefined): string {
+  return idOf(`stream ${previous?.offset ?? 'first'} ${stream} ${producer.id}`);
+}
+
+function tupleOf({ producer }: ProducerAppend, id: string): ProducerTuple {
+  return { ...producer, id, countsBatches: true };
 }
