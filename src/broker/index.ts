@@ -25,5 +25,6 @@ export { hashOf, randomToken } from './permissions/tokens.ts';
 export { ReadScheduler } from './read-scheduler.ts';
 export { checkRecordSize } from './record-check.ts';
 export { hidingMarker, isOver } from './stream-ends.ts';
+export { ONLY_DUPLICATES } from './stream-producer.ts';
 export { noStream } from './streams.ts';
 export type { TopicUsage } from './topic-usage.ts';
