@@ -2,7 +2,11 @@
 import type { LoggedRecords } from '../invariants/logged-records.ts';
 import type { Invariant } from '../invariants/view.ts';
 
-export function followRuns(logged: LoggedRecords, value: string, onRun: (dueMs: number, group: number) => void): Invariant {
+export function followRuns(
+  logged: LoggedRecords,
+  value: string,
+  onRun: (dueMs: number, group: number) => void,
+): Invariant {
   /** The entries with such a record that are not committed yet, by group, index and term. */
   const pending = new Map<string, { group: number; index: number; term: number; dueMs: number }>();
   const seen = new Set<string>();

@@ -132,7 +132,9 @@ class Shop {
   async #passTime(): Promise<void> {
     const it = this.#it;
     const { random, sdk, world, process } = it;
-    while (!world.isHealed) {
+    // The last round begins when the faults have ended, so that nothing else explains a delivery.
+    for (let isLast = false; !isLast; ) {
+      isLast = world.isHealed;
       await it.sleep(random.below(1_000));
       const jobs = await listOf(sdk.admin.listJobs(TOPIC, QUEUE, { state: 'postponed' })).catch(none);
       for (const { job, error } of jobs ?? []) if (error?.startsWith('waits for')) this.#oracle.listedAsWaiting(job);
@@ -140,7 +142,7 @@ class Shop {
       process.scheduler.skippedMs += random.pick([2, 2, 26]) * HOUR_MS;
       it.count('hours passed');
       // Nodes take up the new time when they next compare their clocks.
-      await it.sleep(random.below(3_000));
+      await it.sleep(isLast ? 3_000 : random.below(3_000));
     }
   }
 
