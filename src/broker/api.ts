@@ -55,6 +55,8 @@ export interface AppendRequest {
   readonly isLowPriority?: boolean;
   /** For records of one stream: the append is void unless the stream has this version. */
   readonly ifVersion?: WantedVersion | undefined;
+  /** The stream of all records, if the producer's sequence counts the requests to that stream. */
+  readonly sequencedStream?: string;
   /** The node made the headers of the records, not the caller: they may mean something to it. */
   readonly isOwn?: boolean;
   /** The records keep their partition, also if their streams lie in another one: they are in none then. */

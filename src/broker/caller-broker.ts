@@ -55,6 +55,7 @@ import type { Produce } from './produce.ts';
 import type { TakeResult } from './queues/queue-leader.ts';
 import type { Queues } from './queues/queues.ts';
 import type { Shedding } from './shedding.ts';
+import { appendOnce } from './stream-producer.ts';
 import type { Streams } from './streams.ts';
 import type { TopicUsages } from './topic-usage.ts';
 import type { Topics } from './topics.ts';
@@ -120,12 +121,23 @@ export class CallerBroker {
   }
 
   async append(request: AppendRequest): Promise<AppendResult> {
-    const { produce, laters, usages, isStopping } = this.#parts;
+    const { laters, usages, isStopping } = this.#parts;
     if (isStopping()) throw new LogError('DRAINING', undefined, { details: { retryAfterMs: 0 } });
     if (request.later !== undefined) return await laters.accept({ ...request, later: request.later }, this.caller);
-    const result = await produce.append(withClientProducer(request), this.caller);
+    const result = await this.#produce(withClientProducer(request));
     usages.onAppended(result.topicId, result.recordCount, request.batch.byteLength);
     return result;
+  }
+
+  #produce(request: AppendRequest): Promise<AppendResult> {
+    const { produce, routes } = this.#parts;
+    const { producer, sequencedStream: stream } = request;
+    if (producer === undefined || stream === undefined) return produce.append(request, this.caller);
+    const log = {
+      append: (each: AppendRequest) => produce.append(each, this.caller),
+      streamEnds: this.streamEnds.bind(this),
+    };
+    return appendOnce(log, { topic: routes.topic(request.topic).name, stream, producer, request });
   }
 
   read(request: ReadRequest): Promise<ReadResult> {
