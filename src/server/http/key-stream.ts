@@ -3,7 +3,7 @@
  * each event is the offset of its record, so that a browser that lost its connection goes on there by itself.
  */
 import type { Readable } from 'node:stream';
-import { type AppendResult, type BrokerApi, noStream, type Reader, type ReadResult } from '../../broker/index.ts';
+import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../broker/index.ts';
 import { parseJson, recordOfJson } from '../../json.ts';
 import {
   BATCH_RECORDS_MAX,
@@ -33,7 +33,6 @@ import { RETRY } from './events.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { type EventsOptions, type Followed, RecordEvents } from './record-events.ts';
-import { tryAppendOnce } from './stream-producer.ts';
 import { numberOf } from './values.ts';
 
 export interface KeyStreamAppends extends Omit<ReadDependencies, 'turns' | 'onRead'> {
@@ -132,15 +131,9 @@ export async function appendToStream(
   if (all.length === 0) throw new LogError('INVALID', 'there is nothing to append');
   const { broker, env, crc32c } = world;
   const partition = await partitionOf(broker, names);
-  const encode = (some: readonly NewRecord[]): Uint8Array =>
-    encodeRecordBatch(some, { nowMs: env.clock.nowMs(), crc32c });
-  const batch = encode(all);
-  const request = { topic: { name: names.topic }, partition, batch, producer: undefined, redirect: false, ifVersion };
-  const appendOnce = (producer: ProducerTuple): Promise<AppendResult> => {
-    const probe = encode([{ key: Buffer.from(names.stream), value: new Uint8Array(0) }]);
-    return untilFirst(() => tryAppendOnce(broker, { ...names, producer, request, probe }));
-  };
-  const result = await (producer === undefined ? broker.append(request) : appendOnce(producer));
+  const batch = encodeRecordBatch(all, { nowMs: env.clock.nowMs(), crc32c });
+  const request = { topic: { name: names.topic }, partition, batch, producer, redirect: false, ifVersion };
+  const result = await broker.append({ ...request, sequencedStream: names.stream });
   const version = lastOffsetOf(result) ?? null;
   const { appendTimeMs: timestamp, isDuplicate: duplicate } = result;
   return { stream: names.stream, partition, version, count: records.length, timestamp, duplicate };

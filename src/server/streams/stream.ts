@@ -17,6 +17,7 @@ import {
   type BrokerApi,
   hidingMarker,
   isOver,
+  ONLY_DUPLICATES,
   type ReadResult,
   type ReadScheduler,
 } from '../../broker/index.ts';
@@ -45,7 +46,6 @@ import {
 } from '../../protocol/index.ts';
 import { checkRecord } from '../http/append.ts';
 import type { IsCurrent, Preconditions } from '../http/preconditions.ts';
-import { ONLY_DUPLICATES } from '../http/stream-producer.ts';
 import { idOf } from '../http/values.ts';
 import { jsonElements } from './json-elements.ts';
 import { endHeaders, type Position, tokenOf } from './position.ts';
