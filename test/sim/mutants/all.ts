@@ -4,6 +4,7 @@ import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
+import { JOB_MUTANTS } from './list/jobs.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
@@ -36,4 +37,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUEUE_MUTANTS,
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,
+  ...JOB_MUTANTS,
 ];

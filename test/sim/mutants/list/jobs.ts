@@ -1,0 +1,100 @@
+/** Mistakes in steps, schedules and the administration of queues. Version 0.3.0 had each of them. */
+import type { Mutant } from '../mutant.ts';
+
+const QUEUES = 'src/broker/queues/queues.ts';
+const STEERING = 'src/broker/queues/steering.ts';
+const SCHEDULE_STATE = 'src/client/schedule/state.ts';
+
+export const JOB_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'living-jobs-have-age-zero',
+    mistake: 'An age filter takes every job that is not dead for zero seconds old.',
+    edits: [
+      { file: 'src/broker/queues/job-operations.ts', from: "hasAgeFilter(fields) ? 'dead' : state", to: 'state' },
+      { file: STEERING, from: "state === undefined || state === 'dead') return;", to: 'true) return;' },
+      { file: STEERING, from: 'if (job.deadSinceMs === undefined) return false;', to: '' },
+      { file: STEERING, from: 'view().nowMs - job.deadSinceMs', to: 'view().nowMs - (job.deadSinceMs ?? Infinity)' },
+    ],
+  },
+  {
+    id: 'queue-set-unconditionally',
+    mistake: 'A change of a queue overwrites the settings that another call has changed meanwhile.',
+    edits: [{ file: QUEUES, from: 'topic, queue }, deadlineMs, version);', to: 'topic, queue }, deadlineMs);' }],
+  },
+  {
+    id: 'expiry-from-stale-use',
+    mistake: 'When `expiresAfterMs` is set again, the period counts from the last use under the earlier setting.',
+    edits: [
+      {
+        file: 'src/broker/queues/expiry.ts',
+        from: 'if (isChanged || isUsed) this.use();',
+        to: 'this.#mustNote = isUsed;',
+      },
+      { file: QUEUES, from: 'expirySetAtMs > sinceMs', to: 'false' },
+    ],
+  },
+  {
+    id: 'attempt-ends-before-its-steps',
+    mistake: 'A job is retried while other steps of its attempt still run.',
+    edits: [
+      {
+        file: 'src/client/queue/worker.ts',
+        from: 'void attempt.close().then(() => finish(afterSteps()));',
+        to: 'void attempt.close(); finish(afterSteps());',
+      },
+    ],
+  },
+  {
+    id: 'any-miss-blocks-the-job',
+    mistake: 'In `Promise.any()`, a `waitFor()` without an answer makes the job wait although the other one has one.',
+    edits: [{ file: 'src/client/queue/attempt.ts', from: '![...races].some(isWon)', to: 'true' }],
+  },
+  {
+    id: 'answer-ends-any-delay',
+    mistake: 'An answer wakes a job that is postponed for another reason.',
+    edits: [
+      { file: QUEUES, from: "if (steer.state === 'postponed') return await leader.answered(offsets[0]!);", to: '' },
+    ],
+  },
+  {
+    id: 'waiting-job-runs-hourly',
+    mistake: 'A job that waits for an answer runs again each hour.',
+    edits: [
+      {
+        file: 'src/broker/queues/queue-leader.ts',
+        from: 'isUntilAnswered === true ? TIME_MS_MAX : dueMs',
+        to: 'dueMs',
+      },
+    ],
+  },
+  {
+    id: 'answers-deleted-as-idle',
+    mistake: 'The steps and answers of a job that still exists are deleted as idle streams.',
+    edits: [
+      { file: 'src/broker/idle-streams.ts', from: 'await this.#jobStreams.isNeeded(topic, stream)', to: 'false' },
+    ],
+  },
+  {
+    id: 'step-result-loses-its-type',
+    mistake: 'A Map, a Buffer or a typed array comes back from a step as another type.',
+    edits: [{ file: 'src/client/queue/steps.ts', from: 'satisfies Entry, isExact)', to: 'satisfies Entry, false)' }],
+  },
+  {
+    id: 'run-partition-chosen-again',
+    mistake: 'Each process chooses the partition for the record of a run by itself, from cached metadata.',
+    edits: [
+      { file: 'src/client/schedule/runner.ts', from: 'directory.refresh(', to: 'directory.lookup(' },
+      { file: 'src/client/schedule/scheduled-record.ts', from: 'stored?.dueMs === dueMs', to: 'false' },
+    ],
+  },
+  {
+    id: 'new-times-drop-owed-runs',
+    mistake: 'A change of the times of a schedule drops the runs that are already due.',
+    edits: [{ file: SCHEDULE_STATE, from: 'owed?.slice(-OWED_PERIODS_MAX)', to: 'undefined' }],
+  },
+  {
+    id: 'bad-run-never-abandoned',
+    mistake: "With `missed: 'all'`, a run that always fails blocks all later ones.",
+    edits: [{ file: SCHEDULE_STATE, from: "if (state.missed !== 'all') return state;", to: 'return state;' }],
+  },
+];
