@@ -20,15 +20,15 @@ export interface WaitingJobsParts {
 }
 
 const SWEEP_MS = 3_600_000;
-/** Limit for the jobs that are checked at the same time, and for those that a sweep adds per tick. */
+/** Limit for the jobs that are checked at the same time, and for the retries and the sweep's jobs per tick. */
 const CHECKS_MAX = 50;
 
 export class WaitingJobs {
   readonly #parts: WaitingJobsParts;
   /** Offsets to check as soon as possible. */
   readonly #due = new Set<number>();
-  /** Offsets to check again at the next tick. */
-  readonly #failed: number[] = [];
+  /** Offsets to check again, the oldest failure first. */
+  readonly #failed = new Set<number>();
   /** Offsets that the current sweep has yet to check. */
   #sweep: number[] = [];
   #sweepAtMs = Number.NEGATIVE_INFINITY;
@@ -62,8 +62,15 @@ export class WaitingJobs {
       this.#sweepAtMs = nowMs + SWEEP_MS;
       this.#used.clear();
     }
-    for (const offset of this.#failed.splice(0)) this.#due.add(offset);
-    if (this.#due.size === 0) for (const offset of this.#sweep.splice(-CHECKS_MAX)) this.#due.add(offset);
+    // Retries and the sweep each get a share, so that a steps partition without a leader does not stop the sweep.
+    if (this.#due.size < CHECKS_MAX) {
+      for (const offset of this.#failed) {
+        if (this.#due.size === CHECKS_MAX) break;
+        this.#failed.delete(offset);
+        this.#due.add(offset);
+      }
+      for (const offset of this.#sweep.splice(-CHECKS_MAX)) this.#due.add(offset);
+    }
     this.#checkDue();
   }
 
@@ -87,7 +94,7 @@ export class WaitingJobs {
       // Any other error is a broken invariant.
       if (!LogError.is(error)) throw error;
       // After a lasting error, such as a deleted steps topic, the next sweep is soon enough.
-      if (error.retriable || error.outcome === 'unknown') this.#failed.push(offset);
+      if (error.retriable || error.outcome === 'unknown') this.#failed.add(offset);
       this.#parts.env.logger.debug({ err: error, offset }, 'the answers of a waiting job could not be read');
     } finally {
       this.#checks -= 1;

@@ -207,6 +207,19 @@ describe('the sweep', () => {
     expect(woken).toEqual([0]);
   });
 
+  test.each([1, 120])('continues while the reads of %i jobs keep failing, and repeats those', async (failing) => {
+    let isDown = true;
+    const { woken, tick } = sweepOf(300, async (offset) => {
+      if (isDown && offset >= 300 - failing) throw new LogError('NOT_LEADER');
+      return true;
+    });
+    await tick(10);
+    expect(woken).toHaveLength(300 - failing);
+    isDown = false;
+    await tick(5);
+    expect(woken).toHaveLength(300);
+  });
+
   test('does not run a job in a loop whose worker finds no value in the answer', async () => {
     const { waiting, woken, wait, tick } = sweepOf(1, async () => true);
     await tick(1);
