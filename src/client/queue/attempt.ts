@@ -33,8 +33,8 @@ export class Attempt {
   readonly #lookups = new Set<Promise<unknown>>();
   readonly #misses: Miss[] = [];
   readonly #answered: Wait[] = [];
-  readonly #stepErrors = new Set<unknown>();
-  /** The first step that failed after a miss. The handler may never see its error. */
+  readonly #stepErrors: unknown[] = [];
+  /** The first step that failed during or after a waitFor() that missed. The handler may never see its error. */
   #hiddenFailure: HandlerEnd | undefined;
   /** Set once no call may begin. */
   #closed: LogError | undefined;
@@ -86,7 +86,7 @@ export class Attempt {
    */
   outcomeAfter(end: HandlerEnd): () => Outcome {
     const thrown = end.kind === 'failed' ? causesOf(end.error) : [];
-    if (thrown.some((error) => this.#stepErrors.has(error))) return () => end;
+    if (thrown.some((error) => this.#stepErrors.includes(error))) return () => end;
     // A handler that throws a miss needs that answer, even if an alternative has one.
     const open = this.#openMisses;
     const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
@@ -99,6 +99,7 @@ export class Attempt {
   }
 
   async #answer(wait: Wait, lookup: Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
+    const earlierErrors = this.#stepErrors.length;
     const answer = await tracked(this.#lookups, lookup);
     if (answer !== undefined) {
       this.#answered.push(wait);
@@ -108,13 +109,17 @@ export class Attempt {
     await Promise.allSettled(this.#lookups);
     const error = new LogError('NOT_HELD', `The job waits for ${JSON.stringify(wait.name)}: this attempt is over.`);
     this.#misses.push({ ...wait, error });
+    // The outcome must not depend on whether a step fails just before the lookup ends or just after.
+    if (this.isBlocked && this.#stepErrors.length > earlierErrors) {
+      this.#hiddenFailure ??= { kind: 'failed', error: this.#stepErrors[earlierErrors] };
+    }
     throw error;
   }
 
   #stepFailed(error: unknown): void {
     const isOwn = (cause: unknown): boolean => this.isMiss(cause) || (cause !== undefined && cause === this.#closed);
     if (causesOf(error).some(isOwn)) return;
-    this.#stepErrors.add(error);
+    this.#stepErrors.push(error);
     if (this.isBlocked || this.#closed !== undefined) this.#hiddenFailure ??= { kind: 'failed', error };
   }
 }

@@ -207,6 +207,33 @@ describe('waitFor()', () => {
     expect([asked, failures]).toEqual([2, ['no mail']]);
   });
 
+  test('beside a step that fails before the lookup ends is a failure, also if the handler catches it', async () => {
+    const { work, waitsFor, failures } = await scene();
+    let asked = 0;
+    work(async (job) => {
+      await job.step('prepare', () => undefined);
+      const ask = job.step('ask', () => {
+        asked += 1;
+        if (asked === 1) throw new Error('no mail');
+      });
+      await Promise.allSettled([ask, job.waitFor('approval')]);
+    });
+    await waitsFor('"approval"');
+    expect([asked, failures]).toEqual([2, ['no mail']]);
+  });
+
+  test('waits after a caught failure that came before it, or beside a call with an answer', async () => {
+    const { work, queue, id, waitsFor, failures } = await scene();
+    await queue.answer(id, 'ann', 1);
+    work(async (job) => {
+      await job.step('prepare', () => undefined);
+      await Promise.allSettled([job.step('notify', () => Promise.reject(new Error('no chat'))), job.waitFor('ann')]);
+      await job.waitFor('bob');
+    });
+    await waitsFor('"bob"');
+    expect(failures).toEqual([]);
+  });
+
   test('in a loop ends the attempt', async () => {
     const { queue, jobs } = await scene();
     for await (const job of queue.jobs()) {
