@@ -86,7 +86,9 @@ function plain(value: unknown, walk: Walk): unknown {
   if (typeof toJSON === 'function') return plain(toJSON.call(value, ''), walk);
   walk.objects += 1;
   if (walk.collections !== undefined && (kind === 'Map' || kind === 'Set')) {
-    walk.collections[walk.objects] = stored({ kind, items: [...(value as Iterable<unknown>)] }, true);
+    // A subclass of Map may have an iterator that yields no pairs.
+    const items = kind === 'Map' ? (value as Map<unknown, unknown>).entries() : (value as Set<unknown>);
+    walk.collections[walk.objects] = stored({ kind, items: [...items] }, true);
   }
   return fieldsOf(value, (name, field) => [name.startsWith('$') ? `$${name}` : name, plain(field, walk)]);
 }

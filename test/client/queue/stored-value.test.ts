@@ -24,6 +24,12 @@ test('an instance of another class is a plain object', () => {
   expect(again(new Price())).toStrictEqual({ cents: 5 });
 });
 
+test('a subclass of Map that iterates over its values keeps its entries', () => {
+  class Names extends Map<number, string> {}
+  Object.assign(Names.prototype, { [Symbol.iterator]: Map.prototype.values });
+  expect(again(new Names([[1, 'ann']]))).toStrictEqual(new Map([[1, 'ann']]));
+});
+
 test('the exact types stand beside what 0.3.0 wrote and reads', () => {
   const entry = { result: [Buffer.from('hi'), new Map([['a', 1]])] };
   expect(jsonOf(encodeStored(entry, false))).toEqual({ result: [{ $bytes: 'aGk=' }, {}] });
