@@ -222,7 +222,7 @@ export class LaterLeader {
 
   // Accepting.
 
-  /** @throws LogError INVALID when it is too far away, STORAGE_FULL when too much waits for the target. */
+  /** @throws LogError INVALID when it is too far away or its producer id collides, STORAGE_FULL when too much waits. */
   async accept(target: number, wanted: Wanted, batch: Uint8Array, given?: ProducerTuple): Promise<Accepted> {
     const { delayMs, atMs, isByKey } = wanted;
     const { log } = this.#parts;
@@ -252,8 +252,11 @@ export class LaterLeader {
     this.#lookAt(dueMs);
     // What waits is the first one, with its own time.
     const first = isDuplicate ? (await this.#minutes.read([id]))[0] : undefined;
-    // A batch for another target took the sequence number meanwhile. Now the log shows that.
-    if (first !== undefined && first.target !== target) return await this.accept(target, wanted, batch, given);
+    if (first !== undefined && first.target !== target) {
+      // A batch for another target took the sequence number meanwhile. The next attempt sees it, and scopes the id.
+      if (producer?.id === given?.id) return await this.accept(target, wanted, batch, given);
+      throw new LogError('INVALID', 'This producer id collides with that of another producer. Use another id.');
+    }
     return { id, dueMs: first?.dueMs ?? dueMs, appendTimeMs, term, isDuplicate };
   }
 
