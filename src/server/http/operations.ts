@@ -23,8 +23,8 @@ import { numberOf } from './values.ts';
 /** These have a meaning without a body; for the others an empty one is more likely a mistake. */
 const WITHOUT_BODY: ReadonlySet<OperationName> = new Set(['drainNode', 'createToken', 'createSession']);
 
-/** Earlier versions ignored the body of these, so it is only read if it has their one field. */
-const ONLY_IF_VERSION: ReadonlySet<OperationName> = new Set(['closeStream', 'deleteStream']);
+/** Earlier versions ignored the body of these operations, so it is only read if it names one of their fields. */
+const OPTIONAL_BODY: ReadonlySet<OperationName> = new Set(['closeStream', 'deleteStream', 'cancelLater']);
 
 /** @returns JSON. */
 export async function runOperation(
@@ -91,7 +91,7 @@ function fieldsOf(name: OperationName, { params: path, query, body }: HttpReques
   const isEmpty =
     members.length === 0 ||
     (bytes.byteLength === 0 && WITHOUT_BODY.has(name)) ||
-    (ONLY_IF_VERSION.has(name) && !Buffer.from(bytes).includes('"ifVersion"'));
+    (OPTIONAL_BODY.has(name) && !members.some((member) => Buffer.from(bytes).includes(`"${member}"`)));
   return { ...(isEmpty ? {} : objectOf(parseJson(bytes), members, 'the body')), ...Object.fromEntries(inUrl) };
 }
 
