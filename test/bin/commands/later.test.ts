@@ -59,8 +59,8 @@ test('HTTP takes records for later, and cancels them', async () => {
   expect([status, json]).toEqual([202, accepted]);
   const list = (await call(`GET ${path}/later?max=1000`)).json as { later: { id: string }[] };
   expect(list.later.map(({ id }) => id)).toContain(json.id);
-  const ofEarlierTopic = await call(`DELETE ${path}/later/${json.id}`, { topicId: 0 });
-  expect(ofEarlierTopic).toEqual({ status: 200, json: { cancelled: false } });
+  const ofUnknownTopic = await call(`DELETE ${path}/later/${json.id}`, { topicId: 999 });
+  expect(ofUnknownTopic).toMatchObject({ status: 503, json: { code: 'NOT_YET' } });
   expect(await call(`DELETE ${path}/later/${json.id}`)).toEqual({ status: 200, json: { cancelled: true } });
   expect(await call(`DELETE ${path}/later/0-999999-1`)).toEqual({ status: 200, json: { cancelled: false } });
   for (const query of ['deliverAfterMs=-1', `deliverAfterMs=${91 * 24 * HOUR_MS}`, 'deliverAfterMs=1&deliverAtMs=1']) {
