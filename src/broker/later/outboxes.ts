@@ -4,7 +4,7 @@
  */
 import { type AnswerOf, type CallOf, decodeCall, encodeCall } from '../../cluster/index.ts';
 import { recordOfJson } from '../../json.ts';
-import type { CatalogPartition } from '../../machines/index.ts';
+import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {
   CHECK_MS_DEFAULT,
@@ -195,13 +195,13 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   }
 
   async takeChecks({ outbox }: FieldsOf<'takeChecks'>): Promise<PreparedList> {
-    if (this.#parts.host.catalog.topic(LATER_TOPIC.name) === undefined) return { prepared: [] };
+    if (this.#laterTopic() === undefined) return { prepared: [] };
     const { prepared = [] } = await this.#send(outbox, { check: outbox });
     return { prepared };
   }
 
   async listPrepared({ outbox, partial = false }: FieldsOf<'listPrepared'>): Promise<PreparedList> {
-    const waiting = this.#parts.host.catalog.topic(LATER_TOPIC.name);
+    const waiting = this.#laterTopic();
     if (waiting === undefined) return { prepared: [] };
     const isWanted = ({ groupId }: CatalogPartition): boolean =>
       outbox === undefined || groupId === this.#groupOf(outbox);
@@ -231,6 +231,16 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     return answer(waitMs === undefined ? {} : { delivery: await leader.delivery(decide!, waitMs) });
   }
 
+  /**
+   * Undefined: nothing was ever prepared.
+   * @throws LogError NO_LEADER on a node that is still recovering, whose catalog is empty.
+   */
+  #laterTopic(): CatalogTopic | undefined {
+    const { host, routes } = this.#parts;
+    routes.expectMember();
+    return host.catalog.topic(LATER_TOPIC.name);
+  }
+
   #groupOf(outbox: string): number {
     const { partitions } = this.#parts.host.catalog.topic(LATER_TOPIC.name)!;
     return partitions[partitionOfKey(Buffer.from(outbox), partitions.length)]!.groupId;
@@ -241,8 +251,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     call: Omit<CallOf<'outbox'>, 'groupId'>,
     bytes?: readonly Uint8Array[],
   ): Promise<AnswerOf<'outbox'>> {
-    // Without one, nothing was ever prepared.
-    if (this.#parts.host.catalog.topic(LATER_TOPIC.name) === undefined) throw new LogError('NOT_FOUND');
+    if (this.#laterTopic() === undefined) throw new LogError('NOT_FOUND');
     return await this.#ask({ groupId: this.#groupOf(outbox), ...call }, bytes);
   }
 
