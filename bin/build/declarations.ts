@@ -18,7 +18,7 @@ export interface DeclarationCopy {
 export async function copyDeclarations({ from, to, entries, format }: DeclarationCopy): Promise<void> {
   const found = new Set(entries.map((path) => join(from, path)));
   for (const path of found) {
-    const text = await readFile(`${path}.d.ts`, 'utf8');
+    const text = withTabs(await readFile(`${path}.d.ts`, 'utf8'));
     for (const [specifier] of text.matchAll(IMPORT)) {
       const imported = specifier.slice(specifier.search(/['"]/) + 1, -'.ts"'.length);
       found.add(resolve(dirname(path), imported));
@@ -28,4 +28,9 @@ export async function copyDeclarations({ from, to, entries, format }: Declaratio
     if (format === 'module') await writeFile(`${copy}.d.ts`, text);
     else await writeFile(`${copy}.d.cts`, text.replaceAll(IMPORT, '$1cjs$2'));
   }
+}
+
+/** The compiler indents by four spaces, which makes a package noticeably larger. */
+function withTabs(text: string): string {
+  return text.replace(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4));
 }
