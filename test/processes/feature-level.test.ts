@@ -81,10 +81,12 @@ describe.runIf(hasReleased)('features that need a level, while a cluster is upgr
     expect(await level()).toBe(2);
     expect(await run(user)).toBe('done');
     expect(await level()).toBe(4);
-    expect(await run(streams)).toBe('done');
+    expect(await run((admin) => admin.createTopic({ name: 'chats', streams: true }))).toBe('done');
     expect(await level()).toBe(5);
     expect(await run(queue)).toBe('done');
     expect(await level()).toBe(7);
+    expect(await run(streams)).toBe('done');
+    expect(await level()).toBe(10);
     expect(await n3.get('/v1/access/users')).toMatchObject({ users: [{ name: 'alice' }] });
     expect((await client.admin.describeGroup('g')).partitions).toMatchObject([{ topic: 't', next: 1 }]);
     expect((await client.admin.describeTopic('t')).partitions).toHaveLength(3);
