@@ -172,40 +172,12 @@ export function answerStreamOf(queue: string, job: string, name: string): string
   return `${stepsStreamOf(queue, job)}/${name}`;
 }
 
-/** The job whose steps or answer a stream of stepsTopicOf() holds. Undefined: the stream has another kind of name. */
-export function jobOfStream(
-  stream: string,
-):
-  | { readonly queue: string; readonly topicId: number; readonly partition: number; readonly offset: number }
-  | undefined {
-  const [, queue, topicId, partition, offset] = /^([^/]+)\/(\d{1,15})-(\d{1,9})-(\d{1,15})(?:\/|$)/.exec(stream) ?? [];
-  if (queue === undefined) return undefined;
-  return { queue, topicId: Number(topicId), partition: Number(partition), offset: Number(offset) };
-}
-
-const WAITS_FOR = 'waits for ';
-/** A string as JSON.stringify() writes a valid name. */
-const QUOTED = /"(?:[^"\\\p{Cc}]|[\u007f-\u009f]|\\["\\bfnrt]|\\u00[01][\da-f])+"/gu;
-
 /** The reason with which a worker postpones a job that waits for an answer to any of these names. */
 export function waitingReasonOf(names: readonly string[]): string {
-  return WAITS_FOR + names.map((name) => JSON.stringify(name)).join(', ');
-}
-
-/** The names in a waitingReasonOf(), as far as it was not cut off. None for any other reason. */
-export function awaitedIn(reason: string | undefined): readonly string[] {
-  if (reason?.startsWith(`${WAITS_FOR}"`) !== true) return [];
-  return (reason.match(QUOTED) ?? []).map((quoted) => JSON.parse(quoted) as string);
-}
-
-const STEPS_SUFFIX = '.steps';
-
-/** The reverse of stepsTopicOf(). Undefined: the topic has another kind of name. */
-export function jobsTopicOf(stepsTopic: string): string | undefined {
-  return stepsTopic.endsWith(STEPS_SUFFIX) ? stepsTopic.slice(0, -STEPS_SUFFIX.length) : undefined;
+  return `waits for ${names.map((name) => JSON.stringify(name)).join(', ')}`;
 }
 
 /** Where the steps of the jobs of a topic are remembered. */
 export function stepsTopicOf(topic: string): string {
-  return topic + STEPS_SUFFIX;
+  return `${topic}.steps`;
 }

@@ -2,8 +2,10 @@
 import type { Env } from '../../env.ts';
 import { type CatalogTopic, JOBS_LEVEL } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
-import { jobOfStream, jobsTopicOf } from '../../protocol/index.ts';
+import { stepsTopicOf } from '../../protocol/index.ts';
 import { type LeaderRequests, REQUEST_MS } from '../leader-requests.ts';
+
+const STEPS_SUFFIX: string = stepsTopicOf('');
 
 export interface JobStreamsParts {
   readonly env: Env;
@@ -43,4 +45,20 @@ export class JobStreams {
     const name = jobsTopicOf(stepsTopic);
     return name === undefined ? undefined : this.#parts.host.catalog.topic(name);
   }
+}
+
+/** The job whose steps or answer a stream of stepsTopicOf() holds. Undefined: the stream has another kind of name. */
+function jobOfStream(
+  stream: string,
+):
+  | { readonly queue: string; readonly topicId: number; readonly partition: number; readonly offset: number }
+  | undefined {
+  const [, queue, topicId, partition, offset] = /^([^/]+)\/(\d{1,15})-(\d{1,9})-(\d{1,15})(?:\/|$)/.exec(stream) ?? [];
+  if (queue === undefined) return undefined;
+  return { queue, topicId: Number(topicId), partition: Number(partition), offset: Number(offset) };
+}
+
+/** The reverse of stepsTopicOf(). Undefined: the topic has another kind of name. */
+function jobsTopicOf(stepsTopic: string): string | undefined {
+  return stepsTopic.endsWith(STEPS_SUFFIX) ? stepsTopic.slice(0, -STEPS_SUFFIX.length) : undefined;
 }

@@ -27,7 +27,6 @@ import {
 import type { Metrics } from '../../metrics.ts';
 import type { TopicLog } from '../../node/index.ts';
 import {
-  awaitedIn,
   DELIVERIES_DEFAULT,
   firstChars,
   IN_HAND_MAX,
@@ -45,6 +44,7 @@ import {
 import { expectAppended } from '../leader-requests.ts';
 import type { RemovalClock } from '../removal-clock.ts';
 import { isSilent, type RunningTime } from '../running-time.ts';
+import { awaitedIn } from './awaited-names.ts';
 import { Candidates } from './candidates.ts';
 import { type Cut, Cutter } from './cutter.ts';
 import { Expiry } from './expiry.ts';

@@ -8,7 +8,8 @@
  */
 import type { Env } from '../../env.ts';
 import type { Queue } from '../../machines/index.ts';
-import { awaitedIn, LogError } from '../../protocol/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import { awaitedIn } from './awaited-names.ts';
 
 export interface WaitingJobsParts {
   readonly env: Pick<Env, 'clock' | 'logger'>;

@@ -1,9 +1,9 @@
 /** Jobs that wait for an answer, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { awaitedIn } from '../../../src/broker/queues/awaited-names.ts';
 import { WaitingJobs } from '../../../src/broker/queues/waiting-jobs.ts';
 import { Queue } from '../../../src/machines/queues/queue.ts';
 import {
-  awaitedIn,
   type JobList,
   type JobSettlement,
   LogError,
