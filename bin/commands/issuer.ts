@@ -114,7 +114,7 @@ async function addWithKey(
 
 type ListedIssuer = IssuerSettings & Pick<IssuerSpec, 'version'>;
 
-/** With `version` as an ordinary field: it is printed as JSON, and is the condition of `issuer grant`. */
+/** An issuer with an enumerable `version`, which JSON output shows and `issuer grant` uses as its condition. */
 async function issuersOf(client: Client): Promise<readonly ListedIssuer[]> {
   const issuers: ListedIssuer[] = [];
   for await (const issuer of client.admin.listIssuers()) issuers.push({ ...issuer, version: issuer.version });

@@ -51,7 +51,7 @@ function limitOf(invocation: Invocation, field: keyof Quota): number | undefined
 
 type ListedUser = UserInfo & Pick<UserSpec, 'version'>;
 
-/** With `version` as an ordinary field: it is printed as JSON, and is the condition of `user set`. */
+/** A user with an enumerable `version`, which JSON output shows and `user set` uses as its condition. */
 async function usersOf(client: Client): Promise<ListedUser[]> {
   const users: ListedUser[] = [];
   for await (const user of client.admin.listUsers()) users.push({ ...user, version: user.version });

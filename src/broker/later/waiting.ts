@@ -34,7 +34,7 @@ export interface Part {
 export interface Waiting extends Due, Part {
   /** Its offset in the log: that of the copy, if it was copied. */
   readonly place: number;
-  /** It cannot be canceled: it belongs to a committed transaction, or was moved from a batch that was due. */
+  /** The batch cannot be canceled: it belongs to a committed transaction, or was moved from one that was due. */
   readonly isCommitted: boolean;
   /** Whether its keys chose the partition. Undefined: it has none, is committed, or was written by 0.3.0. */
   readonly isByKey?: boolean | undefined;

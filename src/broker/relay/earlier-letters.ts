@@ -39,7 +39,7 @@ const JOBS_AT_ONCE = 1_000;
 /** Archives of deleted queues per partition. Beyond that, the oldest one is deleted. */
 const ARCHIVES_MAX = QUEUES_PER_TOPIC_MAX;
 
-/** For one partition, while this node leads it. */
+/** The dead letters of earlier queues in one partition, while this node leads it. */
 export class EarlierLetters {
   readonly #parts: EarlierLettersParts;
   readonly #restoring = new Map<string, Promise<void>>();
