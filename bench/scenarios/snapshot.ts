@@ -4,9 +4,9 @@
  * thread. All other partitions of a node have to wait during such a turn.
  */
 import { readFileSync } from 'node:fs';
+import { overTurns } from '../../src/base/pieces.ts';
 import { Snapshots } from '../../src/partition/snapshots/snapshots.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
-import { overTurns } from '../../src/pieces.ts';
 import { encodeRecordBatch, PRODUCERS_MAX } from '../../src/protocol/index.ts';
 import { crc32c, DataDirectory, encodeEntry, type Log, type LogEntry, NodeDisk } from '../../storage/index.ts';
 import { figureOf } from '../result.ts';

@@ -9,7 +9,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { readCertificates, readPemFile } from '../../src/text-file.ts';
+import { readCertificates, readPemFile } from '../../src/config/text-file.ts';
 import { UsageError } from '../cli/exit.ts';
 import {
   createAuthority,

@@ -1,6 +1,6 @@
 /** Lists certificates for people and as JSON: what each is for, and how long it is valid. */
 import type { X509Certificate } from 'node:crypto';
-import { readCertificates } from '../../src/text-file.ts';
+import { readCertificates } from '../../src/config/text-file.ts';
 import type { Invocation } from '../cli/command.ts';
 import { type Column, renderList } from '../cli/render.ts';
 import { namesOf } from './certificate-files.ts';

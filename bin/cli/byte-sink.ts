@@ -6,7 +6,7 @@
  * escaped, because records and names come from others.
  */
 import type { Writable } from 'node:stream';
-import { escapeForTerminal } from '../../src/control-characters.ts';
+import { escapeForTerminal } from '../../src/base/control-characters.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 

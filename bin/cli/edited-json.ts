@@ -1,4 +1,4 @@
-import { withoutComments } from '../../src/config-text.ts';
+import { withoutComments } from '../../src/config/text.ts';
 import { UsageError } from './exit.ts';
 
 /**

@@ -1,8 +1,8 @@
 /** Public keys as people have them: a JSON Web Key, a set of them, PEM or DER. */
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
-import { pemParts } from '../../src/pem.ts';
+import { pemParts } from '../../src/config/pem.ts';
+import { readPemFile } from '../../src/config/text-file.ts';
 import type { PublicKey } from '../../src/protocol/index.ts';
-import { readPemFile } from '../../src/text-file.ts';
 import { parseEditedJson } from './edited-json.ts';
 import { UsageError } from './exit.ts';
 

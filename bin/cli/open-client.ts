@@ -1,9 +1,9 @@
 /** Opens a client for one command, from the flags that all client commands share. */
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.ts';
 import { connectToLocalNode, type LocalNode } from '../../src/client/local-node.ts';
-import { tokenIn, variableIn } from '../../src/config-text.ts';
+import { tokenIn, variableIn } from '../../src/config/text.ts';
+import { readCertificates, readTextFile } from '../../src/config/text-file.ts';
 import { LogError } from '../../src/protocol/index.ts';
-import { readCertificates, readTextFile } from '../../src/text-file.ts';
 import { CLIENT_FLAGS, DATA_DIR_VARIABLE, type Invocation, TOKEN_VARIABLE } from './command.ts';
 import { UsageError } from './exit.ts';
 import { parseTimeoutMs } from './values.ts';

@@ -1,5 +1,5 @@
 /** The flags that give rights, to users and to issuers of tokens. */
-import { itemsOf } from '../../src/config-text.ts';
+import { itemsOf } from '../../src/config/text.ts';
 import { type Rights, TOPIC_RIGHTS } from '../../src/protocol/index.ts';
 import type { Flag, Flags, Invocation } from './command.ts';
 

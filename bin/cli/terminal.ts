@@ -4,7 +4,7 @@
  * records in them, so a terminal gets no control characters but those of this file.
  */
 import type { Writable } from 'node:stream';
-import { escapeControls, escapeForTerminal } from '../../src/control-characters.ts';
+import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
 import type { ByteSink } from './byte-sink.ts';
 
 export interface MessageStream extends Writable {

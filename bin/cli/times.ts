@@ -1,5 +1,5 @@
 /** Parses the times and start positions in flags. A doubtful time is accepted with a warning. */
-import { epochMs, timeOf } from '../../src/times.ts';
+import { epochMs, timeOf } from '../../src/base/times.ts';
 import { UsageError } from './exit.ts';
 import type { Terminal } from './terminal.ts';
 import { wholeNumber } from './values.ts';

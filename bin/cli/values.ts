@@ -2,7 +2,7 @@
  * Parses the values of flags: counts, sizes, durations, levels, headers. An invalid value is a UsageError that names
  * the flag, the value and the accepted forms.
  */
-import { durationMs, sizeBytes } from '../../src/config-text.ts';
+import { durationMs, sizeBytes } from '../../src/config/text.ts';
 import { LogError, parseReadToken, type ReadLevel, SESSION_MS_MAX, SESSION_MS_MIN } from '../../src/protocol/index.ts';
 import { UsageError } from './exit.ts';
 import { formatDuration } from './render.ts';

@@ -5,8 +5,9 @@
  *   %o offset   %t topic   %p partition   %T timestamp (ms)   %k key   %s value
  *   %K key bytes (-1: no key)   %S value bytes   %h headers as k=v,k=v   %% a percent sign   \n \t \r \0 \\ \xHH
  */
+
+import { withContent } from '../../src/base/json.ts';
 import type { LogRecord } from '../../src/client/index.ts';
-import { withContent } from '../../src/json.ts';
 import { UsageError } from '../cli/exit.ts';
 import { unescapeBytes } from '../cli/values.ts';
 

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { parseAddress } from '../../src/config.ts';
-import { ADDRESS } from '../../src/config-text.ts';
+import { parseAddress } from '../../src/config/config.ts';
+import { ADDRESS } from '../../src/config/text.ts';
 import { UsageError } from '../cli/exit.ts';
 
 const NAME = 'logdrive_mirror_lag_seconds';

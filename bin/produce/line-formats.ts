@@ -2,8 +2,8 @@
  * Converts lines into records: as text with an optional key, or as JSON in the format of `consume --json`. The whole
  * input can also be one record.
  */
-import { parseJson, recordOfJson } from '../../src/json.ts';
-import { epochMs } from '../../src/times.ts';
+import { parseJson, recordOfJson } from '../../src/base/json.ts';
+import { epochMs } from '../../src/base/times.ts';
 import type { LineFormat, LineRecord } from './line-records.ts';
 
 /** Fields that are the same for all records of a run. */

@@ -3,8 +3,8 @@
  * log, in the metrics, and for the limits that count per connection. Whether the caller may is decided in front of this
  * (permissions/guard.ts).
  */
-import type { Env, LogFields } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
+import type { Env, LogFields } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import type { HealthCheck, Readiness, Routes } from '../node/index.ts';
 import {
   ACCESS_OPERATIONS,

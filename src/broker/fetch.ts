@@ -4,8 +4,8 @@
  * level, node and applied offset.
  */
 
+import type { Env } from '../base/env.ts';
 import { type AnswerOf, ask, decodeCall, encodeCall, type Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import {
   type Host,
   NO_LEADER_RETRY_MS,

@@ -4,7 +4,7 @@
  * stream that gets a record meanwhile stays, because its version is no longer the same. The steps and answers of a job
  * stay as long as the job exists.
  */
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
 import { mirrorOf } from '../machines/index.ts';
 import type { Host } from '../node/index.ts';
 import type { Partition } from '../partition/index.ts';

@@ -10,8 +10,9 @@
  * replicas that are up: one that is down in the last round may start and lead before it knows the switched topic. Once
  * the log says that the topic has streams, the leader needs neither (partition.ts).
  */
+
+import type { Clock, Env } from '../base/env.ts';
 import { ask, type Peers } from '../cluster/index.ts';
-import type { Clock, Env } from '../env.ts';
 import { type Host, type ReadLevels, waitApplied } from '../node/index.ts';
 import { KEY_CHECK_MS, misplacedIn, type Partition } from '../partition/index.ts';
 import { LogError, readBatchHeader } from '../protocol/index.ts';

@@ -3,7 +3,7 @@
  * final. But the copy may be behind: the client may have the topic, the partition or the right from another node. So
  * before such a refusal is sent, this node gets all that was decided until now, and tries again if that is news.
  */
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { type Host, type ReadLevels, type Routes, waitApplied, withDeadline } from '../node/index.ts';
 import { type ErrorCode, LogError } from '../protocol/index.ts';

@@ -1,4 +1,6 @@
 /** Requests that only the leader of a partition can answer, sent to it from any node. */
+
+import type { Env } from '../base/env.ts';
 import {
   type AnswerOf,
   CALLS,
@@ -11,7 +13,6 @@ import {
   type PeerMethod,
   type Peers,
 } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import type { CatalogPartition } from '../machines/index.ts';
 import { type Routes, withDeadline } from '../node/index.ts';
 import type { AppendOutcome } from '../partition/index.ts';

@@ -4,6 +4,7 @@
  * cluster() shows the progress.
  */
 
+import type { Env } from '../base/env.ts';
 import {
   type ClientUrls,
   type Leaders,
@@ -15,7 +16,6 @@ import {
   removalOf,
   urlFor,
 } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import { CATALOG_GROUP, type CatalogCommand, type CatalogOutcome, isPlacedOn, MEMBERS_MAX } from '../machines/index.ts';
 import type { Host, Routes } from '../node/index.ts';
 import {

@@ -1,6 +1,6 @@
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import type { Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
 import type { Host, Routes } from '../node/index.ts';
 import type { Topics } from './topics.ts';
 

@@ -2,8 +2,9 @@
  * The state of the cluster for `GET /v1/overview`: each node reports about itself, and the one that was asked adds up.
  * Nothing is computed while nobody asks; the server keeps the points of the charts.
  */
+
+import type { Env } from '../base/env.ts';
 import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall, type Leaders, type Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import type { Host, MeasureNode, Readiness } from '../node/index.ts';
 import {
   type ClusterInfo,

@@ -6,9 +6,9 @@
  * is safe because the tuple is judged against the log there. Without one it never sends twice.
  */
 
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall, type Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
 import { type Host, overloaded, type Route, type Routes, withDeadline } from '../node/index.ts';
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
 import {

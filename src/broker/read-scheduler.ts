@@ -9,7 +9,7 @@
  * An append needs several turns, for its request, the disk, the followers and its answer. Reads let the appends that
  * came in end before their next part, or each of these turns would have one.
  */
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
 
 /** What reads may take of one turn before the next of them waits. */
 const READS_MS = 4;

@@ -1,5 +1,5 @@
 /** The clock by which a node deletes what nobody uses any more. */
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 
 /** After a stop of the whole cluster its users have so long to come back. */
 const RETURN_MS = 3_600_000;

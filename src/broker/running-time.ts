@@ -2,7 +2,7 @@
  * Time in which this process ran, for the silence of clients: a process that stood still received nothing, and must not
  * take that for silence.
  */
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 
 export const TICK_MS = 250;
 

@@ -3,8 +3,8 @@
  * what costs most and can be had from another node. Settlements, saved positions, consumer groups and other nodes are
  * always served: without them others would repeat work.
  */
-import type { Env } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import type { HealthCheck } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
 

@@ -5,8 +5,9 @@
  * The cursor has for each partition where its next row is, and then for each its tail when the list began: a stream
  * that is written to meanwhile keeps its place. 0.2.0 knows the first half alone.
  */
+
+import type { Env } from '../base/env.ts';
 import type { AnswerOf, CallOf } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import type { CatalogPartition } from '../machines/index.ts';
 import type { ListedStream as LedStream } from '../partition/index.ts';
 import {

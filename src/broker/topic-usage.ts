@@ -2,10 +2,10 @@
  * What happens to each topic on this node, for its metrics: what clients append through it, what is read from its
  * replicas, and how much they hold.
  */
-import type { Timers } from '../env.ts';
+import type { Timers } from '../base/env.ts';
+import { overTurns, type Pieces } from '../base/pieces.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 import type { Host } from '../node/index.ts';
-import { overTurns, type Pieces } from '../pieces.ts';
 
 /** Counted since the start of the node. */
 interface Traffic {

@@ -4,6 +4,7 @@
  * this node's copy of the catalog.
  */
 
+import type { Env } from '../base/env.ts';
 import {
   type AnswerOf,
   ask,
@@ -14,7 +15,6 @@ import {
   type Leaders,
   type Peers,
 } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import {
   areFirstOffsets,
   CATALOG_GROUP,

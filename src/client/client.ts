@@ -5,7 +5,7 @@
 
 // For AsyncDisposable in the declarations, which the library of ES2022 lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { TimerHandle } from '../env.ts';
+import type { TimerHandle } from '../base/env.ts';
 import { LogError, type NodeInfo, SCHEDULES_TOPIC } from '../protocol/index.ts';
 import { type Admin, ClientAdmin } from './admin.ts';
 import { type ClientEvent, EventHub } from './connection/events.ts';

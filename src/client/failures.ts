@@ -3,7 +3,7 @@
  * They are events of the client. If nobody listens, they are lines on stderr, or in the console of a page: a failure
  * must not pass unseen.
  */
-import { escapeControls } from '../control-characters.ts';
+import { escapeControls } from '../base/control-characters.ts';
 import type { ClientEvent, EventHub } from './connection/events.ts';
 import type { Platform } from './connection/platform.ts';
 

@@ -1,6 +1,7 @@
 /** Records that are appended later: when, and the handle to cancel them. */
+
+import { momentOf } from '../base/times.ts';
 import { type AckMessage, LATER_MS_MAX, LogError, laterId, shown } from '../protocol/index.ts';
-import { momentOf } from '../times.ts';
 import { checkOptions, integer } from './connection/options.ts';
 import type { Requests } from './connection/requests.ts';
 import type { When } from './producer/send-queue.ts';

@@ -6,7 +6,7 @@
 
 // For AsyncDisposable in the declarations, which the library of ES2022 lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { TimerHandle } from '../env.ts';
+import type { TimerHandle } from '../base/env.ts';
 import { LogError, nameProblem, SESSION_MS_DEFAULT, SESSION_MS_MAX, SESSION_MS_MIN } from '../protocol/index.ts';
 import { onAbort } from './connection/on-abort.ts';
 import { abortedError, closedError } from './connection/operation.ts';

@@ -2,7 +2,7 @@
  * Records that belong to a transaction of a database: all of them are appended if it was committed, and none if it was
  * not, whatever ends when. If a process dies in between, the others of the same outbox are asked what the database has.
  */
-import type { TimerHandle } from '../env.ts';
+import type { TimerHandle } from '../base/env.ts';
 import {
   CHECK_MS_DEFAULT,
   CHECK_MS_MAX,

@@ -5,7 +5,7 @@
  * this client from the moment at which that was sent, so it ends here first. An answer that came too late confirms
  * nothing.
  */
-import type { TimerHandle } from '../env.ts';
+import type { TimerHandle } from '../base/env.ts';
 import type { Platform } from './connection/platform.ts';
 
 /** Requests in that time. One that a silent node swallows costs two parts of it; the next one is still answered. */

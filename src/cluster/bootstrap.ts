@@ -10,7 +10,7 @@
  * again, or the nodes that have entry 1 go on sending it. Entry 1 has the same bytes on every node, so it is committed
  * as soon as it exists.
  */
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
 import { type BootstrapCall, CATALOG_GROUP, type CatalogNode } from '../machines/index.ts';
 import { type DataDirectory, encodeFirstEntry } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';

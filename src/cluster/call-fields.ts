@@ -3,7 +3,7 @@
  * catalog and into the state of this node. There, a wrong value would stop every replica or end the process much later.
  * Unknown fields are ignored.
  */
-import { MalformedBytes } from '../byte-fields.ts';
+import { MalformedBytes } from '../base/byte-fields.ts';
 import type {
   Adopted,
   BootstrapCommand,

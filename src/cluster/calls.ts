@@ -8,7 +8,7 @@
  * another version, so the types of the fields are checked here, and unknown fields are ignored. The receiver checks
  * their meaning. A new field may be absent, because older nodes do not send it.
  */
-import { MalformedBytes } from '../byte-fields.ts';
+import { MalformedBytes } from '../base/byte-fields.ts';
 import { LogError } from '../protocol/index.ts';
 import { CALL_CHECKS, type CallTypes, type FieldCheck, listOf, optional, withFields } from './call-fields.ts';
 

@@ -11,7 +11,7 @@
  *
  * Other nodes' clocks are kept as differences to this node's monotonic clock, which does not jump.
  */
-import type { Clock, Logger } from '../env.ts';
+import type { Clock, Logger } from '../base/env.ts';
 import { HeldClock } from './held-clock.ts';
 
 /** Clocks this far apart count as equal. A reading is late by the time that it travelled, up to two seconds. */

@@ -7,7 +7,7 @@
  * at each change would cost a million entries while a thousand groups elect their leaders. The leaders are hints: a
  * node that does not lead answers NOT_LEADER.
  */
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
 import { LogError } from '../protocol/index.ts';
 import type { NodeAddress } from './call-fields.ts';
 import { ask, type CallOf } from './calls.ts';

@@ -1,5 +1,5 @@
 /** The difference of a wall clock to the monotonic clock. Jumps ahead count only once they have held for a while. */
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 
 export interface HoldRules {
   /** A step ahead by more than this is a jump. */

@@ -13,7 +13,7 @@
  * Heartbeats travel with the control messages of Raft, under a group id that no group has. A lost one does no harm.
  */
 
-import { ByteReader, ByteWriter, MalformedBytes } from '../byte-fields.ts';
+import { ByteReader, ByteWriter, MalformedBytes } from '../base/byte-fields.ts';
 import type { RaftTiming, Transport } from '../partition/index.ts';
 import { FailureDetector } from './failure-detector.ts';
 

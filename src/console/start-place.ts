@@ -1,6 +1,7 @@
 /** Where reading starts, as somebody types it. */
+
+import { timeOf } from '../base/times.ts';
 import { LogError, type StartAt } from '../client/browser.ts';
-import { timeOf } from '../times.ts';
 import { dateTime } from './format.ts';
 
 /** The clocks of two machines may differ by so much. */

@@ -4,8 +4,8 @@
  * down what it decided; applying only does sums on what stands in the entry, so that the leader's rules may change
  * between releases while replicas stay equal.
  */
-import { ByteReader, MalformedBytes } from '../byte-fields.ts';
-import type { Pieces } from '../pieces.ts';
+import { ByteReader, MalformedBytes } from '../base/byte-fields.ts';
+import type { Pieces } from '../base/pieces.ts';
 
 /** Where a command stands in the log. */
 export interface AppliedAt {

@@ -9,9 +9,9 @@
  * one to repair its own may hold old records. If it was sent before the first round ended, the second one notices.
  */
 
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import { ask, type Gossip, type Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
 import {
   type CompactionOutcome,
   type CompactionPolicy,

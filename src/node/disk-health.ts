@@ -13,7 +13,7 @@
  * in it. To leave a level, some more space must be free than when it was entered, so that a node does not switch back
  * and forth.
  */
-import type { TimerHandle } from '../env.ts';
+import type { TimerHandle } from '../base/env.ts';
 import { type DiskSpace, isTemporary, type Partition } from '../partition/index.ts';
 import type { BrokerDependencies, BrokerOptions } from './options.ts';
 import { SlowDiskDetector } from './slow-disk.ts';

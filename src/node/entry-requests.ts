@@ -5,8 +5,8 @@
  * name them.
  */
 
+import type { Env } from '../base/env.ts';
 import { type AnswerOf, ask, decodeCall, encodeCall, type Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { decodeEntries, type EntryId, type Supply, type WantedEntry } from '../partition/index.ts';
 import type { Host } from './host.ts';

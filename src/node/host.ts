@@ -4,8 +4,8 @@
  * delete.
  */
 
+import type { Logger } from '../base/env.ts';
 import { CurrentCatalog } from '../cluster/index.ts';
-import type { Logger } from '../env.ts';
 import { CATALOG_GROUP, Catalog, type CatalogMember, isPlacedOn, type StateMachine } from '../machines/index.ts';
 import {
   type CacheBudget,

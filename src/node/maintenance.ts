@@ -2,9 +2,9 @@
  * Regular work of a node: retention, leaderships back to their preferred leaders, repair of damaged entries, scrubbing.
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../machines/index.ts';
-import type { Metrics } from '../metrics.ts';
 import type { Partition } from '../partition/index.ts';
 import type { Host } from './host.ts';
 import { isSealDue, trimTarget } from './retention.ts';

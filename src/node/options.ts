@@ -1,8 +1,8 @@
 /** Options and dependencies of a broker. */
 
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import type { ClientUrls, Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
 import type { DataDirectory, RaftTiming } from '../partition/index.ts';
 import type { NodeOverview } from '../protocol/index.ts';
 import type { InternalTopic, TopicMachine } from './internal-topics.ts';

@@ -3,7 +3,7 @@
  * with a catalog that does not know the topic yet, and then learn of its creation and deletion at once. It never opens
  * the log, which stays on the disk. So such logs are searched for after every deletion, not only at the start.
  */
-import type { Logger } from '../env.ts';
+import type { Logger } from '../base/env.ts';
 import type { Catalog } from '../machines/index.ts';
 import type { DataDirectory } from '../partition/index.ts';
 

@@ -9,8 +9,8 @@
  * All waits are limited. A level that is not reached in time is refused, and never lowered silently.
  */
 
+import type { Env } from '../base/env.ts';
 import { type AnswerOf, ask, type CallOf, type Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
 import type { Replica } from '../partition/index.ts';
 import {
   isReadToken,

@@ -12,7 +12,7 @@
  * without knowing it could report that a node has no replica any more, when its successor has just given it one.
  */
 
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
 import {
   CATALOG_GROUP,
   type Catalog,

@@ -4,9 +4,9 @@
  * src/partition/repair/rejoining.ts and docs/raft.md, "Rejoining", explain the steps and why they are safe.
  */
 
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall, type Leaders, type Peers } from '../cluster/index.ts';
-import type { Env } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
 import { isMember, type LostAcks, type Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
 import type { Host } from './host.ts';

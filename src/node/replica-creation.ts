@@ -8,7 +8,7 @@
  * committed after this node's start.
  */
 
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import type { DataDirectory } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';

@@ -3,8 +3,8 @@
  * unknown topics, missing partitions and a node without a cluster get the same errors everywhere.
  */
 
+import type { Timers } from '../base/env.ts';
 import { type Leaders, type Peers, removalOf, urlFor } from '../cluster/index.ts';
-import type { Timers } from '../env.ts';
 import {
   CATALOG_GROUP,
   type CatalogPartition,

@@ -2,8 +2,8 @@
  * Reads all sealed segments of this node again and again, one partition after the other, at a limited number of bytes a
  * second (storage/log/scrub.ts). Damage that it finds is repaired from peers by the next run of maintenance.ts.
  */
-import type { Env } from '../env.ts';
-import type { Metrics } from '../metrics.ts';
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import type { Partition } from '../partition/index.ts';
 
 export interface ScrubberParts {

@@ -4,7 +4,7 @@
  * replaced by the moment at which this node first saw the segment with records, or sealed. After a restart it begins
  * anew, and keeps records longer, never shorter.
  */
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 import type { SegmentView } from './retention.ts';
 
 /** By the monotonic clock, so that a correction of the wall clock makes no record older. */

@@ -4,7 +4,7 @@
  * must be handled first. So the overdue tick waits until the sockets are read, and only then do the partitions learn
  * how long the pause was. A leader steps down if it was an election timeout. Missed ticks are not made up.
  */
-import type { TimerHandle } from '../env.ts';
+import type { TimerHandle } from '../base/env.ts';
 import type { BrokerDependencies, BrokerOptions } from './options.ts';
 
 /** A process with too little processor time pauses many times a second, so it is reported at most this often. */

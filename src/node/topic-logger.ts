@@ -1,5 +1,5 @@
 /** A logger that adds topic and partition to each line about a log, which otherwise has only its number, `group`. */
-import type { LogFields, Logger } from '../env.ts';
+import type { LogFields, Logger } from '../base/env.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 
 export interface GroupNames {

@@ -1,5 +1,5 @@
 /** Waits with a time limit. */
-import type { Timers } from '../env.ts';
+import type { Timers } from '../base/env.ts';
 import type { FeedWaiter, Replica } from '../partition/index.ts';
 
 /**

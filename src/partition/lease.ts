@@ -14,7 +14,7 @@
  *   - no tick came for longer than a heartbeat: after a pause this node may have been replaced without knowing it
  *     (R24).
  */
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 import { type Membership, type Message, type NodeId, quorumIndex, type Raft, type Term } from '../raft/index.ts';
 
 export interface LeaseOptions {

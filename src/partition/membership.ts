@@ -1,6 +1,6 @@
 /** The voters and learners of a partition, and the first entry of a change; the drive loop writes the second. */
 import { ENTRY_HEADER_BYTES, encodeEntry, type Log } from '../../storage/index.ts';
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 import type { Membership, MembershipTarget, ProposeMembershipResult, Raft } from '../raft/index.ts';
 import type { Drive } from './replication/drive.ts';
 import { encodeMembershipEntry } from './state/control.ts';

@@ -1,9 +1,9 @@
 /** Options, dependencies and events of a partition. */
 
 import type { DataDirectory, GroupId, LogEvent } from '../../storage/index.ts';
-import type { Env } from '../env.ts';
+import type { Env } from '../base/env.ts';
+import type { Metrics } from '../base/metrics.ts';
 import type { StateMachine } from '../machines/index.ts';
-import type { Metrics } from '../metrics.ts';
 import type { LostAcks, Membership, NodeId, RaftStatus, TickRate } from '../raft/index.ts';
 import type { LeaseOptions } from './lease.ts';
 import type { Supply, WantedEntry } from './repair/entry-supply.ts';

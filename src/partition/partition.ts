@@ -6,7 +6,7 @@
  * Expected outcomes are return values. An exception means a broken invariant, and ends the process.
  */
 import type { EntryId, Log, Offset, ProducerTuple, Snapshot } from '../../storage/index.ts';
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 import type { BatchHeader } from '../protocol/index.ts';
 import type { InstallSnapshot, Membership, Raft, RaftStatus } from '../raft/index.ts';
 import { Compactor } from './compactor.ts';

@@ -11,7 +11,7 @@
  * readers cost a leader at most one round per round trip, however many they are. If a message is lost, they wait for
  * the next heartbeat, whose answers confirm earlier rounds too.
  */
-import type { Clock } from '../env.ts';
+import type { Clock } from '../base/env.ts';
 import type { LogIndex, Message, Raft, Term } from '../raft/index.ts';
 import { Lease, type LeaseOptions } from './lease.ts';
 

@@ -3,7 +3,7 @@
  * node accepts until it stops. So an account that may read the data is an administrator. That is how the first user is
  * created, and how a cluster is opened again whose administrators lost their tokens.
  */
-import type { Env, TimerHandle } from '../env.ts';
+import type { Env, TimerHandle } from '../base/env.ts';
 
 /** What src/client/local-node.ts connects with. */
 export interface AdminFileContent {

@@ -1,5 +1,5 @@
 import type { BrokerOptions } from '../broker/index.ts';
-import { type Config, isLoopback, parseAddress } from '../config.ts';
+import { type Config, isLoopback, parseAddress } from '../config/config.ts';
 
 /** Which clients may do everything without a token. */
 export function anonymousOf(config: Config): NonNullable<BrokerOptions['anonymous']> {

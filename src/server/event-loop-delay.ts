@@ -3,7 +3,7 @@
  * scrapers see the same peak.
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import type { TimerHandle, Timers } from '../env.ts';
+import type { TimerHandle, Timers } from '../base/env.ts';
 
 const SLICE_MS = 10_000;
 /** Whole slices that count beside the one that runs. */

@@ -4,7 +4,7 @@
  * certificate has to fit its name, redirects are not followed, and no caller sees the answer.
  */
 import { get } from 'node:https';
-import { decodeText } from '../config-text.ts';
+import { decodeText } from '../config/text.ts';
 
 const ANSWER_MS_MAX = 5_000;
 const ANSWER_BYTES_MAX = 64 * 1024;

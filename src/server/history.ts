@@ -2,9 +2,10 @@
  * The last hour of this node, for charts without another system: one point for each 10 s, made from the metrics that
  * are counted anyway. 16 series of 360 numbers take 46 KB.
  */
+
+import type { Clock, TimerHandle, Timers } from '../base/env.ts';
+import type { MetricName } from '../base/metrics.ts';
 import type { MeasureNode } from '../broker/index.ts';
-import type { Clock, TimerHandle, Timers } from '../env.ts';
-import type { MetricName } from '../metrics.ts';
 import { type NodeOverview, SERIES_POINTS_MAX, type SeriesName } from '../protocol/index.ts';
 import type { MetricValue, PrometheusMetrics } from './prometheus.ts';
 

@@ -7,9 +7,10 @@
  * that member's catalog has the id with another disk, or as removed. Such a node has voted for nothing and stores
  * nothing. A crash leaves the old id or the new one, and a new id that is used up as well is renewed again.
  */
+
+import type { TimerHandle, Timers } from '../base/env.ts';
 import { isUsedUp, type Peers } from '../broker/index.ts';
-import type { Config } from '../config.ts';
-import type { TimerHandle, Timers } from '../env.ts';
+import type { Config } from '../config/config.ts';
 
 const POLL_MS = 200;
 

@@ -1,5 +1,5 @@
 /** What other modules use of src/server: starting a node. */
-export { type Config, ConfigError, type ConfigInput, configOf } from '../config.ts';
+export { type Config, ConfigError, type ConfigInput, configOf } from '../config/config.ts';
 export type { AdminFileContent } from './admin-file.ts';
 export { createLogger, type LoggerOptions } from './logger.ts';
 export { nodeEnv } from './node-env.ts';

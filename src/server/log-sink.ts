@@ -5,7 +5,7 @@
  * last words of a process are among those that arrive.
  */
 import { constants, openSync, writeSync } from 'node:fs';
-import type { TimerHandle, Timers } from '../env.ts';
+import type { TimerHandle, Timers } from '../base/env.ts';
 
 const WAITING_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 100;

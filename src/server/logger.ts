@@ -8,8 +8,8 @@
  */
 import { type DestinationStream, type Logger as Pino, pino } from 'pino';
 import { prettyFactory } from 'pino-pretty';
-import { escapeControls } from '../control-characters.ts';
-import type { LogFields, Logger } from '../env.ts';
+import { escapeControls } from '../base/control-characters.ts';
+import type { LogFields, Logger } from '../base/env.ts';
 import { stderrSink } from './log-sink.ts';
 import { NodeTimers } from './node-env.ts';
 

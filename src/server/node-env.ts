@@ -1,13 +1,13 @@
 /**
- * The real world behind src/env.ts: the only clock, timers and source of chance in the whole of logdrive.
+ * The real world behind src/base/env.ts: the only clock, timers and source of chance in the whole of logdrive.
  * Timers never keep the process alive (a socket or a listener does that), so a stopped node ends by itself.
  */
 import { randomBytes } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 // Not the global ones: a test of an application with an embedded broker replaces those with timers that stand still.
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers';
-import type { Clock, Env, Logger, Random, TimerHandle, Timers } from '../env.ts';
-import { longTimers } from '../long-timers.ts';
+import type { Clock, Env, Logger, Random, TimerHandle, Timers } from '../base/env.ts';
+import { longTimers } from '../base/long-timers.ts';
 
 const monotonicMs = performance.now.bind(performance);
 

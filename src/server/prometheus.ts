@@ -1,10 +1,10 @@
 /**
- * Fulfils the Metrics contract with prom-client: one collector a row of src/metrics.ts, in a registry of its own, so
+ * Fulfils the Metrics contract with prom-client: one collector a row of src/base/metrics.ts, in a registry of its own, so
  * that two brokers in one process, and a host application with metrics of its own, do not meet.
  * The facts of the process (memory, processor time, lost log lines) are read at each scrape.
  */
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import { METRICS, type MetricLabels, type MetricName, type Metrics } from '../metrics.ts';
+import { METRICS, type MetricLabels, type MetricName, type Metrics } from '../base/metrics.ts';
 import { droppedLogLines } from './log-sink.ts';
 
 /** What was added since the last scrape, with one set of labels. */

@@ -9,6 +9,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { crc32c, DataDirectory, type Disk, isStorageError, MemoryDisk, NodeDisk } from '../../storage/index.ts';
+import type { Env, Logger } from '../base/env.ts';
 import {
   Broker,
   type BrokerApi,
@@ -19,8 +20,7 @@ import {
   randomToken,
   textWithoutSecrets,
 } from '../broker/index.ts';
-import { type Config, isLoopback, parseAddress } from '../config.ts';
-import type { Env, Logger } from '../env.ts';
+import { type Config, isLoopback, parseAddress } from '../config/config.ts';
 import { LogError } from '../protocol/index.ts';
 import { AdminFile } from './admin-file.ts';
 import { anonymousOf } from './anonymous.ts';

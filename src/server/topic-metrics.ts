@@ -2,8 +2,9 @@
  * The rows of single topics in a scrape. Clients choose how many topics there are, so only the first of them have rows
  * of their own, and the others share one.
  */
+
+import type { MetricName } from '../base/metrics.ts';
 import type { TopicUsage } from '../broker/index.ts';
-import type { MetricName } from '../metrics.ts';
 import type { PrometheusMetrics } from './prometheus.ts';
 
 /** No topic can have this name. */

@@ -2,8 +2,8 @@
  * Simulated time that runs at the speed of real time, and that a test can advance at once: an election or a week passes
  * in milliseconds. All nodes of a test cluster share one.
  */
-import type { Env, Logger, Random, TimerHandle } from '../env.ts';
-import { PLATFORM_DELAY_MS_MAX } from '../long-timers.ts';
+import type { Env, Logger, Random, TimerHandle } from '../base/env.ts';
+import { PLATFORM_DELAY_MS_MAX } from '../base/long-timers.ts';
 import { SimTime } from './sim-time.ts';
 
 /** Taken when the module is loaded, because a test may replace the global ones by fake timers. */

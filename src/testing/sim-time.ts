@@ -3,8 +3,8 @@
  * promise that can settle does so.
  */
 
-import { DueQueue } from '../due-queue.ts';
-import type { TimerHandle } from '../env.ts';
+import { DueQueue } from '../base/due-queue.ts';
+import type { TimerHandle } from '../base/env.ts';
 
 /** Taken when the module is loaded, because a test may replace the global ones by fake timers. */
 const { setImmediate } = globalThis;

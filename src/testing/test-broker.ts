@@ -1,5 +1,6 @@
 /** A broker for tests: a cluster within this process, in memory, whose clock the test can advance. */
 
+import type { TimerHandle } from '../base/env.ts';
 import type { BrokerApi } from '../broker/index.ts';
 import {
   type Client,
@@ -9,7 +10,6 @@ import {
   nodePlatform,
   type Platform,
 } from '../client/index.ts';
-import type { TimerHandle } from '../env.ts';
 import { createLogger } from '../server/index.ts';
 import { LiveTime } from './live-time.ts';
 import { SimNetwork } from './sim-network.ts';

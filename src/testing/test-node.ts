@@ -4,8 +4,8 @@
  */
 
 import { MemoryDisk } from '../../storage/index.ts';
+import type { Logger } from '../base/env.ts';
 import { nodePlatform, type SocketLike } from '../client/index.ts';
-import type { Logger } from '../env.ts';
 import { type Config, configOf, NodeServer, nodeEnv } from '../server/index.ts';
 import type { LiveTime } from './live-time.ts';
 import type { SimNetwork } from './sim-network.ts';

@@ -1,9 +1,9 @@
 /** The append verb by itself: what it hands to the partition, when, and whose bytes those are. */
 import { expect, test } from 'vitest';
+import type { TimerHandle } from '../../src/base/env.ts';
 import { Admission } from '../../src/broker/admission.ts';
 import type { AppendRequest, Caller } from '../../src/broker/api.ts';
 import { Produce, type ProduceParts } from '../../src/broker/produce.ts';
-import type { TimerHandle } from '../../src/env.ts';
 import type { AppendOutcome } from '../../src/partition/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { batchOf } from './support/sim-cluster.ts';

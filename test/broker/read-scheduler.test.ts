@@ -1,7 +1,7 @@
 /** What reads may take of one turn of the event loop, and which client is served in it. Each read takes five ms. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import type { Env } from '../../src/base/env.ts';
 import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
-import type { Env } from '../../src/env.ts';
 import { SimTime, simEnv } from './support/sim-env.ts';
 
 const WORK_MS = 5;

@@ -1,8 +1,8 @@
 /** What a node refuses that cannot keep up, in which order, and when it goes back. */
 import { expect, test } from 'vitest';
+import type { Env } from '../../src/base/env.ts';
+import type { Metrics } from '../../src/base/metrics.ts';
 import { Shedding, type ShedWork } from '../../src/broker/shedding.ts';
-import type { Env } from '../../src/env.ts';
-import type { Metrics } from '../../src/metrics.ts';
 
 const ORDER: readonly ShedWork[] = [
   'reads from disk',

@@ -1,7 +1,7 @@
 /** The client library for users with few rights: what it requests by itself must not need more. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, json, LogError, utf8 } from '../../src/client/index.ts';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import type { Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from '../server/support/closing.ts';

@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
+import { Fifo } from '../../src/base/fifo.ts';
 import { Backoff, operationBackoff } from '../../src/client/connection/backoff.ts';
 import { settingsOf } from '../../src/client/connection/options.ts';
 import { checkData } from '../../src/client/connection/received-data.ts';
@@ -12,7 +13,6 @@ import { producerSettings } from '../../src/client/producer/producer-options.ts'
 import { StickyPartition } from '../../src/client/producer/sticky-partition.ts';
 import { bytes, json, utf8 } from '../../src/client/records/codec.ts';
 import { NewRecords } from '../../src/client/records/decode.ts';
-import { Fifo } from '../../src/fifo.ts';
 import {
   crc32cPortable,
   encodeRecordBatch,

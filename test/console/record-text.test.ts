@@ -1,5 +1,6 @@
 /** How the console shows keys and values. */
 import { describe, expect, test } from 'vitest';
+import { parseJson, recordOfJson } from '../../src/base/json.ts';
 import {
   bestView,
   type Entry,
@@ -9,7 +10,6 @@ import {
   preview,
   shownAs,
 } from '../../src/console/record-text.ts';
-import { parseJson, recordOfJson } from '../../src/json.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { METRICS, type MetricName } from '../../src/metrics.ts';
+import { METRICS, type MetricName } from '../../src/base/metrics.ts';
 import { expectPart } from '../support/document-part.ts';
 import { expectAccepted } from '../support/tools.ts';
 

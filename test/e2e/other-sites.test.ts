@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { startServer } from '../../src/server/index.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { eventually } from '../support/eventually.ts';

@@ -1,7 +1,7 @@
-/** docs/configuration.md and the table of src/config-keys.ts name the same keys, defaults and ranges. */
+/** docs/configuration.md and the table of src/config/keys.ts name the same keys, defaults and ranges. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { CONFIG_KEYS, type ConfigKey } from '../../src/config-keys.ts';
+import { CONFIG_KEYS, type ConfigKey } from '../../src/config/keys.ts';
 
 const document = readFileSync('docs/configuration.md', 'utf8');
 

@@ -1,6 +1,6 @@
 /**
  * Only a few files use the real clock, timers, randomness and environment, so that everything else runs on simulated
- * ones. The modules below the server get them through the interfaces of src/env.ts.
+ * ones. The modules below the server get them through the interfaces of src/base/env.ts.
  */
 import { describe, expect, test } from 'vitest';
 import { readSources } from './sources.ts';

@@ -1,7 +1,7 @@
-/** docs/metrics.md, the table of src/metrics.ts, a real scrape and the reporting code name the same metrics. */
+/** docs/metrics.md, the table of src/base/metrics.ts, a real scrape and the reporting code name the same metrics. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { METRICS, type MetricName } from '../../src/metrics.ts';
+import { METRICS, type MetricName } from '../../src/base/metrics.ts';
 import { PrometheusMetrics } from '../../src/server/prometheus.ts';
 
 const names = Object.keys(METRICS) as MetricName[];

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import type { Pieces } from '../../src/base/pieces.ts';
 import { Catalog, type CatalogCommand, commandProblem } from '../../src/machines/catalog/catalog.ts';
 import { UnsupportedEntry } from '../../src/machines/machine.ts';
-import type { Pieces } from '../../src/pieces.ts';
 import { TOPICS_MAX } from '../../src/protocol/index.ts';
 import { encodeMachine, restoreMachine } from './support/machine-bytes.ts';
 

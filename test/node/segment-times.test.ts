@@ -1,6 +1,6 @@
 /** Retention by age after a clock that was years ahead: the append times that it left do not keep records. */
 import { expect, test } from 'vitest';
-import type { Clock } from '../../src/env.ts';
+import type { Clock } from '../../src/base/env.ts';
 import { isSealDue, type SegmentView, trimTarget } from '../../src/node/retention.ts';
 import { SegmentTimes } from '../../src/node/segment-times.ts';
 

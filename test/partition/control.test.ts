@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { MalformedBytes } from '../../src/byte-fields.ts';
+import { MalformedBytes } from '../../src/base/byte-fields.ts';
 import { UnsupportedEntry } from '../../src/machines/machine.ts';
 import {
   decodeControl,

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import type { Pieces } from '../../src/base/pieces.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../src/machines/machine.ts';
 import { encodeControl, encodeMembershipEntry } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
-import type { Pieces } from '../../src/pieces.ts';
 import type { LogEntry } from '../../storage/index.ts';
 import { type EntryFields, entries } from './support/entries.ts';
 import { encodeState, restoreState } from './support/state-bytes.ts';

@@ -1,10 +1,10 @@
 /** One replica among played peers: what it does with what they send. */
 
 import { afterEach, describe, expect, test } from 'vitest';
+import type { Pieces } from '../../src/base/pieces.ts';
 import { type StateMachine, UnsupportedEntry } from '../../src/machines/machine.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
-import type { Pieces } from '../../src/pieces.ts';
 import { type LogEntry, MemoryDisk, type Snapshot } from '../../storage/index.ts';
 import { holdCalls } from '../storage/support/hold-calls.ts';
 import { ModelDisk } from '../support/model-disk.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MalformedBytes } from '../../src/byte-fields.ts';
+import { MalformedBytes } from '../../src/base/byte-fields.ts';
 import {
   decodePeerMessage,
   encodePeerMessage,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/byte-fields.ts';
+import { ByteReader, ByteWriter } from '../../src/base/byte-fields.ts';
 import { PRODUCER_EXPIRY_MS, ProducerTable } from '../../src/partition/state/producer-table.ts';
 import type { EntryHeader } from '../../storage/index.ts';
 import { atOnce } from './support/state-bytes.ts';

@@ -2,9 +2,9 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import { type Flags, GLOBAL_FLAGS } from '../../bin/cli/command.ts';
 import { COMMANDS, type LazyCommand } from '../../bin/command-list.ts';
-import { loadConfig } from '../../src/config.ts';
-import { CONFIG_KEYS } from '../../src/config-keys.ts';
-import { METRICS } from '../../src/metrics.ts';
+import { METRICS } from '../../src/base/metrics.ts';
+import { loadConfig } from '../../src/config/config.ts';
+import { CONFIG_KEYS } from '../../src/config/keys.ts';
 import { ERROR_TABLE, OPERATIONS, type OperationName } from '../../src/protocol/index.ts';
 import { Routes, type RoutesWorld } from '../../src/server/http/routes.ts';
 import { hasReleased, MODULE_PATHS, Released, type Tables, VERSIONS, type Version } from '../support/released.ts';

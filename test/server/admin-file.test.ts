@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { LogError } from '../../src/client/index.ts';
 import { connectToLocalNode, type LocalNode } from '../../src/client/local-node.ts';
-import { type ConfigInput, configOf } from '../../src/config.ts';
+import { type ConfigInput, configOf } from '../../src/config/config.ts';
 import { AdminFile } from '../../src/server/admin-file.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { testCertificates } from '../support/certificates.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type ConfigInput, configOf } from '../../src/config.ts';
+import { type ConfigInput, configOf } from '../../src/config/config.ts';
 import { anonymousOf } from '../../src/server/anonymous.ts';
 
 const REACHABLE = { listen: '0.0.0.0:4437', insecure: true } as const;

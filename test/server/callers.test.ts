@@ -1,7 +1,7 @@
 /** What a node notes of its callers: a line in the log for each operation that changes something, and a metric. */
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { MemoryLogger } from './support/world.ts';

@@ -8,8 +8,8 @@ import {
   isLoopback,
   loadConfig,
   parseAddress,
-} from '../../src/config.ts';
-import { CONFIG_KEYS } from '../../src/config-keys.ts';
+} from '../../src/config/config.ts';
+import { CONFIG_KEYS } from '../../src/config/keys.ts';
 import {
   BATCH_BYTES_MAX,
   CONNECTION_SEND_BYTES_MAX,

@@ -1,6 +1,6 @@
 /** With the id of its disk a stranger could pose as a node: callers get it only if they may see the cluster. */
 import { afterEach, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import type { Rights } from '../../src/protocol/index.ts';
 import { startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { SUBPROTOCOL } from '../../src/protocol/index.ts';
 import { startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';

@@ -1,7 +1,7 @@
 /** A real node whose clients ask for much at once: others are served in between. */
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { MemoryLogger } from './support/world.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { escapeControls } from '../../src/control-characters.ts';
+import { escapeControls } from '../../src/base/control-characters.ts';
 import { createLogger } from '../../src/server/logger.ts';
 
 function linesOf(

@@ -2,7 +2,7 @@
 import { Agent, request } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { BrokerApi } from '../../src/broker/index.ts';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, type Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';

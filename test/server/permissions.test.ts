@@ -3,7 +3,7 @@
  * of src/protocol/operations.ts; who has it is written here.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import {
   crc32cPortable,
   encodeRecordBatch,

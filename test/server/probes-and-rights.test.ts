@@ -1,6 +1,6 @@
 /** What /livez, /readyz, /startupz and /metrics answer to clients with and without rights. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import type { Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { closeAll, closeLater } from './support/closing.ts';

@@ -1,6 +1,6 @@
 /** Rights that end while a client uses them. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, type Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { MEASURED } from '../support/measured.ts';

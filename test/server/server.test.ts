@@ -6,7 +6,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { ConfigError, type ConfigInput, configOf } from '../../src/config.ts';
+import { ConfigError, type ConfigInput, configOf } from '../../src/config/config.ts';
 import { type NodeServer, startServer, VERSION } from '../../src/server/index.ts';
 import { MemoryLogger } from './support/world.ts';
 

@@ -1,6 +1,6 @@
 /** Tokens of issuers on open connections: renewed, expired and revoked. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, ISSUER_CLOCK_MS, type Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { MEASURED } from '../support/measured.ts';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
-import { configOf } from '../../src/config.ts';
+import { configOf } from '../../src/config/config.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
 import { UnknownCallers } from '../../src/server/socket/unknown-callers.ts';
 import { closeAll, closeLater } from './support/closing.ts';

@@ -37,8 +37,8 @@ const ALL_MODULES = Object.keys(MODULE_PATHS) as ModuleName[];
 /** The tables that declare the commands, configuration keys, metrics, errors and operations of a version. */
 export type Tables = Pick<typeof import('../../bin/command-list.ts'), 'COMMANDS'> &
   Pick<typeof import('../../bin/cli/command.ts'), 'GLOBAL_FLAGS'> &
-  Pick<typeof import('../../src/config-keys.ts'), 'CONFIG_KEYS'> &
-  Pick<typeof import('../../src/metrics.ts'), 'METRICS'> &
+  Pick<typeof import('../../src/config/keys.ts'), 'CONFIG_KEYS'> &
+  Pick<typeof import('../../src/base/metrics.ts'), 'METRICS'> &
   Pick<typeof import('../../src/protocol/index.ts'), 'ERROR_TABLE'> &
   Partial<Pick<typeof import('../../src/protocol/index.ts'), 'OPERATIONS'>>;
 

@@ -1,4 +1,4 @@
-import type { Logger } from '../../env.ts';
+import type { Logger } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 
 /** Work without a caller, one piece at a time. What fails is found again at the next tick, here or on the next

@@ -5,7 +5,9 @@
  * Nor is one given by a node that was replaced before the request arrived. A consumer trusts an answer for the length
  * of its session from the time of its request, and the next leader counts from the beginning of its term.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { overTurns, type Pieces } from '../../base/pieces.ts';
 import {
   type Coordinator,
   type CoordinatorCommand,
@@ -15,9 +17,7 @@ import {
   rowOf,
   rowsOf,
 } from '../../machines/index.ts';
-import type { Metrics } from '../../metrics.ts';
 import type { InternalLog } from '../../node/index.ts';
-import { overTurns, type Pieces } from '../../pieces.ts';
 import { COORDINATOR_NOTE_BYTES_MAX, COORDINATOR_ROWS_MAX, LogError } from '../../protocol/index.ts';
 import { expectAppended } from '../leader-requests.ts';
 import type { RemovalClock } from '../removal-clock.ts';

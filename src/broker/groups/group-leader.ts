@@ -6,7 +6,9 @@
  * Silence is measured in time in which this process ran, from the last request of a consumer. A new leader begins every
  * measure anew. So a session can last longer than agreed, never shorter.
  */
-import type { Env, TimerHandle } from '../../env.ts';
+import type { Env, TimerHandle } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { overTurns, type Pieces } from '../../base/pieces.ts';
 import {
   type Coordinator,
   type CoordinatorCommand,
@@ -19,8 +21,6 @@ import {
   rowOf,
   rowsOf,
 } from '../../machines/index.ts';
-import type { Metrics } from '../../metrics.ts';
-import { overTurns, type Pieces } from '../../pieces.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
 import { limitReached } from '../limit-reached.ts';
 import { isSilent, TICK_MS } from '../running-time.ts';

@@ -2,6 +2,8 @@
  * Consumer groups, saved positions and locks, on any node: checks the request, finds the partition of the coordinator
  * that the name belongs to, and asks its leader. Topics have names towards clients and ids towards the coordinator.
  */
+
+import { oneATurn } from '../../base/pieces.ts';
 import { decodeCall, encodeCall } from '../../cluster/index.ts';
 import {
   type CatalogPartition,
@@ -12,7 +14,6 @@ import {
   type PartitionKey,
 } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
-import { oneATurn } from '../../pieces.ts';
 import {
   crc32cPortable,
   type FieldsOf,

@@ -2,7 +2,7 @@
  * The requests from any node to the leader of a partition of the coordinator. Topics have ids here: a topic that was
  * deleted and made again is another one.
  */
-import { MalformedBytes } from '../../byte-fields.ts';
+import { MalformedBytes } from '../../base/byte-fields.ts';
 import { type FieldChecks, having, isCount, isFlag, isText, listOf, optional } from '../../cluster/index.ts';
 import type { PartitionKey, PositionSave } from '../../machines/index.ts';
 import type { GroupPosition } from '../../protocol/index.ts';

@@ -2,7 +2,7 @@
  * Limits the bytes that wait for one target. The leader adds what it accepts, and counts a bucket again only when the
  * limit is in the way. It is a soft limit: a new leader accepts records while it counts what the log has.
  */
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 
 export interface BacklogParts {

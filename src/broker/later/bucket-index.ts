@@ -2,7 +2,7 @@
  * The time buckets of a partition of `.later` that hold records, so that a list costs by what waits. The log can only
  * be asked for one bucket at a time: a leader asks for each one once, and adds those that it appends to.
  */
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 
 /** Buckets that are looked up in one event-loop tick. */
 const BUCKETS_AT_ONCE = 5_000;

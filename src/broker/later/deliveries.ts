@@ -1,5 +1,5 @@
 /** Lets the caller of a commit wait until its records are in their topics. Only the present leader knows of it. */
-import type { TimerHandle, Timers } from '../../env.ts';
+import type { TimerHandle, Timers } from '../../base/env.ts';
 
 /** `dropped`: at least one record was dropped, and none is pending. `pending`: the wait ended first. */
 export type Delivery = 'delivered' | 'dropped' | 'pending';

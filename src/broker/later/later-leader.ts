@@ -13,7 +13,7 @@
  * than a moment, new records would wait until it is where it was. Then the log gets a mark: records behind it may be
  * due earlier than what was sent.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import {
   type Due,
   encodeLaterCommand,

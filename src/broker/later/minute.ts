@@ -1,8 +1,8 @@
 /** The records that are due in one minute, as one partition of `.later` has them. They are read from its log. */
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
+import { overTurns, sortedInPieces } from '../../base/pieces.ts';
 import { type Due, isAfter, isSent, MINUTE_MS, type Way } from '../../machines/index.ts';
 import type { StreamLog } from '../../node/index.ts';
-import { overTurns, sortedInPieces } from '../../pieces.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
 import { recordsOf, unreadable } from '../relay/letters.ts';
 import { nameOf, readWaiting, type Waiting } from './waiting.ts';

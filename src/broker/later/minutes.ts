@@ -1,5 +1,5 @@
 /** The minutes of a partition of `.later`: those in memory, and what its log has of the others. */
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import { type Held, type LaterReads, Minute, offsetsBehind, readAt, withoutIndex } from './minute.ts';
 import { bucketOf, movedNameOf, nameOf, readWaiting, type Waiting } from './waiting.ts';
 

@@ -10,7 +10,7 @@
  * A crash before 2 leaves two copies, of which a minute takes the newest. A copy that comes too late, because the clock
  * has leapt, has the place of a record that was sent, and is sent no more.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import { MINUTE_MS } from '../../machines/index.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';

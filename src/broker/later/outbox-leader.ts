@@ -26,11 +26,11 @@
  * A leader of version 0.3.0 knows verdicts and refs only as deleted streams, until its index forgets them. These
  * deletions are still written for such a leader, and read for what it has decided.
  */
-import { ByteReader, ByteWriter } from '../../byte-fields.ts';
-import type { Env } from '../../env.ts';
+import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
+import type { Env } from '../../base/env.ts';
+import { oneATurn } from '../../base/pieces.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
-import { oneATurn } from '../../pieces.ts';
 import {
   type DecodedRecord,
   type Delivery,

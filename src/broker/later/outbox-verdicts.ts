@@ -15,7 +15,7 @@
  * Nodes of version 0.3.0 store these records like any others, and never read them.
  */
 import { createHash } from 'node:crypto';
-import { ByteReader, ByteWriter } from '../../byte-fields.ts';
+import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 import { type DecodedRecord, LogError, type NewRecord } from '../../protocol/index.ts';
 import { type LaterReads, offsetsBehind, readAt, withoutIndex } from './minute.ts';
 

@@ -2,8 +2,9 @@
  * Outboxes, on any node: records for one or more topics that are appended once a transaction elsewhere was committed.
  * The name of the outbox chooses the partition of `.later` whose leader knows its transactions (outbox-leader.ts).
  */
+
+import { recordOfJson } from '../../base/json.ts';
 import { type AnswerOf, type CallOf, decodeCall, encodeCall } from '../../cluster/index.ts';
-import { recordOfJson } from '../../json.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {

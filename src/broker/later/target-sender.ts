@@ -22,7 +22,7 @@
  * A lot that surely never arrived is given back, and has no age. A person decides about one that may have arrived more
  * than six days ago.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import {
   type Catalog,
   type CatalogTopic,

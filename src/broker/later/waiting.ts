@@ -12,7 +12,7 @@
  * The batch is in the value, with its own keys and headers: nothing in it can mean something to the log where it waits,
  * such as a marker that deletes a stream.
  */
-import { ByteReader, ByteWriter, MalformedBytes } from '../../byte-fields.ts';
+import { ByteReader, ByteWriter, MalformedBytes } from '../../base/byte-fields.ts';
 import { type Due, minuteOf } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {

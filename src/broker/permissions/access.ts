@@ -1,5 +1,6 @@
 /** Operations on users, their tokens, and issuers of tokens. They are commands in the catalog's log. */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
+import { urlIn } from '../../base/url.ts';
 import type { CatalogCommand, CatalogOutcome, StoredUser } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import {
@@ -24,7 +25,6 @@ import {
   USERS_MAX,
   type UserInfo,
 } from '../../protocol/index.ts';
-import { urlIn } from '../../url.ts';
 import { limitReached } from '../limit-reached.ts';
 import type { Overviews } from '../overviews.ts';
 import type { Topics } from '../topics.ts';

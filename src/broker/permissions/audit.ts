@@ -3,9 +3,9 @@
  * the first user or issuer; before that every caller is anonymous. Nothing waits for the record: one that cannot be
  * appended is counted, and its line is there all the same.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
 import type { Catalog } from '../../machines/index.ts';
-import type { Metrics } from '../../metrics.ts';
 import type { Host } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { AUDIT_TOPIC, encodeRecordBatch, type Fields, LogError } from '../../protocol/index.ts';

@@ -2,7 +2,7 @@
  * Finds out who calls. Each kind of token has one line in #holderOf(); whatever finds its holder, the rights come from
  * the catalog as it is now.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import { type AccessState, CATALOG_GROUP, type Catalog } from '../../machines/index.ts';
 import type { BrokerOptions, Host } from '../../node/index.ts';
 import { ALL_RIGHTS, LogError, type Rights, TOKEN_BYTES_MAX } from '../../protocol/index.ts';

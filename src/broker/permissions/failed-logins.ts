@@ -2,7 +2,7 @@
  * Slows down callers that guess tokens. From the tenth failed login of an address within a minute, the answers to
  * failed logins wait, and only some leave in a second. A valid token is accepted at once, also from the same address.
  */
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../base/env.ts';
 
 /** Failed logins of an address within WINDOW_MS that are answered at once. */
 const PROMPT_ANSWERS = 9;

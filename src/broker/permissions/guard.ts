@@ -5,7 +5,7 @@
  * A decision rests on names alone, never on what exists. So a topic on which the caller has no right gets the same
  * answer as one that does not exist, after the same time.
  */
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import type { HealthCheck, Routes } from '../../node/index.ts';
 import {
   type ClusterInfo,

@@ -2,7 +2,7 @@
  * Public keys that issuers publish at a URL. Each node fetches them for itself: when a token names a key that it does
  * not know, and every ten minutes, so that a withdrawn key ends. The last good answer stays in use.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import type { FetchKeySet } from '../../node/index.ts';
 import { FIELD_CHECKS, type IssuerSettings, LogError, type PublicKey } from '../../protocol/index.ts';
 import { algorithmsOf } from './signatures.ts';

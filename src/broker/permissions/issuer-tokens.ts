@@ -1,5 +1,5 @@
 /** Finds the holder of a token that an issuer signed: a JSON Web Token. */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import type { AccessState, Revocation } from '../../machines/index.ts';
 import {
   ISSUER_CLOCK_MS,

@@ -2,7 +2,7 @@
  * Browser sessions of users who can read the data directory of this node. Like the token in that directory, they are
  * accepted by this node alone, until it stops.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import { ALL_RIGHTS, SESSIONS_PER_USER_MAX, type StoredSession } from '../../protocol/index.ts';
 import type { Holder } from './principal.ts';
 import { isToken, makeSession, tokenId } from './tokens.ts';

@@ -3,7 +3,7 @@
  * the client library respects. One that does not wait is refused. Nobody is muted, and settlements, saved positions and
  * requests of consumer groups are never refused: that would only make others repeat work.
  */
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../base/env.ts';
 import type { AccessState } from '../../machines/index.ts';
 import { LogError, type Quota } from '../../protocol/index.ts';
 

@@ -3,7 +3,7 @@
  * scanners find leaked ones.
  */
 import { createHash, createHmac, pbkdf2Sync, timingSafeEqual } from 'node:crypto';
-import type { Env, Random } from '../../env.ts';
+import type { Env, Random } from '../../base/env.ts';
 import {
   FIELD_CHECKS,
   integerOf,

@@ -2,8 +2,8 @@
  * Which records a queue could give out next: those that wait for another delivery, once they are due, and new ones in
  * the order of the log. It is memory of the leader, and only a hint: applying a take gives what is really free.
  */
-import { type Due, DueQueue } from '../../due-queue.ts';
-import { Fifo } from '../../fifo.ts';
+import { type Due, DueQueue } from '../../base/due-queue.ts';
+import { Fifo } from '../../base/fifo.ts';
 import {
   isFree,
   type OffsetRange,

@@ -1,6 +1,7 @@
 /** What people do with the jobs of a queue, from any node. The leaders of the partitions carry it out (steering.ts). */
+
+import type { Env } from '../../base/env.ts';
 import type { AnswerOf, CallOf, SteeredJobs } from '../../cluster/index.ts';
-import type { Env } from '../../env.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import type { Host, Routes } from '../../node/index.ts';
 import {

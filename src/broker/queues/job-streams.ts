@@ -1,5 +1,5 @@
 /** Tells whether a stream of a steps topic belongs to a job that still exists. Such a stream is never idle. */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import { type CatalogTopic, JOBS_LEVEL } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import { stepsTopicOf } from '../../protocol/index.ts';

@@ -3,7 +3,7 @@
  * workers an entry has the commands of many requests, and the cluster replicates and flushes that much less often. A
  * single worker never waits. With one entry at a time, workers and leader would wait for each other in turn.
  */
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import type { TopicLog } from '../../node/index.ts';
 
 const ENTRIES_MAX = 2;

@@ -6,7 +6,7 @@
  * With an order, the next record of a key follows when the one before it is settled. With a limit, it follows while
  * fewer than that many of its key are with workers. Applying a take checks both again.
  */
-import { Fifo } from '../../fifo.ts';
+import { Fifo } from '../../base/fifo.ts';
 import { type OffsetRange, offsetsOf, type Queue, type WantedRange } from '../../machines/index.ts';
 import type { TopicLog } from '../../node/index.ts';
 import {

@@ -1,5 +1,5 @@
 /** A job stays dead as long as its dead letter is there: the retention of that topic, and its deletion, end both. */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import { type Copy, encodeQueueCommand, type Queues as QueueMachine, rangesOf } from '../../machines/index.ts';
 import type { Host, TopicLog } from '../../node/index.ts';
 import { LogError, NUMBER_MAX } from '../../protocol/index.ts';

@@ -6,7 +6,8 @@
  * A worker names every job that it has. What the state says it holds, and it does not name, was lost on the way and is
  * sent again under the same grant.
  */
-import type { Env, TimerHandle } from '../../env.ts';
+import type { Env, TimerHandle } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
 import {
   type CatalogQueue,
   type Copy,
@@ -24,7 +25,6 @@ import {
   WAITS_LEVEL,
   type WantedRange,
 } from '../../machines/index.ts';
-import type { Metrics } from '../../metrics.ts';
 import type { TopicLog } from '../../node/index.ts';
 import {
   DELIVERIES_DEFAULT,

@@ -2,6 +2,8 @@
  * Work queues on any node: their settings are in the catalog, their state in the partitions of the topic. A request for
  * work goes to the leader of its partition.
  */
+
+import { oneATurn } from '../../base/pieces.ts';
 import { decodeCall, encodeCall, type SteeredJobs } from '../../cluster/index.ts';
 import {
   ARCHIVE_PREFIX,
@@ -21,7 +23,6 @@ import {
 } from '../../machines/index.ts';
 import type { TopicLog, TopicMachine } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
-import { oneATurn } from '../../pieces.ts';
 import {
   answerStreamOf,
   DEAD_LETTER_HEADER,

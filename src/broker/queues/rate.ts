@@ -3,7 +3,7 @@
  * job; the others fetch those of a block at a time. A slot that is not used in its block is lost, so that an idle queue
  * collects none.
  */
-import type { Clock, Timers } from '../../env.ts';
+import type { Clock, Timers } from '../../base/env.ts';
 
 const BLOCK_MS = 100;
 /** A changed rate counts after that: at a low one, slots are given out for many seconds ahead. */

@@ -6,7 +6,7 @@
  * after that is committed: whichever comes second sees the other. If a node fails before it looks, a sweep over all
  * waiting jobs does. Each leader begins one when it takes over, and then one per hour.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import type { Queue } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import { awaitedIn } from './awaited-names.ts';

@@ -12,7 +12,7 @@
  * A leader of 0.3.0 deletes archives. Until that is applied it takes one for a queue, and `retention.settled` trims
  * what it has settled. So an archive settles nothing that its queue had not settled.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import {
   type Adopted,
   ARCHIVE_PREFIX,

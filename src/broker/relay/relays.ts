@@ -2,10 +2,11 @@
  * What leaves the partitions of this node, and the operations of people on it, from any node. The work is done by the
  * leader of a partition (relay.ts).
  */
+
+import type { Env } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
 import { type AnswerOf, type CallTypes, decodeCall, encodeCall, type Peers } from '../../cluster/index.ts';
-import type { Env } from '../../env.ts';
 import type { CatalogQueue, CatalogTopic, Copy, Queues as QueueMachine } from '../../machines/index.ts';
-import type { Metrics } from '../../metrics.ts';
 import type { Host, Routes, TopicLog } from '../../node/index.ts';
 import { type DecodedRecord, type FieldsOf, LogError } from '../../protocol/index.ts';
 import type { Caller } from '../api.ts';

@@ -22,7 +22,7 @@
  * acknowledged; and a lot of more than six days is not sent any more, because the table may have forgotten it. A person
  * decides about such a lot.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import {
   type Catalog,
   type Copy,

@@ -2,7 +2,7 @@
  * Delays between retries: exponential with full jitter, so that a thousand clients do not reconnect to a restarted node
  * at the same moment.
  */
-import type { Random } from '../../env.ts';
+import type { Random } from '../../base/env.ts';
 import type { LogError } from '../../protocol/index.ts';
 
 export interface BackoffOptions {

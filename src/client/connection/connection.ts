@@ -10,7 +10,7 @@
  * A request that was sent may have been executed when the connection ends: it fails with CONNECTION and outcome
  * unknown. One that finds the connection not ready fails with outcome none.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import {
   type AckMessage,
   type AppendMessage,

@@ -3,7 +3,7 @@
  * share the latest token. The function is called for the first connection, before a token expires (token-renewal.ts),
  * and after a node refused one.
  */
-import { tokenIn } from '../../config-text.ts';
+import { tokenIn } from '../../config/text.ts';
 import { LogError, shown } from '../../protocol/index.ts';
 import type { Platform } from './platform.ts';
 import { startTimeLimit } from './time-limit.ts';

@@ -1,6 +1,6 @@
 /** Defaults of connect() from the environment, so that a deployment needs no change of the program. */
-import { variableIn } from '../../config-text.ts';
-import { readCertificates } from '../../text-file.ts';
+import { variableIn } from '../../config/text.ts';
+import { readCertificates } from '../../config/text-file.ts';
 import type { ConnectOptions } from './options.ts';
 
 /** The options, completed by LOGDRIVE_TOKEN and LOGDRIVE_CA. @throws LogError INVALID for a file that cannot be

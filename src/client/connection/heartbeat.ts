@@ -11,7 +11,7 @@
  * Silence is measured in ticks, not by a clock: after a stall of this process one late tick fires, and the waiting
  * messages are read before the next one. So a stall of the client does not count as silence of the node.
  */
-import type { TimerHandle, Timers } from '../../env.ts';
+import type { TimerHandle, Timers } from '../../base/env.ts';
 
 export interface HeartbeatPeriods {
   readonly periodMs: number;

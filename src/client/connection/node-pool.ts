@@ -6,7 +6,7 @@
  * One connection stays open as long as the client, also without requests. Over it the client regularly requests the
  * list of nodes, because all nodes known at the start may be replaced later.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { type ClusterInfo, LogError, type NodeInfo, type WelcomeMessage } from '../../protocol/index.ts';
 import { Backoff } from './backoff.ts';
 import { Connection, type ConnectionEvents } from './connection.ts';

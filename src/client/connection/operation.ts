@@ -2,7 +2,7 @@
  * One call of the application in progress: its deadline, its AbortSignal, and what it waits for. Each wait ends with
  * the first of the three. done() removes the timer and the listener.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { LogError, type Outcome } from '../../protocol/index.ts';
 import { onAbort } from './on-abort.ts';
 import type { Platform } from './platform.ts';

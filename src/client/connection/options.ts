@@ -2,7 +2,7 @@
  * The options of connect(), with defaults and checks. The rest of the client uses only Settings, where every value is
  * set. A test compares these options with docs/client.md.
  */
-import { tokenIn } from '../../config-text.ts';
+import { tokenIn } from '../../config/text.ts';
 import { LogError, shown } from '../../protocol/index.ts';
 import type { BackoffOptions } from './backoff.ts';
 import type { TokenSource } from './credentials.ts';

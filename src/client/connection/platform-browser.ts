@@ -3,7 +3,7 @@
  * forbids.
  */
 
-import { longTimers } from '../../long-timers.ts';
+import { longTimers } from '../../base/long-timers.ts';
 import { crc32cPortable } from '../../protocol/index.ts';
 import type { Platform } from './platform.ts';
 import { sha256 } from './sha256.ts';

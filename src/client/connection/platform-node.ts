@@ -1,8 +1,8 @@
 /** Platform for Node.js: system time and randomness, sockets from `ws`, and the native checksum if it is installed. */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import type { TimerHandle } from '../../env.ts';
-import { longTimers } from '../../long-timers.ts';
+import type { TimerHandle } from '../../base/env.ts';
+import { longTimers } from '../../base/long-timers.ts';
 import { type Crc32c, crc32cPortable } from '../../protocol/index.ts';
 import type { Platform } from './platform.ts';
 import { sha256 } from './sha256.ts';

@@ -2,7 +2,7 @@
  * The interface between the client and its runtime: time, randomness, sockets and checksums. platform-node.ts and
  * platform-browser.ts implement it; tests use simulated ones, and an embedded broker uses its in-process socket.
  */
-import type { Clock, Random, TimerHandle, Timers } from '../../env.ts';
+import type { Clock, Random, TimerHandle, Timers } from '../../base/env.ts';
 import type { Crc32c } from '../../protocol/index.ts';
 import type { SocketLike } from './socket.ts';
 

@@ -2,7 +2,7 @@
  * Converts the address of a server (host:port, ws://, http://) to the URL of its WebSocket, and decides whether the
  * connection uses TLS.
  */
-import { itemsOf, LOOPBACK_HOST } from '../../config-text.ts';
+import { itemsOf, LOOPBACK_HOST } from '../../config/text.ts';
 import { LogError, shown } from '../../protocol/index.ts';
 import type { Settings } from './options.ts';
 

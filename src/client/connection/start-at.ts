@@ -1,6 +1,7 @@
 /** Start positions of reads, as applications pass them, and their checks. */
+
+import { momentOf } from '../../base/times.ts';
 import { LogError, shown, type StartAt as WireStartAt } from '../../protocol/index.ts';
-import { momentOf } from '../../times.ts';
 
 export type StartAt =
   | 'earliest'

@@ -2,7 +2,7 @@
  * Timer for a response. A stall of this process (a long computation, a breakpoint) must not use up the time limit,
  * because no message can be read during it. So the limit is divided into steps, and a stall uses up only one.
  */
-import type { TimerHandle, Timers } from '../../env.ts';
+import type { TimerHandle, Timers } from '../../base/env.ts';
 
 const STEPS = 8;
 

@@ -1,6 +1,6 @@
 /** TLS in Node.js: the authorities that a client trusts, and errors of the handshake that say what to do. */
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { certificatesIn } from '../../pem.ts';
+import { certificatesIn } from '../../config/pem.ts';
 import { LogError, shown } from '../../protocol/index.ts';
 import type { SocketError } from './socket.ts';
 

@@ -2,7 +2,7 @@
  * Replaces the token of one connection before it expires, so that nothing on the connection is interrupted. If no new
  * token can be had in time, the node closes the connection, and the client connects again with a fresh one.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { Credentials } from './credentials.ts';
 import type { Platform } from './platform.ts';

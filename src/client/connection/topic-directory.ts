@@ -3,7 +3,7 @@
  * Requests contain the topic id, so that a topic that was deleted and created again is not mistaken for the one that
  * the application opened.
  */
-import type { TimerHandle, Timers } from '../../env.ts';
+import type { TimerHandle, Timers } from '../../base/env.ts';
 import { LogError, readTopicNameProblem, type TopicInfo } from '../../protocol/index.ts';
 import type { Connection } from './connection.ts';
 import type { EventHub } from './events.ts';

@@ -9,8 +9,8 @@
  * window, except by one batch.
  */
 
-import type { TimerHandle } from '../../env.ts';
-import { Fifo } from '../../fifo.ts';
+import type { TimerHandle } from '../../base/env.ts';
+import { Fifo } from '../../base/fifo.ts';
 import {
   type DataMessage,
   formatReadToken,

@@ -2,7 +2,7 @@
  * Saves how far a consumer has come: all partitions in one request, once in an interval and on demand. While the group
  * has no leader the positions wait, and the next save has them all.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import type { LogError, PositionUpdate } from '../../protocol/index.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { GroupMember } from './group-member.ts';

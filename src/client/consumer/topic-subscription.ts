@@ -2,7 +2,7 @@
  * A subscription to partitions that the application chooses, or to all of a topic. It opens their readers and ends when
  * all are at their end.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { LogError, type TopicInfo, type StartAt as WireStartAt } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { onAbort } from '../connection/on-abort.ts';

@@ -2,7 +2,7 @@
  * The option `breaker` of connect(): while the appends to a topic fail, new ones fail at once, so that the application
  * does not pile up calls that wait for their time limit. Each second one append is tried.
  */
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 
 /** Temporary failures in a row after which it opens. */

@@ -2,7 +2,7 @@
  * Partitions that could take no records a moment ago. Records without a key may go to any partition, so they avoid
  * these for a while. Then the next one finds out whether there is a leader again.
  */
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../base/env.ts';
 import type { LogError } from '../../protocol/index.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 

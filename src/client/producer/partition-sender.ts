@@ -17,7 +17,7 @@
  * - If the outcome of a batch stays unknown, the batches behind it are not sent: the sender is halted until the
  *   application calls resume().
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { type AckMessage, assert, type LogError, withoutFirst } from '../../protocol/index.ts';
 import { type Backoff, operationBackoff } from '../connection/backoff.ts';
 import type { Connection } from '../connection/connection.ts';

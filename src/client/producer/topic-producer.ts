@@ -11,8 +11,8 @@
  * a single record is sent immediately.
  */
 
-import type { TimerHandle } from '../../env.ts';
-import { Fifo } from '../../fifo.ts';
+import type { TimerHandle } from '../../base/env.ts';
+import { Fifo } from '../../base/fifo.ts';
 import {
   type AckMessage,
   BATCH_OVERHEAD_BYTES,

@@ -3,7 +3,7 @@
  * that are in hand, so that the cluster sends again what was lost on the way. A settlement does not wait for a request
  * that waits for work: the next request ends that wait.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import {
   type JobRange,
   type JobSettlement,

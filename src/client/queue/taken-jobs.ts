@@ -4,7 +4,7 @@
  *
  * A job waits here for a moment at most: what has not begun by then is handed back, so that an idle worker gets it.
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { isForQueue, jobIdOf, LogError, type TopicInfo } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';

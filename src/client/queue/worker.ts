@@ -4,7 +4,7 @@
 
 // For AsyncDisposable in the declarations, which the library of ES2022 lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';

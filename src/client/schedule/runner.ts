@@ -3,7 +3,7 @@
  * records the outcome (state.ts). If the process dies in between, the run stays begun and another process attempts it.
  * Handlers run under a lock. Records need none, because the partition removes duplicates (scheduled-record.ts).
  */
-import type { TimerHandle } from '../../env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { LogError, shown } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { asLogError } from '../connection/requests.ts';

@@ -2,7 +2,7 @@
  * Writes many small values to a stream: what comes within a short time is appended together, and one append follows the
  * other. Nobody has to listen: readers continue where they were.
  */
-import type { TimerHandle, Timers } from '../../env.ts';
+import type { TimerHandle, Timers } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';

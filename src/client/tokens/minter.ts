@@ -1,7 +1,7 @@
 /** Makes JSON Web Tokens (RFC 7519), signed with Ed25519, that nodes accept from an issuer of the cluster. */
 import { createPrivateKey, type KeyObject, sign } from 'node:crypto';
-import { durationMs } from '../../config-text.ts';
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../base/env.ts';
+import { durationMs } from '../../config/text.ts';
 import {
   FIELD_CHECKS,
   LogError,

@@ -3,7 +3,7 @@
  * its cloud provider, and a URL from outside must not reach them.
  */
 import { BlockList, isIP } from 'node:net';
-import { urlIn } from '../../url.ts';
+import { urlIn } from '../../base/url.ts';
 
 /** Not public, from the registries of special-purpose addresses at IANA. */
 const SPECIAL_IPV4: readonly (readonly [string, number])[] = [

@@ -2,7 +2,7 @@
  * Spares a URL that fails: after five failures in a row only one request at a time finds out whether it works again,
  * with growing pauses. Other jobs do not wait for it here, because they would take the places of jobs for other URLs.
  */
-import type { Clock, Random, Timers } from '../../env.ts';
+import type { Clock, Random, Timers } from '../../base/env.ts';
 import { onAbort } from '../connection/on-abort.ts';
 
 /** Requests that failed or have no answer yet, before others are held back. */

@@ -3,9 +3,9 @@
  * is done when the answer has a status of 2xx. After any other result but 410 the queue tries again.
  */
 import { isIP } from 'node:net';
-import type { Clock, Timers } from '../../env.ts';
+import type { Clock, Timers } from '../../base/env.ts';
+import { urlIn } from '../../base/url.ts';
 import { BACKOFF_MS_DEFAULT, LogError, shown } from '../../protocol/index.ts';
-import { urlIn } from '../../url.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import { nodePlatform } from '../connection/platform-node.ts';
 import { type Job, Reject } from '../queue/job.ts';

@@ -6,7 +6,7 @@
  * proposed it receives the outcome. Commands are JSON, written by encodeControl.
  */
 
-import type { Pieces } from '../../pieces.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import {
   type Compaction,
   FEATURE_LEVEL,

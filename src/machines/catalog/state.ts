@@ -8,7 +8,7 @@
  * Users and issuers stand at the end as `access`. Absent: there never were any.
  */
 
-import type { Pieces } from '../../pieces.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import { type Compaction, FEATURE_LEVEL, type MirrorMark, type Retention } from '../../protocol/index.ts';
 import { UnsupportedEntry } from '../machine.ts';
 import { type AccessState, NO_ACCESS, type Revocation, type StoredUser } from './access.ts';

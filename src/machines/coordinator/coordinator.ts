@@ -7,7 +7,7 @@
  * - A consumer saves positions only of partitions that it owns. Its saves do not go back, so that a late one is
  *   harmless, unless it names the position that it replaces.
  */
-import type { Pieces } from '../../pieces.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../machine.ts';
 import { decodeCommand } from './commands.ts';
 import { decodeState, encodeState, PIECE_ROWS } from './state.ts';

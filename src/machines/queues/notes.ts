@@ -2,7 +2,7 @@
  * Why jobs failed last, and who had them: for people, so that an election during an incident does not hide it. The
  * newest ones are kept.
  */
-import type { ByteReader, ByteWriter } from '../../byte-fields.ts';
+import type { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 
 export interface Note {
   readonly error: string;

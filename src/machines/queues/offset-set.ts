@@ -2,7 +2,7 @@
  * A set of offsets as sorted runs. It is small when neighbours are in it together, and in a snapshot also when they are
  * not: 65,536 offsets are written as runs or as bits, whichever is shorter.
  */
-import { type ByteReader, type ByteWriter, MalformedBytes } from '../../byte-fields.ts';
+import { type ByteReader, type ByteWriter, MalformedBytes } from '../../base/byte-fields.ts';
 
 /** Both ends belong to it. */
 export interface OffsetRange {

@@ -2,8 +2,8 @@
  * One work queue in one partition. A record is *given* when it lies below `next`, or in `ahead`. Given records that are
  * neither in `open` nor postponed are settled. So the state holds exceptions, not records.
  */
-import { type ByteReader, type ByteWriter, MalformedBytes } from '../../byte-fields.ts';
-import type { Pieces } from '../../pieces.ts';
+import { type ByteReader, type ByteWriter, MalformedBytes } from '../../base/byte-fields.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import { firstChars } from '../../protocol/index.ts';
 import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf } from './offset-set.ts';

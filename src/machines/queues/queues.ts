@@ -3,7 +3,7 @@
  * out. The leader decides who gets which record (src/broker/queues); applying gives only what is free, so that a record
  * has one worker.
  */
-import type { Pieces } from '../../pieces.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../machine.ts';
 import { decodeQueueCommand } from './commands.ts';
 import { Queue } from './queue.ts';

@@ -3,8 +3,8 @@
  * receiver is down for days. They stand in chunks of numbers, without an object for each. A snapshot shares the chunks,
  * and who changes one copies it first.
  */
-import type { ByteReader, ByteWriter } from '../../byte-fields.ts';
-import type { Pieces } from '../../pieces.ts';
+import type { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import type { OffsetRange } from './offset-set.ts';
 import type { Copy } from './types.ts';
 

@@ -1,6 +1,6 @@
 /** The postponed jobs that wait for an answer, with the names that they wait for. From feature level 10 on. */
-import type { ByteReader, ByteWriter } from '../../byte-fields.ts';
-import type { Pieces } from '../../pieces.ts';
+import type { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
+import type { Pieces } from '../../base/pieces.ts';
 
 /** Jobs that are encoded or decoded in one piece. */
 const PIECE_JOBS = 2_000;

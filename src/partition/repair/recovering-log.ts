@@ -4,7 +4,7 @@
  * part to readers.
  */
 import type { Log, LogIndex } from '../../../storage/index.ts';
-import type { TimerHandle, Timers } from '../../env.ts';
+import type { TimerHandle, Timers } from '../../base/env.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import { type OneSupply, supplyEntry, type WantedEntry } from './entry-supply.ts';
 import type { LostEntry } from './lost-entries.ts';

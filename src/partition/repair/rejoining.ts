@@ -16,7 +16,7 @@
  * theirs, and a leader whose own log is wrong commits nothing.
  */
 import { type Log, type Marker, StorageError } from '../../../storage/index.ts';
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 import { canDoWithout, type Raft } from '../../raft/index.ts';
 import type { PartitionDependencies, PartitionEvents } from '../options.ts';
 import type { AppendOutcome } from '../replication/appends.ts';

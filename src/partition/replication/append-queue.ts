@@ -20,7 +20,7 @@ import {
   type NewEntry,
   type ProducerTuple,
 } from '../../../storage/index.ts';
-import type { Clock, TimerHandle, Timers } from '../../env.ts';
+import type { Clock, TimerHandle, Timers } from '../../base/env.ts';
 import { LogError, patchBatch, readBatchHeader, withoutFirst } from '../../protocol/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { KnownRecords } from '../state/batch-window.ts';

@@ -6,7 +6,7 @@
  *
  * For the core, a notice that waits here is a slow message. At most one waits for each peer.
  */
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import type { Heartbeat, LogIndex, NodeId } from '../../raft/index.ts';
 
 /** A notice is sent after one to two of these. */

@@ -31,7 +31,7 @@ import {
   type Snapshot,
   StorageError,
 } from '../../../storage/index.ts';
-import { ByteReader, ByteWriter, MalformedBytes } from '../../byte-fields.ts';
+import { ByteReader, ByteWriter, MalformedBytes } from '../../base/byte-fields.ts';
 import type { Membership, Message, NodeId } from '../../raft/index.ts';
 import { decodeMembershipEntry } from '../state/control.ts';
 import { parseMembershipText } from '../state/membership-text.ts';

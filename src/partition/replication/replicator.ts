@@ -12,7 +12,7 @@ import {
   type Snapshot,
   StorageError,
 } from '../../../storage/index.ts';
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import type { InstallSnapshot, LogIndex, Membership, Message, NodeId, Raft } from '../../raft/index.ts';
 import type { SnapshotWanted } from '../snapshots/snapshot-codec.ts';
 import type { SnapshotPace } from '../snapshots/snapshot-pace.ts';

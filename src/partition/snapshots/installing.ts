@@ -4,8 +4,8 @@
  * is ahead of what the core knows.
  */
 import { type Log, type Snapshot, StorageError } from '../../../storage/index.ts';
-import type { Timers } from '../../env.ts';
-import { overTurns } from '../../pieces.ts';
+import type { Timers } from '../../base/env.ts';
+import { overTurns } from '../../base/pieces.ts';
 import type { InstallSnapshot, Raft } from '../../raft/index.ts';
 import type { Drive } from '../replication/drive.ts';
 import type { DecodedState, PartitionState } from '../state/partition-state.ts';

@@ -9,7 +9,7 @@
  *   18 chunk         u53 position   u32 CRC-32C of the chunk   blob
  */
 import { crc32c, type Snapshot, type SnapshotKey } from '../../../storage/index.ts';
-import { ByteReader, ByteWriter, MalformedBytes } from '../../byte-fields.ts';
+import { ByteReader, ByteWriter, MalformedBytes } from '../../base/byte-fields.ts';
 import type { InstallSnapshot } from '../../raft/index.ts';
 import { parseMembershipText } from '../state/membership-text.ts';
 

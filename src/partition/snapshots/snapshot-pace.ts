@@ -1,7 +1,7 @@
 /**
  * Limits the speed of all snapshots that leave a node, so that a replica that comes back does not slow down the others.
  */
-import type { Clock } from '../../env.ts';
+import type { Clock } from '../../base/env.ts';
 
 /** A chunk occupies the bulk connection for a millisecond or two, and entries wait no longer than that. */
 export const SNAPSHOT_CHUNK_BYTES: number = 256 * 1024;

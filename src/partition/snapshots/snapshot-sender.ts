@@ -4,7 +4,7 @@
  * and all of them share the node's rate limit.
  */
 import { crc32c, type Snapshot, type SnapshotKey, sameSnapshot } from '../../../storage/index.ts';
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import type { InstallSnapshot, NodeId, Raft } from '../../raft/index.ts';
 import { encodeTransfer, type SnapshotWanted, type TransferMessage } from './snapshot-codec.ts';
 import { SNAPSHOT_CHUNK_BYTES, type SnapshotPace } from './snapshot-pace.ts';

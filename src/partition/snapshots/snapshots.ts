@@ -18,9 +18,9 @@ import {
   type Snapshot,
   StorageError,
 } from '../../../storage/index.ts';
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
+import { overTurns } from '../../base/pieces.ts';
 import type { FrozenState, StateMachine } from '../../machines/index.ts';
-import { overTurns } from '../../pieces.ts';
 import { isFatal } from '../state/disk-failure.ts';
 import { PartitionState } from '../state/partition-state.ts';
 

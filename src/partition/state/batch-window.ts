@@ -9,7 +9,7 @@
  */
 import assert from 'node:assert';
 import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
-import type { ByteReader, ByteWriter } from '../../byte-fields.ts';
+import type { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 import { PRODUCER_WINDOW_BATCHES } from '../../protocol/index.ts';
 
 export type BatchWindow = readonly number[];

@@ -24,7 +24,7 @@
  */
 import assert from 'node:assert';
 import type { LogEntry } from '../../../storage/index.ts';
-import { ByteReader, ByteWriter, MalformedBytes } from '../../byte-fields.ts';
+import { ByteReader, ByteWriter, MalformedBytes } from '../../base/byte-fields.ts';
 import { UnsupportedEntry } from '../../machines/index.ts';
 import type { Membership } from '../../raft/index.ts';
 import { parseMembership } from './membership-text.ts';

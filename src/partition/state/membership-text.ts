@@ -1,6 +1,6 @@
 /** Reads a Raft membership from the JSON of log entries, snapshots and peer messages. */
 
-import { MalformedBytes } from '../../byte-fields.ts';
+import { MalformedBytes } from '../../base/byte-fields.ts';
 import type { Membership } from '../../raft/index.ts';
 
 /** Ignores other properties. @throws MalformedBytes unless the value has three lists of node ids. */

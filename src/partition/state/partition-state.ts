@@ -12,9 +12,9 @@
  */
 import assert from 'node:assert';
 import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
-import { ByteReader, ByteWriter } from '../../byte-fields.ts';
+import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../machines/index.ts';
-import type { Pieces } from '../../pieces.ts';
 import type { Membership } from '../../raft/index.ts';
 import { decodeControl, decodeMembershipEntry } from './control.ts';
 import { parseMembershipText } from './membership-text.ts';

@@ -14,9 +14,9 @@
  *   row              16B id   u32 epoch   u53 next sequence   u53 last append time   batches (batch-window.ts)
  */
 import type { EntryHeader, ProducerTuple } from '../../../storage/index.ts';
-import type { ByteReader, ByteWriter } from '../../byte-fields.ts';
+import type { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import { UnsupportedEntry } from '../../machines/index.ts';
-import type { Pieces } from '../../pieces.ts';
 import { PRODUCERS_MAX } from '../../protocol/index.ts';
 import {
   BATCH_BYTES,

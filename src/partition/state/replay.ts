@@ -6,7 +6,7 @@
  */
 
 import { type Log, type LogEntry, type LogIndex, StorageError } from '../../../storage/index.ts';
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import type { EntryRepair } from '../repair/entry-repair.ts';
 import { isTermKnown } from '../repair/entry-supply.ts';
 import type { PartitionState } from './partition-state.ts';

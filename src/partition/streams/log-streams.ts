@@ -10,7 +10,7 @@
  * the same way, once the entry is back.
  */
 import { isStorageError, type Log, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
-import type { Env, TimerHandle } from '../../env.ts';
+import type { Env, TimerHandle } from '../../base/env.ts';
 import { announcesKeyCheck, beginsStreams } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { PendingEntries, PendingEntry } from '../state/pending-entries.ts';

@@ -3,8 +3,8 @@
  * Eight neighbours become one, and eight of those again, so that a search reads few files however long the log is.
  */
 import { type Disk, isStorageError, type Offset } from '../../../storage/index.ts';
-import type { Timers } from '../../env.ts';
-import { overTurns, type Pieces } from '../../pieces.ts';
+import type { Timers } from '../../base/env.ts';
+import { overTurns, type Pieces } from '../../base/pieces.ts';
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import {
   FILE_SPAN_MAX,

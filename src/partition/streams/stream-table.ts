@@ -4,7 +4,7 @@
  *
  * The rows lie in 256 parts, each of which grows by itself, so that no append waits for a large copy.
  */
-import type { Pieces } from '../../pieces.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import type { KeyHash } from './key-hash.ts';
 
 export interface StreamRow {

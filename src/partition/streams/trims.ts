@@ -4,7 +4,7 @@
  * leaves nothing is (protocol/streams.ts).
  */
 import type { Offset } from '../../../storage/index.ts';
-import type { Pieces } from '../../pieces.ts';
+import type { Pieces } from '../../base/pieces.ts';
 import type { KeyHash } from './key-hash.ts';
 import { newRow, StreamTable } from './stream-table.ts';
 

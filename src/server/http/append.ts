@@ -2,9 +2,10 @@
  * POST /v1/topics/{t}/records: a JSON body is one record batch for each partition that its records belong to; anything
  * else is one raw record. NDJSON is in ndjson.ts.
  */
+
+import type { Env } from '../../base/env.ts';
+import { parseJson, recordOfJson } from '../../base/json.ts';
 import { type AppendRequest, type AppendResult, type BrokerApi, checkRecordSize } from '../../broker/index.ts';
-import type { Env } from '../../env.ts';
-import { parseJson, recordOfJson } from '../../json.ts';
 import {
   BATCH_RECORDS_MAX,
   type Crc32c,

@@ -4,8 +4,9 @@
  *   started  recovery is over
  *   ready    started, not draining, and every check of the broker holds that is counted
  */
+
+import type { Metrics } from '../../base/metrics.ts';
 import type { BrokerApi, HealthCheck } from '../../broker/index.ts';
-import type { Metrics } from '../../metrics.ts';
 
 export type Probe = 'livez' | 'readyz' | 'startupz';
 

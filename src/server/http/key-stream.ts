@@ -3,8 +3,8 @@
  * each event is the offset of its record, so that a browser that lost its connection goes on there by itself.
  */
 import type { Readable } from 'node:stream';
+import { parseJson, recordOfJson } from '../../base/json.ts';
 import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../broker/index.ts';
-import { parseJson, recordOfJson } from '../../json.ts';
 import {
   BATCH_RECORDS_MAX,
   type Crc32c,

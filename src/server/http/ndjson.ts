@@ -4,8 +4,8 @@
  */
 import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
-import type { Env } from '../../env.ts';
-import { parseJson, recordOfJson } from '../../json.ts';
+import type { Env } from '../../base/env.ts';
+import { parseJson, recordOfJson } from '../../base/json.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   BATCH_RECORDS_MAX,

@@ -3,8 +3,9 @@
  * the path and the query. The result is the answer. What the result leaves out is null in the answer, so that every
  * member is always there.
  */
+
+import { parseJson } from '../../base/json.ts';
 import type { BrokerApi } from '../../broker/index.ts';
-import { parseJson } from '../../json.ts';
 import {
   type ClusterInfo,
   checkNames,

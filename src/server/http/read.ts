@@ -2,9 +2,10 @@
  * GET /v1/topics/{t}/records: whole batches come from the broker, the records asked for go out, as one JSON document
  * or as NDJSON with everything else in headers. An answer always says who answered, how, and up to where that node is.
  */
+
+import type { Env } from '../../base/env.ts';
+import { withContent } from '../../base/json.ts';
 import type { BrokerApi, ReadResult, ReadScheduler } from '../../broker/index.ts';
-import type { Env } from '../../env.ts';
-import { withContent } from '../../json.ts';
 import {
   checkNames,
   type DecodedRecord,

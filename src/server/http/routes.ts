@@ -3,6 +3,7 @@
  * forms of their own. Exact contracts are in docs/http.md.
  */
 import { Readable } from 'node:stream';
+import type { Env } from '../../base/env.ts';
 import {
   type AppendResult,
   type BrokerApi,
@@ -10,7 +11,6 @@ import {
   type ReadResult,
   type ReadScheduler,
 } from '../../broker/index.ts';
-import type { Env } from '../../env.ts';
 import { type Crc32c, checkNames, LogError, OPERATIONS, type OperationName } from '../../protocol/index.ts';
 import type { PrometheusMetrics } from '../prometheus.ts';
 import { toLogError } from '../socket/client-errors.ts';

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
+import { timeOf } from '../../base/times.ts';
 import {
   type Fields,
   LogError,
@@ -13,7 +14,6 @@ import {
   type StartAt,
   type WantedLevel,
 } from '../../protocol/index.ts';
-import { timeOf } from '../../times.ts';
 
 /** A query parameter or header that holds a whole number >= 0; `standard` when absent. */
 export function numberOf(value: unknown, name: string, standard: number): number {

@@ -2,7 +2,7 @@
  * Logs refused handshakes. A refused node dials again for as long as it runs, about twice a second. So each reason is
  * logged at once, and then once in ten minutes with the number of refusals since.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 
 const REPEAT_MS = 600_000;
 /** A reason can contain text of the remote side, so their number is limited. The one logged longest ago is dropped. */

@@ -6,8 +6,8 @@
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Timers } from '../../env.ts';
-import type { Metrics } from '../../metrics.ts';
+import type { Timers } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
 import type { Lane } from '../../partition/index.ts';
 import type { Crc32c } from '../../protocol/index.ts';
 import { TurnWriter } from '../socket/turn-writer.ts';

@@ -1,6 +1,6 @@
 /** Binds a port. The error names the configuration key to change. */
 import type { Server } from 'node:net';
-import { ConfigError } from '../../config.ts';
+import { ConfigError } from '../../config/config.ts';
 
 const REASONS: Readonly<Record<string, string>> = {
   EADDRINUSE: 'another process listens there already',

@@ -14,7 +14,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
-import { urlIn } from '../../url.ts';
+import { urlIn } from '../../base/url.ts';
 
 export interface OriginRule {
   /** As browsers send them: in lower case, without the standard port, and in ASCII. */

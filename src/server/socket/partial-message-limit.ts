@@ -4,7 +4,7 @@
  * whose message began first is closed: a client that sends at full speed has completed its message by then.
  */
 import type { Socket } from 'node:net';
-import type { Metrics } from '../../metrics.ts';
+import type { Metrics } from '../../base/metrics.ts';
 import { NODE_HALF_SENT_BYTES_MAX } from '../../protocol/index.ts';
 
 export class PartialMessageLimit {

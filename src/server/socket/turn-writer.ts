@@ -9,7 +9,7 @@
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 
 /** Runs of chunks smaller than this are copied together: an entry in the writev list costs more than the copy. */
 const COPY_BELOW_BYTES = 2 * 1024;

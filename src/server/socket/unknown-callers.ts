@@ -6,8 +6,8 @@
  * clients return at the same time, does not close connections whose messages it has yet to read.
  */
 import type { Socket } from 'node:net';
-import type { TimerHandle, Timers } from '../../env.ts';
-import type { Metrics } from '../../metrics.ts';
+import type { TimerHandle, Timers } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
 import { UNKNOWN_CALLER_BYTES_MAX, UNKNOWN_CALLER_MS, UNKNOWN_CALLERS_MAX } from '../../protocol/index.ts';
 
 const TICK_MS = 250;

@@ -3,7 +3,7 @@
  * can answer them all with one response. It rises every 20 seconds, and with each response to the same client, so that
  * no client gets an old response again.
  */
-import type { Env } from '../../env.ts';
+import type { Env } from '../../base/env.ts';
 
 const INTERVAL_MS = 20_000;
 /** The protocol counts from 9 October 2024. */

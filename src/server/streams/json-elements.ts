@@ -1,5 +1,5 @@
 /** The messages in a JSON body: the elements of an array, each with the bytes that the client wrote, or its value. */
-import { parseJson } from '../../json.ts';
+import { parseJson } from '../../base/json.ts';
 
 const [QUOTE, BACKSLASH, COMMA] = [0x22, 0x5c, 0x2c];
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];

@@ -11,6 +11,9 @@
  * An append names the version or the beginning of the stream that it was made for. So the leader refuses it when the
  * stream was deleted or created again meanwhile, and nothing is appended twice or to the wrong stream.
  */
+
+import type { Env } from '../../base/env.ts';
+import { parseJson } from '../../base/json.ts';
 import {
   type AppendRequest,
   type AppendResult,
@@ -21,8 +24,6 @@ import {
   type ReadResult,
   type ReadScheduler,
 } from '../../broker/index.ts';
-import type { Env } from '../../env.ts';
-import { parseJson } from '../../json.ts';
 import {
   BATCH_RECORDS_MAX,
   type Crc32c,

@@ -5,7 +5,7 @@
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
-import { certificatesIn, pemParts } from '../../pem.ts';
+import { certificatesIn, pemParts } from '../../config/pem.ts';
 
 /** The content of `tls.crt`, `tls.key` and `ca.crt`, in PEM. */
 export interface CertificateFiles {

@@ -8,10 +8,10 @@
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { ConfigError } from '../../config.ts';
-import type { Env, LogFields, TimerHandle } from '../../env.ts';
-import type { Metrics } from '../../metrics.ts';
-import { pemTextOf } from '../../pem.ts';
+import type { Env, LogFields, TimerHandle } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { ConfigError } from '../../config/config.ts';
+import { pemTextOf } from '../../config/pem.ts';
 import { type Certificate, type CertificateFiles, checkedCertificate } from './certificate.ts';
 
 const LOOK_MS = 30_000;

@@ -9,8 +9,8 @@
 import { constants } from 'node:crypto';
 import type { Server, Socket } from 'node:net';
 import { createServer, DEFAULT_CIPHERS, type TLSSocket, type TlsOptions, type Server as TlsServer } from 'node:tls';
-import type { Env, TimerHandle } from '../../env.ts';
-import type { Metrics } from '../../metrics.ts';
+import type { Env, TimerHandle } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import type { Certificate } from './certificate.ts';
 import type { Certificates, TlsPort } from './certificates.ts';

@@ -3,7 +3,7 @@
  * that can be seen: messages are copied, arrive in order and in a later turn, queues are counted, a paused side pushes
  * back, and a close lets through what was sent before it. So code tested in one process works against a remote node.
  */
-import type { Timers } from '../../env.ts';
+import type { Timers } from '../../base/env.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
 
 /** As of a socket: above this, onDrain is called once the queue is empty. */

@@ -2,8 +2,9 @@
  * Whole brokers on disks that forget, joined by a simulated network: the production code of broker, partition, raft
  * and storage, in one thread on simulated time.
  */
+
+import type { Metrics } from '../../../src/base/metrics.ts';
 import { Broker, type BrokerApi, type BrokerOptions } from '../../../src/broker/index.ts';
-import type { Metrics } from '../../../src/metrics.ts';
 import { BATCH_BYTES_MAX, crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { SimNetwork } from '../../../src/testing/sim-network.ts';
 import { DataDirectory, type Disk, MemoryDisk } from '../../../storage/index.ts';

@@ -1,5 +1,5 @@
 /** The environment of one simulated process: simulated time, chance from a seed, and a log that tests read. */
-import type { Env, Logger, TimerHandle } from '../../../src/env.ts';
+import type { Env, Logger, TimerHandle } from '../../../src/base/env.ts';
 import { SimTime } from '../../../src/testing/sim-time.ts';
 
 export { SimTime };

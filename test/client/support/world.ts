@@ -4,9 +4,9 @@
  */
 
 import { createHash } from 'node:crypto';
+import type { TimerHandle } from '../../../src/base/env.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import type { SocketLike } from '../../../src/client/connection/socket.ts';
-import type { TimerHandle } from '../../../src/env.ts';
 import { crc32cPortable } from '../../../src/protocol/index.ts';
 
 interface Timer {

@@ -1,6 +1,7 @@
 /** A small state machine for tests. */
+
+import type { Pieces } from '../../../src/base/pieces.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../../src/machines/index.ts';
-import type { Pieces } from '../../../src/pieces.ts';
 
 /** Adds up the bytes that it is given. */
 export class Sum implements StateMachine {

@@ -1,7 +1,7 @@
 /** States as bytes and back, all at once; and turns that are counted. */
 
+import type { Pieces } from '../../../src/base/pieces.ts';
 import type { PartitionState } from '../../../src/partition/state/partition-state.ts';
-import type { Pieces } from '../../../src/pieces.ts';
 
 export function atOnce<T>(work: Pieces<T>): T {
   for (;;) {

@@ -2,7 +2,7 @@
  * A node within the process of the test, which starts in a tenth of the time. For tests that stop nodes, but need no
  * kill and no process: what it wrote reaches the disk, and its log is not kept.
  */
-import { type Config, loadConfig } from '../../../src/config.ts';
+import { type Config, loadConfig } from '../../../src/config/config.ts';
 import { createLogger, type NodeServer, startServer } from '../../../src/server/index.ts';
 import { TestNode } from './test-node.ts';
 

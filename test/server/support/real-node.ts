@@ -1,5 +1,5 @@
 /** A whole node in memory, and requests to its HTTP interface. */
-import { type ConfigInput, configOf } from '../../../src/config.ts';
+import { type ConfigInput, configOf } from '../../../src/config/config.ts';
 import { type NodeServer, startServer } from '../../../src/server/index.ts';
 import { closeLater } from './closing.ts';
 import type { Answer } from './test-http.ts';

@@ -1,6 +1,6 @@
 /** What the server tests share: quiet worlds with a hand-driven clock, and waiting for a condition. */
-import type { Clock, Env, LogFields, Logger, TimerHandle, Timers } from '../../../src/env.ts';
-import type { MetricLabels, MetricName, Metrics } from '../../../src/metrics.ts';
+import type { Clock, Env, LogFields, Logger, TimerHandle, Timers } from '../../../src/base/env.ts';
+import type { MetricLabels, MetricName, Metrics } from '../../../src/base/metrics.ts';
 import { nodeEnv } from '../../../src/server/node-env.ts';
 
 export interface Line {

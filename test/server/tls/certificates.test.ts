@@ -2,7 +2,7 @@
 import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { ConfigError } from '../../../src/config.ts';
+import { ConfigError } from '../../../src/config/config.ts';
 import { Certificates, type TlsPort } from '../../../src/server/tls/certificates.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
 import { handWorld, type Line, type TestWorld, until } from '../support/world.ts';

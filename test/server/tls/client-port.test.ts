@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import type { Env } from '../../../src/env.ts';
+import type { Env } from '../../../src/base/env.ts';
 import { SUBPROTOCOL } from '../../../src/protocol/index.ts';
 import { UnknownCallers } from '../../../src/server/socket/unknown-callers.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';

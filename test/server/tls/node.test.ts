@@ -1,7 +1,7 @@
 /** A node that has a certificate: what it needs to start, and the addresses that it gives to clients. */
 import { request } from 'node:https';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { type ConfigInput, configOf } from '../../../src/config.ts';
+import { type ConfigInput, configOf } from '../../../src/config/config.ts';
 import type { ClusterInfo } from '../../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../../src/server/index.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';

@@ -4,7 +4,7 @@
  * high watermark. Source: Raft paper 5.4.3.
  */
 
-import { ByteWriter } from '../../../src/byte-fields.ts';
+import { ByteWriter } from '../../../src/base/byte-fields.ts';
 import type { PartitionState } from '../../../src/partition/state/partition-state.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { atOnce, encodeState } from '../../partition/support/state-bytes.ts';

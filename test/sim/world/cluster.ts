@@ -3,8 +3,9 @@
  * A process is the production broker with its client sessions, on a simulated environment. test/sim/faults decides
  * which faults occur; this file only applies them.
  */
+
+import type { Metrics } from '../../../src/base/metrics.ts';
 import { Broker, type BrokerOptions } from '../../../src/broker/index.ts';
-import type { Metrics } from '../../../src/metrics.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import { Session, type SessionOptions } from '../../../src/server/websocket/session.ts';
 import { DataDirectory, isStorageError } from '../../../storage/index.ts';

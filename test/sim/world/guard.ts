@@ -42,7 +42,7 @@ export function guarded<T>(work: () => T): T {
 function forbid(owner: object, name: string): () => void {
   const own = Object.getOwnPropertyDescriptor(owner, name);
   const trap = (): never => {
-    throw new Nondeterminism(`${name} was called in a simulation: use the interfaces of src/env.ts`);
+    throw new Nondeterminism(`${name} was called in a simulation: use the interfaces of src/base/env.ts`);
   };
   Object.defineProperty(owner, name, { value: trap, configurable: true, writable: true });
   return () => {

@@ -2,7 +2,7 @@
  * One simulated process: its clocks, timers, randomness and log. A paused process gets no events until it goes on. Then
  * it handles the deferred ones in the order of a real event loop: overdue timers first, and each repeating timer once.
  */
-import type { Clock, Env, Logger, Random, TimerHandle, Timers } from '../../../src/env.ts';
+import type { Clock, Env, Logger, Random, TimerHandle, Timers } from '../../../src/base/env.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import type { EventKind, Scheduler, SimEvent } from './scheduler.ts';
 

@@ -6,7 +6,7 @@
  * Everything runs synchronously. Promises are drained in the way that Node.js drains them between two callbacks, so
  * run() must be called from a callback and never from inside a promise: see `onFreshTurn`.
  */
-import { DueQueue } from '../../../src/due-queue.ts';
+import { DueQueue } from '../../../src/base/due-queue.ts';
 import type { SimProcess } from './process.ts';
 
 /** No public function runs all pending promise jobs. Node.js calls this one after every callback. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { urlIn } from '../src/url.ts';
+import { urlIn } from '../../src/base/url.ts';
 
 test('a name with an umlaut stays one, however many were looked at', () => {
   // As often as it takes until V8 has optimized it.

@@ -7,7 +7,7 @@
  * something they are a list of {key, value | valueBase64} instead. Both forms are taken.
  */
 import { isUtf8 } from 'node:buffer';
-import { type Fields, integerOf, LogError, type NewRecord, objectOf, type RecordHeader } from './protocol/index.ts';
+import { type Fields, integerOf, LogError, type NewRecord, objectOf, type RecordHeader } from '../protocol/index.ts';
 
 /** Leaves a byte-order mark out: many editors and shells put one in front. */
 const utf8 = new TextDecoder('utf-8', { fatal: true });

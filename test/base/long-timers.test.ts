@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { TimerHandle } from '../src/env.ts';
-import { longTimers, PLATFORM_DELAY_MS_MAX } from '../src/long-timers.ts';
-import { SimTime } from '../src/testing/sim-time.ts';
+import type { TimerHandle } from '../../src/base/env.ts';
+import { longTimers, PLATFORM_DELAY_MS_MAX } from '../../src/base/long-timers.ts';
+import { SimTime } from '../../src/testing/sim-time.ts';
 
 const DAY_MS = 24 * 3_600_000;
 

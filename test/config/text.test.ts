@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { closest, itemsOf, tokenIn } from '../src/config-text.ts';
+import { closest, itemsOf, tokenIn } from '../../src/config/text.ts';
 
 const known = ['partition', 'partitions', 'output', 'server', 'key-separator'];
 

@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { epochMs, momentOf, timeOf } from '../src/times.ts';
+import { epochMs, momentOf, timeOf } from '../../src/base/times.ts';
 
 test.each([
   ['2026-12-01', '2026-12-01T00:00:00.000Z'],

@@ -4,7 +4,7 @@
  * with docs/configuration.md.
  */
 import { type TSchema, Type } from 'typebox';
-import { ADDRESS, NODE_ID, PATH } from './config-text.ts';
+import { ADDRESS, NODE_ID, PATH } from './text.ts';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;

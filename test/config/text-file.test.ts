@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { readCertificates, readTextFile } from '../src/text-file.ts';
+import { readCertificates, readTextFile } from '../../src/config/text-file.ts';
 
 let dir: string;
 beforeAll(async () => {

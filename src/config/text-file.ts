@@ -1,9 +1,9 @@
 /** Small files that people write: configuration, tokens, certificates, lists of users. */
 import type { X509Certificate } from 'node:crypto';
 import { closeSync, openSync, readSync } from 'node:fs';
-import { decodeText, pathProblem } from './config-text.ts';
+import { LogError } from '../protocol/index.ts';
 import { certificatesIn, pemTextOf } from './pem.ts';
-import { LogError } from './protocol/index.ts';
+import { decodeText, pathProblem } from './text.ts';
 
 /** A larger file is another one than was meant. */
 const FILE_BYTES_MAX = 64 * 2 ** 20;

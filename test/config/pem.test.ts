@@ -1,8 +1,8 @@
 /** Certificates and keys in the forms in which people have them. */
 import { createPrivateKey, generateKeyPairSync, type KeyExportOptions, X509Certificate } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { certificatesIn, pemTextOf } from '../src/pem.ts';
-import { type TestCertificates, testCertificates } from './support/certificates.ts';
+import { certificatesIn, pemTextOf } from '../../src/config/pem.ts';
+import { type TestCertificates, testCertificates } from '../support/certificates.ts';
 
 let made: TestCertificates;
 let next: TestCertificates;

@@ -3,7 +3,7 @@
  * and macOS export a certificate. The errors continue a sentence that begins with the name of the file.
  */
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto';
-import { decodeText } from './config-text.ts';
+import { decodeText } from './text.ts';
 
 export interface PemPart {
   /** `CERTIFICATE`, `PRIVATE KEY`. */

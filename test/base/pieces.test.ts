@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { sortedInPieces } from '../src/pieces.ts';
-import { Prng } from './raft/support/prng.ts';
+import { sortedInPieces } from '../../src/base/pieces.ts';
+import { Prng } from '../raft/support/prng.ts';
 
 test.each([0, 1, 5_000, 12_345, 60_000])('%i items are sorted as at once, and equal ones keep their order', (count) => {
   const random = new Prng(count);

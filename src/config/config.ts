@@ -10,7 +10,8 @@
  */
 import { Errors } from 'typebox/schema';
 import { Settings } from 'typebox/system';
-import { CONFIG_KEYS, CONFIG_SCHEMA, type ConfigKey, type ConfigNode } from './config-keys.ts';
+import { urlIn } from '../base/url.ts';
+import { CONFIG_KEYS, CONFIG_SCHEMA, type ConfigKey, type ConfigNode } from './keys.ts';
 import {
   decodeText,
   durationMs,
@@ -22,8 +23,7 @@ import {
   suggestion,
   variableIn,
   withoutComments,
-} from './config-text.ts';
-import { urlIn } from './url.ts';
+} from './text.ts';
 
 /** The configuration of a node. docs/configuration.md describes every key. */
 export interface Config {
