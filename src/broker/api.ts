@@ -5,6 +5,10 @@
  * Every method fails with a LogError of the protocol's table. Its `outcome` says whether the request may have had an
  * effect.
  */
+
+import type { Credential, Identity } from '../api/access/principal.ts';
+import type { QuotaRate } from '../api/access/quotas.ts';
+import type { TakeResult } from '../features/queues/queue-leader.ts';
 import type { HealthCheck } from '../node/index.ts';
 import type { StreamView, WantedVersion } from '../partition/index.ts';
 import type {
@@ -25,9 +29,6 @@ import type {
   TopicRef,
   WantedLevel,
 } from '../protocol/index.ts';
-import type { Credential, Identity } from './permissions/principal.ts';
-import type { QuotaRate } from './permissions/quotas.ts';
-import type { TakeResult } from './queues/queue-leader.ts';
 
 /** When a record is to be appended. */
 export interface When {

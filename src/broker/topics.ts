@@ -15,6 +15,7 @@ import {
   type Leaders,
   type Peers,
 } from '../cluster/index.ts';
+import { isQueueChange, QueueChanges } from '../features/queues/versions.ts';
 import {
   areFirstOffsets,
   CATALOG_GROUP,
@@ -47,11 +48,10 @@ import { canRaise, mustRaise } from './feature-level.ts';
 import { expectAppended, LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 import { expectWriter } from './mirrored-topic.ts';
-import { AccessChanges, mustChange } from './permissions/versions.ts';
 import { Placement } from './placement.ts';
 import { withoutStreams } from './produce.ts';
-import { isQueueChange, QueueChanges } from './queue-versions.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
+import { AccessChanges, mustChange } from './versions.ts';
 
 /** Those that the leader of a group answers. */
 type LeaderMethod = 'catalog' | 'transfer' | 'trim' | 'snapshot';

@@ -4,15 +4,9 @@
  * Unknown fields are ignored.
  */
 import { MalformedBytes } from '../base/byte-fields.ts';
-import type {
-  Adopted,
-  BootstrapCommand,
-  CatalogCommand,
-  CatalogNode,
-  CatalogOutcome,
-  Copy,
-  Due,
-} from '../machines/index.ts';
+import type { Due } from '../features/later/machine/index.ts';
+import type { Adopted, Copy } from '../features/queues/machine/index.ts';
+import type { BootstrapCommand, CatalogCommand, CatalogNode, CatalogOutcome } from '../machines/index.ts';
 import type { DescribedStream, EntryId, ListedStream, PlannedTrim, WantedVersion } from '../partition/index.ts';
 import type {
   HeaderTexts,

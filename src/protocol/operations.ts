@@ -4,7 +4,7 @@
  * these tables.
  *
  * To add one, write a row here and a method of that name in src/broker/topics.ts, src/broker/nodes.ts or
- * src/broker/groups/groups.ts, which do not compile without it. Append, read, tail and subscribe are not here: they
+ * src/features/groups/groups.ts, which do not compile without it. Append, read, tail and subscribe are not here: they
  * have messages of their own.
  */
 import type { CallerInfo, ExportedUser, IssuerSettings, NewToken, UserInfo } from './access.ts';

@@ -1,4 +1,4 @@
-import type { BrokerOptions } from '../broker/index.ts';
+import type { BrokerOptions } from '../api/index.ts';
 import { type Config, isLoopback, parseAddress } from '../config/config.ts';
 
 /** Which clients may do everything without a token. */

@@ -1,5 +1,5 @@
 /** Consumer groups and work queues in a scrape. */
-import type { GroupLag } from '../broker/index.ts';
+import type { GroupLag } from '../api/index.ts';
 import type { QueueCount, QueueOverview } from '../protocol/index.ts';
 import { limitRows, OTHERS } from './limited-rows.ts';
 import type { PrometheusMetrics } from './prometheus.ts';

@@ -3,9 +3,9 @@
  * are counted anyway. 16 series of 360 numbers take 46 KB.
  */
 
+import type { MeasureNode } from '../api/index.ts';
 import type { Clock, TimerHandle, Timers } from '../base/env.ts';
 import type { MetricName } from '../base/metrics.ts';
-import type { MeasureNode } from '../broker/index.ts';
 import { type NodeOverview, SERIES_POINTS_MAX, type SeriesName } from '../protocol/index.ts';
 import type { MetricValue, PrometheusMetrics } from './prometheus.ts';
 

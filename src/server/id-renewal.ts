@@ -8,8 +8,8 @@
  * nothing. A crash leaves the old id or the new one, and a new id that is used up as well is renewed again.
  */
 
+import { isUsedUp, type Peers } from '../api/index.ts';
 import type { TimerHandle, Timers } from '../base/env.ts';
-import { isUsedUp, type Peers } from '../broker/index.ts';
 import type { Config } from '../config/config.ts';
 
 const POLL_MS = 200;

@@ -9,7 +9,6 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { crc32c, DataDirectory, type Disk, isStorageError, MemoryDisk, NodeDisk } from '../../storage/index.ts';
-import type { Env, Logger } from '../base/env.ts';
 import {
   Broker,
   type BrokerApi,
@@ -19,7 +18,8 @@ import {
   ReadScheduler,
   randomToken,
   textWithoutSecrets,
-} from '../broker/index.ts';
+} from '../api/index.ts';
+import type { Env, Logger } from '../base/env.ts';
 import { type Config, isLoopback, parseAddress } from '../config/config.ts';
 import { LogError } from '../protocol/index.ts';
 import { AdminFile } from './admin-file.ts';

@@ -3,8 +3,8 @@
  * of their own, and the others share one.
  */
 
+import type { TopicUsage } from '../api/index.ts';
 import type { MetricName } from '../base/metrics.ts';
-import type { TopicUsage } from '../broker/index.ts';
 import type { PrometheusMetrics } from './prometheus.ts';
 
 /** No topic can have this name. */

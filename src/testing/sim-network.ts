@@ -3,7 +3,7 @@
  * messages, as TCP does. A link that is cut in one or both directions silently loses messages there until it is closed.
  * A stalled link delivers late. Messages in flight are lost with their link.
  */
-import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../broker/index.ts';
+import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../api/index.ts';
 import { LogError } from '../protocol/index.ts';
 import type { SimTime } from './sim-time.ts';
 

@@ -1,7 +1,7 @@
 /** A broker for tests: a cluster within this process, in memory, whose clock the test can advance. */
 
+import type { BrokerApi } from '../api/index.ts';
 import type { TimerHandle } from '../base/env.ts';
-import type { BrokerApi } from '../broker/index.ts';
 import {
   type Client,
   type ConnectOptions,

@@ -1,6 +1,6 @@
 /** Whole brokers over simulated time and network: what clients are promised, through faults. */
 import { afterEach, describe, expect, test } from 'vitest';
-import type { Reader } from '../../src/broker/index.ts';
+import type { Reader } from '../../src/api/index.ts';
 import { MemoryDisk } from '../../storage/index.ts';
 import { append, failure, leaderOf, PRODUCER, started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';

@@ -1,6 +1,6 @@
 /** One partition has no leader, because its only replica is on a node that is down. Nothing else stops. */
 import { afterEach, expect, test } from 'vitest';
-import type { BrokerApi } from '../../src/broker/index.ts';
+import type { BrokerApi } from '../../src/api/index.ts';
 import { append, failure, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';

@@ -9,7 +9,7 @@ import {
   type StreamInfo,
 } from '../../src/protocol/index.ts';
 import type { Disk } from '../../storage/index.ts';
-import { A, acked, take } from './queues/workers.ts';
+import { A, acked, take } from '../features/queues/workers.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';

@@ -1,6 +1,6 @@
 /** Readers and waits of the read verbs, through whole brokers. */
 import { afterEach, describe, expect, test } from 'vitest';
-import type { Reader, ReadResult } from '../../src/broker/index.ts';
+import type { Reader, ReadResult } from '../../src/api/index.ts';
 import { LogError, type StartAt } from '../../src/protocol/index.ts';
 import { endLater, killAll } from './support/endings.ts';
 import { append } from './support/records.ts';

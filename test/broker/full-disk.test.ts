@@ -3,7 +3,7 @@
  * W23).
  */
 import { afterEach, describe, expect, test } from 'vitest';
-import type { BrokerOptions } from '../../src/broker/index.ts';
+import type { BrokerOptions } from '../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, LogError } from '../../src/protocol/index.ts';
 import { endLater, killAll } from './support/endings.ts';
 import { FaultyDisk, type SpaceCall } from './support/faulty-disk.ts';

@@ -3,7 +3,7 @@
  * is in the log once and in order, and every answer says where it lies (P7).
  */
 import { afterEach, describe, expect, test } from 'vitest';
-import type { AppendResult } from '../../src/broker/index.ts';
+import type { AppendResult } from '../../src/api/index.ts';
 import { offsetAt } from '../../src/protocol/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { append, leaderOf, PRODUCER, started, THREE, valuesOn } from './support/clients.ts';

@@ -3,7 +3,7 @@
  * into a log, where every replica would stumble over it, and no process ends by it.
  */
 import { afterEach, expect, test } from 'vitest';
-import type { PeerMethod } from '../../src/broker/index.ts';
+import type { PeerMethod } from '../../src/api/index.ts';
 import { encodeCall } from '../../src/cluster/calls.ts';
 import { append, failure, leaderOf, PRODUCER, started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';

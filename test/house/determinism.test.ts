@@ -5,7 +5,16 @@
 import { describe, expect, test } from 'vitest';
 import { readSources } from './sources.ts';
 
-const deterministic = readSources(['src/raft', 'src/partition', 'src/broker', 'src/protocol', 'src/client', 'storage']);
+const deterministic = readSources([
+  'src/raft',
+  'src/partition',
+  'src/broker',
+  'src/api',
+  'src/features',
+  'src/protocol',
+  'src/client',
+  'storage',
+]);
 
 interface Ban {
   readonly what: string;

@@ -101,9 +101,9 @@ const MODULES: readonly Module[] = [
     packages: ['node:assert'],
     homes: {
       'cluster-producers.ts': ['node:crypto'],
-      'later/outbox-verdicts.ts': ['node:crypto'],
-      'permissions/tokens.ts': ['node:crypto'],
-      'permissions/signatures.ts': ['jose'],
+      'later/outbox/verdicts.ts': ['node:crypto'],
+      'access/tokens.ts': ['node:crypto'],
+      'access/signatures.ts': ['jose'],
     },
   },
   {
@@ -179,12 +179,14 @@ const ONE_HOME: Readonly<Record<string, RegExp>> = {
   'pino-pretty': /^src\/server\/logger\.ts$/,
   'prom-client': /^src\/server\/prometheus\.ts$/,
   yargs: /^bin\//,
-  jose: /^src\/broker\/permissions\/signatures\.ts$/,
+  jose: /^src\/api\/access\/signatures\.ts$/,
 };
 
 const sources = readSources(['src', 'storage', 'bin']);
 const moduleOf = (path: string): Module | undefined =>
-  MODULES.find((module) => (module.at.endsWith('/') ? path.startsWith(module.at) : path === module.at));
+  MODULES.find((module) => (module.at.endsWith('/') ? inBroker(path).startsWith(module.at) : path === module.at));
+/** These folders and src/broker still import each other, so they count as one module. */
+const inBroker = (path: string): string => path.replace(/^src\/(api|features)\//, 'src/broker/');
 
 function problemsOf(file: SourceFile): string[] {
   const module = moduleOf(file.path);
@@ -201,7 +203,7 @@ function problemOfFile(module: Module, target: string): string | undefined {
   const other = moduleOf(target);
   if (other === undefined) return 'it belongs to no module';
   const entries = ['index.ts', ...(other.entries ?? [])].map((entry) => other.at + entry);
-  const isIndex = entries.includes(target) || target === other.at;
+  const isIndex = entries.includes(inBroker(target)) || target === other.at;
   if (other === module) return isIndex ? 'a module does not import its own index.ts' : undefined;
   if (!module.modules.includes(other.name)) return `${module.name} may not import ${other.name}`;
   return isIndex ? undefined : 'only its index.ts may be imported';
@@ -210,7 +212,7 @@ function problemOfFile(module: Module, target: string): string | undefined {
 function problemOfPackage(module: Module, path: string, name: string): string | undefined {
   const home = ONE_HOME[name.split('/')[0]!];
   if (home !== undefined && !home.test(path)) return `its home is ${home}`;
-  const allowed = [...module.packages, ...(module.homes?.[path.slice(module.at.length)] ?? [])];
+  const allowed = [...module.packages, ...(module.homes?.[inBroker(path).slice(module.at.length)] ?? [])];
   // A package comes with its subpaths: node:assert/strict is node:assert.
   const isAllowed = allowed.some((each) => name === each || name.startsWith(`${each}/`));
   return isAllowed || (name.startsWith('node:') && allowed.includes('node:*')) ? undefined : 'not allowed here';

@@ -1,6 +1,6 @@
 /** Reads at the four levels, through whole brokers: what each may answer, and what it refuses rather than answer. */
 import { afterEach, describe, expect, test } from 'vitest';
-import type { AppendResult, BrokerOptions, ReadResult } from '../../src/broker/index.ts';
+import type { AppendResult, BrokerOptions, ReadResult } from '../../src/api/index.ts';
 import { LogError, type ReadToken, type WantedLevel } from '../../src/protocol/index.ts';
 import { endLater, killAll } from '../broker/support/endings.ts';
 import { append } from '../broker/support/records.ts';

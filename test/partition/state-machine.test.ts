@@ -1,6 +1,7 @@
 /** State machines of topic partitions: commands as bytes, their results, snapshots, and the leader's side. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { encodeQueueCommand, Queues, UnsupportedEntry } from '../../src/machines/index.ts';
+import { encodeQueueCommand, Queues } from '../../src/features/queues/machine/index.ts';
+import { UnsupportedEntry } from '../../src/machines/index.ts';
 import { decodeControl } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { Sum } from '../machines/support/sum.ts';

@@ -1,7 +1,7 @@
 /** How clients show a token over HTTP and WebSocket, and what they get when it is refused. */
 import { Agent, request } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { BrokerApi } from '../../src/broker/index.ts';
+import type { BrokerApi } from '../../src/api/index.ts';
 import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, type Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';

@@ -1,6 +1,6 @@
 /** Metrics of single topics: limited in number, whatever clients create and delete. */
 import { expect, test } from 'vitest';
-import type { TopicUsage } from '../../src/broker/index.ts';
+import type { TopicUsage } from '../../src/api/index.ts';
 import { createBroker, utf8 } from '../../src/index.ts';
 import { PrometheusMetrics } from '../../src/server/prometheus.ts';
 import { TopicMetrics } from '../../src/server/topic-metrics.ts';

@@ -1,5 +1,5 @@
 /** The configuration of the nodes in a run: sizes and limits, and features that a seed switches on. */
-import type { BrokerOptions } from '../../src/broker/index.ts';
+import type { BrokerOptions } from '../../src/api/index.ts';
 import type { Prng } from '../raft/support/prng.ts';
 import { TIMING } from './world/cluster.ts';
 

@@ -3,9 +3,9 @@
  * else is one raw record. NDJSON is in ndjson.ts.
  */
 
+import { type AppendRequest, type AppendResult, type BrokerApi, checkRecordSize } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
 import { parseJson, recordOfJson } from '../../base/json.ts';
-import { type AppendRequest, type AppendResult, type BrokerApi, checkRecordSize } from '../../broker/index.ts';
 import {
   BATCH_RECORDS_MAX,
   type Crc32c,

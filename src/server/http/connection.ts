@@ -3,8 +3,8 @@
  * (pipelining); Node hands over all that arrived at once, while their answers leave one after the other.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import type { BrokerApi, Identity } from '../../api/index.ts';
 import type { Timers } from '../../base/env.ts';
-import type { BrokerApi, Identity } from '../../broker/index.ts';
 import { tokenIn } from '../../config/text.ts';
 import { LogError } from '../../protocol/index.ts';
 import { credentialOf, isForwarded } from '../socket/identity.ts';

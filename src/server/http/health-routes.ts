@@ -2,7 +2,7 @@
  * /livez, /readyz, /startupz, each also with ?verbose and as /readyz/<check>; /metrics; /version. Plain text when well.
  * The probes answer every client; those without the right `monitor` get no reasons.
  */
-import type { BrokerApi, HealthCheck } from '../../broker/index.ts';
+import type { BrokerApi, HealthCheck } from '../../api/index.ts';
 import { checkNames, LogError } from '../../protocol/index.ts';
 import type { PrometheusMetrics } from '../prometheus.ts';
 import type { HttpReply, HttpRequest, OpenRoute } from './exchange.ts';

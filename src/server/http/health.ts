@@ -5,8 +5,8 @@
  *   ready    started, not draining, and every check of the broker holds that is counted
  */
 
+import type { BrokerApi, HealthCheck } from '../../api/index.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import type { BrokerApi, HealthCheck } from '../../broker/index.ts';
 
 export type Probe = 'livez' | 'readyz' | 'startupz';
 

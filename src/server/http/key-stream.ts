@@ -3,8 +3,8 @@
  * each event is the offset of its record, so that a browser that lost its connection goes on there by itself.
  */
 import type { Readable } from 'node:stream';
+import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../api/index.ts';
 import { parseJson, recordOfJson } from '../../base/json.ts';
-import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../broker/index.ts';
 import {
   BATCH_RECORDS_MAX,
   type Crc32c,
@@ -27,7 +27,7 @@ import {
   type StreamRight,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
-import { untilFirst } from '../streams/stream.ts';
+import { untilFirst } from '../durable-streams/stream.ts';
 import { checkRecord } from './append.ts';
 import { RETRY } from './events.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';

@@ -1,5 +1,5 @@
 /** POST /v1/topics/{t}/records?deliverAfterMs= or ?deliverAtMs=: a record, or a batch, that waits until it is due. */
-import type { When } from '../../broker/index.ts';
+import type { When } from '../../api/index.ts';
 import { type Fields, LATER_MS_MAX, LogError, laterId, type NewRecord } from '../../protocol/index.ts';
 import {
   type AppendDependencies,

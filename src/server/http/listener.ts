@@ -8,15 +8,15 @@
 import { createServer as createHttpServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
 import { createServer, type Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
-import type { BrokerApi } from '../../broker/index.ts';
+import type { BrokerApi } from '../../api/index.ts';
 import { APPEND_TIMEOUT_MS, checkNames, LogError, STREAM_NAME_BYTES_MAX } from '../../protocol/index.ts';
+import { Refusal } from '../durable-streams/refusal.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import { identityOf } from '../socket/identity.ts';
 import { listenOn } from '../socket/listen.ts';
 import { type OriginRule, originProblem } from '../socket/origin.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
-import { Refusal } from '../streams/refusal.ts';
 import type { Certificates } from '../tls/certificates.ts';
 import { TlsOrPlain } from '../tls/first-byte.ts';
 import { BODY_CODINGS, decodedBody, wholeBody } from './body.ts';

@@ -4,8 +4,8 @@
  * member is always there.
  */
 
+import type { BrokerApi } from '../../api/index.ts';
 import { parseJson } from '../../base/json.ts';
-import type { BrokerApi } from '../../broker/index.ts';
 import {
   type ClusterInfo,
   checkNames,

@@ -3,9 +3,9 @@
  * or as NDJSON with everything else in headers. An answer always says who answered, how, and up to where that node is.
  */
 
+import type { BrokerApi, ReadResult, ReadScheduler } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
 import { withContent } from '../../base/json.ts';
-import type { BrokerApi, ReadResult, ReadScheduler } from '../../broker/index.ts';
 import {
   checkNames,
   type DecodedRecord,

@@ -5,8 +5,8 @@
  * A partition is read only while the client takes what was read before: a slow one costs a buffer and no more.
  */
 import { Readable } from 'node:stream';
+import type { Reader, ReadResult, ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
-import type { Reader, ReadResult, ReadScheduler } from '../../broker/index.ts';
 import { type DecodedRecord, LogError, RecordDecoder, readBatchHeader } from '../../protocol/index.ts';
 import { problemEvent } from './events.ts';
 import { type ReadDependencies, unreadableBatch } from './read.ts';

@@ -3,21 +3,15 @@
  * forms of their own. Exact contracts are in docs/http.md.
  */
 import { Readable } from 'node:stream';
+import { type AppendResult, type BrokerApi, noStream, type ReadResult, type ReadScheduler } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
-import {
-  type AppendResult,
-  type BrokerApi,
-  noStream,
-  type ReadResult,
-  type ReadScheduler,
-} from '../../broker/index.ts';
 import { type Crc32c, checkNames, LogError, OPERATIONS, type OperationName } from '../../protocol/index.ts';
+import { answerDurable } from '../durable-streams/routes.ts';
 import type { PrometheusMetrics } from '../prometheus.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import { WS_PATH } from '../websocket/listener.ts';
 import { type AppendDependencies, type AppendTarget, appendJson, appendRaw } from './append.ts';
-import { answerDurable } from './durable-streams.ts';
 import { EVENT_HEADERS } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
 import {

@@ -1,7 +1,7 @@
 /** GET /v1/topics/{t}/records as server-sent events, for `EventSource` and curl. */
 import type { Readable } from 'node:stream';
+import type { ReadResult } from '../../api/index.ts';
 import type { TimerHandle } from '../../base/env.ts';
-import type { ReadResult } from '../../broker/index.ts';
 import { checkNames, type DecodedRecord, type Fields, LogError } from '../../protocol/index.ts';
 import { RETRY } from './events.ts';
 import { appendedBefore, type ReadDependencies, shownRecord, untilOf } from './read.ts';

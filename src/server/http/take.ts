@@ -5,9 +5,9 @@
  * An answer may be lost: settling twice is the same as once, and jobs that a worker does not name are sent to it again.
  */
 
+import type { BrokerApi, ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import { parseJson } from '../../base/json.ts';
-import type { BrokerApi, ReadScheduler } from '../../broker/index.ts';
 import {
   FIELD_CHECKS,
   type Fields,

@@ -13,7 +13,7 @@
  * link has HANDSHAKE_MS from connect to ready. An old process of the same node that still holds sockets is replaced:
  * the newest link wins, because only a living process can make one.
  */
-import type { PeerHandler } from '../../broker/index.ts';
+import type { PeerHandler } from '../../api/index.ts';
 import type { Lane } from '../../partition/index.ts';
 
 export const PEER_VERSION = 1;

@@ -5,9 +5,9 @@
  * reconnects.
  */
 
+import type { PeerHandler, PeerMethod } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import type { PeerHandler, PeerMethod } from '../../broker/index.ts';
 import type { Lane } from '../../partition/index.ts';
 import { decodeFrame, encodeFrame, errorOf, failureOf, LogError } from '../../protocol/index.ts';
 import { decodeMessages, PEER_FRAME_BYTES_MAX, PeerFrameError, type PeerFrameKind } from './frame.ts';

@@ -13,9 +13,9 @@
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { createSecureContext, type SecureContext, connect as tlsConnect } from 'node:tls';
+import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../../broker/index.ts';
 import { isLoopback, parseAddress } from '../../config/config.ts';
 import type { Lane } from '../../partition/index.ts';
 import { type Crc32c, LogError } from '../../protocol/index.ts';

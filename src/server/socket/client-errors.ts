@@ -4,8 +4,8 @@
  * code, without stack, path or payload.
  */
 import { AssertionError } from 'node:assert';
+import { callerFields, type Identity } from '../../api/index.ts';
 import type { Logger } from '../../base/env.ts';
-import { callerFields, type Identity } from '../../broker/index.ts';
 import { LogError } from '../../protocol/index.ts';
 
 export function toLogError(error: unknown, logger: Logger, caller: Identity): LogError {

@@ -1,7 +1,7 @@
 /** The client behind a socket, as logs and metrics show it, and what it shows to be let in. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Credential, Identity } from '../../broker/index.ts';
+import type { Credential, Identity } from '../../api/index.ts';
 
 export function identityOf(socket: Socket, protocol: Identity['protocol']): Identity {
   const { remoteAddress = '', remotePort } = socket;

@@ -1,5 +1,5 @@
 /** The REQUEST messages of a session as calls of the broker, and their results as RESPONSE messages. */
-import type { BrokerApi } from '../../broker/index.ts';
+import type { BrokerApi } from '../../api/index.ts';
 import {
   isOperation,
   type LegacyResult,

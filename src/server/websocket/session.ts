@@ -7,9 +7,9 @@
  * The same class serves WebSockets and the in-process transport (client-socket.ts). docs/protocol.md has the rules.
  */
 
+import { type AppendRequest, type BrokerApi, callerFields, type Identity } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import { type AppendRequest, type BrokerApi, callerFields, type Identity } from '../../broker/index.ts';
 import {
   type AppendLaterMessage,
   type AppendMessage,

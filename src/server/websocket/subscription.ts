@@ -6,7 +6,7 @@
  * it waits for credit, when the tail moves, END last and once. While a stream rests, POSITION moves its client on
  * before retention removes the records of other streams there: else it could not subscribe again at its position.
  */
-import type { BrokerApi, Reader, ReadResult, SubscribeRequest } from '../../broker/index.ts';
+import type { BrokerApi, Reader, ReadResult, SubscribeRequest } from '../../api/index.ts';
 import {
   BATCH_BYTES_MAX,
   CREDIT_BYTES_MAX,

@@ -1,5 +1,5 @@
 /** Clients of a cluster that append to topics and read them. */
-import type { AppendResult } from '../../../src/broker/index.ts';
+import type { AppendResult } from '../../../src/api/index.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import { endLater } from './endings.ts';
 import { batchOf, SimCluster } from './sim-cluster.ts';

@@ -1,5 +1,5 @@
 /** Records of single topics, one at a time: appended by whoever is asked, and counted as it serves them. */
-import type { AppendResult } from '../../../src/broker/index.ts';
+import type { AppendResult } from '../../../src/api/index.ts';
 import { batchOf, type SimCluster } from './sim-cluster.ts';
 
 export function append(cluster: SimCluster, on: string, value: string, topic = 't'): Promise<AppendResult> {

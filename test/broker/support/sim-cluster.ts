@@ -3,8 +3,8 @@
  * and storage, in one thread on simulated time.
  */
 
+import { Broker, type BrokerApi, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
-import { Broker, type BrokerApi, type BrokerOptions } from '../../../src/broker/index.ts';
 import { BATCH_BYTES_MAX, crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { SimNetwork } from '../../../src/testing/sim-network.ts';
 import { DataDirectory, type Disk, MemoryDisk } from '../../../storage/index.ts';

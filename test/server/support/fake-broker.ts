@@ -17,7 +17,7 @@ import type {
   ReadStamp,
   SubscribeRequest,
   TailResult,
-} from '../../../src/broker/index.ts';
+} from '../../../src/api/index.ts';
 import {
   type ClusterInfo,
   checkedFields,

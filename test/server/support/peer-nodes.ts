@@ -1,6 +1,6 @@
 /** Nodes with links to each other, handlers that remember everything, and a relay between them that can be cut. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import type { PeerHandler, PeerMethod } from '../../../src/broker/index.ts';
+import type { PeerHandler, PeerMethod } from '../../../src/api/index.ts';
 import { crc32cPortable } from '../../../src/protocol/index.ts';
 import { PeerLinks } from '../../../src/server/peers/links.ts';
 import { Certificates } from '../../../src/server/tls/certificates.ts';

@@ -1,7 +1,7 @@
 /** Both client listeners on one free port, over a fake broker. */
 
+import { ReadScheduler } from '../../../src/api/index.ts';
 import type { Env } from '../../../src/base/env.ts';
-import { ReadScheduler } from '../../../src/broker/index.ts';
 import { crc32cPortable } from '../../../src/protocol/index.ts';
 import { Health } from '../../../src/server/http/health.ts';
 import { HttpListener } from '../../../src/server/http/listener.ts';

@@ -5,7 +5,7 @@
  */
 
 import type { Answer, Call } from '../../../bin/crash-lab/history/index.ts';
-import type { Broker } from '../../../src/broker/index.ts';
+import type { Broker } from '../../../src/api/index.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import { crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';

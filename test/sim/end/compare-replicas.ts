@@ -1,7 +1,7 @@
 /** Reads every replica to its end through its own broker, for the judge. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Recorder, Sighting } from '../../../bin/crash-lab/history/index.ts';
-import type { Broker } from '../../../src/broker/index.ts';
+import type { Broker } from '../../../src/api/index.ts';
 import { decodeRecords } from '../../../src/protocol/index.ts';
 import type { SimTopic } from '../clients/client-world.ts';
 import { sightingOf } from '../clients/records.ts';

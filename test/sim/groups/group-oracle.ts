@@ -9,8 +9,8 @@
  *   only after a lost session, a kill or a takeover.
  * - Of two consumers with the same instance, the one that was started last stays.
  */
-import { decodeCommand } from '../../../src/machines/coordinator/commands.ts';
-import type { GroupPartition } from '../../../src/machines/coordinator/types.ts';
+import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
+import type { GroupPartition } from '../../../src/features/groups/machine/types.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import { type CoordinatorStep, rowsOf } from '../world/observer.ts';
 

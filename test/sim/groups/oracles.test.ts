@@ -1,8 +1,8 @@
 /** The oracles find each kind of broken promise in a history that has only that one. */
 import { describe, expect, test } from 'vitest';
-import type { CoordinatorCommand } from '../../../src/machines/coordinator/types.ts';
-import { encodeCommand } from '../../../src/machines/index.ts';
-import { join, Log, release, save, TOPIC } from '../../machines/coordinator/support/log.ts';
+import { encodeCommand } from '../../../src/features/groups/machine/index.ts';
+import type { CoordinatorCommand } from '../../../src/features/groups/machine/types.ts';
+import { join, Log, release, save, TOPIC } from '../../features/groups/machine/support/log.ts';
 import type { GroupView } from '../invariants/view.ts';
 import { rowsOf } from '../world/observer.ts';
 import { GroupOracle } from './group-oracle.ts';

@@ -1,6 +1,6 @@
 /** The rules of the coordinator, checked after each command on each of its replicas. */
-import { decodeCommand } from '../../../src/machines/coordinator/commands.ts';
-import type { CoordinatorCommand, GroupPartition, PartitionKey } from '../../../src/machines/coordinator/types.ts';
+import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
+import type { CoordinatorCommand, GroupPartition, PartitionKey } from '../../../src/features/groups/machine/types.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
 import { type CoordinatorRows, rowsOf } from '../world/observer.ts';

@@ -1,8 +1,8 @@
 /** The rules of work queues, checked after each command and each trim on each replica of a partition. */
-import { decodeQueueCommand } from '../../../src/machines/queues/commands.ts';
-import { type OffsetRange, offsetsOf } from '../../../src/machines/queues/offset-set.ts';
-import type { Queue } from '../../../src/machines/queues/queue.ts';
-import type { OpenRecord, QueueCommand, Route } from '../../../src/machines/queues/types.ts';
+import { decodeQueueCommand } from '../../../src/features/queues/machine/commands.ts';
+import { type OffsetRange, offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
+import type { Queue } from '../../../src/features/queues/machine/queue.ts';
+import type { OpenRecord, QueueCommand, Route } from '../../../src/features/queues/machine/types.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
 import type { QueueStep } from '../world/observer.ts';

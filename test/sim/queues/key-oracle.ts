@@ -6,8 +6,8 @@
  * - Only markers and records of deleted streams are skipped, and dead letters whose record was trimmed before they were
  *   moved: they have no value.
  */
-import { offsetsOf } from '../../../src/machines/queues/offset-set.ts';
-import type { Queue } from '../../../src/machines/queues/queue.ts';
+import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
+import type { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { MARKS, type Mark } from '../../../src/partition/streams/places.ts';
 import { followCommitted, type LoggedRecords } from '../invariants/logged-records.ts';
 import { changeOf, firstSteps, isSame } from '../invariants/queue-rules.ts';

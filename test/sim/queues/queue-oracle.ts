@@ -8,7 +8,7 @@
  * - In the end each record was settled, by a worker or as a dead letter. The exceptions are those that were trimmed
  *   before.
  */
-import { offsetsOf } from '../../../src/machines/queues/offset-set.ts';
+import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import { changeOf, firstSteps, openIn, type QueueChange } from '../invariants/queue-rules.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import type { QueueStep } from '../world/observer.ts';

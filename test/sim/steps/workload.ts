@@ -3,7 +3,8 @@
  * hours pass, and idle streams are deleted. After the faults every question is answered, and every job has to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
-import { CATALOG_GROUP, WAITS_LEVEL } from '../../../src/machines/index.ts';
+import { WAITS_LEVEL } from '../../../src/features/queues/machine/index.ts';
+import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { jobIdOf, LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';

@@ -2,7 +2,7 @@
  * Clients of streams inside the nodes. They read replicas that are behind, and append at leaders that were deposed and
  * do not know it: no network fault separates them from these.
  */
-import type { Broker, BrokerApi } from '../../../src/broker/index.ts';
+import type { Broker, BrokerApi } from '../../../src/api/index.ts';
 import {
   crc32cPortable,
   decodeRecords,

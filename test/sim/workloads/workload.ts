@@ -1,5 +1,5 @@
 /** A workload is the clients and the oracle of one feature. A seed switches it on beside everything else. */
-import type { BrokerOptions } from '../../../src/broker/index.ts';
+import type { BrokerOptions } from '../../../src/api/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { PlatformChange, SimClient } from '../clients/client-world.ts';
 import type { LoggedRecords } from '../invariants/logged-records.ts';

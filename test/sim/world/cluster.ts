@@ -4,8 +4,8 @@
  * which faults occur; this file only applies them.
  */
 
+import { Broker, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
-import { Broker, type BrokerOptions } from '../../../src/broker/index.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import { Session, type SessionOptions } from '../../../src/server/websocket/session.ts';
 import { DataDirectory, isStorageError } from '../../../storage/index.ts';

@@ -5,10 +5,10 @@
  * runs: wrapping them for each run would discard the compiled code that uses them.
  */
 
-import { Coordinator } from '../../../src/machines/coordinator/coordinator.ts';
-import type { GroupConsumer, GroupPartition } from '../../../src/machines/coordinator/types.ts';
-import type { Queue } from '../../../src/machines/queues/queue.ts';
-import { Queues } from '../../../src/machines/queues/queues.ts';
+import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts';
+import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
+import type { Queue } from '../../../src/features/queues/machine/queue.ts';
+import { Queues } from '../../../src/features/queues/machine/queues.ts';
 import { Compactor } from '../../../src/partition/compactor.ts';
 import type { AppendOutcome, CompactionOutcome, ReadIndexOutcome } from '../../../src/partition/index.ts';
 import { Partition } from '../../../src/partition/partition.ts';

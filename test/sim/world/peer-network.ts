@@ -4,7 +4,7 @@
  * what was sent on it is lost with it, as with real links. Everything else can happen: a cut direction silently loses
  * messages until the link is closed; a lost packet delays all later ones; lanes and links overtake each other.
  */
-import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../../../src/broker/index.ts';
+import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../../../src/api/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import type { SimProcess } from './process.ts';
 

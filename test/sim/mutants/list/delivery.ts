@@ -1,8 +1,8 @@
 /** Mistakes that release 0.3.0 had in the delivery of delayed records and of outbox transactions. */
 import type { Mutant } from '../mutant.ts';
 
-const LEADER = 'src/broker/later/later-leader.ts';
-const OUTBOX = 'src/broker/later/outbox-leader.ts';
+const LEADER = 'src/features/later/later-leader.ts';
+const OUTBOX = 'src/features/later/outbox/leader.ts';
 
 export const DELIVERY_MUTANTS: readonly Mutant[] = [
   {
@@ -32,7 +32,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     mistake: 'A record for a closed stream takes the other records of its batch along.',
     edits: [
       {
-        file: 'src/broker/later/revisions.ts',
+        file: 'src/features/later/revisions.ts',
         from: 'kept: kept.length === 0 ? undefined : batchOf(kept)',
         to: 'kept: undefined',
       },
@@ -43,7 +43,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     mistake: 'The delayed records of a producer share their sequence numbers between target partitions.',
     edits: [
       {
-        file: 'src/broker/later/sequences.ts',
+        file: 'src/features/later/sequences.ts',
         from: 'if (isKnown(log, scoped)) return scoped;',
         to: 'return given;',
       },
@@ -55,7 +55,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     mistake: 'A delayed record keeps the partition that its key had before partitions were added.',
     edits: [
       {
-        file: 'src/broker/later/routing.ts',
+        file: 'src/features/later/routing.ts',
         from: 'if (waiting.isCommitted) return true;',
         to: 'return waiting.isCommitted;',
       },

@@ -1,7 +1,7 @@
 /** Mistakes in consumer groups and locks: in their coordinator, in the leader's side of it, and in the client. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
-const COORDINATOR = 'src/machines/coordinator/coordinator.ts';
+const COORDINATOR = 'src/features/groups/machine/coordinator.ts';
 const SUBSCRIPTION = 'src/client/consumer/group-subscription.ts';
 
 export const GROUP_MUTANTS: readonly Mutant[] = [

@@ -1,8 +1,8 @@
 /** Mistakes in steps, schedules and the administration of queues. Version 0.3.0 had each of them. */
 import type { Mutant } from '../mutant.ts';
 
-const QUEUES = 'src/broker/queues/queues.ts';
-const STEERING = 'src/broker/queues/steering.ts';
+const QUEUES = 'src/features/queues/queues.ts';
+const STEERING = 'src/features/queues/steering.ts';
 const SCHEDULE_STATE = 'src/client/schedule/state.ts';
 
 export const JOB_MUTANTS: readonly Mutant[] = [
@@ -10,7 +10,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     id: 'living-jobs-have-age-zero',
     mistake: 'An age filter takes every job that is not dead for zero seconds old.',
     edits: [
-      { file: 'src/broker/queues/job-operations.ts', from: "hasAgeFilter(fields) ? 'dead' : state", to: 'state' },
+      { file: 'src/features/queues/job-operations.ts', from: "hasAgeFilter(fields) ? 'dead' : state", to: 'state' },
       { file: STEERING, from: "state === undefined || state === 'dead') return;", to: 'true) return;' },
       { file: STEERING, from: 'if (job.deadSinceMs === undefined) return false;', to: '' },
       { file: STEERING, from: 'view().nowMs - job.deadSinceMs', to: 'view().nowMs - (job.deadSinceMs ?? Infinity)' },
@@ -26,7 +26,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'When `expiresAfterMs` is set again, the period counts from the last use under the earlier setting.',
     edits: [
       {
-        file: 'src/broker/queues/expiry.ts',
+        file: 'src/features/queues/expiry.ts',
         from: 'if (isChanged || isUsed) this.use();',
         to: 'this.#mustNote = isUsed;',
       },
@@ -61,7 +61,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'A job that waits for an answer runs again each hour.',
     edits: [
       {
-        file: 'src/broker/queues/queue-leader.ts',
+        file: 'src/features/queues/queue-leader.ts',
         from: 'isUntilAnswered === true ? TIME_MS_MAX : dueMs',
         to: 'dueMs',
       },
@@ -71,7 +71,11 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     id: 'answers-deleted-as-idle',
     mistake: 'The steps and answers of a job that still exists are deleted as idle streams.',
     edits: [
-      { file: 'src/broker/idle-streams.ts', from: 'await this.#jobStreams.isNeeded(topic, stream)', to: 'false' },
+      {
+        file: 'src/features/streams/idle-streams.ts',
+        from: 'await this.#jobStreams.isNeeded(topic, stream)',
+        to: 'false',
+      },
     ],
   },
   {

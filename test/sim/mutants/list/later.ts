@@ -1,13 +1,13 @@
 /** Mistakes with records for later: in the leader's side, and in what is sent from there. */
 import type { TestedMutant } from '../mutant.ts';
 
-const LEADER = 'src/broker/later/later-leader.ts';
-const SENDER = 'src/broker/later/target-sender.ts';
-const MINUTE = 'src/broker/later/minute.ts';
-const MACHINE = 'src/machines/later/later.ts';
-const OUTBOX = 'src/broker/later/outbox-leader.ts';
-const test = 'test/broker/later/steps.test.ts';
-const outboxTest = 'test/broker/later/outbox-steps.test.ts';
+const LEADER = 'src/features/later/later-leader.ts';
+const SENDER = 'src/features/later/target-sender.ts';
+const MINUTE = 'src/features/later/minute.ts';
+const MACHINE = 'src/features/later/machine/later.ts';
+const OUTBOX = 'src/features/later/outbox/leader.ts';
+const test = 'test/features/later/steps.test.ts';
+const outboxTest = 'test/features/later/outbox-steps.test.ts';
 
 export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
   {
@@ -33,7 +33,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
         to: 'const reading = minutes.load(minute, untilMs); const loaded = await Promise.race([reading, minutes.peek(minute)]);',
       },
       {
-        file: 'src/broker/later/minutes.ts',
+        file: 'src/features/later/minutes.ts',
         from: 'drop(minute: number): void {',
         to: 'async peek(minute: number): Promise<Minute> { return this.#loaded.get(minute)!; }\n  drop(minute: number): void {',
       },

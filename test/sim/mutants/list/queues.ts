@@ -2,10 +2,10 @@
  *  client. */
 import type { Mutant } from '../mutant.ts';
 
-const QUEUE = 'src/machines/queues/queue.ts';
-const LEADER = 'src/broker/queues/queue-leader.ts';
-const KEYED = 'src/broker/queues/keyed-candidates.ts';
-const SENDER = 'src/broker/relay/route-sender.ts';
+const QUEUE = 'src/features/queues/machine/queue.ts';
+const LEADER = 'src/features/queues/queue-leader.ts';
+const KEYED = 'src/features/queues/keyed-candidates.ts';
+const SENDER = 'src/features/queues/dead-letters/route-sender.ts';
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {

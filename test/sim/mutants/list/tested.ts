@@ -6,7 +6,7 @@ import type { TestedMutant } from '../mutant.ts';
 
 const LEASE = 'src/partition/lease.ts';
 const REJOINING = 'src/partition/repair/rejoining.ts';
-const ROUTE_SENDER = 'src/broker/relay/route-sender.ts';
+const ROUTE_SENDER = 'src/features/queues/dead-letters/route-sender.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
@@ -38,7 +38,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'lot-without-sequence',
     mistake: 'A lot that is sent again looks like a new one to the topic of the dead letters.',
-    test: 'test/broker/relay/exactly-once.test.ts',
+    test: 'test/features/queues/dead-letters/exactly-once.test.ts',
     edits: [
       {
         file: ROUTE_SENDER,

@@ -1,0 +1,148 @@
+/**
+ * Who changed what, and who was refused: a log line for each event, and a record in the topic `.audit`. Both begin with
+ * the first user or issuer; before that every caller is anonymous. Nothing waits for the record: one that cannot be
+ * appended is counted, and its line is there all the same.
+ */
+import type { Env } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import type { Caller } from '../../broker/api.ts';
+import type { Produce } from '../../broker/produce.ts';
+import type { Topics } from '../../broker/topics.ts';
+import type { Catalog } from '../../machines/index.ts';
+import type { Host } from '../../node/index.ts';
+import { crc32c } from '../../partition/index.ts';
+import { AUDIT_TOPIC, encodeRecordBatch, type Fields, LogError } from '../../protocol/index.ts';
+import type { Identity } from './principal.ts';
+
+export interface AuditParts {
+  readonly nodeId: string;
+  readonly env: Env;
+  readonly metrics: Metrics;
+  readonly host: Host;
+  readonly topics: Pick<Topics, 'ensureInternal' | 'change'>;
+  readonly produce: Pick<Produce, 'append'>;
+}
+
+export interface AuditEvent {
+  /** An operation, or 'login'. */
+  readonly action: string;
+  readonly result: 'done' | 'refused' | 'unknown' | 'denied';
+  /** The fields of the operation. */
+  readonly on?: Fields | undefined;
+  readonly reason?: string | undefined;
+  /** How many like it, when they are counted together. */
+  readonly count?: number;
+}
+
+const TOPIC = { name: AUDIT_TOPIC, partitions: 1, level: 4 } as const;
+const KEPT_MS = 90 * 24 * 3_600_000;
+/** Events that wait for the topic. More are lost. */
+const WAITING_MAX = 1_000;
+/** Refusals and failed logins of one kind are counted for so long, and reported once. */
+const COUNTED_MS = 60_000;
+/** Kinds that are counted at a time. */
+const KINDS_MAX = 1_000;
+
+interface Counted {
+  readonly caller: Identity;
+  readonly event: AuditEvent;
+  readonly sinceMs: number;
+  count: number;
+}
+
+/** Whether the cluster has users or issuers, or had some: the topic stays. */
+export function hasHadUsers(catalog: Pick<Catalog, 'access' | 'topic'>): boolean {
+  const { users, issuers } = catalog.access;
+  return users.length > 0 || issuers.length > 0 || catalog.topic(TOPIC.name) !== undefined;
+}
+
+export class Audit {
+  readonly #parts: AuditParts;
+  readonly #caller: Caller = { name: 'audit', address: '', protocol: 'in-process', inflightBytes: 0 };
+  readonly #counted = new Map<string, Counted>();
+  #waiting: object[] = [];
+  #isSending = false;
+
+  constructor(parts: AuditParts) {
+    this.#parts = parts;
+  }
+
+  record({ name: user, address, protocol }: Identity, event: AuditEvent): void {
+    const { env, host, nodeId } = this.#parts;
+    if (!hasHadUsers(host.catalog)) return;
+    const facts = { ...event, user, address, protocol };
+    env.logger.info(facts, 'audit');
+    if (this.#waiting.length >= WAITING_MAX) {
+      this.#lost(1);
+      return;
+    }
+    this.#waiting.push({ time: new Date(env.clock.nowMs()).toISOString(), node: nodeId, ...facts });
+    if (!this.#isSending) void this.#send();
+  }
+
+  /**
+   * For what a caller can cause as often as it likes: reported at once, and then once a minute with the number.
+   * @returns whether it was reported at once.
+   */
+  count(caller: Identity, event: AuditEvent): boolean {
+    // Without the port, which is another one for each connection.
+    const kind = JSON.stringify([caller.name, caller.address.replace(/:\d+$/, ''), event.action, event.result]);
+    const known = this.#counted.get(kind);
+    if (known !== undefined) {
+      known.count += 1;
+      return false;
+    }
+    this.record(caller, event);
+    if (this.#counted.size >= KINDS_MAX) this.#report(this.#counted.keys().next().value!);
+    this.#counted.set(kind, { caller, event, sinceMs: this.#parts.env.clock.monotonicMs(), count: 0 });
+    return true;
+  }
+
+  /** Called at every tick of the node. */
+  tick(): void {
+    const nowMs = this.#parts.env.clock.monotonicMs();
+    // The oldest come first.
+    for (const [kind, { sinceMs }] of this.#counted) {
+      if (nowMs - sinceMs < COUNTED_MS) return;
+      this.#report(kind);
+    }
+  }
+
+  #report(kind: string): void {
+    const { caller, event, count } = this.#counted.get(kind)!;
+    this.#counted.delete(kind);
+    if (count > 0) this.record(caller, { ...event, count });
+  }
+
+  async #send(): Promise<void> {
+    this.#isSending = true;
+    while (this.#waiting.length > 0) {
+      const events = this.#waiting.splice(0);
+      try {
+        await this.#append(events);
+      } catch (error) {
+        if (!LogError.is(error)) throw error;
+        this.#lost(events.length);
+        this.#parts.env.logger.warn({ err: error, events: events.length }, 'audit events are in this log alone');
+      }
+    }
+    this.#isSending = false;
+  }
+
+  async #append(events: readonly object[]): Promise<void> {
+    const { env, topics, produce } = this.#parts;
+    const { name } = TOPIC;
+    const { retention } = await topics.ensureInternal(TOPIC);
+    if (retention.maxAgeMs === undefined) {
+      await topics.change({ kind: 'set-retention', name, retention: { maxAgeMs: KEPT_MS } });
+    }
+    const records = events.map((event) => ({ value: Buffer.from(JSON.stringify(event)) }));
+    const batch = encodeRecordBatch(records, { nowMs: env.clock.nowMs(), crc32c });
+    const request = { topic: { name }, partition: 0, batch, producer: undefined, redirect: false };
+    await produce.append(request, this.#caller);
+  }
+
+  #lost(events: number): void {
+    this.#parts.metrics.add('logdrive_audit_lost_total', events);
+  }
+}

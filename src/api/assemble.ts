@@ -1,0 +1,617 @@
+/**
+ * The operations of a node, over the partitions that it hosts and the peers that host the others. It makes the parts of
+ * the node, ticks them, and passes on what its peers send. It has no sockets: listeners call the BrokerApi.
+ */
+
+import { Admission } from '../broker/admission.ts';
+import type { BrokerApi, Caller } from '../broker/api.ts';
+import { Fetch } from '../broker/fetch.ts';
+import { NodeOperations } from '../broker/nodes.ts';
+import { Produce } from '../broker/produce.ts';
+import { ReadScheduler } from '../broker/read-scheduler.ts';
+import { RemovalClock } from '../broker/removal-clock.ts';
+import { Shedding } from '../broker/shedding.ts';
+import { type TopicUsage, TopicUsages } from '../broker/topic-usage.ts';
+import { Topics } from '../broker/topics.ts';
+import {
+  type AnswerOf,
+  Bootstrap,
+  type CallOf,
+  ClusterClock,
+  decodeCall,
+  encodeCall,
+  Gossip,
+  Leaders,
+  NODE_GROUP,
+  NodeHeartbeats,
+  type PeerHandler,
+  type PeerMethod,
+} from '../cluster/index.ts';
+import { COORDINATOR_TOPIC, type GroupLag, Groups } from '../features/groups/groups.ts';
+import { LATER_TOPIC } from '../features/later/later-topic.ts';
+import { Laters } from '../features/later/laters.ts';
+import { Outboxes } from '../features/later/outbox/outboxes.ts';
+import { Relays } from '../features/queues/dead-letters/relays.ts';
+import { Queues as QueueMachine } from '../features/queues/machine/index.ts';
+import { Queues } from '../features/queues/queues.ts';
+import { IdleStreams } from '../features/streams/idle-streams.ts';
+import { Streams } from '../features/streams/streams.ts';
+import {
+  CATALOG_GROUP,
+  type Catalog,
+  type CatalogCommand,
+  type CatalogNode,
+  type CatalogOutcome,
+} from '../machines/index.ts';
+import {
+  type BrokerDependencies,
+  type BrokerOptions,
+  CompactionDriver,
+  DiskHealth,
+  EntryRequests,
+  Host,
+  type InternalTopic,
+  LeadershipTransfer,
+  Maintenance,
+  Readiness,
+  ReadLevels,
+  Reassignment,
+  Rejoins,
+  ReplicaCreation,
+  Routes,
+  Scrubber,
+  Ticker,
+  TopicLogger,
+  type TopicMachine,
+} from '../node/index.ts';
+import { CacheBudget } from '../partition/index.ts';
+import { FEATURE_LEVEL, type QueueOverview } from '../protocol/index.ts';
+import { Access } from './access/access.ts';
+import { Audit } from './access/audit.ts';
+import { Authenticator } from './access/authenticator.ts';
+import { FailedLogins } from './access/failed-logins.ts';
+import { IssuerKeys } from './access/issuer-keys.ts';
+import { IssuerTokens } from './access/issuer-tokens.ts';
+import { OwnerSessions } from './access/owner-sessions.ts';
+import { Quotas } from './access/quotas.ts';
+import { Guard } from './guard.ts';
+import { LatestCatalog } from './latest-catalog.ts';
+import { Overviews } from './overview/overviews.ts';
+
+const NOTIFY_AGAIN_MS = 200;
+/** How long a node that drains waits until the calls of other nodes are answered. */
+const CALLS_MS = 5_000;
+
+export class Broker {
+  /** For this process itself; as() makes one for each connection. */
+  readonly api: BrokerApi;
+  readonly #options: BrokerOptions;
+  readonly #dependencies: BrokerDependencies;
+  readonly #leaders = new Leaders();
+  readonly #host: Host;
+  readonly #replicaCreation: ReplicaCreation;
+  readonly #entryRequests: EntryRequests;
+  readonly #routes: Routes;
+  readonly #produce: Produce;
+  readonly #fetch: Fetch;
+  readonly #topics: Topics;
+  readonly #groups: Groups;
+  readonly #queues: Queues;
+  readonly #streams: Streams;
+  readonly #idleStreams: IdleStreams;
+  readonly #relays: Relays;
+  readonly #laters: Laters;
+  readonly #outboxes: Outboxes;
+  readonly #maintenance: Maintenance;
+  readonly #compaction: CompactionDriver;
+  readonly #bootstrap: Bootstrap;
+  readonly #gossip: Gossip;
+  readonly #rejoins: Rejoins;
+  readonly #nodeOperations: NodeOperations;
+  readonly #reassignment: Reassignment;
+  /** Connected nodes to which this one has yet to send the first entry of the cluster. */
+  readonly #toNotify = new Set<string>();
+  /** Nodes that received it since they connected. */
+  readonly #notified = new Set<string>();
+  readonly #heartbeats: NodeHeartbeats;
+  readonly #ticker: Ticker;
+  readonly #diskHealth: DiskHealth;
+  readonly #leadershipTransfer: LeadershipTransfer;
+  readonly #readiness: Readiness;
+  readonly #topicUsages: TopicUsages;
+  readonly #overviews: Overviews;
+  readonly #audit: Audit;
+  readonly #shedding: Shedding;
+  readonly #authenticator: Authenticator;
+  /** Answers to calls of other nodes that may have an effect. */
+  readonly #calls = new Set<Promise<unknown>>();
+  readonly #nodeCallers = new Map<string, Caller>();
+  #isDraining = false;
+  #isFounding = false;
+  #isStopping = false;
+  /** Opens the catalog and the logs that it lists, once. */
+  #joining: Promise<void> | undefined;
+  /** The catalog that the hosted partitions were last reconciled with. */
+  #seenCatalog: { readonly catalog: Catalog; readonly version: number } | undefined;
+
+  /** Starts to open the logs on disk, and to tick. Does not wait for the logs, since a damaged one may wait for peers:
+   *  readiness() reports when the node is ready. */
+  static async start(
+    options: BrokerOptions,
+    dependencies: BrokerDependencies,
+    turns: ReadScheduler = new ReadScheduler(dependencies.env),
+  ): Promise<Broker> {
+    const broker = new Broker(options, dependencies, turns);
+    dependencies.peers.attach(broker.#peerHandler());
+    await broker.#diskHealth.measure();
+    await broker.#replicaCreation.look();
+    if (dependencies.directory.clusterId !== undefined) void broker.#join();
+    else if (!options.bootstrap) {
+      dependencies.env.logger.warn({}, 'this node belongs to no cluster: add it to one, or start it with --bootstrap');
+    }
+    broker.#ticker.start();
+    return broker;
+  }
+
+  private constructor(options: BrokerOptions, given: BrokerDependencies, turns: ReadScheduler) {
+    const clock = new ClusterClock(given.env.clock, given.env.logger, options.clockHoldMs);
+    const logger = new TopicLogger(given.env.logger, () => this.#host.catalog);
+    const dependencies = { ...given, env: { ...given.env, clock, logger } };
+    const removal = { ...given, env: { ...dependencies.env, clock: clock.forRemoval } };
+    const coordinator: InternalTopic = { ...COORDINATOR_TOPIC, lead: (...led) => this.#groups.lead(...led) };
+    const later: InternalTopic = { ...LATER_TOPIC, lead: (...led) => this.#laters.lead(...led) };
+    const topicMachine: TopicMachine = {
+      createMachine: () => new QueueMachine(),
+      lead: (...led) => this.#queues.lead(...led),
+    };
+    const internalTopics = [...(options.internalTopics ?? []), coordinator, later];
+    this.#options = options;
+    this.#dependencies = dependencies;
+    const { nodeId, nodeIds, segmentBytes, batchBytesMax, recordBytesMax = batchBytesMax } = options;
+    const { env, metrics, directory, peers } = dependencies;
+    const budget = new CacheBudget(options.cacheBytesMax);
+    this.#diskHealth = new DiskHealth({
+      options,
+      dependencies,
+      partitions: () => this.#host.open(),
+      isFullAt: (node) => (node === nodeId ? this.#diskHealth.isFull : this.#gossip.isFull(node)),
+      canLead: (node) => this.#leadershipTransfer.wouldTake(node),
+      onChange: () => this.#gossip.hasNews(),
+    });
+    this.#host = new Host(
+      { ...options, internalTopics, topicMachine },
+      dependencies,
+      this.#diskHealth,
+      budget,
+      (groupId, wanted) => this.#entryRequests.fetch(groupId, wanted),
+      {
+        onStatus: (groupId, { term, leader }) => this.#statusChanged(groupId, term, leader),
+        onApplied: (groupId) => this.#applied(groupId),
+        onLostAcks: (groupId, lost) => this.#rejoins.found(groupId, lost),
+        onRejoining: (groupId, isRejoining) => this.#rejoins.changed(groupId, isRejoining),
+      },
+    );
+    const host = this.#host;
+    this.#topicUsages = new TopicUsages(host);
+    const usages = this.#topicUsages;
+    this.#entryRequests = new EntryRequests({ nodeId, dependencies, host });
+    this.#rejoins = new Rejoins({ env, metrics, peers, host, leaders: this.#leaders });
+    this.#routes = new Routes(nodeId, host, this.#leaders, peers, env.timers);
+    const routes = this.#routes;
+    const admission = new Admission();
+    const { memoryShare = () => 0 } = options;
+    const shedding = new Shedding({ env, metrics, inflightShare: () => admission.share, memoryShare });
+    this.#shedding = shedding;
+    const ofAppends = { admission, shedding, turns };
+    this.#produce = new Produce({ nodeId, batchBytesMax, env, metrics, peers, host, routes, ...ofAppends });
+    const levels = new ReadLevels({ nodeId, env, peers, host, routes, hasLeases: options.lease !== undefined });
+    const isFull = (): boolean => this.#diskHealth.isFull;
+    this.#fetch = new Fetch({ nodeId, env, peers, host, routes, levels, isFull, uses: usages, shedding, turns });
+    this.#replicaCreation = new ReplicaCreation({ env, directory, host, levels, isStopping: () => this.#isStopping });
+    this.#gossip = new Gossip({
+      nodeId,
+      env,
+      clock,
+      peers,
+      leaders: this.#leaders,
+      mayLead: () => !this.#isDraining && this.#diskHealth.isFitToLead && host.catalog.mayLead(nodeId),
+      isFull,
+      members: () => this.#nodeOperations.addresses(),
+      onMembers: (nodes) => this.#nodeOperations.heardOf(nodes),
+      isDeleted: (groupId) => host.catalog.isDeleted(groupId),
+    });
+    const gossip = this.#gossip;
+    const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
+    const leaders = this.#leaders;
+    const expectKeysInPlace = (topic: string, deadlineMs: number): Promise<void> =>
+      this.#streams.expectKeysInPlace(topic, deadlineMs);
+    const onlyOfTopics = { leaders, gossip, turns, keepLeadership, expectKeysInPlace };
+    this.#topics = new Topics({ nodeId, env, peers, host, routes, ...onlyOfTopics });
+    const onTopics = { nodeId, env, metrics, peers, host, routes, topics: this.#topics };
+    const removalClock = new RemovalClock(removal.env.clock);
+    this.#groups = new Groups({ ...onTopics, removalClock });
+    this.#relays = new Relays({ ...onTopics, produce: this.#produce, fetch: this.#fetch, batchBytesMax });
+    this.#streams = new Streams({ ...onTopics, levels, produce: this.#produce });
+    this.#queues = new Queues({ ...onTopics, relays: this.#relays, streams: this.#streams, removalClock });
+    this.#outboxes = new Outboxes({ ...onTopics, shedding, recordBytesMax, batchBytesMax });
+    const ofLater = { produce: this.#produce, admission, shedding, batchBytesMax, outboxes: this.#outboxes };
+    this.#laters = new Laters({ ...onTopics, ...ofLater, delayedBytesMax: options.delayedBytesMax });
+    this.#idleStreams = new IdleStreams(
+      removal.env,
+      host,
+      this.#streams,
+      this.#queues.jobStreams,
+      options.durableStreamsTopic,
+    );
+    const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
+    const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
+    this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, mayLead, scrubber });
+    this.#compaction = CompactionDriver.of(options, removal, host, gossip);
+    const { peerAddress, clientUrl, clientTlsUrl, version } = options;
+    const { diskUuid } = directory;
+    const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.#topics.change(command);
+    const self = { id: nodeId, clientUrl, clientTlsUrl, peerAddress, diskUuid, version };
+    const clusterId = (): string | undefined => directory.clusterId;
+    this.#nodeOperations = new NodeOperations({
+      self,
+      env,
+      peers,
+      host,
+      leaders: this.#leaders,
+      routes,
+      clusterId,
+      change,
+    });
+    this.#bootstrap = new Bootstrap({ nodeId, nodeIds, segmentBytes, env, directory, peers });
+    this.#heartbeats = NodeHeartbeats.of(options, peers, host);
+    this.#leadershipTransfer = new LeadershipTransfer({ options, dependencies, host, gossip });
+    this.#reassignment = new Reassignment({
+      nodeId,
+      env,
+      host,
+      levels,
+      change,
+      leadershipTransfer: this.#leadershipTransfer,
+    });
+    this.#readiness = new Readiness({ directory, peers, host, replicaCreation: this.#replicaCreation });
+    const issuerTokens = new IssuerTokens({
+      env,
+      keys: new IssuerKeys(env, given.fetchKeySet),
+      access: () => host.catalog.access,
+      clusterId,
+    });
+    this.#overviews = new Overviews({
+      nodeId,
+      version,
+      env,
+      peers,
+      host,
+      leaders,
+      usages,
+      groups: this.#groups,
+      queues: this.#queues,
+      readiness: this.#readiness,
+      shedding,
+      measure: given.measure,
+      cluster: () => this.#nodeOperations.cluster(),
+      tokenUses: () => this.#authenticator.tokenUses(),
+    });
+    const { anonymous = 'no', ownerTokenHash } = options;
+    const ownerSessions = new OwnerSessions(env);
+    const ofOwner = { ownerTokenHash, ownerSessions };
+    this.#authenticator = new Authenticator({ nodeId, env, host, issuerTokens, anonymous, ...ofOwner });
+    this.#audit = new Audit({ ...onTopics, produce: this.#produce });
+    this.api = new Guard(
+      {
+        nodeId,
+        version,
+        env,
+        metrics,
+        routes,
+        produce: this.#produce,
+        fetch: this.#fetch,
+        topics: this.#topics,
+        nodes: this.#nodeOperations,
+        groups: this.#groups,
+        queues: this.#queues,
+        streams: this.#streams,
+        laters: this.#laters,
+        outboxes: this.#outboxes,
+        access: new Access({ env, host, topics: this.#topics, ownerSessions, overviews: this.#overviews }),
+        overviews: this.#overviews,
+        audit: this.#audit,
+        quotas: new Quotas({ clock: env.clock, access: () => host.catalog.access }),
+        authenticator: this.#authenticator,
+        failedLogins: new FailedLogins(env.clock),
+        latest: new LatestCatalog({ env, host, routes, levels }),
+        usages,
+        readiness: this.#readiness,
+        shedding,
+        isStopping: () => this.#isStopping,
+      },
+      this.#authenticator.owner(),
+    );
+    this.#ticker = new Ticker(options, dependencies, {
+      onTick: () => this.#tick(),
+      onStall: (ticks) => host.stalled(ticks),
+    });
+  }
+
+  /** For the metrics of single topics. */
+  topicUses(): Promise<readonly TopicUsage[]> {
+    return this.#topicUsages.list(this.#dependencies.env.timers);
+  }
+
+  /** Computes the rates of single topics since the last call. */
+  measureTopics(seconds: number): void {
+    this.#topicUsages.measure(seconds);
+  }
+
+  /** For the metrics of work queues: of the partitions that this node leads. */
+  queueUses(): Promise<readonly QueueOverview[]> {
+    return this.#queues.uses();
+  }
+
+  /** For the metrics of consumer groups: those whose coordinator is on this node. */
+  groupLags(): Promise<readonly GroupLag[]> {
+    return this.#groups.lags();
+  }
+
+  /** The logs on the disk are open, except those that may wait for long. */
+  get hasRecovered(): boolean {
+    return this.#readiness.hasRecovered;
+  }
+
+  /** Makes a topic of the cluster itself, if it is not there. */
+  async ensureInternalTopic(topic: InternalTopic): Promise<void> {
+    await this.#topics.ensureInternal(topic);
+  }
+
+  /** Transfers every leadership to another node, to which appends are forwarded from then on. Resolves when that is
+   *  done and what other nodes had forwarded to this one is answered, or has taken too long. */
+  async drain(): Promise<void> {
+    this.#isDraining = true;
+    await this.#leadershipTransfer.drain();
+    const late = new Promise<void>((resolve) => this.#dependencies.env.timers.after(CALLS_MS, resolve));
+    await Promise.race([Promise.allSettled(this.#calls), late]);
+  }
+
+  /** Stops ticking, flushes and closes every log. The data directory stays open: the caller of start() owns it. */
+  async stop(): Promise<void> {
+    this.#isDraining = true;
+    this.#isStopping = true;
+    this.#ticker.stop();
+    this.#compaction.stop();
+    const closing = this.#host.close();
+    await this.#bootstrap.stop();
+    // Ends early because the host is closing; a failure no longer matters.
+    await this.#joining?.catch(() => undefined);
+    await closing;
+  }
+
+  /** Opens the catalog first: it lists the other logs. The host reports a failure. */
+  #join(): Promise<void> {
+    this.#joining ??= this.#openAll();
+    return this.#joining;
+  }
+
+  async #openAll(): Promise<void> {
+    await this.#host.openCatalog();
+    if (this.#host.get(CATALOG_GROUP) === undefined) return;
+    this.#applied(CATALOG_GROUP);
+    void this.#replicaCreation.untilCurrent().then(() => this.#reconcile());
+  }
+
+  #reconcile(): void {
+    this.#host.reconcile((groupId) => this.#replicaCreation.mayOpen(groupId));
+  }
+
+  #tick(): void {
+    this.#host.tick();
+    this.#heartbeats.tick();
+    this.#diskHealth.tick();
+    if (!this.#diskHealth.isFitToLead) this.#leadershipTransfer.leaveDisk(this.#diskHealth.flushes);
+    if (this.#dependencies.directory.clusterId === undefined) this.#found();
+    else this.#notifyNodes();
+    this.#maintenance.tick();
+    this.#reassignment.tick();
+    this.#topics.tick();
+    this.#queues.tick();
+    this.#laters.tick();
+    this.#outboxes.tick();
+    this.#idleStreams.tick();
+    this.#groups.tick();
+    this.#compaction.tick();
+    this.#gossip.tick();
+    this.#rejoins.tick();
+    this.#authenticator.tick();
+    this.#audit.tick();
+    this.#shedding.tick();
+  }
+
+  #found(): void {
+    if (!this.#options.bootstrap || this.#isFounding) return;
+    this.#isFounding = true;
+    this.#bootstrap
+      .tryFound()
+      .then((isBorn) => (isBorn ? this.#join() : undefined))
+      .catch((error: unknown) =>
+        this.#dependencies.env.logger.error({ err: error }, 'forming the cluster failed; retrying'),
+      )
+      .finally(() => {
+        this.#isFounding = false;
+      });
+  }
+
+  /** Repeats until a node without a cluster has one: founding nodes receive the first entry, others the cluster's
+   *  id. */
+  #notifyNodes(): void {
+    const { founding, nodes } = this.#host.catalog;
+    if (founding === undefined) return;
+    for (const id of this.#toNotify) {
+      this.#toNotify.delete(id);
+      const peer = this.#dependencies.peers.list.find((candidate) => candidate.id === id);
+      const isThis = (node: CatalogNode): boolean => node.id === id && node.diskUuid === peer?.diskUuid;
+      if (peer?.diskUuid === undefined || peer.clusterId !== undefined || !nodes.some(isThis)) continue;
+      const { clusterId: join, nodes: founders } = founding.birth;
+      const isFounder = founders.some(isThis);
+      const sent = isFounder
+        ? this.#bootstrap.sendFirstEntry(id, founding)
+        : this.#bootstrap.welcome(id, { join, diskUuid: peer.diskUuid });
+      void sent.then((isNotified) => {
+        if (isNotified) this.#notified.add(id);
+        else this.#dependencies.env.timers.after(NOTIFY_AGAIN_MS, () => this.#toNotify.add(id));
+        // The node that was just notified can vote, so this one need not wait for an election timeout.
+        if (isNotified && this.#routes.leader(CATALOG_GROUP) === undefined) this.#host.get(CATALOG_GROUP)?.campaign();
+      });
+    }
+  }
+
+  #applied(groupId: number): void {
+    if (groupId !== CATALOG_GROUP) return;
+    const { catalog } = this.#host;
+    // The versions of a catalog that replaced a lost one start again at 0, so the object is compared as well.
+    if (catalog === this.#seenCatalog?.catalog && catalog.version === this.#seenCatalog.version) return;
+    this.#seenCatalog = { catalog, version: catalog.version };
+    this.#leaders.forgetIf((id) => this.#host.catalog.isDeleted(id));
+    this.#reconcile();
+    this.#nodeOperations.reconcile();
+    for (const { id, isUp, clusterId } of this.#dependencies.peers.list) {
+      if (isUp && clusterId === undefined && !this.#notified.has(id)) this.#toNotify.add(id);
+    }
+  }
+
+  #statusChanged(groupId: number, term: number, leader: string | undefined): void {
+    const known = this.#leaders.get(groupId);
+    if (leader === undefined && known?.leader === this.#options.nodeId)
+      this.#leaders.lost(groupId, this.#options.nodeId);
+    if (leader !== this.#options.nodeId && known?.leader === this.#options.nodeId) this.#heartbeats.lostLeadership();
+    this.#gossip.learn(groupId, { term, leader });
+    if (leader !== undefined && known?.leader !== leader) {
+      this.#dependencies.metrics.add('logdrive_raft_leader_changes_total');
+      this.#dependencies.env.logger.info(
+        { group: groupId, term, leader },
+        leader === this.#options.nodeId ? 'leads a partition' : 'follows a leader',
+      );
+    }
+    if (leader === this.#options.nodeId) this.#gossip.hasNews(groupId);
+  }
+
+  #peerHandler(): PeerHandler {
+    const { directory } = this.#dependencies;
+    const { nodeId, peerAddress, clientUrl, clientTlsUrl, version } = this.#options;
+    return {
+      onMessage: (from, groupId, bytes) => {
+        if (groupId === NODE_GROUP) return this.#heartbeats.receive(from, bytes);
+        this.#heartbeats.received(from);
+        this.#host.receive(from, groupId, bytes);
+      },
+      onCall: (from, method, body) => {
+        const answer = this.#onCall(from, method, body);
+        // Their nodes send these to another replica, or to the next leader. Those of consumers may wait for long.
+        if (method !== 'read' && method !== 'coordinator') this.#noteCall(answer);
+        return answer;
+      },
+      onUp: (peer) => this.#peerUp(peer),
+      onDown: (peer) => this.#peerDown(peer),
+      identity: () => ({
+        nodeId,
+        diskUuid: directory.diskUuid,
+        clusterId: directory.clusterId,
+        peerAddress,
+        clientUrl,
+        clientTlsUrl,
+        version,
+        featureLevel: FEATURE_LEVEL,
+      }),
+      admits: (peer) => this.#nodeOperations.admits(peer),
+    };
+  }
+
+  #peerUp(peer: string): void {
+    this.#heartbeats.peerUp(peer);
+    this.#maintenance.peerUp(peer);
+    this.#host.peerUp(peer);
+    this.#notified.delete(peer);
+    this.#toNotify.add(peer);
+    void this.#gossip.exchange(peer);
+  }
+
+  #peerDown(peer: string): void {
+    this.#heartbeats.peerDown(peer);
+    this.#maintenance.peerDown(peer);
+    this.#gossip.peerDown(peer);
+    for (const { groupId } of this.#leaders.ledBy(peer)) this.#leaders.lost(groupId, peer);
+    this.#host.peerDown(peer);
+  }
+
+  /** Nodes take turns with their reads, as connections do. */
+  #callerOf(node: string): Caller {
+    let caller = this.#nodeCallers.get(node);
+    if (caller === undefined) {
+      caller = { name: node, address: node, protocol: 'node', inflightBytes: 0 };
+      this.#nodeCallers.set(node, caller);
+    }
+    return caller;
+  }
+
+  #noteCall(answer: Promise<unknown>): void {
+    const forget = (): void => void this.#calls.delete(answer);
+    this.#calls.add(answer);
+    answer.then(forget, forget);
+  }
+
+  async #onCall(from: string, method: PeerMethod, body: Uint8Array): Promise<readonly Uint8Array[]> {
+    switch (method) {
+      case 'append':
+        return this.#produce.onForwarded(body);
+      case 'read':
+        return this.#fetch.onForwarded(this.#callerOf(from), body);
+      case 'read-index':
+        return this.#fetch.onReadIndex(body);
+      case 'status':
+        return this.#onStatus(from, decodeCall(body, 'status').head);
+      case 'overview':
+        return this.#overviews.onRequest(body);
+      case 'fetch-entry':
+        return this.#entryRequests.onRequest(body);
+      case 'rejoin':
+      case 'lost-acks':
+        return this.#rejoins.onRequest(from, method, body);
+      case 'birth':
+        return this.#onBootstrap(body);
+      case 'catalog':
+      case 'transfer':
+      case 'trim':
+      case 'snapshot':
+        return this.#topics.onRequest(method, body);
+      case 'take':
+        return this.#queues.onRequest(body);
+      case 'relay':
+        return this.#relays.onRequest(body);
+      case 'streams':
+        return this.#streams.onRequest(body);
+      case 'later':
+        return this.#laters.onRequest(body);
+      case 'outbox':
+        return this.#outboxes.onRequest(body);
+      case 'coordinator':
+        return this.#groups.onRequest(body);
+      default:
+        return method satisfies never;
+    }
+  }
+
+  async #onBootstrap(body: Uint8Array): Promise<Uint8Array[]> {
+    const { answer, isNewMember } = await this.#bootstrap.onRequest(body);
+    if (isNewMember) await this.#join();
+    return encodeCall(answer);
+  }
+
+  #onStatus(from: string, call: CallOf<'status'>): Uint8Array[] {
+    this.#gossip.learnFrom(from, call);
+    const groups = call.groups.flatMap((groupId) => this.#topics.statusOf(groupId) ?? []);
+    const known = call.isNews === true ? this.#gossip.news() : this.#gossip.call();
+    return encodeCall({ ...known, groups } satisfies AnswerOf<'status'>);
+  }
+}

@@ -1,0 +1,30 @@
+/** What other modules use of src/broker. */
+
+export type {
+  AppendRequest,
+  AppendResult,
+  BrokerApi,
+  Caller,
+  FoundTopic,
+  Reader,
+  ReadRequest,
+  ReadResult,
+  ReadStamp,
+  SubscribeRequest,
+  TailResult,
+  When,
+} from '../broker/api.ts';
+export { ReadScheduler } from '../broker/read-scheduler.ts';
+export { checkRecordSize } from '../broker/record-check.ts';
+export { ONLY_DUPLICATES } from '../broker/stream-producer.ts';
+export type { TopicUsage } from '../broker/topic-usage.ts';
+export { isUsedUp, type PeerDescription, type PeerHandler, type PeerMethod, type Peers } from '../cluster/index.ts';
+export type { GroupLag } from '../features/groups/groups.ts';
+export { hidingMarker, isOver } from '../features/streams/ends.ts';
+export { noStream } from '../features/streams/streams.ts';
+export type { BrokerDependencies, BrokerOptions, FetchKeySet, HealthCheck, MeasureNode } from '../node/index.ts';
+export type { Credential, Identity, Principal } from './access/principal.ts';
+export { textWithoutSecrets } from './access/secrets.ts';
+export { hashOf, randomToken } from './access/tokens.ts';
+export { Broker } from './assemble.ts';
+export { callerFields } from './caller-broker.ts';

@@ -1,0 +1,121 @@
+/** What is wrong in a cluster, in sentences for the people who run it. */
+import type { ClusterInfo, Problem, QueueOverview } from '../../protocol/index.ts';
+import type { NodeReport } from './node-report.ts';
+
+interface Facts {
+  readonly cluster: ClusterInfo;
+  readonly reports: readonly NodeReport[];
+  readonly queues: readonly QueueOverview[];
+  readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
+  readonly nowMs: number;
+}
+
+const DAY_MS = 24 * 3_600_000;
+const CERTIFICATE_DAYS = 30;
+const URGENT_DAYS = 7;
+/** Fewer records are what a group has in hand. */
+const LAG_RECORDS = 10_000;
+const PROBLEMS_MAX = 50;
+const ORDER = { error: 0, warning: 1, note: 2 } as const;
+/** Their facts are listed once for the cluster, not for each node. */
+const OF_CLUSTER = ['leaders', 'catalog'];
+
+export function problemsOf(facts: Facts): readonly Problem[] {
+  const all = [...ofNodes(facts), ...ofPartitions(facts), ...facts.reports.flatMap((report) => ofNode(report, facts))];
+  const sorted = [...all, ...ofConsumers(facts)].sort((a, b) => ORDER[a.severity] - ORDER[b.severity]);
+  if (sorted.length <= PROBLEMS_MAX) return sorted;
+  const text = `${sorted.length - PROBLEMS_MAX} more problems are not listed.`;
+  return [...sorted.slice(0, PROBLEMS_MAX), { severity: 'note', kind: 'more', text }];
+}
+
+function ofNodes({ cluster: { nodes, catalogLeader }, reports }: Facts): readonly Problem[] {
+  const problems: Problem[] = [];
+  const down = nodes.filter(({ isUp }) => !isUp);
+  for (const { id } of down)
+    problems.push({ severity: 'error', kind: 'node-down', text: `Node ${id} is down.`, node: id });
+  if (catalogLeader === undefined) {
+    const text =
+      'The catalog has no leader, because fewer than a majority of the nodes are connected: start the others.';
+    problems.push({ severity: 'error', kind: 'no-majority', text });
+  }
+  for (const { id, state } of nodes) {
+    if (state === 'member' || state === 'unknown') continue;
+    const text = state === 'drained' ? `Node ${id} is drained: it leads nothing.` : `Node ${id} is ${state}.`;
+    problems.push({ severity: 'note', kind: 'node-state', text, node: id });
+  }
+  for (const { node, missing } of reports) {
+    if (missing === undefined || down.some(({ id }) => id === node)) continue;
+    problems.push({ severity: 'warning', kind: 'no-report', text: `Nothing is known of ${node}: ${missing}.`, node });
+  }
+  const versions = new Set(nodes.flatMap(({ version }) => version ?? []));
+  if (versions.size > 1) {
+    const text = `The nodes run different versions (${[...versions].sort().join(', ')}): complete the upgrade.`;
+    problems.push({ severity: 'note', kind: 'versions', text });
+  }
+  return problems;
+}
+
+function ofPartitions({ leaderless }: Facts): readonly Problem[] {
+  const [first] = leaderless;
+  if (first === undefined) return [];
+  const which = `partition ${first.partition} of ${first.topic}`;
+  const text =
+    leaderless.length === 1
+      ? `There is no leader for ${which}: it takes no records.`
+      : `${leaderless.length} partitions have no leader and take no records, such as ${which}.`;
+  return [{ severity: 'error', kind: 'no-leader', text, topic: first.topic }];
+}
+
+function ofNode(report: NodeReport, { nowMs }: Facts): readonly Problem[] {
+  const { node, checks, isDiskLow, certificateExpiresAtMs } = report;
+  const problems: Problem[] = checks
+    .filter(({ name, isOk }) => !isOk && !OF_CLUSTER.includes(name))
+    .map(({ name, detail }) => ({
+      severity: 'error',
+      kind: `check-${name}`,
+      text: `${node}, ${name}: ${detail}.`,
+      node,
+    }));
+  const damage = checks.find(({ name, detail }) => name === 'partitions' && detail !== 'no damage known');
+  if (damage !== undefined) {
+    problems.push({ severity: 'warning', kind: 'damage', text: `${node}, partitions: ${damage.detail}.`, node });
+  }
+  if (isDiskLow) {
+    const text = `The disk of ${node} has little free space: delete records, or add space before appends are refused.`;
+    problems.push({ severity: 'warning', kind: 'disk-low', text, node });
+  }
+  const days = Math.floor(((certificateExpiresAtMs ?? Number.POSITIVE_INFINITY) - nowMs) / DAY_MS);
+  if (days < CERTIFICATE_DAYS) {
+    const severity = days < URGENT_DAYS ? 'warning' : 'note';
+    const text =
+      days < 0 ? `The certificate of ${node} has expired.` : `The certificate of ${node} expires in ${days} days.`;
+    problems.push({ severity, kind: 'certificate', text, node });
+  }
+  return problems;
+}
+
+function ofConsumers({ reports, queues }: Facts): readonly Problem[] {
+  const letters = queues
+    .filter(({ dead }) => dead > 0)
+    .map(({ topic, queue, dead }): Problem => {
+      const text = `Queue ${queue} of ${topic} has ${counted(dead, 'job')} that no worker could handle.`;
+      return { severity: 'warning', kind: 'dead-jobs', text, topic, queue };
+    });
+  const lags = reports
+    .flatMap((report) => report.lags)
+    .filter(({ records }) => records >= LAG_RECORDS)
+    .map(({ group, topic, records }): Problem => {
+      return {
+        severity: 'warning',
+        kind: 'lag',
+        text: `Group ${group} is ${counted(records, 'record')} behind on ${topic}.`,
+        topic,
+        group,
+      };
+    });
+  return [...letters, ...lags];
+}
+
+function counted(count: number, unit: string): string {
+  return count === 1 ? `1 ${unit}` : `${count.toLocaleString('en')} ${unit}s`;
+}

@@ -1,0 +1,119 @@
+/**
+ * Divides partitions among the consumers of a group: evenly, each topic too, and so that as few as possible move. A
+ * pure function that only the leader of the coordinator calls, so its rules may change between releases.
+ */
+import { type Group, type PartitionKey, rowOf } from './machine/index.ts';
+
+export interface AssignedRow extends PartitionKey {
+  readonly consumer: string;
+}
+
+/** Topics that are read by the same consumers. They are divided together, so that many small topics are spread, too. */
+interface Pool {
+  readonly consumers: readonly string[];
+  readonly topicIds: number[];
+}
+
+/**
+ * @param partitionsOf Number of partitions of a topic; 0: it does not exist.
+ * @returns which consumer is to have which partition.
+ */
+export function assign(group: Group, partitionsOf: (topicId: number) => number): readonly AssignedRow[] {
+  /** Partitions that each consumer got. */
+  const loads = new Map([...group.consumers.keys()].map((id) => [id, 0]));
+  return poolsOf(group).flatMap(({ consumers, topicIds }) => {
+    const partitions = topicIds.flatMap((topicId) =>
+      Array.from({ length: partitionsOf(topicId) }, (_, partition) => ({ topicId, partition })),
+    );
+    const assigned = divide(group, consumers, partitions, loads);
+    for (const { consumer } of assigned) loads.set(consumer, loads.get(consumer)! + 1);
+    return assigned;
+  });
+}
+
+/** Those with the fewest consumers come first: the others then make up for them. */
+function poolsOf({ consumers }: Group): readonly Pool[] {
+  const readers = new Map<number, string[]>();
+  for (const { id, topics } of consumers.values()) {
+    for (const topicId of topics) {
+      const ids = readers.get(topicId);
+      if (ids === undefined) readers.set(topicId, [id]);
+      else ids.push(id);
+    }
+  }
+  const pools = new Map<string, Pool>();
+  for (const [topicId, ids] of [...readers].sort(([a], [b]) => a - b)) {
+    const key = ids.join(' ');
+    const pool = pools.get(key);
+    if (pool === undefined) pools.set(key, { consumers: ids, topicIds: [topicId] });
+    else pool.topicIds.push(topicId);
+  }
+  return [...pools.values()].sort((a, b) => a.consumers.length - b.consumers.length);
+}
+
+function divide(
+  group: Group,
+  consumers: readonly string[],
+  partitions: readonly PartitionKey[],
+  loads: ReadonlyMap<string, number>,
+): readonly AssignedRow[] {
+  /** Partitions that each consumer has, in the order in which it keeps them: as many of each topic as possible. */
+  const held = new Map(consumers.map((id) => [id, [] as { readonly key: PartitionKey; readonly rank: number }[]]));
+  const ranks = new Map<string, number>();
+  const free: PartitionKey[] = [];
+  for (const key of partitions) {
+    const row = rowOf(group, key);
+    const id = row?.wanted ?? row?.owner;
+    const own = id === undefined ? undefined : held.get(id);
+    if (own === undefined) {
+      free.push(key);
+      continue;
+    }
+    const place = `${id} ${key.topicId}`;
+    const rank = ranks.get(place) ?? 0;
+    ranks.set(place, rank + 1);
+    own.push({ key, rank });
+  }
+  const quotas = quotasOf(consumers, partitions.length, loads, (id) => held.get(id)!.length);
+  const assigned: AssignedRow[] = [];
+  let takers: { readonly id: string; left: number }[] = [];
+  for (const [id, own] of held) {
+    const quota = quotas.get(id)!;
+    own.sort((a, b) => a.rank - b.rank);
+    for (const { key } of own.slice(0, quota)) assigned.push({ ...key, consumer: id });
+    free.push(...own.slice(quota).map(({ key }) => key));
+    if (own.length < quota) takers.push({ id, left: quota - own.length });
+  }
+  free.sort((a, b) => a.topicId - b.topicId || a.partition - b.partition);
+  // In turn, so that each gets some of every topic.
+  for (let at = 0; at < free.length; ) {
+    for (const taker of takers) {
+      assigned.push({ ...free[at]!, consumer: taker.id });
+      taker.left -= 1;
+      at += 1;
+    }
+    takers = takers.filter(({ left }) => left > 0);
+  }
+  return assigned;
+}
+
+/** How many of `count` partitions each consumer gets, so that the sums with its load are as even as possible. */
+function quotasOf(
+  consumers: readonly string[],
+  count: number,
+  loads: ReadonlyMap<string, number>,
+  heldBy: (id: string) => number,
+): ReadonlyMap<string, number> {
+  const filled = [...consumers].sort((a, b) => loads.get(a)! - loads.get(b)!);
+  let sum = filled.reduce((total, id) => total + loads.get(id)!, count);
+  // Those that have more than the others will have get nothing.
+  while (loads.get(filled.at(-1)!)! * filled.length > sum) sum -= loads.get(filled.pop()!)!;
+  const level = Math.floor(sum / filled.length);
+  const quotas = new Map(consumers.map((id) => [id, 0]));
+  for (const id of filled) quotas.set(id, level - loads.get(id)!);
+  // One more for some: those that have it already.
+  const surplus = (id: string): number => heldBy(id) - quotas.get(id)!;
+  const claims = filled.map((id) => ({ id, surplus: surplus(id) })).sort((a, b) => b.surplus - a.surplus);
+  for (const { id } of claims.slice(0, sum % filled.length)) quotas.set(id, quotas.get(id)! + 1);
+  return quotas;
+}

@@ -1,0 +1,289 @@
+/**
+ * The leader's side of one partition of the coordinator: answers requests about its groups and locks, and passes those
+ * of consumers on to the leader's side of their group. No answer is given before its command is applied.
+ *
+ * Nor is one given by a node that was replaced before the request arrived. A consumer trusts an answer for the length
+ * of its session from the time of its request, and the next leader counts from the beginning of its term.
+ */
+import type { Env } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { overTurns, type Pieces } from '../../base/pieces.ts';
+import { expectAppended } from '../../broker/leader-requests.ts';
+import type { RemovalClock } from '../../broker/removal-clock.ts';
+import { RunningTime } from '../../broker/running-time.ts';
+import type { InternalLog } from '../../node/index.ts';
+import { COORDINATOR_NOTE_BYTES_MAX, COORDINATOR_ROWS_MAX, LogError } from '../../protocol/index.ts';
+import { Background } from './background.ts';
+import { GroupLeader } from './group-leader.ts';
+import type { KnownTopics } from './known-topics.ts';
+import {
+  type Coordinator,
+  type CoordinatorCommand,
+  type CoordinatorOutcome,
+  encodeCommand,
+  type Group,
+  rowOf,
+  rowsOf,
+} from './machine/index.ts';
+import { notFound, refusalOf } from './refusals.ts';
+import type { CoordinatorRequest, DescribedGroup, ListedGroup } from './requests.ts';
+
+/** As many are listed in one piece of work. */
+const POSITIONS_AT_ONCE = 2_000;
+/** Groups that one command deletes. */
+const EXPIRED_AT_ONCE = 100;
+/** Between two looks for groups that nobody uses. */
+const EXPIRY_PAUSE_MS = 500;
+/** Groups that are looked at in one turn of the event loop. */
+const GROUPS_AT_ONCE = 5_000;
+/** Topics of groups that are looked up in one turn of the event loop. */
+const TOPICS_AT_ONCE = 5_000;
+
+export interface CoordinatorLeaderParts {
+  readonly env: Env;
+  readonly metrics: Metrics;
+  readonly topics: KnownTopics;
+  readonly machine: Coordinator;
+  readonly log: InternalLog;
+  readonly removalClock: RemovalClock;
+  /** See oneATurn(). */
+  nextTurn(): Promise<void>;
+}
+
+export class CoordinatorLeader {
+  readonly #parts: CoordinatorLeaderParts;
+  /** Those with consumers. */
+  readonly #groups = new Map<string, GroupLeader>();
+  readonly #forgetting: Background;
+  readonly #expiring: Background;
+  readonly #time: RunningTime;
+  #expireAtMs = 0;
+  /** The version of the topics in which deleted ones were last looked for. */
+  #seenTopics: number | undefined;
+  /** Counts requests and confirmations, in the order in which they begin. */
+  #moment = 0;
+  /** The last confirmation: this node led when it began. */
+  #confirmed = 0;
+  /** The last question to a majority. */
+  #round = { begun: 0, isLeading: Promise.resolve(false) };
+  #isEnded = false;
+
+  constructor(parts: CoordinatorLeaderParts) {
+    const { env, machine } = parts;
+    this.#parts = parts;
+    this.#forgetting = new Background(env.logger);
+    this.#expiring = new Background(env.logger);
+    this.#time = new RunningTime(env.clock);
+    for (const { name, consumers } of machine.groups()) if (consumers.size > 0) this.#leaderOf(name);
+  }
+
+  get machine(): Coordinator {
+    return this.#parts.machine;
+  }
+
+  /** Another node leads, or this one stops. Requests that wait are sent to the next leader. */
+  end(): void {
+    this.#isEnded = true;
+    for (const group of this.#groups.values()) group.end();
+  }
+
+  /** @throws LogError NOT_LEADER also when the answer could be that of a former leader. */
+  async answer(request: CoordinatorRequest): Promise<unknown> {
+    this.#moment += 1;
+    const arrived = this.#moment;
+    const [answer] = await Promise.allSettled([this.#answer(request)]);
+    // A change that may have happened must not be sent again unasked.
+    const isUnknown = answer.status === 'rejected' && (answer.reason as Partial<LogError>).outcome === 'unknown';
+    if (!isUnknown) await this.#expectLedAt(arrived);
+    if (answer.status === 'rejected') throw answer.reason;
+    return answer.value;
+  }
+
+  async #expectLedAt(moment: number): Promise<void> {
+    if (!this.#isEnded && this.#confirmed > moment) return;
+    if (this.#round.begun <= moment) {
+      this.#moment += 1;
+      this.#round = { begun: this.#moment, isLeading: this.#parts.log.isLeading() };
+    }
+    const { begun, isLeading } = this.#round;
+    if (this.#isEnded || !(await isLeading)) throw new LogError('NOT_LEADER');
+    this.#confirmed = Math.max(this.#confirmed, begun);
+  }
+
+  async #answer(request: CoordinatorRequest): Promise<unknown> {
+    const { group: name } = request.kind === 'list' ? { group: '' } : request;
+    switch (request.kind) {
+      case 'sync':
+        return await this.#leaderOf(name).sync(request);
+      case 'remove':
+        await this.#groups.get(name)?.remove([request.consumer]);
+        return {};
+      case 'save':
+        return await this.#save(request);
+      case 'describe': {
+        const group = this.machine.group(name);
+        if (group === undefined) throw notFound(name);
+        return describe(group);
+      }
+      case 'set':
+        await this.#change({ kind: 'set-expiry', group: name, afterMs: request.expiresAfterMs });
+        return {};
+      case 'delete':
+        await this.#change({ kind: 'delete-group', group: name });
+        return {};
+      case 'list':
+        return await overTurns(summaries(this.machine.groups()), this.#parts.env.timers);
+      default:
+        return request satisfies never;
+    }
+  }
+
+  async #save({ group: name, consumer, rows }: Extract<CoordinatorRequest, { kind: 'save' }>): Promise<object> {
+    const group = this.machine.group(name);
+    if (group?.consumers.has(consumer) === true) this.#groups.get(name)?.heard(consumer);
+    const before = rows.map((row) => group && rowOf(group, row));
+    const noteBytes = rows.reduce((sum, { note }) => sum + Buffer.byteLength(note), 0);
+    const replaced = before.reduce((sum, row) => sum + Buffer.byteLength(row?.position?.note ?? ''), 0);
+    this.#expectSpace(before.filter((row) => row === undefined).length, noteBytes - replaced);
+    await this.#change({ kind: 'save', group: name, consumer, rows });
+    return {};
+  }
+
+  #expectSpace(rows: number, noteBytes = 0): void {
+    const { size } = this.machine;
+    expectSpace(COORDINATOR_ROWS_MAX, size.rows, rows, 'consumers and partitions of groups');
+    expectSpace(COORDINATOR_NOTE_BYTES_MAX, size.noteBytes, noteBytes, 'bytes of notes');
+  }
+
+  #leaderOf(name: string): GroupLeader {
+    const known = this.#groups.get(name);
+    if (known !== undefined) return known;
+    const { env, metrics, topics, machine, nextTurn } = this.#parts;
+    const group = new GroupLeader({
+      ...{ name, env, metrics, topics, machine, nextTurn },
+      nowMs: () => this.#time.nowMs,
+      propose: (command) => this.#propose(command),
+      expectSpace: (rows) => this.#expectSpace(rows),
+    });
+    this.#groups.set(name, group);
+    return group;
+  }
+
+  /** To be called every TICK_MS. */
+  tick(): void {
+    this.#time.tick();
+    if (this.#parts.topics.version !== this.#seenTopics) this.#forgetting.run(() => this.#forgetDeletedTopics());
+    for (const [name, group] of this.#groups) if (!group.tick()) this.#groups.delete(name);
+    if (this.#time.nowMs >= this.#expireAtMs) this.#expiring.run(() => this.#expireUnused());
+  }
+
+  async #expireUnused(): Promise<void> {
+    const { removalClock, nextTurn } = this.#parts;
+    const unused: { readonly name: string; readonly usedAtMs: number }[] = [];
+    let left = GROUPS_AT_ONCE;
+    for (const { name, consumers, expiry } of this.machine.groups()) {
+      left -= 1;
+      if (left === 0) {
+        left = GROUPS_AT_ONCE;
+        await nextTurn();
+      }
+      if (expiry === undefined || consumers.size > 0) continue;
+      const { afterMs, usedAtMs } = expiry;
+      if (removalClock.isExpired(afterMs, usedAtMs)) unused.push({ name, usedAtMs });
+      if (unused.length === EXPIRED_AT_ONCE) await this.#expire(unused.splice(0));
+    }
+    if (unused.length > 0) await this.#expire(unused);
+    this.#expireAtMs = this.#time.nowMs + EXPIRY_PAUSE_MS;
+  }
+
+  async #expire(groups: readonly { readonly name: string; readonly usedAtMs: number }[]): Promise<void> {
+    const names = groups.map(({ name }) => name);
+    this.#parts.env.logger.info({ consumerGroups: names }, 'nobody has used these groups for their time: they expire');
+    await this.#propose({ kind: 'expire', groups });
+  }
+
+  async #forgetDeletedTopics(): Promise<void> {
+    const { topics, nextTurn } = this.#parts;
+    const { version } = topics;
+    const deleted = new Set<number>();
+    let left = TOPICS_AT_ONCE;
+    for (const group of this.machine.groups()) {
+      if (group.isLock) continue;
+      for (const id of group.topics.keys()) if (topics.isDeleted(id)) deleted.add(id);
+      left -= group.topics.size;
+      if (left > 0) continue;
+      left = TOPICS_AT_ONCE;
+      await nextTurn();
+    }
+    if (deleted.size > 0) await this.#propose({ kind: 'forget-topics', topicIds: [...deleted] });
+    this.#seenTopics = version;
+  }
+
+  /** @throws LogError unless the command was carried out. */
+  async #change(command: CoordinatorCommand & { readonly group: string }): Promise<void> {
+    const refusal = refusalOf(await this.#propose(command), command.group, this.#parts.topics);
+    if (refusal !== undefined) throw refusal;
+  }
+
+  async #propose(command: CoordinatorCommand): Promise<CoordinatorOutcome> {
+    this.#moment += 1;
+    const begun = this.#moment;
+    const { result } = expectAppended(await this.#parts.log.propose(encodeCommand(command)));
+    // A majority has accepted an entry of this leader.
+    this.#confirmed = Math.max(this.#confirmed, begun);
+    if (command.kind === 'forget-topics' || command.kind === 'expire')
+      for (const group of this.#groups.values()) group.changed();
+    // A save changes nothing that a consumer waits for.
+    else if (command.kind !== 'save') this.#groups.get(command.group)?.changed();
+    return result as CoordinatorOutcome;
+  }
+}
+
+function expectSpace(limit: number, held: number, added: number, what: string): void {
+  if (added <= 0 || held + added <= limit) return;
+  const holds = `This part of the coordinator holds ${held} ${what}, and at most ${limit} fit`;
+  throw new LogError('INVALID', `${holds}: there is no space for ${added} more. Delete unused groups.`);
+}
+
+function describe(group: Group): DescribedGroup {
+  const { isLock, consumers, expiry } = group;
+  return {
+    isLock,
+    expiresAfterMs: expiry?.afterMs,
+    consumers: [...consumers.values()].map(({ id, instance, topics: topicIds, sessionMs }) => {
+      return { id, instance, topicIds, sessionMs };
+    }),
+    rows: isLock
+      ? []
+      : rowsOf(group).map(({ topicId, partition, owner, position }) => {
+          const { next, term, note, savedAtMs } = position ?? {};
+          return { topicId, partition, owner, next, term: term || undefined, note: note || undefined, savedAtMs };
+        }),
+  };
+}
+
+function* summaries(groups: Iterable<Group>): Pieces<readonly ListedGroup[]> {
+  const listed: ListedGroup[] = [];
+  let left = POSITIONS_AT_ONCE;
+  for (const group of groups) {
+    const summary = summarize(group);
+    listed.push(summary);
+    left -= 1 + summary.positions;
+    if (left > 0) continue;
+    left = POSITIONS_AT_ONCE;
+    yield;
+  }
+  return listed;
+}
+
+function summarize(group: Group): ListedGroup {
+  const { name, isLock, consumers } = group;
+  let positions = 0;
+  let savedAtMs: number | undefined;
+  for (const { position } of rowsOf(group)) {
+    if (position === undefined) continue;
+    positions += 1;
+    savedAtMs = Math.max(savedAtMs ?? 0, position.savedAtMs);
+  }
+  return { name, isLock, consumers: consumers.size, positions, savedAtMs };
+}

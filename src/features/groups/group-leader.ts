@@ -1,0 +1,391 @@
+/**
+ * The leader's side of one consumer group or lock: which consumers are alive, which requests wait, and which consumer
+ * is to have which partition. All of it is memory that the next leader builds anew; what must last is a command in the
+ * log.
+ *
+ * Silence is measured in time in which this process ran, from the last request of a consumer. A new leader begins every
+ * measure anew. So a session can last longer than agreed, never shorter.
+ */
+import type { Env, TimerHandle } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { overTurns, type Pieces } from '../../base/pieces.ts';
+import { limitReached } from '../../broker/limit-reached.ts';
+import { isSilent, TICK_MS } from '../../broker/running-time.ts';
+import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
+import { AddedPartitions } from './added-partitions.ts';
+import { type AssignedRow, assign } from './assignment.ts';
+import { Background } from './background.ts';
+import type { KnownTopics } from './known-topics.ts';
+import {
+  type Coordinator,
+  type CoordinatorCommand,
+  type CoordinatorOutcome,
+  type Group,
+  type GroupConsumer,
+  type GroupPartition,
+  LOCK,
+  type PositionSave,
+  rowOf,
+  rowsOf,
+} from './machine/index.ts';
+import { fenced, refusalOf } from './refusals.ts';
+import type { SyncAnswer, SyncRequest } from './requests.ts';
+
+export interface GroupLeaderParts {
+  readonly name: string;
+  readonly env: Env;
+  readonly metrics: Metrics;
+  readonly topics: KnownTopics;
+  readonly machine: Coordinator;
+  /** Time in which this process ran, as of the last tick. */
+  nowMs(): number;
+  /** See oneATurn(): a new leader divides the partitions of all groups. */
+  nextTurn(): Promise<void>;
+  /** Resolves when the command is applied. */
+  propose(command: CoordinatorCommand): Promise<CoordinatorOutcome>;
+  /** @throws LogError INVALID when the coordinator has no space for so many consumers and partitions. */
+  expectSpace(rows: number): void;
+}
+
+interface Session {
+  /** When the last request arrived. */
+  heardMs: number;
+  /** Its last request, while that waits. */
+  waiting: { readonly untilMs: number; readonly isOver: () => boolean; readonly end: () => void } | undefined;
+}
+
+/** What an assignment was made for. */
+interface Assigned {
+  readonly epoch: number;
+  /** The version of the topics. Undefined: there is more to divide than then. */
+  readonly topics: number | undefined;
+  /** Of each topic that the group reads. */
+  readonly partitions: ReadonlyMap<number, number>;
+}
+
+/** A new assignment concerns up to a thousand consumers. */
+const ANSWERS_PER_TURN = 20;
+/** Changes that arrive within this time are one new assignment. */
+const COLLECT_MS = 100;
+
+export class GroupLeader {
+  readonly #parts: GroupLeaderParts;
+  readonly #background: Background;
+  readonly #added: AddedPartitions;
+  readonly #sessions = new Map<string, Session>();
+  /** Consumers whose first command is not applied yet. */
+  #joining = 0;
+  #assigned: Assigned | undefined;
+  /** Runs while changes are collected. */
+  #collecting: TimerHandle | undefined;
+  /** Since when partitions are to be released, by place and grant. Undefined: none is. */
+  #leaving: ReadonlyMap<string, number> | undefined = new Map();
+  #isEnded = false;
+  /** Waiting requests are looked through, and are to be once more. */
+  #isEnding = false;
+  #areEndsDue = false;
+
+  constructor(parts: GroupLeaderParts) {
+    this.#parts = parts;
+    this.#background = new Background(parts.env.logger);
+    this.#added = new AddedPartitions(parts.topics, () => parts.nowMs());
+  }
+
+  /** This node leads no more: requests that wait come back. */
+  end(): void {
+    this.#isEnded = true;
+    this.#collecting?.cancel();
+    this.#endWaits();
+  }
+
+  async sync(request: SyncRequest): Promise<SyncAnswer> {
+    const { consumer: id, seen, released } = request;
+    const known = this.#consumer(id);
+    if (known === undefined && seen > 0) throw fenced(request, this.#group);
+    const isJoining = known === undefined || isOther(known, request);
+    // Before it counts as a sign of life of the consumer that has the id.
+    if (isJoining && request.keepsTopics === true) this.#expectTopicsKept(request);
+    this.heard(id);
+    if (isJoining) await this.#join(request);
+    const rows = released.filter((row) => {
+      const { owner, grant } = (this.#group && rowOf(this.#group, row)) ?? {};
+      return owner === id && grant === row.grant;
+    });
+    if (rows.length > 0) await this.#parts.propose({ kind: 'release', group: request.group, consumer: id, rows });
+    await this.#change(request);
+    const group = this.#group;
+    const consumer = group?.consumers.get(id);
+    if (group === undefined || consumer === undefined) throw fenced(request, group);
+    // Without partitions so far, a consumer that joins is to tell "none yet" from "none for you".
+    const isPending = !request.isLock && seen === 0 && this.#assigned?.epoch !== group.epoch;
+    const ahead = [...group.consumers.keys()].indexOf(id);
+    return { seen: isPending ? 0 : consumer.changed, rows: ownRows(group, id), ahead };
+  }
+
+  async remove(consumers: readonly string[]): Promise<void> {
+    // One that is joining has a session already.
+    if (!consumers.some((id) => this.#sessions.has(id) || this.#consumer(id) !== undefined)) return;
+    const { kind } = await this.#parts.propose({ kind: 'remove', group: this.#parts.name, consumers });
+    if (kind === 'done') this.#parts.metrics.add('logdrive_group_changes_total', consumers.length);
+  }
+
+  /** A consumer gave a sign of life. */
+  heard(id: string): void {
+    this.#session(id).heardMs = this.#parts.nowMs();
+  }
+
+  /** A command that concerns the group was applied. */
+  changed(): void {
+    this.#endWaits();
+    if (this.#isEnded || this.#collecting !== undefined || this.#group?.epoch === this.#assigned?.epoch) return;
+    this.#collecting = this.#parts.env.timers.after(COLLECT_MS, () => {
+      this.#collecting = undefined;
+      this.tick();
+    });
+  }
+
+  #endWaits(): void {
+    this.#areEndsDue = true;
+    if (this.#isEnding) return;
+    this.#isEnding = true;
+    void overTurns(this.#endingWaits(), this.#parts.env.timers);
+  }
+
+  /** Each request that ends makes its answer in the same turn. */
+  *#endingWaits(): Pieces<void> {
+    let ended = 0;
+    while (this.#areEndsDue) {
+      this.#areEndsDue = false;
+      const nextMs = this.#parts.nowMs() + TICK_MS;
+      for (const { waiting } of this.#sessions.values()) {
+        if (waiting === undefined) continue;
+        if (!this.#isEnded && waiting.untilMs >= nextMs && !waiting.isOver()) continue;
+        waiting.end();
+        ended += 1;
+        if (ended % ANSWERS_PER_TURN === 0) yield;
+      }
+    }
+    this.#isEnding = false;
+  }
+
+  /** @returns whether the group has consumers. */
+  tick(): boolean {
+    const group = this.#group;
+    const isUsed = this.#joining > 0 || (group !== undefined && group.consumers.size > 0);
+    if (!isUsed || group === undefined) return isUsed;
+    this.#endWaits();
+    const nowMs = this.#parts.nowMs();
+    if (this.#joining === 0) {
+      for (const id of this.#sessions.keys()) if (!group.consumers.has(id)) this.#sessions.delete(id);
+    }
+    const silent = [...group.consumers.values()].filter(({ id, sessionMs }) =>
+      isSilent(this.#session(id).heardMs, sessionMs, nowMs),
+    );
+    const late = this.#late(group);
+    if (silent.length > 0 || late.length > 0 || this.#mustAssign(group) || this.#added.isWaiting) {
+      this.#background.run(async () => {
+        if (silent.length > 0) await this.#lose(silent.map(({ id }) => id));
+        if (late.length > 0) await this.#revoke(late);
+        await this.#addPartitions();
+        await this.#assign();
+      });
+    }
+    return isUsed;
+  }
+
+  /** @throws LogError FORBIDDEN */
+  #expectTopicsKept(request: SyncRequest): void {
+    for (const consumer of this.#group?.consumers.values() ?? []) {
+      const isKept = (topicId: number): boolean => request.topicIds.includes(topicId);
+      if (isReplacedBy(consumer, request) && !consumer.topics.every(isKept)) throw new LogError('FORBIDDEN');
+    }
+  }
+
+  async #join(request: SyncRequest): Promise<void> {
+    const { name, propose, topics, expectSpace, metrics } = this.#parts;
+    const { isLock, consumer: id, instance, topicIds, sessionMs, revokeMs } = request;
+    const group = this.#group;
+    const consumers = [...(group?.consumers.values() ?? [])];
+    const replaced = consumers.filter((other) => isReplacedBy(other, request));
+    const isNew = replaced.length === 0;
+    if (isNew && consumers.length + this.#joining >= GROUP_CONSUMERS_MAX) {
+      const remedy = request.isLock ? 'try again later' : 'let each read more partitions';
+      throw limitReached(`"${name}"`, GROUP_CONSUMERS_MAX, 'consumers', remedy);
+    }
+    const partitions = topicIds.map(
+      (topicId) => topics.partitionsOf(topicId) - (group?.topics.get(topicId)?.size ?? 0),
+    );
+    expectSpace(partitions.reduce((sum, added) => sum + Math.max(0, added), isNew ? 1 : 0));
+    const earlier = request.isNewest === true ? replaced.map((other) => other.startedAtMs + 1) : [];
+    const startedAtMs = Math.max(request.startedAtMs, ...earlier);
+    this.#joining += 1;
+    try {
+      const joined = { id, instance, startedAtMs, topics: topicIds, sessionMs, revokeMs };
+      const refusal = refusalOf(await propose({ kind: 'join', group: name, isLock, ...joined }), name, topics);
+      if (refusal !== undefined) throw refusal;
+    } finally {
+      this.#joining -= 1;
+    }
+    if (isNew) metrics.add('logdrive_group_changes_total');
+  }
+
+  /** Resolves when there is something new for the consumer, with its next request, or in the last tick of its time. A
+   *  timer for each of a thousand idle consumers would wake this node and theirs a thousand times. */
+  async #change({ consumer: id, isLock, seen, waitMs }: SyncRequest): Promise<void> {
+    const isOver = (): boolean => {
+      const group = this.#group;
+      const consumer = group?.consumers.get(id);
+      if (group === undefined || consumer === undefined) return true;
+      // The owner of a lock, which names its token, waits for the loss of it.
+      if (isLock) return (rowOf(group, LOCK)?.owner === id) === (seen === 0);
+      // One that joins gets its partitions with the first answer.
+      return seen === 0 ? this.#assigned?.epoch === group.epoch : consumer.changed > seen;
+    };
+    const session = this.#session(id);
+    // So that nothing that a consumer sends waits behind its earlier request.
+    session.waiting?.end();
+    if (this.#isEnded || waitMs === 0 || isOver()) return;
+    await new Promise<void>((resolve) => {
+      const end = (): void => {
+        session.waiting = undefined;
+        resolve();
+      };
+      session.waiting = { untilMs: this.#parts.nowMs() + waitMs, isOver, end };
+    });
+  }
+
+  async #lose(consumers: readonly string[]): Promise<void> {
+    const { name, env } = this.#parts;
+    env.logger.warn({ consumerGroup: name, consumers }, 'consumers were silent for too long');
+    await this.remove(consumers);
+  }
+
+  /** Partitions that their owners did not release in time. */
+  #late(group: Group): readonly GroupPartition[] {
+    if (this.#leaving === undefined) return [];
+    const nowMs = this.#parts.nowMs();
+    const leaving = new Map<string, number>();
+    const late: GroupPartition[] = [];
+    for (const row of rowsOf(group)) {
+      const { topicId, partition, owner, wanted, grant } = row;
+      if (owner === undefined || owner === wanted) continue;
+      const key = `${topicId}/${partition}/${grant}`;
+      const sinceMs = this.#leaving.get(key) ?? nowMs;
+      leaving.set(key, sinceMs);
+      if (nowMs - sinceMs >= group.consumers.get(owner)!.revokeMs) late.push(row);
+    }
+    this.#leaving = leaving.size === 0 ? undefined : leaving;
+    return late;
+  }
+
+  async #revoke(late: readonly GroupPartition[]): Promise<void> {
+    const { name, env, propose } = this.#parts;
+    for (const consumer of new Set(late.map(({ owner }) => owner!))) {
+      const rows = late.filter(({ owner }) => owner === consumer);
+      const fields = { consumerGroup: name, consumer, partitions: rows.length };
+      env.logger.warn(fields, 'a consumer did not release partitions in time');
+      await propose({ kind: 'release', group: name, consumer, rows });
+    }
+  }
+
+  #mustAssign(group: Group): boolean {
+    const { isLock, epoch } = group;
+    if (isLock || this.#collecting !== undefined) return false;
+    if (this.#assigned?.epoch !== epoch) return true;
+    const { topics } = this.#parts;
+    const { version } = topics;
+    if (this.#assigned.topics === version) return false;
+    // Most changes of the catalog concern no topic of this group.
+    for (const [id, count] of this.#assigned.partitions) {
+      if (topics.partitionsOf(id) !== count && this.#added.countOf(group, id) !== count) return true;
+    }
+    this.#assigned = { ...this.#assigned, topics: version };
+    return false;
+  }
+
+  async #addPartitions(): Promise<void> {
+    const group = this.#group;
+    if (group === undefined) return;
+    const { name, topics, propose } = this.#parts;
+    const added = addedTo(group, (topicId) => topics.partitionsOf(topicId));
+    if (added.length > 0) await propose({ kind: 'save', group: name, consumer: '', rows: added });
+    if ((await this.#added.look(group)) && this.#assigned) this.#assigned = { ...this.#assigned, topics: undefined };
+  }
+
+  async #assign(): Promise<void> {
+    const { name, topics, propose, nextTurn } = this.#parts;
+    if (this.#group === undefined || !this.#mustAssign(this.#group)) return;
+    await nextTurn();
+    const group = this.#group;
+    if (group === undefined || !this.#mustAssign(group)) return;
+    const { epoch } = group;
+    const { version } = topics;
+    // While this node's catalog does not know a topic yet, nothing changes.
+    const ids = new Set([...group.consumers.values()].flatMap((consumer) => consumer.topics));
+    const partitions = new Map([...ids].map((id) => [id, this.#added.countOf(group, id)]));
+    for (const [id, count] of partitions) if (count === 0 && !topics.isDeleted(id)) return;
+    const rows = assign(group, (topicId) => partitions.get(topicId) ?? 0);
+    if (!isWanted(group, rows)) {
+      const { kind } = await propose({ kind: 'assign', group: name, epoch, rows });
+      if (kind !== 'done') return;
+      this.#leaving ??= new Map();
+    }
+    this.#assigned = { epoch, topics: version, partitions };
+    this.#endWaits();
+  }
+
+  get #group(): Group | undefined {
+    return this.#parts.machine.group(this.#parts.name);
+  }
+
+  #consumer(id: string): GroupConsumer | undefined {
+    return this.#group?.consumers.get(id);
+  }
+
+  /** Begins with the first request, or for a new leader with its first tick. */
+  #session(id: string): Session {
+    let session = this.#sessions.get(id);
+    if (session === undefined) {
+      session = { heardMs: this.#parts.nowMs(), waiting: undefined };
+      this.#sessions.set(id, session);
+    }
+    return session;
+  }
+}
+
+function isReplacedBy({ id, instance }: GroupConsumer, request: SyncRequest): boolean {
+  return id === request.consumer || (instance !== '' && instance === request.instance);
+}
+
+function isOther(known: GroupConsumer, { topicIds, instance, sessionMs, revokeMs }: SyncRequest): boolean {
+  if (known.instance !== instance || known.sessionMs !== sessionMs || known.revokeMs !== revokeMs) return true;
+  return known.topics.length !== topicIds.length || known.topics.some((id, at) => id !== topicIds[at]);
+}
+
+/**
+ * Partitions that were added to a topic that the group reads, with their first offset as position. Without one, a
+ * consumer that starts at the tail would skip what was written before it got them.
+ */
+function addedTo({ topics }: Group, partitionsOf: (topicId: number) => number): readonly PositionSave[] {
+  return [...topics].flatMap(([topicId, known]) => {
+    const first = Math.max(...known.keys()) + 1;
+    return Array.from({ length: Math.max(0, partitionsOf(topicId) - first) }, (_, at) => {
+      return { topicId, partition: first + at, next: 0, term: 0, note: '', grant: 0, ifWas: null };
+    });
+  });
+}
+
+function isWanted(group: Group, rows: readonly AssignedRow[]): boolean {
+  let wanted = 0;
+  for (const row of rowsOf(group)) if (row.wanted !== undefined) wanted += 1;
+  return wanted === rows.length && rows.every((row) => rowOf(group, row)?.wanted === row.consumer);
+}
+
+function ownRows(group: Group, id: string): SyncAnswer['rows'] {
+  const own = rowsOf(group).filter(({ owner }) => owner === id);
+  return own.map(({ topicId, partition, grant, wanted, position }) => {
+    const { next, term, note } = position ?? {};
+    const saved = next === undefined ? undefined : { next, term: term || undefined, note: note || undefined };
+    return { topicId, partition, grant, isLeaving: wanted !== id, position: saved };
+  });
+}

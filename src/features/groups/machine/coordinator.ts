@@ -1,0 +1,332 @@
+/**
+ * The coordinator: consumer groups with their positions, and locks. It is the state machine of the partitions of the
+ * internal topic `.coordinator`; the node that leads one decides (src/features/groups), and this only keeps the rules:
+ *
+ * - A partition has one owner. Another one gets it only after the owner released it, was removed, or was replaced by a
+ *   consumer with the same instance.
+ * - A consumer saves positions only of partitions that it owns. Its saves do not go back, so that a late one is
+ *   harmless, unless it names the position that it replaces.
+ */
+import type { Pieces } from '../../../base/pieces.ts';
+import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
+import { decodeCommand } from './commands.ts';
+import { decodeState, encodeState, PIECE_ROWS } from './state.ts';
+import {
+  type CoordinatorCommand,
+  type CoordinatorOutcome,
+  type Group,
+  type GroupConsumer,
+  type GroupExpiry,
+  type GroupPartition,
+  LOCK,
+  type PartitionKey,
+  type PositionSave,
+  rowOf,
+  rowsOf,
+} from './types.ts';
+
+type CommandOf<Kind extends CoordinatorCommand['kind']> = Extract<CoordinatorCommand, { readonly kind: Kind }>;
+
+interface MutableGroup extends Group {
+  epoch: number;
+  readonly consumers: Map<string, GroupConsumer>;
+  readonly topics: Map<number, Map<number, GroupPartition>>;
+  expiry: GroupExpiry | undefined;
+}
+
+export interface CoordinatorSize {
+  /** Consumers, and partitions with an owner or a position. */
+  readonly rows: number;
+  readonly noteBytes: number;
+}
+
+const DONE: CoordinatorOutcome = { kind: 'done' };
+
+export class Coordinator implements StateMachine {
+  #groups = new Map<string, MutableGroup>();
+  #partitions = 0;
+  #consumers = 0;
+  #noteBytes = 0;
+
+  get size(): CoordinatorSize {
+    return { rows: this.#partitions + this.#consumers, noteBytes: this.#noteBytes };
+  }
+
+  group(name: string): Group | undefined {
+    return this.#groups.get(name);
+  }
+
+  groups(): Iterable<Group> {
+    return this.#groups.values();
+  }
+
+  apply(command: unknown, { index, appendTimeMs }: AppliedAt): CoordinatorOutcome {
+    const decoded = decodeCommand(command as Uint8Array);
+    switch (decoded.kind) {
+      case 'join':
+        return this.#join(decoded, index);
+      case 'remove':
+        return this.#remove(decoded, { index, appendTimeMs });
+      case 'assign':
+        return this.#assign(decoded, index);
+      case 'release':
+        return this.#release(decoded, index);
+      case 'save':
+        return this.#save(decoded, appendTimeMs);
+      case 'delete-group':
+        return this.#delete(decoded, index);
+      case 'forget-topics':
+        for (const group of this.#groups.values()) this.#forgetTopics(group, decoded.topicIds, index);
+        return DONE;
+      case 'set-expiry':
+        return this.#setExpiry(decoded, appendTimeMs);
+      case 'expire':
+        for (const { name, usedAtMs } of decoded.groups) {
+          const group = this.#groups.get(name);
+          if (group?.expiry?.usedAtMs === usedAtMs) this.#delete({ kind: 'delete-group', group: name }, index);
+        }
+        return DONE;
+      default:
+        return decoded satisfies never;
+    }
+  }
+
+  #join({ group: name, isLock, kind: _, ...joined }: CommandOf<'join'>, index: number): CoordinatorOutcome {
+    const group = this.#groupOf(name, isLock);
+    if (group.isLock !== isLock) return { kind: 'wrong-kind' };
+    const rivals = [...group.consumers.values()].filter(
+      ({ id, instance }) => instance !== '' && instance === joined.instance && id !== joined.id,
+    );
+    const later = rivals.find(({ startedAtMs }) => startedAtMs > joined.startedAtMs);
+    if (later !== undefined) return { kind: 'replaced', by: later.id };
+    const before = group.consumers.get(joined.id);
+    if (before === undefined) this.#consumers += 1;
+    group.consumers.set(joined.id, { ...joined, changed: before?.changed ?? index });
+    group.epoch = index;
+    for (const { id } of rivals) this.#replace(group, id, joined.id, index);
+    if (isLock) this.#passLock(group, index);
+    return DONE;
+  }
+
+  /** Gives everything that one consumer has, or is to have, to another one. */
+  #replace(group: MutableGroup, id: string, heir: string, index: number): void {
+    this.#dropConsumer(group, id);
+    for (const row of rowsOf(group)) {
+      if (row.owner !== id && row.wanted !== id) continue;
+      const wanted = row.wanted === id ? heir : row.wanted;
+      this.#set(group, row.owner === id ? { ...row, wanted, owner: heir, grant: index } : { ...row, wanted });
+    }
+    this.#changed(group, heir, index);
+  }
+
+  #remove({ group: name, consumers }: CommandOf<'remove'>, { index, appendTimeMs }: AppliedAt): CoordinatorOutcome {
+    const group = this.#groups.get(name);
+    if (group === undefined) return { kind: 'not-found' };
+    const gone = new Set(consumers.filter((id) => this.#dropConsumer(group, id)));
+    if (gone.size === 0) return { kind: 'not-found' };
+    group.epoch = index;
+    for (const row of rowsOf(group)) {
+      const wanted = row.wanted !== undefined && gone.has(row.wanted) ? undefined : row.wanted;
+      if (row.owner !== undefined && gone.has(row.owner)) this.#give(group, { ...row, wanted }, index);
+      else if (wanted !== row.wanted) this.#set(group, { ...row, wanted });
+    }
+    if (group.isLock) this.#passLock(group, index);
+    this.#used(group, appendTimeMs);
+    this.#deleteIfEmpty(group);
+    return DONE;
+  }
+
+  /** The lock belongs to the first in line. */
+  #passLock(group: MutableGroup, index: number): void {
+    const [first] = group.consumers.keys();
+    const row = rowOf(group, LOCK) ?? freeRow(LOCK);
+    if (row.owner === undefined && first !== undefined) this.#give(group, { ...row, wanted: first }, index);
+  }
+
+  #assign({ group: name, epoch, rows }: CommandOf<'assign'>, index: number): CoordinatorOutcome {
+    const group = this.#groups.get(name);
+    if (group?.epoch !== epoch) return { kind: 'stale' };
+    const isNamed = new Set(rows.map(keyText));
+    for (const row of rowsOf(group)) if (!isNamed.has(keyText(row))) this.#want(group, row, undefined, index);
+    for (const key of rows) this.#want(group, rowOf(group, key) ?? freeRow(key), key.consumer, index);
+    return DONE;
+  }
+
+  #want(group: MutableGroup, row: GroupPartition, wanted: string | undefined, index: number): void {
+    if (row.wanted === wanted) return;
+    if (row.owner === undefined) this.#give(group, { ...row, wanted }, index);
+    else {
+      this.#set(group, { ...row, wanted });
+      this.#changed(group, row.owner, index);
+    }
+  }
+
+  #release({ group: name, consumer, rows }: CommandOf<'release'>, index: number): CoordinatorOutcome {
+    const group = this.#groups.get(name);
+    if (group === undefined) return { kind: 'not-found' };
+    for (const key of rows) {
+      const row = rowOf(group, key);
+      // Otherwise it was released before, and may have come back under another grant.
+      if (row?.owner !== consumer || row.grant !== key.grant) continue;
+      this.#give(group, row, index);
+      this.#changed(group, consumer, index);
+    }
+    return DONE;
+  }
+
+  /** Makes the wanted consumer the owner. */
+  #give(group: MutableGroup, row: GroupPartition, index: number): void {
+    this.#set(group, { ...row, owner: row.wanted, grant: index });
+    if (row.wanted !== undefined) this.#changed(group, row.wanted, index);
+  }
+
+  #save({ group: name, consumer, rows }: CommandOf<'save'>, savedAtMs: number): CoordinatorOutcome {
+    const known = this.#groups.get(name);
+    if (known?.isLock === true) return { kind: 'wrong-kind' };
+    for (const save of rows) {
+      const refusal = refusalOf(save, consumer, (known && rowOf(known, save)) ?? freeRow(save));
+      if (refusal !== undefined) return refusal;
+    }
+    if (rows.length === 0) return DONE;
+    const group = this.#groupOf(name, false);
+    for (const save of rows) {
+      const { next, term, note, ifWas } = save;
+      const row = rowOf(group, save) ?? freeRow(save);
+      const isLate = consumer !== '' && ifWas === undefined && next < (row.position?.next ?? 0);
+      if (!isLate) this.#set(group, { ...row, position: { next, term, note, savedAtMs } });
+    }
+    this.#used(group, savedAtMs);
+    return DONE;
+  }
+
+  #setExpiry({ group: name, afterMs }: CommandOf<'set-expiry'>, usedAtMs: number): CoordinatorOutcome {
+    const group = this.#groups.get(name);
+    if (group === undefined) return { kind: 'not-found' };
+    if (group.isLock) return { kind: 'wrong-kind' };
+    group.expiry = afterMs === 0 ? undefined : { afterMs, usedAtMs };
+    return DONE;
+  }
+
+  #used(group: MutableGroup, usedAtMs: number): void {
+    if (group.expiry !== undefined) group.expiry = { ...group.expiry, usedAtMs };
+  }
+
+  #delete({ group: name }: CommandOf<'delete-group'>, index: number): CoordinatorOutcome {
+    const group = this.#groups.get(name);
+    if (group === undefined) return { kind: 'not-found' };
+    if (group.consumers.size > 0) return { kind: 'in-use' };
+    this.#forgetTopics(group, [...group.topics.keys()], index);
+    return DONE;
+  }
+
+  #forgetTopics(group: MutableGroup, topicIds: readonly number[], index: number): void {
+    for (const topicId of topicIds) {
+      for (const row of group.topics.get(topicId)?.values() ?? []) {
+        this.#set(group, freeRow(row));
+        if (row.owner !== undefined) this.#changed(group, row.owner, index);
+      }
+    }
+    this.#deleteIfEmpty(group);
+  }
+
+  #groupOf(name: string, isLock: boolean): MutableGroup {
+    let group = this.#groups.get(name);
+    if (group === undefined) {
+      group = { name, isLock, epoch: 0, consumers: new Map(), topics: new Map(), expiry: undefined };
+      this.#groups.set(name, group);
+    }
+    return group;
+  }
+
+  /** A free lock, and a group that knows nothing, leave no state. */
+  #deleteIfEmpty({ name, consumers, topics }: MutableGroup): void {
+    if (consumers.size === 0 && topics.size === 0) this.#groups.delete(name);
+  }
+
+  #dropConsumer(group: MutableGroup, id: string): boolean {
+    const isKnown = group.consumers.delete(id);
+    if (isKnown) this.#consumers -= 1;
+    return isKnown;
+  }
+
+  #changed(group: MutableGroup, id: string, index: number): void {
+    const consumer = group.consumers.get(id);
+    if (consumer !== undefined) group.consumers.set(id, { ...consumer, changed: index });
+  }
+
+  #set(group: MutableGroup, row: GroupPartition): void {
+    const { topicId, partition } = row;
+    const rows = group.topics.get(topicId) ?? new Map<number, GroupPartition>();
+    this.#count(rows.get(partition), -1);
+    if (row.owner === undefined && row.wanted === undefined && row.position === undefined) rows.delete(partition);
+    else {
+      rows.set(partition, row);
+      this.#count(row, 1);
+    }
+    if (rows.size === 0) group.topics.delete(topicId);
+    else group.topics.set(topicId, rows);
+  }
+
+  #count(row: GroupPartition | undefined, sign: 1 | -1): void {
+    if (row === undefined) return;
+    this.#partitions += sign;
+    if (row.position !== undefined) this.#noteBytes += sign * Buffer.byteLength(row.position.note);
+  }
+
+  freeze(): FrozenState {
+    // Rows and consumers are replaced, never changed, so lists of them suffice.
+    const groups = [...this.#groups.values()].map((group) => {
+      const { name, isLock, epoch, consumers, expiry } = group;
+      return { name, isLock, epoch, expiry, consumers: [...consumers.values()], rows: rowsOf(group) };
+    });
+    return { encode: () => encodeState(groups) };
+  }
+
+  *decode(bytes: Uint8Array): Pieces<() => void> {
+    const decoded = new Coordinator();
+    let left = PIECE_ROWS;
+    for (const { name, isLock, epoch, expiry, consumers, rows } of yield* decodeState(bytes)) {
+      const group = decoded.#groupOf(name, isLock);
+      group.epoch = epoch;
+      group.expiry = expiry;
+      for (const consumer of consumers) group.consumers.set(consumer.id, consumer);
+      decoded.#consumers += consumers.length;
+      left -= consumers.length;
+      for (const row of rows) {
+        decoded.#set(group, row);
+        left -= 1;
+        if (left > 0) continue;
+        left = PIECE_ROWS;
+        yield;
+      }
+    }
+    return () => {
+      this.#groups = decoded.#groups;
+      this.#partitions = decoded.#partitions;
+      this.#consumers = decoded.#consumers;
+      this.#noteBytes = decoded.#noteBytes;
+    };
+  }
+}
+
+function refusalOf(save: PositionSave, consumer: string, known: GroupPartition): CoordinatorOutcome | undefined {
+  const { topicId, partition, grant, next, note, ifWas } = save;
+  const at = { topicId, partition };
+  if (consumer === '') {
+    if (known.owner !== undefined) return { kind: 'in-use' };
+  } else if (known.owner !== consumer || known.grant !== grant) {
+    return { kind: 'fenced', at, owner: known.owner };
+  }
+  if (ifWas === undefined || ifWas === (known.position?.next ?? null)) return undefined;
+  // The same save again, after its answer was lost.
+  if (known.position?.next === next && known.position.note === note) return undefined;
+  return { kind: 'moved', at, next: known.position?.next };
+}
+
+function freeRow({ topicId, partition }: PartitionKey): GroupPartition {
+  return { topicId, partition, owner: undefined, grant: 0, wanted: undefined, position: undefined };
+}
+
+function keyText({ topicId, partition }: PartitionKey): string {
+  return `${topicId}/${partition}`;
+}

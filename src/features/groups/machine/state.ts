@@ -1,0 +1,148 @@
+/**
+ * The state of the coordinator as bytes, for snapshots. Replicas with the same state write the same bytes: maps keep
+ * the order in which the log filled them.
+ *
+ *   u8 version, then for each group: name, isLock, epoch, its consumers, its partitions
+ *
+ * Version 2 has `afterMs` behind the epoch, and `usedAtMs` unless that is 0. It is written once a group expires.
+ */
+import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
+import type { Pieces } from '../../../base/pieces.ts';
+import { UnsupportedEntry } from '../../../machines/index.ts';
+import { readFlag, readList, writeFlag, writeList } from './commands.ts';
+import type { Group, GroupConsumer, GroupPartition } from './types.ts';
+
+const VERSIONS = [1, 2];
+/** Partitions and consumers that are encoded or decoded in one piece of work. */
+export const PIECE_ROWS = 1_000;
+
+const HAS_POSITION = 1;
+const HAS_OWNER = 2;
+const HAS_WANTED = 4;
+
+export interface ListedState extends Pick<Group, 'name' | 'isLock' | 'epoch' | 'expiry'> {
+  readonly consumers: readonly GroupConsumer[];
+  readonly rows: readonly GroupPartition[];
+}
+
+export function* encodeState(groups: readonly ListedState[]): Pieces<Uint8Array> {
+  // The state before the first command.
+  if (groups.length === 0) return new Uint8Array(0);
+  const writer = new ByteWriter();
+  const hasExpiry = groups.some(({ expiry }) => expiry !== undefined);
+  writer.u8(hasExpiry ? 2 : 1);
+  let left = PIECE_ROWS;
+  for (const { name, isLock, epoch, expiry, consumers, rows } of groups) {
+    writer.text(name);
+    writeFlag(writer, isLock);
+    writer.u53(epoch);
+    if (hasExpiry) writer.u53(expiry?.afterMs ?? 0);
+    if (expiry !== undefined) writer.u53(expiry.usedAtMs);
+    writeList(writer, consumers, (consumer) => writeConsumer(writer, consumer));
+    left -= consumers.length;
+    const numbers = new Map(consumers.map(({ id }, at) => [id, at]));
+    writer.u32(rows.length);
+    for (const row of rows) {
+      writeRow(writer, row, numbers);
+      left -= 1;
+      if (left > 0) continue;
+      left = PIECE_ROWS;
+      yield;
+    }
+  }
+  return writer.finish();
+}
+
+/** @throws UnsupportedEntry for a state of a newer version. */
+export function* decodeState(bytes: Uint8Array): Pieces<ListedState[]> {
+  if (bytes.length === 0) return [];
+  const reader = new ByteReader(bytes);
+  const version = reader.u8();
+  if (!VERSIONS.includes(version)) throw new UnsupportedEntry(`a state of the coordinator of version ${version}`);
+  const groups: ListedState[] = [];
+  let left = PIECE_ROWS;
+  while (!reader.isAtEnd) {
+    const name = reader.text();
+    const isLock = readFlag(reader);
+    const epoch = reader.u53();
+    const afterMs = version === 1 ? 0 : reader.u53();
+    const expiry = afterMs === 0 ? undefined : { afterMs, usedAtMs: reader.u53() };
+    const consumers = readList(reader, () => readConsumer(reader));
+    left -= consumers.length;
+    const rows: GroupPartition[] = [];
+    for (let rowsLeft = reader.u32(); rowsLeft > 0; rowsLeft -= 1) {
+      rows.push(readRow(reader, consumers));
+      left -= 1;
+      if (left > 0) continue;
+      left = PIECE_ROWS;
+      yield;
+    }
+    groups.push({ name, isLock, epoch, expiry, consumers, rows });
+  }
+  return groups;
+}
+
+function writeConsumer(writer: ByteWriter, consumer: GroupConsumer): void {
+  writer.text(consumer.id);
+  writer.text(consumer.instance);
+  writer.u53(consumer.startedAtMs);
+  writeList(writer, consumer.topics, (id) => writer.u53(id));
+  writer.u32(consumer.sessionMs);
+  writer.u32(consumer.revokeMs);
+  writer.u53(consumer.changed);
+}
+
+function readConsumer(reader: ByteReader): GroupConsumer {
+  return {
+    id: reader.text(),
+    instance: reader.text(),
+    startedAtMs: reader.u53(),
+    topics: readList(reader, () => reader.u53()),
+    sessionMs: reader.u32(),
+    revokeMs: reader.u32(),
+    changed: reader.u53(),
+  };
+}
+
+/** @param numbers Of the consumers, in their order: shorter than their ids. */
+function writeRow(writer: ByteWriter, row: GroupPartition, numbers: ReadonlyMap<string, number>): void {
+  const { topicId, partition, owner, wanted, grant, position } = row;
+  writer.u53(topicId);
+  writer.u32(partition);
+  writer.u8(
+    (position === undefined ? 0 : HAS_POSITION) |
+      (owner === undefined ? 0 : HAS_OWNER) |
+      (wanted === undefined ? 0 : HAS_WANTED),
+  );
+  writer.u53(grant);
+  if (owner !== undefined) writer.u32(numbers.get(owner)!);
+  if (wanted !== undefined) writer.u32(numbers.get(wanted)!);
+  if (position === undefined) return;
+  writer.u53(position.next);
+  writer.u53(position.term);
+  writer.text(position.note);
+  writer.u53(position.savedAtMs);
+}
+
+function readRow(reader: ByteReader, consumers: readonly GroupConsumer[]): GroupPartition {
+  const topicId = reader.u53();
+  const partition = reader.u32();
+  const flags = reader.u8();
+  const grant = reader.u53();
+  const consumer = (): string => {
+    const found = consumers[reader.u32()];
+    if (found === undefined) throw new MalformedBytes('a partition of a consumer that is not listed');
+    return found.id;
+  };
+  return {
+    topicId,
+    partition,
+    grant,
+    owner: (flags & HAS_OWNER) === 0 ? undefined : consumer(),
+    wanted: (flags & HAS_WANTED) === 0 ? undefined : consumer(),
+    position:
+      (flags & HAS_POSITION) === 0
+        ? undefined
+        : { next: reader.u53(), term: reader.u53(), note: reader.text(), savedAtMs: reader.u53() },
+  };
+}

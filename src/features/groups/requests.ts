@@ -1,0 +1,134 @@
+/**
+ * The requests from any node to the leader of a partition of the coordinator. Topics have ids here: a topic that was
+ * deleted and made again is another one.
+ */
+import { MalformedBytes } from '../../base/byte-fields.ts';
+import { type FieldChecks, having, isCount, isFlag, isText, listOf, optional } from '../../cluster/index.ts';
+import type { GroupPosition } from '../../protocol/index.ts';
+import type { PartitionKey, PositionSave } from './machine/index.ts';
+
+export interface SyncRequest {
+  readonly kind: 'sync';
+  readonly group: string;
+  readonly isLock: boolean;
+  readonly consumer: string;
+  /** Empty: none. */
+  readonly instance: string;
+  readonly startedAtMs: number;
+  /** It joins for the first time, so it replaces those with its instance, whatever their clocks say. */
+  readonly isNewest?: boolean | undefined;
+  readonly topicIds: readonly number[];
+  /** Refused with FORBIDDEN if a consumer would no longer read a topic that it reads now. */
+  readonly keepsTopics?: boolean | undefined;
+  /** Of the last answer; 0: the consumer joins. */
+  readonly seen: number;
+  readonly released: readonly (PartitionKey & { readonly grant: number })[];
+  readonly sessionMs: number;
+  readonly revokeMs: number;
+  readonly waitMs: number;
+}
+
+export interface SyncAnswer {
+  readonly seen: number;
+  readonly rows: readonly (PartitionKey & {
+    readonly grant: number;
+    readonly isLeaving: boolean;
+    readonly position?: GroupPosition | undefined;
+  })[];
+  /** Of a lock: owners that have to release it first. */
+  readonly ahead: number;
+}
+
+export type CoordinatorRequest =
+  | SyncRequest
+  | { readonly kind: 'remove'; readonly group: string; readonly consumer: string }
+  | {
+      readonly kind: 'save';
+      readonly group: string;
+      /** Empty: none. */
+      readonly consumer: string;
+      readonly rows: readonly PositionSave[];
+    }
+  | { readonly kind: 'describe'; readonly group: string }
+  /** 0: it does not expire. */
+  | { readonly kind: 'set'; readonly group: string; readonly expiresAfterMs: number }
+  | { readonly kind: 'delete'; readonly group: string }
+  | { readonly kind: 'list' };
+
+export interface DescribedGroup {
+  readonly isLock: boolean;
+  readonly expiresAfterMs?: number | undefined;
+  readonly consumers: readonly {
+    readonly id: string;
+    readonly instance: string;
+    readonly topicIds: readonly number[];
+    readonly sessionMs: number;
+  }[];
+  readonly rows: readonly (PartitionKey & {
+    readonly owner?: string | undefined;
+    readonly next?: number | undefined;
+    readonly term?: number | undefined;
+    readonly note?: string | undefined;
+    readonly savedAtMs?: number | undefined;
+  })[];
+}
+
+export interface ListedGroup {
+  readonly name: string;
+  readonly isLock: boolean;
+  readonly consumers: number;
+  readonly positions: number;
+  readonly savedAtMs?: number | undefined;
+}
+
+const KEY: FieldChecks<PartitionKey> = { topicId: isCount, partition: isCount };
+const isGroup = { group: isText };
+const REQUESTS: {
+  readonly [Kind in CoordinatorRequest['kind']]: FieldChecks<
+    Omit<Extract<CoordinatorRequest, { readonly kind: Kind }>, 'kind'>
+  >;
+} = {
+  sync: {
+    ...isGroup,
+    isLock: isFlag,
+    consumer: isText,
+    instance: isText,
+    startedAtMs: isCount,
+    isNewest: optional(isFlag),
+    topicIds: listOf(isCount),
+    keepsTopics: optional(isFlag),
+    seen: isCount,
+    released: listOf(having({ ...KEY, grant: isCount })),
+    sessionMs: isCount,
+    revokeMs: isCount,
+    waitMs: isCount,
+  },
+  remove: { ...isGroup, consumer: isText },
+  save: {
+    ...isGroup,
+    consumer: isText,
+    rows: listOf(
+      having<PositionSave>({
+        ...KEY,
+        next: isCount,
+        term: isCount,
+        note: isText,
+        grant: isCount,
+        ifWas: optional((value) => value === null || isCount(value)),
+      }),
+    ),
+  },
+  describe: isGroup,
+  set: { ...isGroup, expiresAfterMs: isCount },
+  delete: isGroup,
+  list: {},
+};
+
+/** @throws MalformedBytes for a request of another shape. */
+export function checkedRequest(request: unknown): CoordinatorRequest {
+  const { kind } = (request ?? {}) as Partial<CoordinatorRequest>;
+  if (typeof kind === 'string' && Object.hasOwn(REQUESTS, kind) && having<object>(REQUESTS[kind])(request)) {
+    return request as CoordinatorRequest;
+  }
+  throw new MalformedBytes('a request to the coordinator has another shape than it should');
+}

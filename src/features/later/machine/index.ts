@@ -1,0 +1,4 @@
+/** What the rest of the feature uses of its state machine. */
+export * from './commands.ts';
+export * from './later.ts';
+export type * from './types.ts';

@@ -1,0 +1,6 @@
+/** What the rest of the feature uses of its state machine. */
+export * from './commands.ts';
+export * from './offset-set.ts';
+export * from './queue.ts';
+export * from './queues.ts';
+export type * from './types.ts';

@@ -1,0 +1,75 @@
+/**
+ * Why jobs failed last, and who had them: for people, so that an election during an incident does not hide it. The
+ * newest ones are kept.
+ */
+import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
+
+export interface Note {
+  readonly error: string;
+  /** The name of the worker; empty: it has none. */
+  readonly worker: string;
+}
+
+const NOTES_MAX = 10_000;
+
+export class Notes {
+  /** By offset, the oldest first. */
+  #notes = new Map<number, Note>();
+  /** A snapshot has the same map: it is copied before the next change. */
+  #isShared = false;
+
+  get size(): number {
+    return this.#notes.size;
+  }
+
+  get(offset: number): Note | undefined {
+    return this.#notes.get(offset);
+  }
+
+  offsets(): Iterable<number> {
+    return this.#notes.keys();
+  }
+
+  set(offset: number, note: Note): void {
+    this.#own();
+    this.#notes.delete(offset);
+    this.#notes.set(offset, note);
+    if (this.#notes.size > NOTES_MAX) this.#notes.delete(this.#notes.keys().next().value!);
+  }
+
+  delete(offset: number): void {
+    if (!this.#notes.has(offset)) return;
+    this.#own();
+    this.#notes.delete(offset);
+  }
+
+  copy(): Notes {
+    const copy = new Notes();
+    copy.#notes = this.#notes;
+    copy.#isShared = true;
+    this.#isShared = true;
+    return copy;
+  }
+
+  encode(writer: ByteWriter): void {
+    writer.varint(this.#notes.size);
+    for (const [offset, { error, worker }] of this.#notes) {
+      writer.varint(offset);
+      writer.text(error);
+      writer.text(worker);
+    }
+  }
+
+  static decode(reader: ByteReader): Notes {
+    const notes = new Notes();
+    for (let left = reader.varint(); left > 0; left -= 1) {
+      notes.#notes.set(reader.varint(), { error: reader.text(), worker: reader.text() });
+    }
+    return notes;
+  }
+
+  #own(): void {
+    if (this.#isShared) this.#notes = new Map(this.#notes);
+    this.#isShared = false;
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * The work queues of a topic's partition: the state machine of its Raft group, beside the records that the queues give
+ * out. The leader decides who gets which record (src/features/queues); applying gives only what is free, so that a record
+ * has one worker.
+ */
+import type { Pieces } from '../../../base/pieces.ts';
+import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
+import { decodeQueueCommand } from './commands.ts';
+import { Queue } from './queue.ts';
+import { decodeState, encodeState } from './state.ts';
+import type { QueueCommand, QueueOutcome } from './types.ts';
+
+/** The feature level of jobs that are postponed or dead, and of the commands for them. */
+export const JOBS_LEVEL = 7;
+/** The feature level at which the state knows the names that a job waits for. */
+export const WAITS_LEVEL = 10;
+
+/** Begins the name of a queue that only keeps the dead jobs of deleted queues. It needs no record of the partition. */
+export const ARCHIVE_PREFIX = '.archive.';
+
+const DONE: QueueOutcome = { kind: 'done' };
+
+export class Queues implements StateMachine {
+  #queues = new Map<string, Queue>();
+
+  get(name: string): Queue | undefined {
+    return this.#queues.get(name);
+  }
+
+  all(): Iterable<Queue> {
+    return this.#queues.values();
+  }
+
+  /** The first record that a queue still needs. Undefined: none does. */
+  get keepFrom(): number | undefined {
+    const working = [...this.#queues.values()].filter(({ name }) => !name.startsWith(ARCHIVE_PREFIX));
+    const first = Math.min(...working.map((queue) => queue.firstUnsettled));
+    return Number.isFinite(first) ? first : undefined;
+  }
+
+  apply(command: unknown, at: AppliedAt): QueueOutcome {
+    const decoded = decodeQueueCommand(command as Uint8Array);
+    if (decoded.kind === 'open') {
+      // Opened again by a leader that did not know: the queue goes on where it is.
+      const { queue: name, next } = decoded;
+      if (!this.#queues.has(name)) this.#queues.set(name, new Queue(name, at.index, next));
+      return DONE;
+    }
+    const queue = this.#queues.get(decoded.queue);
+    return queue === undefined ? { kind: 'not-found' } : this.#perform(queue, decoded, at);
+  }
+
+  #perform(
+    queue: Queue,
+    command: Exclude<QueueCommand, { kind: 'open' }>,
+    { index, appendTimeMs }: AppliedAt,
+  ): QueueOutcome {
+    switch (command.kind) {
+      case 'close':
+        this.#queues.delete(queue.name);
+        return DONE;
+      case 'take': {
+        const { worker, ranges, perShare } = command;
+        return { kind: 'given', ranges: queue.take(worker, ranges, perShare, index) };
+      }
+      case 'settle': {
+        const { ranges, grant, settlement } = command;
+        return { kind: 'settled', notHeld: queue.settle(ranges, grant, settlement) };
+      }
+      case 'skip':
+        queue.skip(command.ranges);
+        return DONE;
+      case 'lose':
+        queue.lose(command.worker);
+        return DONE;
+      case 'lot':
+        return queue.lot(command, command.ranges, appendTimeMs, index) ? DONE : { kind: 'refused' };
+      case 'relayed':
+        queue.relayed(command, appendTimeMs);
+        return DONE;
+      case 'recall':
+        queue.recall(command.target, command.epoch, appendTimeMs);
+        return DONE;
+      case 'lost':
+        queue.lose(command.worker, command.ahead);
+        return DONE;
+      case 'buried':
+        queue.relayed(command, appendTimeMs, command.copies);
+        return DONE;
+      case 'reopen': {
+        const to = command.to === '' ? queue : this.#queues.get(command.to);
+        return to === undefined
+          ? { kind: 'not-found' }
+          : { kind: 'changed', jobs: queue.reopen(command.ranges, to, index) };
+      }
+      case 'adopt':
+        queue.adopt(command.dead, command.isLast);
+        return DONE;
+      case 'forget':
+        queue.forget(command);
+        return DONE;
+      case 'used':
+        queue.usedAtMs = appendTimeMs;
+        return DONE;
+      default:
+        return command satisfies never;
+    }
+  }
+
+  trimmed(logStart: number): void {
+    for (const queue of this.#queues.values()) queue.trimmed(logStart);
+  }
+
+  freeze(): FrozenState {
+    const queues = [...this.#queues.values()].map((queue) => queue.copy());
+    return { encode: () => encodeState(queues) };
+  }
+
+  *decode(bytes: Uint8Array): Pieces<() => void> {
+    const queues = yield* decodeState(bytes);
+    return () => {
+      this.#queues = new Map(queues.map((queue) => [queue.name, queue]));
+    };
+  }
+}

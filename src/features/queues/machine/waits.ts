@@ -1,0 +1,78 @@
+/** The postponed jobs that wait for an answer, with the names that they wait for. From feature level 10 on. */
+import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
+import type { Pieces } from '../../../base/pieces.ts';
+
+/** Jobs that are encoded or decoded in one piece. */
+const PIECE_JOBS = 2_000;
+
+export class Waits {
+  /** By offset, in the order in which the jobs began to wait. */
+  #names = new Map<number, readonly string[]>();
+  /** A snapshot has the same map: it is copied before the next change. */
+  #isShared = false;
+
+  get size(): number {
+    return this.#names.size;
+  }
+
+  get(offset: number): readonly string[] | undefined {
+    return this.#names.get(offset);
+  }
+
+  offsets(): Iterable<number> {
+    return this.#names.keys();
+  }
+
+  set(offset: number, names: readonly string[]): void {
+    this.#own().set(offset, names);
+  }
+
+  delete(offset: number): void {
+    if (this.#names.has(offset)) this.#own().delete(offset);
+  }
+
+  copy(): Waits {
+    const copy = new Waits();
+    copy.#names = this.#names;
+    copy.#isShared = true;
+    this.#isShared = true;
+    return copy;
+  }
+
+  *encode(writer: ByteWriter): Pieces<void> {
+    writer.varint(this.#names.size);
+    let count = 0;
+    for (const [offset, names] of this.#names) {
+      writer.varint(offset);
+      writeNames(writer, names);
+      count += 1;
+      if (count % PIECE_JOBS === 0) yield;
+    }
+  }
+
+  static *decode(reader: ByteReader): Pieces<Waits> {
+    const waits = new Waits();
+    for (let left = reader.varint(); left > 0; left -= 1) {
+      waits.#names.set(reader.varint(), readNames(reader));
+      if (left % PIECE_JOBS === 0) yield;
+    }
+    return waits;
+  }
+
+  #own(): Map<number, readonly string[]> {
+    if (this.#isShared) this.#names = new Map(this.#names);
+    this.#isShared = false;
+    return this.#names;
+  }
+}
+
+export function writeNames(writer: ByteWriter, names: readonly string[]): void {
+  writer.varint(names.length);
+  for (const name of names) writer.text(name);
+}
+
+export function readNames(reader: ByteReader): readonly string[] {
+  const names: string[] = [];
+  for (let left = reader.varint(); left > 0; left -= 1) names.push(reader.text());
+  return names;
+}

@@ -1,0 +1,98 @@
+/** Selects the jobs that an operator drops or redrives, on the leader of their partition. */
+import type { FoundJob, SteeredJobs } from '../../cluster/index.ts';
+import { type JobState, LogError } from '../../protocol/index.ts';
+import { describe, type JobsView, jobsOf, stateOf } from './jobs.ts';
+import { type Copy, ERROR_CHARS_MAX } from './machine/index.ts';
+
+export interface SteeringParts {
+  view(): JobsView;
+  monotonicMs(): number;
+  /** See oneATurn(): none of a million jobs may be wanted. */
+  nextTurn(): Promise<void>;
+  /** @returns how many jobs were changed. */
+  change(offsets: readonly number[]): Promise<number>;
+  /** Why a job is dead, as its dead letter says. */
+  reasonIn(copy: Copy): Promise<string | undefined>;
+}
+
+export interface Steered {
+  readonly records: number;
+  readonly next?: number | undefined;
+  /** Of the job that was named, before. Undefined: it is settled. */
+  readonly state?: JobState | undefined;
+}
+
+/** How long one request changes jobs. */
+const STEER_MS = 3_000;
+/** Jobs of one entry. */
+const JOBS_AT_ONCE = 2_000;
+
+export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Promise<Steered> {
+  const { view, monotonicMs, nextTurn } = parts;
+  const { offset, state, max } = wanted;
+  if (offset !== undefined) {
+    const is = stateOf(view(), offset);
+    checkAgeFilter(wanted, state ?? is);
+    const isWanted = is !== undefined && (state === undefined || state === is);
+    const isChanged = max > 0 && isWanted && (await fits(parts, wanted, describe(view(), offset, is)));
+    if (!isChanged) return { records: 0, state: is };
+    // Only a search for a reason reads the dead letter.
+    const changed = wanted.reason === undefined ? parts.change([offset]) : changeIfStill(parts, is, [offset]);
+    return { records: await changed, state: is };
+  }
+  checkAgeFilter(wanted, state);
+  const untilMs = monotonicMs() + STEER_MS;
+  let [records, from] = [0, wanted.from];
+  for (;;) {
+    const jobs = jobsOf(view(), state!, from, JOBS_AT_ONCE);
+    const chosen: number[] = [];
+    for (const job of jobs) {
+      if (records + chosen.length === max || monotonicMs() >= untilMs) break;
+      if (await fits(parts, wanted, job)) chosen.push(job.offset);
+      from = job.offset + 1;
+    }
+    records += await changeIfStill(parts, state!, chosen);
+    const isAll = jobs.length < JOBS_AT_ONCE && from > (jobs.at(-1)?.offset ?? -1);
+    if (isAll) return { records };
+    if (records >= max || monotonicMs() >= untilMs) return { records, next: from };
+    await nextTurn();
+  }
+}
+
+/** A job may have changed its state while dead letters were read. @returns how many jobs were changed. */
+async function changeIfStill(parts: SteeringParts, state: JobState, offsets: readonly number[]): Promise<number> {
+  const view = parts.view();
+  const unchanged = offsets.filter((offset) => stateOf(view, offset) === state);
+  return unchanged.length === 0 ? 0 : await parts.change(unchanged);
+}
+
+type AgeFilter = Pick<SteeredJobs, 'olderThanMs' | 'newerThanMs'>;
+
+export function hasAgeFilter({ olderThanMs, newerThanMs }: AgeFilter): boolean {
+  return olderThanMs !== undefined || newerThanMs !== undefined;
+}
+
+/** The age of a job is the time since it died, so jobs in other states have none. @throws LogError INVALID */
+export function checkAgeFilter(filter: AgeFilter, state: string | undefined): void {
+  if (!hasAgeFilter(filter) || state === undefined || state === 'dead') return;
+  const what = `An age filter selects dead jobs by the time since they died, and cannot select ${state} jobs.`;
+  throw new LogError('INVALID', `${what} Nothing was changed. Select them by id, reason or count.`);
+}
+
+async function fits({ view, reasonIn }: SteeringParts, wanted: SteeredJobs, job: FoundJob): Promise<boolean> {
+  const { copy, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
+  if (hasAgeFilter(wanted)) {
+    // The time of death is recorded when the dead letter has been written.
+    if (job.deadSinceMs === undefined) return false;
+    const ageMs = Math.max(0, view().nowMs - job.deadSinceMs);
+    if (ageMs < olderThanMs || ageMs > newerThanMs) return false;
+  }
+  if (copy !== undefined && (copy.group !== job.copy?.group || (copy.offset ?? job.copy.offset) !== job.copy.offset)) {
+    return false;
+  }
+  if (reason === undefined || job.error?.includes(reason) === true) return true;
+  // The queue keeps the start of recent errors only. The dead letter has the whole text.
+  const mayBeCut = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
+  if (job.copy === undefined || (job.error !== undefined && !mayBeCut)) return false;
+  return (await reasonIn(job.copy))?.includes(reason) === true;
+}

@@ -1,0 +1,125 @@
+/**
+ * Wakes the jobs of a queue that wait for an answer, on the leader of their partition. A job is woken only after the
+ * leader has seen an answer to a name that the job waits for, so nothing else makes its handler run.
+ *
+ * No answer is missed. The leader looks after a wait is committed, and the node that stores an answer makes it look
+ * after that is committed: whichever comes second sees the other. If a node fails before it looks, a sweep over all
+ * waiting jobs does. Each leader begins one when it takes over, and then one per hour.
+ */
+import type { Env } from '../../base/env.ts';
+import { LogError } from '../../protocol/index.ts';
+import { awaitedIn } from './awaited-names.ts';
+import type { Queue } from './machine/index.ts';
+
+export interface WaitingJobsParts {
+  readonly env: Pick<Env, 'clock' | 'logger'>;
+  queue(): Queue | undefined;
+  /** A linearizable read of the answer's stream. */
+  hasAnswer(offset: number, name: string): Promise<boolean>;
+  /** Ends the job's delay. It proposes that before it returns its promise. */
+  wake(offset: number): Promise<void>;
+}
+
+const SWEEP_MS = 3_600_000;
+/** Limit for the jobs that are checked at the same time, and for the retries and the sweep's jobs per tick. */
+const CHECKS_MAX = 50;
+
+export class WaitingJobs {
+  readonly #parts: WaitingJobsParts;
+  /** Offsets to check as soon as possible. */
+  readonly #due = new Set<number>();
+  /** Offsets to check again, the oldest failure first. */
+  readonly #failed = new Set<number>();
+  /** Offsets that the current sweep has yet to check. */
+  #sweep: number[] = [];
+  #sweepAtMs = Number.NEGATIVE_INFINITY;
+  #checks = 0;
+  /**
+   * Answers that woke a job since the sweep began. A worker may not find what the leader found, for example in a
+   * stream without a value: such a job must not run in a loop.
+   */
+  readonly #used = new Set<string>();
+  #isEnded = false;
+
+  constructor(parts: WaitingJobsParts) {
+    this.#parts = parts;
+  }
+
+  /** The job has begun to wait. Its answer may have come since the worker looked. */
+  began(offset: number): void {
+    this.#due.add(offset);
+    this.#checkDue();
+  }
+
+  /** The job has received an answer. @returns whether it waited for one that is there, and was woken. */
+  answered(offset: number): Promise<boolean> {
+    return this.#check(offset, new Set());
+  }
+
+  tick(): void {
+    const nowMs = this.#parts.env.clock.monotonicMs();
+    if (this.#sweep.length === 0 && nowMs >= this.#sweepAtMs) {
+      this.#sweep = [...(this.#parts.queue()?.waits.offsets() ?? [])];
+      this.#sweepAtMs = nowMs + SWEEP_MS;
+      this.#used.clear();
+    }
+    // Retries and the sweep each get a share, so that a steps partition without a leader does not stop the sweep.
+    if (this.#due.size < CHECKS_MAX) {
+      for (const offset of this.#failed) {
+        if (this.#due.size === CHECKS_MAX) break;
+        this.#failed.delete(offset);
+        this.#due.add(offset);
+      }
+      for (const offset of this.#sweep.splice(-CHECKS_MAX)) this.#due.add(offset);
+    }
+    this.#checkDue();
+  }
+
+  end(): void {
+    this.#isEnded = true;
+  }
+
+  #checkDue(): void {
+    for (const offset of this.#due) {
+      if (this.#isEnded || this.#checks === CHECKS_MAX) return;
+      this.#due.delete(offset);
+      void this.#checkInBackground(offset);
+    }
+  }
+
+  async #checkInBackground(offset: number): Promise<void> {
+    this.#checks += 1;
+    try {
+      await this.#check(offset, this.#used);
+    } catch (error) {
+      // Any other error is a broken invariant.
+      if (!LogError.is(error)) throw error;
+      // After a lasting error, such as a deleted steps topic, the next sweep is soon enough.
+      if (error.retriable || error.outcome === 'unknown') this.#failed.add(offset);
+      this.#parts.env.logger.debug({ err: error, offset }, 'the answers of a waiting job could not be read');
+    } finally {
+      this.#checks -= 1;
+    }
+    this.#checkDue();
+  }
+
+  async #check(offset: number, used: Set<string>): Promise<boolean> {
+    for (const name of this.#awaitedBy(offset)) {
+      const answer = `${offset}/${name}`;
+      if (used.has(answer) || !(await this.#parts.hasAnswer(offset, name))) continue;
+      // The job may have run meanwhile, and be postponed for another reason.
+      if (!this.#awaitedBy(offset).includes(name)) return false;
+      await this.#parts.wake(offset);
+      used.add(answer);
+      return true;
+    }
+    return false;
+  }
+
+  /** Below feature level 10, only the note for people says what a job waits for. */
+  #awaitedBy(offset: number): readonly string[] {
+    const queue = this.#parts.queue();
+    if (queue?.postponed.has(offset) !== true) return [];
+    return queue.waits.get(offset) ?? awaitedIn(queue.notes.get(offset)?.error);
+  }
+}

@@ -1,0 +1,194 @@
+/** Reads a Durable Stream page by page: what is there, or at its end what comes next. */
+import type { ReadResult } from '../../api/index.ts';
+import { type DecodedRecord, LogError, markerOf, READ_BYTES_MAX, RecordDecoder } from '../../protocol/index.ts';
+import { unreadableBatch } from '../http/read.ts';
+import type { Position } from './position.ts';
+import { isJson, isText, type Settings } from './settings.ts';
+import { type DurableStream, isDeletion, partitionOfStream, type Segment, type StreamState } from './stream.ts';
+
+export interface Page {
+  readonly values: readonly Uint8Array[];
+  /** The place of each value. */
+  readonly places: readonly Position[];
+  /** Where the next page begins. */
+  readonly next: Position;
+  /** There is no more at the moment. */
+  readonly isAtEnd: boolean;
+  /** There will never be more. */
+  readonly isClosed: boolean;
+}
+
+export interface Wait {
+  /** How long to wait at the end of the stream. */
+  readonly waitMs: number;
+  readonly signal: AbortSignal;
+  /** Of the client that reads. */
+  readonly uses?: UseNotes;
+}
+
+/** Of one read, and of a page: about. */
+const PAGE_BYTES = READ_BYTES_MAX / 4;
+/** What a record takes in memory beside its value: a page of tiny ones has some ten thousand. */
+const RECORD_BYTES = 100;
+/** Of tiny ones a batch has a hundred thousand. */
+const RECORDS_PER_TURN = 2_000;
+/** Uses noted in the time that a stream lives without one: at most, and at least, while somebody waits for records. */
+const USES_NOTED = 8;
+const USES_NOTED_MIN = 2;
+
+export async function readPage(
+  stream: DurableStream,
+  state: StreamState,
+  from: Position,
+  { uses, ...wait }: Wait,
+): Promise<Page> {
+  const { clock } = stream.world.env;
+  const deadlineMs = clock.monotonicMs() + wait.waitMs;
+  const values: Uint8Array[] = [];
+  const places: Position[] = [];
+  let [next, isClosed, bytes] = [from, state.isClosed, 0];
+  for (;;) {
+    await uses?.add();
+    const segment = state.segments[next.segment]!;
+    const isLast = segment === state.segments.at(-1);
+    const isWaiting = isLast && !isClosed && values.length === 0;
+    const leftMs = Math.max(0, deadlineMs - clock.monotonicMs());
+    const waitMs = isWaiting ? Math.min(leftMs, uses?.pauseMs ?? leftMs) : 0;
+    const found = await readFrom(stream, segment, next, { ...wait, waitMs });
+    values.push(...found.values);
+    places.push(...found.places);
+    bytes += found.values.reduce((sum, value) => sum + RECORD_BYTES + value.length, 0);
+    next = found.next;
+    isClosed ||= isLast && found.isClosed;
+    if (found.isAtEnd && !isLast) {
+      const { began } = state.segments[next.segment + 1]!;
+      next = { segment: next.segment + 1, began, offset: began };
+    }
+    const isAtEnd = found.isAtEnd && isLast;
+    // One read finds a part of many records. Some clients send one request, and take its page for all.
+    if (!isAtEnd && bytes < PAGE_BYTES) continue;
+    const isOver = isClosed || wait.signal.aborted || clock.monotonicMs() >= deadlineMs;
+    if (values.length > 0 || (isAtEnd && isOver))
+      return { values, places, next, isAtEnd, isClosed: isClosed && isAtEnd };
+  }
+}
+
+/** As readSegment. The beginning of a stream that was trimmed is what is left. */
+async function readFrom(stream: DurableStream, segment: Segment, from: Position, wait: Wait): Promise<Page> {
+  try {
+    return await readSegment(stream, segment, from, wait);
+  } catch (error) {
+    const earliest = LogError.is(error) && error.code === 'TRIMMED' ? error.details.earliest : undefined;
+    if (typeof earliest !== 'number' || from.offset !== segment.began) throw error;
+    return await readSegment(stream, segment, { ...from, offset: earliest - 1 }, wait);
+  }
+}
+
+async function readSegment(
+  { world }: DurableStream,
+  { stream, began, end }: Segment,
+  from: Position,
+  wait: Wait,
+): Promise<Page> {
+  const { broker, topic } = world;
+  const isOwn = end === Number.POSITIVE_INFINITY;
+  if (from.offset >= end) return { values: [], places: [], next: from, isAtEnd: true, isClosed: false };
+  if (!isOwn && (await broker.streamEnds(topic, stream))?.began !== began) {
+    throw new LogError('TRIMMED', 'a stream that this one is a fork of was deleted');
+  }
+  const result = await broker.read({
+    topic: { name: topic },
+    partition: await partitionOfStream(world, stream),
+    stream,
+    start: { kind: 'offset', offset: from.offset + 1 },
+    level: 'linearizable',
+    bytesMax: PAGE_BYTES,
+    isContinued: isOwn,
+    isSource: !isOwn,
+    ...wait,
+  });
+  world.onRead(result);
+  const parts = pageOf(result, from, end);
+  for (;;) {
+    const part = await world.turns.run(undefined, () => parts.next());
+    if (part.done === true) return part.value;
+  }
+}
+
+/** Gives others a turn where it yields. */
+function* pageOf(result: ReadResult, from: Position, end: number): Generator<undefined, Page, undefined> {
+  const isOwn = end === Number.POSITIVE_INFINITY;
+  const values: Uint8Array[] = [];
+  const places: Position[] = [];
+  let [next, isClosed] = [from, false];
+  for (const batch of result.batches) {
+    for (const [at, record] of recordsIn(batch, result.fromOffset)) {
+      if (at % RECORDS_PER_TURN === RECORDS_PER_TURN - 1) yield;
+      if (record.offset > end) return { values, places, next, isAtEnd: true, isClosed };
+      const marker = markerOf(record);
+      if (isOwn && isDeletion(record)) throw new LogError('NOT_FOUND', 'the stream was deleted while it was read');
+      if (marker === 'close') isClosed = true;
+      next = { ...next, offset: record.offset };
+      if (record.value.length === 0) continue;
+      values.push(record.value);
+      places.push(next);
+    }
+  }
+  return { values, places, next, isAtEnd: next.offset >= end || result.nextOffset >= result.tail, isClosed };
+}
+
+/** Each record with its number. Decodes a part at a time. @throws LogError INVALID */
+function* recordsIn(batch: Uint8Array, fromOffset: number): Generator<readonly [number, DecodedRecord]> {
+  try {
+    const decoder = new RecordDecoder(batch, fromOffset);
+    for (let at = 0, isAll = false; !isAll; ) {
+      const records = decoder.next(RECORDS_PER_TURN);
+      isAll = records.length < RECORDS_PER_TURN;
+      for (const record of records) yield [at++, record];
+    }
+  } catch (error) {
+    throw LogError.is(error) ? unreadableBatch(batch, error) : error;
+  }
+}
+
+/** Reading a stream with a time to live prolongs it. */
+export class UseNotes {
+  readonly #stream: DurableStream;
+  readonly #state: StreamState;
+  #lastMs: number;
+
+  constructor(stream: DurableStream, state: StreamState) {
+    this.#stream = stream;
+    this.#state = state;
+    this.#lastMs = state.writtenAtMs;
+  }
+
+  /** The next one is due after that. */
+  get pauseMs(): number {
+    const { ttlSeconds = Number.POSITIVE_INFINITY } = this.#state.settings;
+    return (ttlSeconds * 1_000) / USES_NOTED_MIN;
+  }
+
+  async add(): Promise<void> {
+    const { ttlSeconds } = this.#state.settings;
+    const { broker, env, topic } = this.#stream.world;
+    if (ttlSeconds === undefined) return;
+    const everyMs = (ttlSeconds * 1_000) / USES_NOTED;
+    if (env.clock.nowMs() - this.#lastMs < everyMs) return;
+    this.#lastMs = await broker.touchStream(topic, this.#stream.name, everyMs);
+  }
+}
+
+/** JSON is an array of the messages, everything else its bytes. */
+export function joined(settings: Settings, values: readonly Uint8Array[]): Buffer {
+  if (!isJson(settings)) return Buffer.concat(values);
+  const parts = values.flatMap((value, at) => (at === 0 ? [value] : [COMMA, value]));
+  return Buffer.concat([OPEN, ...parts, CLOSE]);
+}
+
+const [OPEN, COMMA, CLOSE] = ['[', ',', ']'].map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
+
+/** As the data of an event: text, or base64 for everything that is none. */
+export function eventData(settings: Settings, values: readonly Uint8Array[]): string {
+  return joined(settings, values).toString(isText(settings) ? 'utf8' : 'base64');
+}

@@ -1,0 +1,71 @@
+/** A node whose catalog is behind gives no final answer from it. */
+import { afterEach, expect, test } from 'vitest';
+import { append, failure, started, THREE } from '../broker/support/clients.ts';
+import { crashAll } from '../broker/support/endings.ts';
+import type { SimCluster } from '../broker/support/sim-cluster.ts';
+
+afterEach(crashAll);
+
+/** Carries out `change` while n3 is cut off, and connects it again just before `request`. */
+async function behind<T>(cluster: SimCluster, change: () => Promise<unknown>, request: () => Promise<T>): Promise<T> {
+  for (const id of ['n1', 'n2']) cluster.disconnect('n3', id);
+  await cluster.wait(change());
+  for (const id of ['n1', 'n2']) cluster.connect('n3', id);
+  return await cluster.wait(request());
+}
+
+test('a topic, a partition, a queue and a user that another node has made are found at once', async () => {
+  const cluster = await started(THREE);
+  const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
+  // The first use of a feature needs every node.
+  await cluster.createTopic('first');
+  await cluster.wait(n1.run('createQueue', { topic: 'first', queue: 'first' }));
+  await cluster.wait(n1.run('setUser', { user: 'first', admin: true }));
+  await behind(
+    cluster,
+    () => n1.run('createTopic', { name: 'orders', replicas: 1 }),
+    () => append(cluster, 'orders', ['a'], { on: 'n3' }),
+  );
+  // As HTTP does before it chooses the partition of a key.
+  await behind(
+    cluster,
+    () => n1.run('createTopic', { name: 'chats', partitions: 2, replicas: 1 }),
+    () => n3.findTopic('chats'),
+  );
+  const position = { topic: 'orders', partition: 1, next: 0 };
+  await behind(
+    cluster,
+    () => n1.run('setPartitions', { topic: 'orders', partitions: 2 }),
+    () => n3.run('savePositions', { group: 'workers', positions: [position] }),
+  );
+  await behind(
+    cluster,
+    () => n1.run('createQueue', { topic: 'orders', queue: 'mails' }),
+    () => n3.run('describeQueue', { topic: 'orders', queue: 'mails' }),
+  );
+  let token: string | undefined;
+  const credential = { address: '10.0.0.1', protocol: 'http', isForwarded: false } as const;
+  const rights = await behind(
+    cluster,
+    async () => {
+      await n1.run('setUser', { user: 'shop', read: ['orders'] });
+      token = (await n1.run('createToken', { user: 'shop' })).token;
+    },
+    async () => (await n3.login({ ...credential, token })).run('whoami', {}),
+  );
+  expect(rights).toMatchObject({ name: 'shop' });
+});
+
+test('what does not exist is refused at once, and soon without a majority', async () => {
+  const cluster = await started(THREE);
+  const refusal = (): Promise<unknown> =>
+    cluster.wait(failure(cluster.broker('n3').run('describeTopic', { topic: 'no' })));
+  let sinceMs = cluster.time.nowMs;
+  expect(await refusal()).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+  expect(cluster.time.nowMs - sinceMs).toBeLessThan(100);
+  await cluster.crash('n1');
+  await cluster.crash('n2');
+  sinceMs = cluster.time.nowMs;
+  expect(await refusal()).toMatchObject({ code: expect.stringMatching(/TOPIC_NOT_FOUND|NO_LEADER/) });
+  expect(cluster.time.nowMs - sinceMs).toBeLessThan(3_000);
+});

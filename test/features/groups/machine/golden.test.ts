@@ -1,0 +1,101 @@
+/**
+ * The bytes of every command, of a state, and what applying the commands computes. A changed file is a new format, not
+ * an update: nodes of different versions apply the same log. LOGDRIVE_UPDATE_GOLDEN=1 writes a missing file.
+ */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { decodeCommand } from '../../../../src/features/groups/machine/commands.ts';
+import { Coordinator, type CoordinatorCommand, encodeCommand } from '../../../../src/features/groups/machine/index.ts';
+import { encodeMachine, restoreMachine } from '../../../machines/support/machine-bytes.ts';
+
+const pathOf = (version: number): string =>
+  fileURLToPath(new URL(`../../golden/machines/coordinator.v${version}.txt`, import.meta.url));
+
+const consumer = { startedAtMs: 1_700_000_000_000, topics: [7, 2 ** 40], sessionMs: 30_000, revokeMs: 60_000 };
+const save = { topicId: 7, partition: 0, next: 2 ** 50, term: 4, note: 'é', grant: 3, ifWas: undefined };
+
+/** One of each, and of each form; the state after them is in the file too. */
+const COMMANDS: readonly CoordinatorCommand[] = [
+  { kind: 'join', group: 'billing', isLock: false, id: 'c1', instance: 'worker-1', ...consumer },
+  { kind: 'join', group: 'billing', isLock: false, id: 'c2', instance: '', ...consumer },
+  {
+    kind: 'assign',
+    group: 'billing',
+    epoch: 2,
+    rows: [
+      { topicId: 7, partition: 0, consumer: 'c1' },
+      { topicId: 7, partition: 1, consumer: 'c2' },
+      { topicId: 2 ** 40, partition: 0, consumer: 'c1' },
+    ],
+  },
+  { kind: 'save', group: 'billing', consumer: 'c1', rows: [save] },
+  {
+    kind: 'save',
+    group: 'report',
+    consumer: '',
+    rows: [
+      { ...save, grant: 0, note: '', ifWas: null },
+      { ...save, grant: 0, partition: 3, ifWas: undefined },
+    ],
+  },
+  { kind: 'save', group: 'report', consumer: '', rows: [{ ...save, grant: 0, next: 9, ifWas: 2 ** 50 }] },
+  { kind: 'assign', group: 'billing', epoch: 2, rows: [{ topicId: 7, partition: 0, consumer: 'c2' }] },
+  { kind: 'release', group: 'billing', consumer: 'c2', rows: [{ topicId: 7, partition: 1, grant: 3 }] },
+  { kind: 'join', group: 'nightly', isLock: true, id: 'o1', instance: '', ...consumer, topics: [] },
+  { kind: 'join', group: 'nightly', isLock: true, id: 'o2', instance: '', ...consumer, topics: [] },
+  { kind: 'remove', group: 'nightly', consumers: ['o1', 'o3'] },
+  { kind: 'delete-group', group: 'unknown' },
+  { kind: 'forget-topics', topicIds: [2 ** 40] },
+];
+
+/** Of feature level 8. */
+const OF_EXPIRY: readonly CoordinatorCommand[] = [
+  { kind: 'set-expiry', group: 'billing', afterMs: 86_400_000 },
+  { kind: 'set-expiry', group: 'report', afterMs: 1_000 },
+  { kind: 'save', group: 'report', consumer: '', rows: [{ ...save, grant: 0, next: 10 }] },
+  { kind: 'set-expiry', group: 'nightly', afterMs: 1_000 },
+  { kind: 'save', group: 'preview', consumer: '', rows: [{ ...save, grant: 0 }] },
+  { kind: 'set-expiry', group: 'preview', afterMs: 1_000 },
+  {
+    kind: 'expire',
+    groups: [
+      { name: 'preview', usedAtMs: 1_700_000_000_018 },
+      { name: 'report', usedAtMs: 1_700_000_000_014 },
+    ],
+  },
+];
+
+function hexOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('hex');
+}
+
+function applied(commands: readonly Uint8Array[]): Uint8Array {
+  const machine = new Coordinator();
+  for (const [at, command] of commands.entries()) {
+    machine.apply(command, { index: at + 1, appendTimeMs: 1_700_000_000_000 + at });
+  }
+  return encodeMachine(machine);
+}
+
+test.each([
+  { version: 1, commands: COMMANDS },
+  { version: 2, commands: [...COMMANDS, ...OF_EXPIRY] },
+])('commands and states of version $version have the bytes that they always had', ({ version, commands }) => {
+  const written = commands.map(encodeCommand);
+  const lines = [
+    ...written.map((bytes, at) => `${commands[at]!.kind} ${hexOf(bytes)}`),
+    `state ${hexOf(applied(written))}`,
+  ];
+  const path = pathOf(version);
+  if (!existsSync(path) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined)
+    writeFileSync(path, `${lines.join('\n')}\n`);
+  const golden = readFileSync(path, 'utf8').trimEnd().split('\n');
+  expect(lines).toEqual(golden);
+  const stored = golden.map((line) => new Uint8Array(Buffer.from(line.split(' ')[1]!, 'hex')));
+  expect(stored.slice(0, -1).map(decodeCommand)).toEqual(commands);
+  const copy = new Coordinator();
+  restoreMachine(copy, stored.at(-1)!);
+  expect(encodeMachine(copy)).toEqual(stored.at(-1));
+  expect([...copy.groups()].map(({ name }) => name)).toEqual(['billing', 'report', 'nightly']);
+});

@@ -1,0 +1,41 @@
+/** Records for later on whole nodes: they come when they are due, once, and in order. */
+import { afterEach, expect, test } from 'vitest';
+import { started, THREE } from '../../broker/support/clients.ts';
+import { crashAll } from '../../broker/support/endings.ts';
+import { cancel, later, valuesIn } from './support/later.ts';
+
+afterEach(crashAll);
+
+test('records come when they are due, in that order', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('orders');
+  const beganMs = cluster.time.nowMs;
+  const last = await cluster.wait(later(cluster, ['c1', 'c2'], { delayMs: 9_000 }));
+  expect(last).toMatchObject({ topic: 'orders', partition: 0, recordCount: 1, isDuplicate: false });
+  expect(last.dueMs).toBeGreaterThanOrEqual(beganMs + 9_000);
+  await cluster.wait(later(cluster, ['a'], { delayMs: 3_000 }));
+  await cluster.wait(later(cluster, ['b'], { delayMs: 0, atMs: beganMs + 6_000 }));
+  await cluster.wait(later(cluster, ['now'], { delayMs: 0 }));
+  await cluster.time.advance(beganMs + 2_900 - cluster.time.nowMs);
+  expect(await valuesIn(cluster)).toEqual(['now']);
+  await cluster.time.advance(500);
+  expect(await valuesIn(cluster)).toEqual(['now', 'a']);
+  await cluster.time.advance(6_500);
+  expect(await valuesIn(cluster)).toEqual(['now', 'a', 'b', 'c1', 'c2']);
+});
+
+test('a cancelled record never comes, and one that came cannot be cancelled', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('orders');
+  const [first, second] = [
+    await cluster.wait(later(cluster, ['a'], { delayMs: 1_000 })),
+    await cluster.wait(later(cluster, ['b', 'c'], { delayMs: 2_000 })),
+  ];
+  await cluster.time.advance(1_500);
+  expect(await cluster.wait(cancel(cluster, first))).toBe(false);
+  expect(await cluster.wait(cancel(cluster, second))).toBe(true);
+  expect(await cluster.wait(cancel(cluster, second))).toBe(true);
+  await cluster.time.advance(2_000);
+  expect(await cluster.wait(cancel(cluster, second))).toBe(true);
+  expect(await valuesIn(cluster)).toEqual(['a']);
+});

@@ -1,0 +1,36 @@
+/** The records of one minute, as they are read from the log. */
+import { expect, test } from 'vitest';
+import { type LaterReads, Minute } from '../../../src/features/later/minute.ts';
+import { recordOf } from '../../../src/features/later/waiting.ts';
+import { crc32cPortable as crc32c, encodeRecordBatch } from '../../../src/protocol/index.ts';
+
+/** The turns that others get while 20,000 records are loaded, which the log returns at once. */
+async function turnsFor(targets: number): Promise<number> {
+  const batch = encodeRecordBatch([{ value: Buffer.from('x') }], { nowMs: 1, crc32c });
+  const offsets = Array.from({ length: 20_000 }, (_, at) => at);
+  const reads = {
+    earliest: 0,
+    offsetsOf: async (_: Uint8Array, behind: number, max: number) => offsets.slice(behind + 1, behind + 1 + max),
+    read: async (offset: number) => {
+      const records = offsets.slice(offset, offset + 1_000).map((at) => {
+        return recordOf({ target: at % targets, dueMs: 30_000 - at, batch, isCommitted: false });
+      });
+      const stored = Buffer.from(encodeRecordBatch(records, { nowMs: 1, crc32c }));
+      stored.writeBigUInt64BE(BigInt(offset));
+      return { kind: 'batches', batches: [stored], nextOffset: offset + records.length };
+    },
+  };
+  let turns = 0;
+  const soon = (go: () => void): void => {
+    turns += 1;
+    go();
+  };
+  const minute = new Minute(0, { bytes: 0 }, { soon });
+  await minute.load(reads as unknown as LaterReads, 59_999);
+  expect([...minute.targets]).toHaveLength(targets);
+  return turns;
+}
+
+test('records for many partitions are ordered in no fewer turns than those for one', async () => {
+  expect(await turnsFor(100)).toBeGreaterThanOrEqual(await turnsFor(1));
+});

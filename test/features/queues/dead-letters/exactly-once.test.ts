@@ -1,0 +1,128 @@
+/** Dead letters when processes end, answers are lost and records are trimmed, at each step of a lot. */
+import { describe, expect, test } from 'vitest';
+import { ProducerTable } from '../../../../src/partition/state/producer-table.ts';
+import { Prng } from '../../../raft/support/prng.ts';
+import { amount, firstSeed } from '../../../support/amount.ts';
+import { aboutOf, textOf } from './support/queue-cluster.ts';
+import { type Fate, TwoLogs } from './support/two-logs.ts';
+
+const FATES: readonly Fate[] = ['killed before', 'killed after', 'failed before', 'failed after', 'late', 'slow'];
+const STEPS = ['lot', 'append', 'relayed'] as const;
+/** Random runs of `npm test`. */
+const TRIED = 10;
+const SEEDS = amount(TRIED, 400);
+const FROM = firstSeed(1, TRIED);
+/** Two of them fill a lot. */
+const LARGE = 600_000;
+
+function values(first: number, count: number, bytes = 0): Uint8Array[] {
+  return Array.from({ length: count }, (_, at) => Buffer.from(String(first + at).padEnd(bytes)));
+}
+
+const numbersIn = (logs: TwoLogs): number[] => logs.letters.map((letter) => Number(textOf(letter)));
+
+describe('every rejected record is a dead letter once', () => {
+  const cases = STEPS.flatMap((step) => FATES.flatMap((fate) => [1, 2].map((lot) => [step, fate, lot] as const)));
+  test.each(cases)('when step "%s" is %s, in lot %i', async (step, fate, lot) => {
+    const logs = new TwoLogs();
+    logs.reject(values(0, 6, LARGE));
+    let count = 0;
+    logs.fateOf = (current) => {
+      if (current !== step) return 'done';
+      count += 1;
+      return count === lot ? fate : 'done';
+    };
+    await logs.run(5);
+    expect(count).toBeGreaterThanOrEqual(lot);
+    logs.elect();
+    // What is slow may come before the new leader begins, or after it has ended.
+    if (lot === 1) await logs.arriveLate();
+    await logs.run();
+    await logs.arriveLate();
+    expect(numbersIn(logs)).toEqual([0, 1, 2, 3, 4, 5]);
+    expect(logs.relay.counts).toEqual({ open: 0, stopped: 0 });
+  });
+
+  test('in random runs, with trims: what was trimmed is named', async () => {
+    for (let seed = FROM; seed < FROM + SEEDS; seed += 1) {
+      const random = new Prng(seed);
+      const logs = new TwoLogs();
+      let rejected = 0;
+      for (let step = 0; step < 25; step += 1) {
+        logs.fateOf = () => (random.chance(0.3) ? random.pick(FATES) : 'done');
+        const count = 1 + random.below(6);
+        logs.reject(values(rejected, count, random.chance(0.1) ? LARGE : 0));
+        rejected += count;
+        if (random.chance(0.1)) logs.trim(random.below(rejected + 1));
+        await logs.run(1 + random.below(4));
+        if (random.chance(0.4)) logs.elect();
+        if (random.chance(0.2)) await logs.arriveLate();
+      }
+      logs.fateOf = () => 'done';
+      logs.elect();
+      await logs.run();
+      await logs.arriveLate();
+      const found = logs.letters.map((letter) => {
+        const { origin, missing } = aboutOf(letter);
+        const offset = Number(String(origin).split('-')[2]);
+        if (missing === undefined && Number(textOf(letter)) !== offset) throw new Error(`seed ${seed}: ${origin}`);
+        return offset;
+      });
+      const expected = Array.from({ length: rejected }, (_, at) => at);
+      if (found.sort((a, b) => a - b).join() !== expected.join()) throw new Error(`seed ${seed}: ${found.join()}`);
+    }
+  });
+});
+
+describe('a lot that the other topic may have forgotten', () => {
+  const DAY_MS = 24 * 3_600_000;
+
+  /** Two records arrive, and their acknowledgement is lost. */
+  async function inDoubt(): Promise<TwoLogs> {
+    const logs = new TwoLogs();
+    logs.reject(values(0, 2));
+    await logs.run();
+    logs.reject(values(2, 2));
+    logs.fateOf = (step) => (step === 'append' ? 'failed after' : 'done');
+    await logs.run(1);
+    return logs;
+  }
+
+  test('waits for a person after six days, and is sent again on request', async () => {
+    const logs = await inDoubt();
+    logs.fateOf = (step) => (step === 'append' ? 'failed before' : 'done');
+    await logs.time.advance(6 * DAY_MS);
+    await logs.run(3);
+    logs.fateOf = () => 'done';
+    await logs.time.advance(60_000);
+    await logs.run(3);
+    expect(logs.relay.troubleOf('send')).toContain('The records at offsets 2 to 3 (2) may be in topic "mails.dead" or');
+    expect(logs.lines.some(({ level, fields }) => level === 'warn' && 'queue' in fields)).toBe(true);
+    expect([numbersIn(logs), logs.relay.counts]).toEqual([[0, 1, 2, 3], { open: 2, stopped: 1 }]);
+    expect(await logs.relay.decide('send', false)).toBe(2);
+    await logs.run();
+    expect([numbersIn(logs), logs.relay.counts]).toEqual([[0, 1, 2, 3, 2, 3], { open: 0, stopped: 0 }]);
+  });
+
+  test('waits for a person when the producer is unknown there, and can be dropped', async () => {
+    const logs = await inDoubt();
+    logs.producers = new ProducerTable();
+    logs.fateOf = () => 'done';
+    await logs.run(10);
+    expect(logs.relay.troubleOf('send')).toContain('it does not know any more what it got');
+    expect(await logs.relay.decide('send', true)).toBe(2);
+    await logs.run(2);
+    expect([numbersIn(logs), logs.relay.counts]).toEqual([[0, 1, 2, 3], { open: 0, stopped: 0 }]);
+  });
+
+  test('does not exist after a pause of days: the route begins a new epoch', async () => {
+    const logs = new TwoLogs();
+    for (let at = 0; at < 3; at += 1) {
+      logs.reject(values(at, 1));
+      await logs.run();
+      logs.producers = new ProducerTable();
+      await logs.time.advance(8 * DAY_MS);
+    }
+    expect(numbersIn(logs)).toEqual([0, 1, 2]);
+  });
+});

@@ -1,0 +1,225 @@
+/**
+ * The relay between two logs in memory: its source, with the state machine of work queues, and the topic of dead
+ * letters, with the producer table of a partition. Each request can fail, or be the last one of its process.
+ */
+import type { AppendRequest } from '../../../../../src/api/index.ts';
+import { Relay } from '../../../../../src/features/queues/dead-letters/relay.ts';
+import {
+  encodeQueueCommand,
+  JOBS_LEVEL,
+  type QueueCommand,
+  Queues,
+} from '../../../../../src/features/queues/machine/index.ts';
+import { Catalog } from '../../../../../src/machines/index.ts';
+import { crc32c } from '../../../../../src/partition/index.ts';
+import { ProducerTable } from '../../../../../src/partition/state/producer-table.ts';
+import {
+  BATCH_BYTES_MAX,
+  type DecodedRecord,
+  decodeRecords,
+  encodeRecordBatch,
+  LogError,
+  patchBatch,
+  type QueueSettings,
+  readBatchHeader,
+} from '../../../../../src/protocol/index.ts';
+import { SimTime, simEnv } from '../../../../broker/support/sim-env.ts';
+
+/**
+ * What becomes of a request: it has its effect or not, and the process ends, gets an error, or gets the answer. 'late':
+ * the process ends, and the request arrives when others have come. 'slow': it takes until then, and the process goes
+ * on.
+ */
+export type Fate = 'done' | 'killed before' | 'killed after' | 'failed before' | 'failed after' | 'late' | 'slow';
+
+/** By the first byte of a command. */
+const STEPS: ReadonlyMap<number | undefined, 'lot' | 'relayed'> = new Map([
+  [7, 'lot'],
+  [11, 'relayed'],
+]);
+const SOURCE = 1;
+const WORKER = 'a'.repeat(32);
+const QUEUE: QueueSettings = {
+  name: 'send',
+  from: 'earliest',
+  holdMs: 1_000,
+  maxDeliveries: 8,
+  backoffMs: [0],
+  deadLetters: 'mails.dead',
+};
+const unknown = (): LogError => new LogError('NOT_LEADER', undefined, { outcome: 'unknown' });
+
+export class TwoLogs {
+  readonly time: SimTime = new SimTime();
+  readonly machine: Queues = new Queues();
+  readonly catalog: Catalog = new Catalog();
+  /** Of the topic of dead letters. */
+  readonly letters: DecodedRecord[] = [];
+  readonly lines: { readonly level: string; readonly message: string; readonly fields: object }[] = [];
+  /** Called for each request. */
+  fateOf: (step: 'lot' | 'append' | 'relayed' | 'other') => Fate = () => 'done';
+  producers: ProducerTable = new ProducerTable();
+  relay: Relay;
+  /** Of the source. */
+  readonly #batches: Uint8Array[] = [];
+  #tail = 0;
+  #logStart = 0;
+  #index = 0;
+  #late: (() => unknown)[] = [];
+
+  constructor() {
+    const at = (index: number) => ({ index, appendTimeMs: 0 });
+    const commands = [
+      { kind: 'birth', clusterId: 'c', nodes: [{ id: 'n1', diskUuid: 'd1' }] },
+      { kind: 'create-topic', name: 'mails', partitions: 1, replicas: 1, retention: {} },
+      { kind: 'create-topic', name: 'mails.dead', partitions: 1, replicas: 1, retention: {} },
+      { kind: 'set-queue', topic: 'mails', queue: QUEUE },
+      { kind: 'raise-level', level: JOBS_LEVEL },
+    ];
+    for (const [index, command] of commands.entries()) this.catalog.apply(command, at(index));
+    this.apply({ kind: 'open', queue: 'send', next: 0 });
+    this.relay = this.#newRelay();
+  }
+
+  /** Another node leads the source. */
+  elect(): void {
+    this.relay.end();
+    this.relay = this.#newRelay();
+  }
+
+  apply(command: QueueCommand): void {
+    this.#index += 1;
+    this.machine.apply(encodeQueueCommand(command), { index: this.#index, appendTimeMs: this.time.nowMs });
+  }
+
+  /** Appends records, has them taken, and rejects them. */
+  reject(values: readonly Uint8Array[]): void {
+    const range = { first: this.#tail, last: this.#tail + values.length - 1 };
+    const batch = encodeRecordBatch(
+      values.map((value) => ({ value })),
+      { nowMs: 1, crc32c },
+    );
+    patchBatch(batch, range.first, 1);
+    this.#batches.push(batch);
+    this.#tail += values.length;
+    const ranges = [{ ...range, share: 0, after: -1 }];
+    this.apply({ kind: 'take', queue: 'send', worker: WORKER, perShare: 0, ranges });
+    const settlement = { kind: 'reject', reason: 'no' } as const;
+    this.apply({ kind: 'settle', queue: 'send', grant: this.#index, settlement, ranges: [range] });
+  }
+
+  trim(before: number): void {
+    this.#logStart = Math.max(this.#logStart, Math.min(before, this.#tail));
+    this.machine.trimmed(this.#logStart);
+  }
+
+  /** Requests of dead processes arrive. */
+  async arriveLate(): Promise<void> {
+    for (const arrive of this.#late.splice(0)) {
+      arrive();
+      await this.time.advance(10);
+    }
+  }
+
+  /** Ticks until the relay rests, or for so many ticks. */
+  async run(ticks = 40): Promise<void> {
+    for (let tick = 0; tick < ticks && this.relay.counts.open > 0; tick += 1) {
+      this.relay.tick();
+      await this.time.advance(250);
+    }
+  }
+
+  #newRelay(): Relay {
+    return new Relay({
+      env: simEnv(this.time, 1, this.lines),
+      groupId: SOURCE,
+      machine: this.machine,
+      batchBytesMax: BATCH_BYTES_MAX,
+      catalog: () => this.catalog,
+      append: async (request) => {
+        let baseOffset: number | undefined;
+        const append = (): void => {
+          baseOffset = this.#append(request);
+        };
+        await this.#request('append', append, true);
+        return { baseOffset };
+      },
+      readCopy: async () => undefined,
+      log: {
+        reads: this.#reads(),
+        isLeading: async () => true,
+        propose: async (bytes) => {
+          const step = STEPS.get(bytes[0]) ?? 'other';
+          let result: unknown;
+          await this.#request(step, () => {
+            this.#index += 1;
+            result = this.machine.apply(bytes, { index: this.#index, appendTimeMs: this.time.nowMs });
+          });
+          const place = { index: this.#index, term: 1, baseOffset: 0, appendTimeMs: 0, isDuplicate: false };
+          return { kind: 'appended', ...place, result, partly: undefined };
+        },
+      },
+    });
+  }
+
+  async #request(step: Parameters<TwoLogs['fateOf']>[0], effect: () => unknown, canBeLate = false): Promise<void> {
+    const fate = this.fateOf(step);
+    if (fate === 'slow') {
+      await new Promise<void>((resolve) => this.#late.push(resolve));
+      effect();
+      return;
+    }
+    if (fate === 'late' && canBeLate) this.#late.push(effect);
+    if (fate === 'done' || fate.endsWith('after')) effect();
+    if (fate.startsWith('failed')) throw unknown();
+    if (fate !== 'done') await new Promise(() => undefined);
+  }
+
+  /** @returns the offset of the first record; undefined: they were there. */
+  #append({ batch, producer }: AppendRequest): number | undefined {
+    const records = decodeRecords(batch);
+    if (batch.length > BATCH_BYTES_MAX) throw new LogError('TOO_LARGE');
+    const verdict = this.producers.check(producer!, records.length);
+    if (verdict.kind === 'known') return undefined;
+    if (verdict.kind === 'gap') throw new LogError('SEQUENCE_GAP');
+    if (verdict.kind === 'fenced') throw new LogError('PRODUCER_FENCED', undefined, { details: verdict });
+    const header = {
+      kind: 'batch',
+      flags: 0,
+      groupId: 2,
+      index: 1,
+      term: 1,
+      payloadBytes: 1,
+      payloadChecksum: 0,
+    } as const;
+    const place = { baseOffset: this.letters.length, recordCount: records.length, appendTimeMs: this.time.nowMs };
+    const entry = { ...header, ...place, producer: producer!, chain: { high: 0, low: 0 } };
+    this.producers.appended(entry);
+    this.producers.applied(entry);
+    this.letters.push(...records);
+    return place.baseOffset;
+  }
+
+  #reads(): ConstructorParameters<typeof Relay>[0]['log']['reads'] {
+    const logs = this;
+    return {
+      get earliest() {
+        return logs.#logStart;
+      },
+      get tail() {
+        return logs.#tail;
+      },
+      watch: () => ({ cancel: () => undefined }),
+      markersFrom: 0,
+      rewrites: 0,
+      read: async (offset) => {
+        if (offset < logs.#logStart) return { kind: 'trimmed' };
+        if (offset >= logs.#tail) return { kind: 'at-tail' };
+        const batch = logs.#batches.findLast((bytes) => readBatchHeader(bytes).baseOffset <= offset)!;
+        const { baseOffset, recordCount } = readBatchHeader(batch);
+        const nextOffset = baseOffset + recordCount;
+        return { kind: 'batches', batches: [batch], appendTimes: [1], nextOffset, isCompacted: false };
+      },
+    };
+  }
+}

@@ -1,0 +1,109 @@
+import { describe, expect, test } from 'vitest';
+import { KeyedCandidates, type KeyRules } from '../../../src/features/queues/keyed-candidates.ts';
+import { Queue } from '../../../src/features/queues/machine/queue.ts';
+import { crc32cPortable, encodeRecordBatch, QUEUE_AHEAD_MAX } from '../../../src/protocol/index.ts';
+
+const GIVEN = QUEUE_AHEAD_MAX - 1;
+const RECORDS = 2 * GIVEN + 2;
+
+/** @param keys Of the records in the log. */
+async function candidatesOf(
+  queue: Queue,
+  keys: readonly string[],
+  rules: KeyRules = { isOrdered: true, perKey: 0 },
+): Promise<KeyedCandidates> {
+  const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+  const records = keys.map((key) => ({ key: bytes(key), value: bytes('x') }));
+  const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+  const reads = {
+    ...{ tail: records.length, earliest: 0, markersFrom: 0 },
+    read: async () => ({ kind: 'batches', batches: [batch], nextOffset: records.length }),
+  };
+  const candidates = new KeyedCandidates({
+    rules,
+    reads: reads as unknown as ConstructorParameters<typeof KeyedCandidates>[0]['reads'],
+    nextTurn: async () => undefined,
+    queue: () => queue,
+    found: () => undefined,
+  });
+  await candidates.look();
+  return candidates;
+}
+
+/** Every second record was given. @param keys How many keys the others have. */
+function candidatesWith(keys: number): Promise<KeyedCandidates> {
+  const queue = new Queue('q', 1, 0);
+  queue.skip(Array.from({ length: GIVEN + 1 }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
+  const numbers = Array.from({ length: RECORDS }, (_, at) => `${(at / 2) % keys}`);
+  return candidatesOf(queue, numbers);
+}
+
+test('with too many gaps the oldest records go first, whatever keys there are', async () => {
+  const candidates = await candidatesWith(RECORDS);
+  expect(candidates.takeNew(3).map(({ first }) => first)).toEqual([0, 2, 4]);
+  expect(candidates.has(RECORDS, 0, false)).toBe(true);
+});
+
+test('with too many gaps a key that has a job holds back its next one', async () => {
+  const candidates = await candidatesWith(2);
+  expect(candidates.takeNew(4).map(({ first }) => first)).toEqual([0, 2]);
+  expect(candidates.takeNew(4)).toEqual([]);
+  expect(candidates.has(RECORDS, 0, false)).toBe(false);
+});
+
+describe('a key whose job is postponed', () => {
+  const held = async (): Promise<{ readonly queue: Queue; readonly candidates: KeyedCandidates }> => {
+    const queue = new Queue('q', 1, 0);
+    const candidates = await candidatesOf(queue, ['a', 'a']);
+    const chosen = candidates.takeNew(2);
+    queue.take('worker', chosen, 0, 1);
+    candidates.chosen(chosen, () => true);
+    queue.settle(chosen, 1, { kind: 'retry', dueMs: 5_000 });
+    candidates.add(0, 5_000);
+    expect(candidates.takeNew(2)).toEqual([]);
+    return { queue, candidates };
+  };
+
+  test('is not looked at again until that is settled', async () => {
+    const { queue, candidates } = await held();
+    for (let ticks = 0; ticks < 3; ticks += 1) candidates.tick(false, 0);
+    expect(candidates.has(2, 0, false)).toBe(false);
+    const settled = candidates.settling([{ first: 0, last: 0 }]);
+    queue.skip([{ first: 0, last: 0 }]);
+    settled();
+    expect(candidates.takeNew(2).map(({ first }) => first)).toEqual([1]);
+  });
+
+  test('goes on when that is trimmed', async () => {
+    const { queue, candidates } = await held();
+    queue.trimmed(1);
+    candidates.tick(true, 0);
+    await Promise.resolve();
+    expect(candidates.takeNew(2).map(({ first }) => first)).toEqual([1]);
+  });
+});
+
+test('a job that is due twice takes one place of its key', async () => {
+  const queue = new Queue('q', 1, 0);
+  const candidates = await candidatesOf(queue, ['a', 'a', 'a'], { isOrdered: false, perKey: 2 });
+  const chosen = candidates.takeNew(1);
+  queue.take('worker', chosen, 2, 1);
+  candidates.chosen(chosen, () => true);
+  queue.settle(chosen, 1, { kind: 'retry', dueMs: 5_000 });
+  for (let time = 0; time < 2; time += 1) candidates.add(0, 5_000);
+  expect(candidates.count(3, 5_000)).toBeGreaterThan(0);
+  expect([0, 1].map(() => candidates.takeWaiting(5_000, () => true))).toEqual([0, 0]);
+  candidates.chosen([...chosen, ...chosen], () => true);
+  expect(candidates.takeNew(3)).toHaveLength(2);
+});
+
+test('there is nothing to give out while the last job of a key runs', async () => {
+  const queue = new Queue('q', 1, 0);
+  const candidates = await candidatesOf(queue, ['a'], { isOrdered: true, perKey: 1 });
+  expect(candidates.has(1, 0, false)).toBe(true);
+  const chosen = candidates.takeNew(1);
+  queue.take('worker', chosen, 1, 1);
+  candidates.chosen(chosen, () => true);
+  candidates.tick(false, 0);
+  expect([candidates.has(1, 0, false), candidates.count(1, 0)]).toEqual([false, 0]);
+});

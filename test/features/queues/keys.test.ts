@@ -1,0 +1,268 @@
+/** Work queues whose records go out by key. */
+import { afterEach, expect, test } from 'vitest';
+import { crc32cPortable, encodeRecordBatch, MARKER_HEADER } from '../../../src/protocol/index.ts';
+import { crashAll } from '../../broker/support/endings.ts';
+import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { A, acked, B, leaderOf, take, withQueue } from './workers.ts';
+
+afterEach(crashAll);
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+/** Each text is a record, and its first letter the key. A dash: it has none. A word behind a space: a marker. */
+async function appendKeyed(cluster: SimCluster, texts: readonly string[], partition = 0): Promise<void> {
+  const records = texts.map((text) => {
+    const [value, marker] = text.split(' ');
+    const key = text.startsWith('-') ? undefined : bytes(text[0]!);
+    if (marker === undefined) return { key, value: bytes(value!) };
+    return { key, value: bytes(''), headers: [{ key: MARKER_HEADER, value: bytes(marker) }] };
+  });
+  const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+  const sent = { topic: { name: 'mails' }, partition, batch, producer: undefined, redirect: false };
+  await cluster.wait(cluster.broker('n1').append(sent));
+}
+
+/** Takes one job after the other, and settles each. */
+async function workThrough(cluster: SimCluster): Promise<string[]> {
+  const values: string[] = [];
+  let last = await cluster.wait(take(cluster, A, { max: 1, waitMs: 500 }));
+  while (last.values.length > 0) {
+    values.push(...last.values);
+    await cluster.wait(take(cluster, A, { settle: acked(last.taken), max: 0 }));
+    last = await cluster.wait(take(cluster, A, { max: 1, waitMs: 500 }));
+  }
+  return values;
+}
+
+test('with an order, the next record of a key waits until the one before it is settled', async () => {
+  const cluster = await withQueue(0, { order: 'key', backoffMs: [1_000] });
+  await appendKeyed(cluster, ['a1', 'a2', 'b1', 'a3', 'b2']);
+  const first = await cluster.wait(take(cluster, A));
+  expect(first.values).toEqual(['a1', 'b1']);
+  const info = await cluster.wait(cluster.broker('n1').run('describeQueue', { topic: 'mails', queue: 'send' }));
+  expect(info.partitions).toMatchObject([{ held: 2, lag: 3 }]);
+  expect((await cluster.wait(take(cluster, B))).values).toEqual([]);
+  const [a, b] = first.taken;
+  const settle = [{ ...a!, how: 'retry' } as const, { ...b!, how: 'ack' } as const];
+  await cluster.wait(take(cluster, A, { settle, max: 0 }));
+  // a1 waits for its second delivery, and a2 with it.
+  const second = await cluster.wait(take(cluster, B, { waitMs: 500 }));
+  expect(second.values).toEqual(['b2']);
+  const third = await cluster.wait(take(cluster, A, { waitMs: 2_000 }));
+  expect([third.values, third.taken[0]!.deliveries]).toEqual([['a1'], 2]);
+  await cluster.wait(take(cluster, A, { settle: acked(third.taken), max: 0 }));
+  expect((await cluster.wait(take(cluster, A, { waitMs: 500 }))).values).toEqual(['a2']);
+});
+
+test('a rejected record lets the next one of its key go', async () => {
+  const cluster = await withQueue(0, { order: 'key' });
+  await appendKeyed(cluster, ['a1', 'a2']);
+  const first = await cluster.wait(take(cluster, A));
+  await cluster.wait(take(cluster, A, { settle: [{ ...first.taken[0]!, how: 'reject', reason: 'no' }], max: 0 }));
+  expect((await cluster.wait(take(cluster, A, { waitMs: 500 }))).values).toEqual(['a2']);
+});
+
+/** a1 comes again before the others of its key, and b1 does not wait for it. */
+async function expectOrderOfNextLeader(cluster: SimCluster): Promise<void> {
+  const leader = await leaderOf(cluster);
+  const on = ['n1', 'n2', 'n3'].find((id) => id !== leader)!;
+  await cluster.stop(leader);
+  await cluster.time.advance(1_000);
+  const others = await cluster.wait(take(cluster, B, { on, waitMs: 1_000 }));
+  expect(others.values).toEqual(['b1']);
+  const again = await cluster.wait(take(cluster, B, { on, held: others.taken, waitMs: 10_000 }));
+  expect([again.values, again.taken[0]!.deliveries]).toEqual([['a1'], 2]);
+}
+
+test('the order outlives the leader and the worker', async () => {
+  const cluster = await withQueue(0, { order: 'key', holdMs: 3_000 });
+  await appendKeyed(cluster, ['a1', 'a2', 'b1', 'a3']);
+  expect((await cluster.wait(take(cluster, A, { max: 1 }))).values).toEqual(['a1']);
+  // The first worker is lost, and its job comes before the others of its key.
+  await expectOrderOfNextLeader(cluster);
+});
+
+test('a new leader keeps the order of a key whose record waits for another delivery', async () => {
+  const cluster = await withQueue(0, { order: 'key', backoffMs: [5_000] });
+  await appendKeyed(cluster, ['a1', 'a2', 'b1']);
+  const first = await cluster.wait(take(cluster, A, { max: 1 }));
+  const retried = first.taken.map((range) => ({ ...range, how: 'retry' }) as const);
+  await cluster.wait(take(cluster, A, { settle: retried, max: 0 }));
+  await expectOrderOfNextLeader(cluster);
+});
+
+test('keys take turns: the many jobs of one do not delay those of others', async () => {
+  const cluster = await withQueue(0, { share: 'key' });
+  await appendKeyed(
+    cluster,
+    Array.from({ length: 5_000 }, (_, at) => `a${at}`),
+  );
+  const first = await cluster.wait(take(cluster, A, { max: 3 }));
+  expect(first.values).toEqual(['a0', 'a1', 'a2']);
+  await appendKeyed(cluster, ['b1', 'c1', 'b2']);
+  await cluster.wait(take(cluster, A, { held: first.taken, max: 0 }));
+  const second = await cluster.wait(take(cluster, B, { max: 7 }));
+  expect(second.values).toEqual(['a3', 'a4', 'a5', 'a6', 'b1', 'c1', 'b2']);
+});
+
+/** Jobs that failed, and are due again. */
+async function fail(cluster: SimCluster, texts: readonly string[]): Promise<void> {
+  await appendKeyed(cluster, texts);
+  const { taken, values } = await cluster.wait(take(cluster, A, { max: texts.length, waitMs: 500 }));
+  expect(values).toEqual(texts);
+  await cluster.wait(take(cluster, A, { settle: taken.map((range) => ({ ...range, how: 'retry' })), max: 0 }));
+  await cluster.time.advance(1_000);
+}
+
+test.each([{}, { share: 'key' }, { order: 'key' }, { perKey: 1 }])(
+  'jobs that are due again and new ones share the places: %o',
+  async (settings) => {
+    const cluster = await withQueue(0, { ...settings, backoffMs: [1_000] });
+    const keys = [...'abcdefghij'];
+    await fail(cluster, keys);
+    await appendKeyed(
+      cluster,
+      keys.map((key) => key.toUpperCase()),
+    );
+    // Their keys are read meanwhile.
+    await cluster.wait(take(cluster, A, { max: 0 }));
+    const isNew = (value: string): boolean => value === value.toUpperCase();
+    const many = await cluster.wait(take(cluster, A, { max: 6 }));
+    expect(many.values.filter(isNew)).toHaveLength(3);
+    const one = async (worker: string): Promise<boolean> =>
+      isNew((await cluster.wait(take(cluster, worker, { max: 1 }))).values[0]!);
+    expect(new Set([await one(B), await one('c'.repeat(32))])).toEqual(new Set([false, true]));
+    // What the one has not, the other gets.
+    await cluster.wait(take(cluster, A, { settle: acked(many.taken), max: 0 }));
+    const rest = await cluster.wait(take(cluster, A, { max: 20 }));
+    expect(rest.values).toHaveLength(12);
+  },
+);
+
+test.each([{}, { share: 'key' }])(
+  'a job that comes back does not wait for all that are due again: %o',
+  async (settings) => {
+    const cluster = await withQueue(0, { ...settings, backoffMs: [1_000] });
+    await appendKeyed(cluster, ['a-back']);
+    const back = await cluster.wait(take(cluster, B));
+    await fail(
+      cluster,
+      Array.from({ length: 50 }, (_, at) => `a${at}`),
+    );
+    await cluster.wait(take(cluster, B, { settle: back.taken.map((range) => ({ ...range, how: 'return' })), max: 0 }));
+    expect((await cluster.wait(take(cluster, B, { max: 4 }))).values).toContain('a-back');
+  },
+);
+
+test('keys take turns also with jobs that are due again', async () => {
+  const cluster = await withQueue(0, { share: 'key', backoffMs: [1_000] });
+  await fail(cluster, [...Array.from({ length: 50 }, (_, at) => `a${at}`), 'b1']);
+  expect((await cluster.wait(take(cluster, B, { max: 2 }))).values).toContain('b1');
+});
+
+test('a job comes again when no key has new ones', async () => {
+  const cluster = await withQueue(0, { share: 'key', backoffMs: [0] });
+  await appendKeyed(cluster, ['a1']);
+  const { taken } = await cluster.wait(take(cluster, A));
+  expect((await cluster.wait(take(cluster, B))).values).toEqual([]);
+  await cluster.wait(take(cluster, A, { settle: [{ ...taken[0]!, how: 'retry' }], max: 0 }));
+  // Without a wait: a leader that finds nothing here would look again and again until the wait is over.
+  expect((await cluster.wait(take(cluster, A))).values).toEqual(['a1']);
+});
+
+test('at most so many records of a key are with workers, retries too', async () => {
+  const cluster = await withQueue(0, { perKey: 2, backoffMs: [0] });
+  await appendKeyed(cluster, ['a1', 'a2', 'a3', 'a4', 'b1', '-1', '-2', '-3']);
+  const first = await cluster.wait(take(cluster, A));
+  expect(first.values).toEqual(['a1', 'a2', 'b1', '-1', '-2', '-3']);
+  expect((await cluster.wait(take(cluster, B))).values).toEqual([]);
+  const [a] = first.taken;
+  await cluster.wait(take(cluster, A, { settle: [{ ...a!, last: 0, how: 'retry' }], held: first.taken, max: 0 }));
+  expect((await cluster.wait(take(cluster, B, { waitMs: 500 }))).values).toEqual(['a1']);
+});
+
+test('markers are no work from the moment on when the topic of a queue is switched to streams', async () => {
+  const cluster = await withQueue(0);
+  await appendKeyed(cluster, ['a1', 'c delete']);
+  await cluster.wait(cluster.broker('n1').run('enableStreams', { topic: 'mails' }));
+  await appendKeyed(cluster, ['b1', 'b close', 'a2']);
+  // The queue begins again.
+  await cluster.time.advance(200);
+  expect((await workThrough(cluster)).toSorted()).toEqual(['', 'a1', 'a2', 'b1']);
+});
+
+test('jobs that are returned while the topic of their queue is switched to streams come again', async () => {
+  const count = 300;
+  const cluster = await withQueue(count);
+  const { taken } = await cluster.wait(take(cluster, A, { max: count }));
+  const { grant } = taken[0]!;
+  await cluster.wait(cluster.broker('n1').run('enableStreams', { topic: 'mails' }));
+  const returned: Promise<unknown>[] = [];
+  const expectNotLeader = (error: unknown): void => expect(error).toMatchObject({ code: 'NOT_LEADER' });
+  // The queue begins again at some time in between.
+  for (let first = 0; first < count; first += 1) {
+    const held = [{ first: first + 1, last: count - 1, grant, deliveries: 1 }];
+    const settle = [{ first, last: first, grant, how: 'return' }] as const;
+    // A request that fails leaves the job with its worker.
+    returned.push(take(cluster, A, { held, settle, max: 0 }).catch(expectNotLeader));
+    await cluster.time.advance(1);
+  }
+  await cluster.wait(Promise.all(returned));
+  await cluster.wait(take(cluster, A, { isLeaving: true }));
+  expect((await cluster.wait(take(cluster, B, { max: count }))).values).toHaveLength(count);
+});
+
+test('markers of streams and records of deleted ones are no work', async () => {
+  const cluster = await withQueue(0, { share: 'key' });
+  await appendKeyed(cluster, ['a1', 'b1', 'a2', 'a delete', 'c close', 'a3']);
+  expect((await workThrough(cluster)).toSorted()).toEqual(['a3', 'b1']);
+  const { partitions } = await cluster.wait(
+    cluster.broker('n1').run('describeQueue', { topic: 'mails', queue: 'send' }),
+  );
+  expect(partitions).toMatchObject([{ held: 0, waiting: 0, lag: 0 }]);
+});
+
+test('a rate by key leaves the other keys alone, and holds for another delivery too', async () => {
+  const cluster = await withQueue(0, { ratePerKey: 2, backoffMs: [0] });
+  await appendKeyed(cluster, ['a1', 'a2', 'a3', 'b1', '-1', '-2']);
+  const first = await cluster.wait(take(cluster, A));
+  expect([...first.values].sort()).toEqual(['-1', '-2', 'a1', 'b1']);
+  await cluster.wait(take(cluster, A, { settle: first.taken.map((job) => ({ ...job, how: 'retry' })), max: 0 }));
+  await cluster.time.advance(300);
+  const second = await cluster.wait(take(cluster, A));
+  expect([...second.values].sort()).toEqual(['-1', '-2']);
+  await cluster.time.advance(300);
+  expect((await cluster.wait(take(cluster, A, { held: second.taken }))).values.map((value) => value[0]).sort()).toEqual(
+    ['a', 'b'],
+  );
+});
+
+test('an order that is set later also holds for the jobs that workers have', async () => {
+  const cluster = await withQueue(0);
+  await appendKeyed(cluster, ['a1', 'b1', 'a2', 'c1']);
+  const first = await cluster.wait(take(cluster, A, { max: 1 }));
+  expect(first.values).toEqual(['a1']);
+  const fields = { topic: 'mails', queue: 'send', order: 'key' };
+  await cluster.wait(cluster.broker('n1').run('setQueue', fields));
+  await cluster.time.advance(500);
+  const second = await cluster.wait(take(cluster, B, { waitMs: 500 }));
+  expect(second.values).toEqual(['b1', 'c1']);
+  await cluster.wait(take(cluster, A, { settle: acked(first.taken), max: 0 }));
+  expect((await cluster.wait(take(cluster, B, { held: second.taken, waitMs: 500 }))).values).toEqual(['a2']);
+});
+
+test('a partition that is added begins when the older one has settled what it had', async () => {
+  const cluster = await withQueue(0, { order: 'key', backoffMs: [5_000] });
+  await appendKeyed(cluster, ['a1']);
+  const { taken } = await cluster.wait(take(cluster, A));
+  await cluster.wait(take(cluster, A, { settle: taken.map((job) => ({ ...job, how: 'retry' })), max: 0 }));
+  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 2 }));
+  await cluster.time.advance(1_000);
+  await appendKeyed(cluster, ['a2'], 1);
+  const inNew = { partition: 1, waitMs: 1_000 };
+  expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual([]);
+  const again = await cluster.wait(take(cluster, A, { waitMs: 5_000 }));
+  expect(again.values).toEqual(['a1']);
+  await cluster.wait(take(cluster, A, { settle: acked(again.taken), max: 0 }));
+  expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual(['a2']);
+});

@@ -1,0 +1,112 @@
+/**
+ * The bytes of every command, and of a state. A changed file is a new format, not an update: nodes of different
+ * versions apply the same log. LOGDRIVE_UPDATE_GOLDEN=1 writes a missing file.
+ */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { decodeQueueCommand } from '../../../../src/features/queues/machine/commands.ts';
+import { encodeQueueCommand } from '../../../../src/features/queues/machine/index.ts';
+import { Queues } from '../../../../src/features/queues/machine/queues.ts';
+import type { QueueCommand, Settlement } from '../../../../src/features/queues/machine/types.ts';
+import { encodeMachine, restoreMachine } from '../../../machines/support/machine-bytes.ts';
+
+const [A, B] = ['a1'.repeat(16), 'b2'.repeat(16)];
+const queue = 'mails';
+const place = { queue, target: 12, epoch: 0, sequence: 0 };
+
+function settle(settlement: Settlement, first: number, last = first): QueueCommand {
+  return { kind: 'settle', queue, grant: 2, settlement, ranges: [{ first, last }] };
+}
+
+/** One of each, and of each form; the state after them is in the file too. */
+const COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 2 ** 40 },
+  {
+    kind: 'take',
+    queue,
+    worker: A,
+    perShare: 0,
+    ranges: [{ first: 2 ** 40, last: 2 ** 40 + 9, share: 0, after: -1 }],
+  },
+  {
+    kind: 'take',
+    queue,
+    worker: B,
+    perShare: 3,
+    ranges: [{ first: 2 ** 40 + 20, last: 2 ** 40 + 20, share: 2 ** 50, after: 2 ** 40 - 1 }],
+  },
+  settle({ kind: 'ack' }, 2 ** 40),
+  settle({ kind: 'retry', dueMs: 1_700_000_000_000 }, 2 ** 40 + 1),
+  settle({ kind: 'reject', reason: 'zu spät' }, 2 ** 40 + 2, 2 ** 40 + 6),
+  settle({ kind: 'return' }, 2 ** 40 + 7),
+  { kind: 'skip', queue, ranges: [{ first: 2 ** 40 + 10, last: 2 ** 40 + 12 }] },
+  { kind: 'lot', ...place, ranges: [{ first: 2 ** 40 + 2, last: 2 ** 40 + 3 }] },
+  { kind: 'relayed', ...place },
+  { kind: 'lot', ...place, sequence: 2, ranges: [{ first: 2 ** 40 + 4, last: 2 ** 40 + 4 }] },
+  { kind: 'recall', queue, target: 13, epoch: 1 },
+  { kind: 'lose', queue, worker: B },
+  { kind: 'open', queue: 'other', next: 0 },
+  { kind: 'close', queue: 'other' },
+];
+
+/** Those of feature level 7. */
+const NEW_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'take', queue, worker: A, perShare: 0, ranges: [{ first: 0, last: 9, share: 2 ** 50, after: -1 }] },
+  settle({ kind: 'postpone', dueMs: 1_700_000_000_000 }, 0),
+  settle({ kind: 'fail', dueMs: 1_700_000_000_001, error: 'zu spät', worker: 'host-1' }, 1),
+  settle({ kind: 'refuse', reason: 'no address', worker: 'host-1' }, 2, 4),
+  settle({ kind: 'wait', dueMs: 1_700_000_000_002, error: 'waits for "approval"', worker: 'host-1' }, 5),
+  { kind: 'lot', ...place, ranges: [{ first: 2, last: 4 }] },
+  { kind: 'buried', ...place, copies: [{ first: 70, last: 72 }] },
+  { kind: 'skip', queue, ranges: [{ first: 10, last: 20 }] },
+  {
+    kind: 'adopt',
+    queue,
+    isLast: true,
+    dead: [{ offset: 12, timeMs: 5, deliveries: 8, share: 3, copy: { group: 12, offset: 9 }, reason: 'old' }],
+  },
+  { kind: 'reopen', queue, to: '', ranges: [{ first: 3, last: 12 }] },
+  { kind: 'take', queue, worker: B, perShare: 0, ranges: [{ first: 3, last: 3, share: 0, after: -1 }] },
+  { kind: 'lost', queue, worker: A, ahead: [{ first: 8, last: 9 }] },
+  { kind: 'used', queue },
+  { kind: 'forget', queue, group: 12, before: 72, ranges: [{ first: 2, last: 4 }] },
+];
+
+/** Those of feature level 10. */
+const WAIT_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'take', queue, worker: A, perShare: 0, ranges: [{ first: 0, last: 3, share: 0, after: -1 }] },
+  settle({ kind: 'await', dueMs: 8_640_000_000_000_000, error: 'waits', worker: 'host-1', names: ['a', 'ü'] }, 0, 2),
+  { kind: 'reopen', queue, to: '', ranges: [{ first: 1, last: 1 }] },
+  { kind: 'open', queue: 'other', next: 0 },
+];
+
+function hexOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('hex');
+}
+
+test.each([
+  ['v1', COMMANDS],
+  ['v2', NEW_COMMANDS],
+  ['v3', WAIT_COMMANDS],
+])('commands and states of %s have the bytes that they always had', (version, commands) => {
+  const path = fileURLToPath(new URL(`../../golden/machines/queues.${version}.txt`, import.meta.url));
+  const written = commands.map(encodeQueueCommand);
+  const machine = new Queues();
+  for (const [at, command] of written.entries()) machine.apply(command, { index: at + 1, appendTimeMs: 1_000 + at });
+  const lines = written.map((bytes, at) => `${commands[at]!.kind} ${hexOf(bytes)}`);
+  lines.push(`state ${hexOf(encodeMachine(machine))}`);
+  if (!existsSync(path) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined)
+    writeFileSync(path, `${lines.join('\n')}\n`);
+  const golden = readFileSync(path, 'utf8').trimEnd().split('\n');
+  expect(lines).toEqual(golden);
+  const stored = golden.map((line) => new Uint8Array(Buffer.from(line.split(' ')[1]!, 'hex')));
+  expect(stored.slice(0, -1).map(decodeQueueCommand)).toEqual(commands);
+  const copy = new Queues();
+  restoreMachine(copy, stored.at(-1)!);
+  expect(hexOf(encodeMachine(copy))).toBe(hexOf(stored.at(-1)!));
+  expect([...copy.get(queue)!.routes]).toEqual([...machine.get(queue)!.routes]);
+  expect(copy.get(queue)!.leaving).toEqual(machine.get(queue)!.leaving);
+});
