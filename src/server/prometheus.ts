@@ -1,7 +1,7 @@
 /**
- * Fulfils the Metrics contract with prom-client: one collector a row of src/base/metrics.ts, in a registry of its own, so
- * that two brokers in one process, and a host application with metrics of its own, do not meet.
- * The facts of the process (memory, processor time, lost log lines) are read at each scrape.
+ * Fulfils the Metrics contract with prom-client: one collector a row of src/base/metrics.ts, in a registry of its own,
+ * so that two brokers in one process, and a host application with metrics of its own, do not meet. The facts of the
+ * process (memory, processor time, lost log lines) are read at each scrape.
  */
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { METRICS, type MetricLabels, type MetricName, type Metrics } from '../base/metrics.ts';

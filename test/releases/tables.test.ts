@@ -51,11 +51,13 @@ function flagLines(command: string, flags: Flags): readonly string[] {
 /** One line for each name, number of arguments and flag of the commands. */
 async function commandLines(commands: readonly LazyCommand[], parent = 'logdrive'): Promise<readonly string[]> {
   const lines: string[] = [];
-  for (const { name, aliases = [], load, children = [] } of commands) {
+  for (const listed of commands) {
+    const { name, aliases = [], load, children = [] } = listed;
     const path = `${parent} ${name}`;
     lines.push(...[name, ...aliases].map((each) => `${parent} ${each}`), ...(await commandLines(children, path)));
     if (load === undefined) continue;
-    const { usage, flags } = await load();
+    // Releases up to 0.3.0 have the usage in the command's module.
+    const { usage, flags } = { ...listed, ...(await load()) };
     const [required, optional] = [/<[^>]+>/g, /\[[^\]]+\]/g].map((form) => usage.match(form)?.length ?? 0) as [
       number,
       number,

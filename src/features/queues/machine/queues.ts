@@ -1,7 +1,7 @@
 /**
  * The work queues of a topic's partition: the state machine of its Raft group, beside the records that the queues give
- * out. The leader decides who gets which record (src/features/queues); applying gives only what is free, so that a record
- * has one worker.
+ * out. The leader decides who gets which record (src/features/queues); applying gives only what is free, so that a
+ * record has one worker.
  */
 import type { Pieces } from '../../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
