@@ -2,4 +2,5 @@
 export * from './catalog/access.ts';
 export * from './catalog/catalog.ts';
 export * from './catalog/members.ts';
+export * from './layout.ts';
 export * from './machine.ts';
