@@ -91,6 +91,7 @@ export default defineConfig({
     sequence: { sequencer: SlowestFirst },
     // Compiled modules are kept in node_modules, for the other projects and for the next run.
     experimental: { fsModuleCache: true },
+    tags: [{ name: 'slow' }],
     reporters: ['default', './test/support/count-reporter.ts'],
     projects: process.env.TEST_SCALE === undefined ? PROJECTS : LONG,
   },
