@@ -8,13 +8,15 @@
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
-import { UnsupportedEntry } from '../../../machines/index.ts';
-import { readFlag, readList, writeFlag, writeList } from './commands.ts';
+import { flag, list, struct, UnsupportedEntry, u32, u53 } from '../../../machines/index.ts';
+import { CONSUMER } from './commands.ts';
 import type { Group, GroupConsumer, GroupPartition } from './types.ts';
 
 const VERSIONS = [1, 2];
 /** Partitions and consumers that are encoded or decoded in one piece of work. */
 export const PIECE_ROWS = 1_000;
+
+const CONSUMERS = list(u32, struct<GroupConsumer>({ ...CONSUMER, changed: u53 }));
 
 const HAS_POSITION = 1;
 const HAS_OWNER = 2;
@@ -34,11 +36,11 @@ export function* encodeState(groups: readonly ListedState[]): Pieces<Uint8Array>
   let left = PIECE_ROWS;
   for (const { name, isLock, epoch, expiry, consumers, rows } of groups) {
     writer.text(name);
-    writeFlag(writer, isLock);
+    flag.write(writer, isLock);
     writer.u53(epoch);
     if (hasExpiry) writer.u53(expiry?.afterMs ?? 0);
     if (expiry !== undefined) writer.u53(expiry.usedAtMs);
-    writeList(writer, consumers, (consumer) => writeConsumer(writer, consumer));
+    CONSUMERS.write(writer, consumers);
     left -= consumers.length;
     const numbers = new Map(consumers.map(({ id }, at) => [id, at]));
     writer.u32(rows.length);
@@ -63,11 +65,11 @@ export function* decodeState(bytes: Uint8Array): Pieces<ListedState[]> {
   let left = PIECE_ROWS;
   while (!reader.isAtEnd) {
     const name = reader.text();
-    const isLock = readFlag(reader);
+    const isLock = flag.read(reader);
     const epoch = reader.u53();
     const afterMs = version === 1 ? 0 : reader.u53();
     const expiry = afterMs === 0 ? undefined : { afterMs, usedAtMs: reader.u53() };
-    const consumers = readList(reader, () => readConsumer(reader));
+    const consumers = CONSUMERS.read(reader);
     left -= consumers.length;
     const rows: GroupPartition[] = [];
     for (let rowsLeft = reader.u32(); rowsLeft > 0; rowsLeft -= 1) {
@@ -80,28 +82,6 @@ export function* decodeState(bytes: Uint8Array): Pieces<ListedState[]> {
     groups.push({ name, isLock, epoch, expiry, consumers, rows });
   }
   return groups;
-}
-
-function writeConsumer(writer: ByteWriter, consumer: GroupConsumer): void {
-  writer.text(consumer.id);
-  writer.text(consumer.instance);
-  writer.u53(consumer.startedAtMs);
-  writeList(writer, consumer.topics, (id) => writer.u53(id));
-  writer.u32(consumer.sessionMs);
-  writer.u32(consumer.revokeMs);
-  writer.u53(consumer.changed);
-}
-
-function readConsumer(reader: ByteReader): GroupConsumer {
-  return {
-    id: reader.text(),
-    instance: reader.text(),
-    startedAtMs: reader.u53(),
-    topics: readList(reader, () => reader.u53()),
-    sessionMs: reader.u32(),
-    revokeMs: reader.u32(),
-    changed: reader.u53(),
-  };
 }
 
 /** @param numbers Of the consumers, in their order: shorter than their ids. */

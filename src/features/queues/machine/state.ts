@@ -10,7 +10,7 @@
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
-import { readRanges, writeRanges } from './commands.ts';
+import { RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet } from './offset-set.ts';
 import { Queue } from './queue.ts';
 import type { OpenRecord, Route } from './types.ts';
@@ -18,7 +18,6 @@ import type { OpenRecord, Route } from './types.ts';
 const FIRST_VERSION = 1;
 const VERSION_WITH_ROWS = 2;
 const VERSION_WITH_WAITS = 3;
-const WORKER_BYTES = 16;
 /** Open records that are encoded or decoded in one piece. */
 const PIECE_RECORDS = 2_000;
 
@@ -89,7 +88,7 @@ function* writeOpen(writer: ByteWriter, open: ReadonlyMap<number, OpenRecord>): 
   const sorted = [...holds.values()].sort((a, b) => a.grant - b.grant || numberOf(a) - numberOf(b));
   const holdNumbers = new Map(sorted.map((hold, at) => [holdKey(hold), at]));
   writer.varint(workers.length);
-  for (const worker of workers) writer.hex(worker, WORKER_BYTES);
+  for (const worker of workers) WORKER_ID.write(writer, worker);
   writer.varint(sorted.length);
   let before = 0;
   for (const hold of sorted) {
@@ -136,7 +135,7 @@ function writeRun(writer: ByteWriter, { first, last, record }: Run, from: number
 }
 
 function* readOpen(reader: ByteReader, queue: Queue): Pieces<void> {
-  const workers = Array.from({ length: countIn(reader) }, () => reader.hex(WORKER_BYTES));
+  const workers = Array.from({ length: countIn(reader) }, () => WORKER_ID.read(reader));
   let before = 0;
   const holds = Array.from({ length: countIn(reader) }, (): Hold => {
     before += reader.varint();
@@ -170,7 +169,7 @@ function writeRoutes(writer: ByteWriter, routes: ReadonlyMap<number, Route>): vo
   writer.varint(routes.size);
   for (const [target, { epoch, sequence, sinceMs, lot = [] }] of [...routes].sort(([a], [b]) => a - b)) {
     for (const number of [target, epoch, sequence, sinceMs]) writer.varint(number);
-    writeRanges(writer, lot);
+    RANGES.write(writer, lot);
   }
 }
 
@@ -178,7 +177,7 @@ function readRoutes(reader: ByteReader, queue: Queue): void {
   for (let left = reader.varint(); left > 0; left -= 1) {
     const [target, epoch] = [reader.varint(), reader.varint()];
     const [sequence, sinceMs] = [reader.varint(), reader.varint()];
-    const lot = readRanges(reader, (range) => range);
+    const lot = RANGES.read(reader);
     queue.setRoute(target, { epoch, sequence, sinceMs, lot: lot.length === 0 ? undefined : lot });
   }
 }

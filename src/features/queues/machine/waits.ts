@@ -1,6 +1,7 @@
 /** The postponed jobs that wait for an answer, with the names that they wait for. From feature level 10 on. */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
+import { NAMES } from './commands.ts';
 
 /** Jobs that are encoded or decoded in one piece. */
 const PIECE_JOBS = 2_000;
@@ -44,7 +45,7 @@ export class Waits {
     let count = 0;
     for (const [offset, names] of this.#names) {
       writer.varint(offset);
-      writeNames(writer, names);
+      NAMES.write(writer, names);
       count += 1;
       if (count % PIECE_JOBS === 0) yield;
     }
@@ -53,7 +54,7 @@ export class Waits {
   static *decode(reader: ByteReader): Pieces<Waits> {
     const waits = new Waits();
     for (let left = reader.varint(); left > 0; left -= 1) {
-      waits.#names.set(reader.varint(), readNames(reader));
+      waits.#names.set(reader.varint(), NAMES.read(reader));
       if (left % PIECE_JOBS === 0) yield;
     }
     return waits;
@@ -64,15 +65,4 @@ export class Waits {
     this.#isShared = false;
     return this.#names;
   }
-}
-
-export function writeNames(writer: ByteWriter, names: readonly string[]): void {
-  writer.varint(names.length);
-  for (const name of names) writer.text(name);
-}
-
-export function readNames(reader: ByteReader): readonly string[] {
-  const names: string[] = [];
-  for (let left = reader.varint(); left > 0; left -= 1) names.push(reader.text());
-  return names;
 }
