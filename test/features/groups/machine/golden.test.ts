@@ -10,7 +10,7 @@ import { Coordinator, type CoordinatorCommand, encodeCommand } from '../../../..
 import { encodeMachine, restoreMachine } from '../../../machines/support/machine-bytes.ts';
 
 const pathOf = (version: number): string =>
-  fileURLToPath(new URL(`../../golden/machines/coordinator.v${version}.txt`, import.meta.url));
+  fileURLToPath(new URL(`../../../golden/machines/coordinator.v${version}.txt`, import.meta.url));
 
 const consumer = { startedAtMs: 1_700_000_000_000, topics: [7, 2 ** 40], sessionMs: 30_000, revokeMs: 60_000 };
 const save = { topicId: 7, partition: 0, next: 2 ** 50, term: 4, note: 'é', grant: 3, ifWas: undefined };

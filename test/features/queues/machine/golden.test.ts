@@ -92,7 +92,7 @@ test.each([
   ['v2', NEW_COMMANDS],
   ['v3', WAIT_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
-  const path = fileURLToPath(new URL(`../../golden/machines/queues.${version}.txt`, import.meta.url));
+  const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);
   const machine = new Queues();
   for (const [at, command] of written.entries()) machine.apply(command, { index: at + 1, appendTimeMs: 1_000 + at });
