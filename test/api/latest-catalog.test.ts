@@ -14,7 +14,9 @@ async function behind<T>(cluster: SimCluster, change: () => Promise<unknown>, re
   return await cluster.wait(request());
 }
 
-test('a topic, a partition, a queue and a user that another node has made are found at once', async () => {
+test('a topic, a partition, a queue and a user that another node has made are found at once', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started(THREE);
   const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
   // The first use of a feature needs every node.

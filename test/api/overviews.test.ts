@@ -42,7 +42,7 @@ test('says which node is down, and what works no more without a majority', async
   expect(await kinds()).toEqual(expect.arrayContaining(['node-down', 'no-leader', 'no-majority']));
 });
 
-test('names a group that is far behind, the furthest of each topic', async () => {
+test('names a group that is far behind, the furthest of each topic', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders', { partitions: 1, replicas: 3 });
   const broker = cluster.broker('n2');
@@ -67,7 +67,7 @@ test('names a group that is far behind, the furthest of each topic', async () =>
   expect(topics[0]!.furthest).toEqual({ group: 'billing', records: 10_000 });
 });
 
-test('a busy topic among many has the sizes and lags that all nodes know', async () => {
+test('a busy topic among many has the sizes and lags that all nodes know', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   const idle = Array.from({ length: 101 }, (_, at) => `idle-${at}`);
   await Promise.all(idle.map((topic) => cluster.createTopic(topic, { replicas: 3 })));

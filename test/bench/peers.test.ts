@@ -78,7 +78,7 @@ describe('a system that fails', () => {
     return tools.path;
   }
 
-  test('is reported with its output, and leaves no processes or files', async () => {
+  test('is reported with its output, and leaves no processes or files', { tags: 'slow' }, async () => {
     const cleanup = new Cleanup();
     const lines: string[] = [];
     const tools = await brokenTools();
@@ -159,7 +159,7 @@ describe('ProcessGroup', () => {
   const server = (cleanup: Cleanup, program: string): ProcessGroup =>
     new ProcessGroup(cleanup, { name: 'a server', program: process.execPath, args: ['-e', program], cwd: dir });
 
-  test('kills its child processes, and does not start again during the cleanup', async () => {
+  test('kills its child processes, and does not start again during the cleanup', { tags: 'slow' }, async () => {
     const cleanup = new Cleanup();
     const child = server(cleanup, NEVER_READY);
     let pids: number[] = [];

@@ -1,4 +1,5 @@
 /** The package `logdrive-client`: small, with one dependency, and the same client as that of `logdrive`. */
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -2,6 +2,7 @@
  * What disks and people do to the files of a stopped node: deleted, swapped, zeroed, written in the wrong place, left
  * with garbage behind them. The node comes back with everything it had, from its peers, or says by name what is wrong.
  */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { crashAll, endLater } from './support/endings.ts';
 import { fileBytes, overwrite, putFile, segmentsOf } from './support/files.ts';

@@ -51,7 +51,9 @@ describe('links that break', () => {
     expect((await append(cluster, followers[0]!, 'b')).baseOffset).toBe(1);
   });
 
-  test('for a moment, between the two nodes that are left, stop the group for little longer than that', async () => {
+  test('for a moment, between the two nodes that are left, stop the group for little longer than that', {
+    tags: 'slow',
+  }, async () => {
     const all = await started();
     const { cluster, leader, followers } = all;
     const [survivor, killed] = followers;

@@ -176,7 +176,9 @@ describe('append and read', () => {
 });
 
 describe('faults', () => {
-  test('what was acknowledged survives any one crash, and all of them, without a hole or a duplicate', async () => {
+  test('what was acknowledged survives any one crash, and all of them, without a hole or a duplicate', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await started(THREE, { segmentBytes: 65_536 });
     await cluster.createTopic('t');
     const acked: string[] = [];
@@ -249,7 +251,7 @@ describe('faults', () => {
   });
 });
 
-test('a leadership that a caller moved stays where it was moved to', async () => {
+test('a leadership that a caller moved stays where it was moved to', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('t');
   await cluster.time.advance(5_000);

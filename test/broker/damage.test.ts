@@ -59,21 +59,25 @@ describe('damage in a sealed segment', () => {
   test.each([
     ['a payload', 20_000],
     ['another payload', 50_001],
-  ])('of %s on one replica is repaired from a peer when it is read, and the file is as it was', async (_, position) => {
-    const cluster = await filled();
-    const path = await firstSegment(cluster, 'n2');
-    const before = await contents(cluster, 'n2', path);
-    await flip(cluster, 'n2', path, position);
-    expect(await contents(cluster, 'n2', path)).not.toEqual(before);
-    expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
-    expect(await contents(cluster, 'n2', path)).toEqual(before);
-    expect(cluster.node('n2').lines.some(({ message }) => message.includes('damaged'))).toBe(true);
-  });
+  ])(
+    'of %s on one replica is repaired from a peer when it is read, and the file is as it was',
+    { tags: 'slow' },
+    async (_, position) => {
+      const cluster = await filled();
+      const path = await firstSegment(cluster, 'n2');
+      const before = await contents(cluster, 'n2', path);
+      await flip(cluster, 'n2', path, position);
+      expect(await contents(cluster, 'n2', path)).not.toEqual(before);
+      expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
+      expect(await contents(cluster, 'n2', path)).toEqual(before);
+      expect(cluster.node('n2').lines.some(({ message }) => message.includes('damaged'))).toBe(true);
+    },
+  );
 
   test.each([
     ['two replicas', THREE.slice(1)],
     ['every replica', THREE],
-  ])('at different places on %s still heals', async (_, struck) => {
+  ])('at different places on %s still heals', { tags: 'slow' }, async (_, struck) => {
     const cluster = await filled();
     const before = new Map<string, Uint8Array>();
     for (const [at, id] of struck.entries()) {
@@ -120,7 +124,7 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     return { path, bytes: (await cluster.node(id).disk.stat(path))!.bytes };
   }
 
-  test('on one replica is repaired from its peers before it votes', async () => {
+  test('on one replica is repaired from its peers before it votes', { tags: 'slow' }, async () => {
     const cluster = await filled();
     await cluster.crash('n2');
     const { path } = await lastSegment(cluster, 'n2');
@@ -135,7 +139,9 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     );
   });
 
-  test('that all others have trimmed is not waited for: the replica starts again with their state', async () => {
+  test('that all others have trimmed is not waited for: the replica starts again with their state', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await filled();
     await cluster.crash('n2');
     await flip(cluster, 'n2', (await lastSegment(cluster, 'n2')).path, 8_000);
@@ -158,7 +164,9 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     await fill(cluster);
   });
 
-  test('at different places on every replica heals although none of them can lead at first', async () => {
+  test('at different places on every replica heals although none of them can lead at first', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await filled();
     for (const id of THREE) await cluster.crash(id);
     for (const [at, id] of THREE.entries())

@@ -1,4 +1,5 @@
 /** One partition has no leader, because its only replica is on a node that is down. Nothing else stops. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import type { BrokerApi } from '../../src/api/index.ts';
 import { append, failure, started, THREE } from './support/clients.ts';

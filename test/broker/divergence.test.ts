@@ -82,7 +82,9 @@ test('a single replica that differs is found by the next append, and copies the 
   await append(cluster, 'needs both');
 });
 
-test('a leader whose log alone differs commits nothing more, and no other replica discards its copy', async () => {
+test('a leader whose log alone differs commits nothing more, and no other replica discards its copy', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started(['n2', 'n3']);
   const before = await Promise.all(THREE.map((id) => segmentsOf(cluster, id, LOG)));
   await expect(append(cluster, 'next')).rejects.toThrow();

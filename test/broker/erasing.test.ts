@@ -98,7 +98,7 @@ async function valuesOf(cluster: SimCluster, on: string): Promise<Map<number, st
 }
 
 describe('the records of a deleted stream', () => {
-  test('leave every disk within the stated time, and the others keep their offsets', async () => {
+  test('leave every disk within the stated time, and the others keep their offsets', { tags: 'slow' }, async () => {
     const cluster = await made();
     const expected = new Map<number, string>();
     for (let turn = 0; turn < 60; turn += 1) {
@@ -121,7 +121,7 @@ describe('the records of a deleted stream', () => {
     expect(await failure(run(cluster, 'describeStream', 'unknown'))).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  test('leave the disks in time, also when thousands are deleted together', async () => {
+  test('leave the disks in time, also when thousands are deleted together', { tags: 'slow' }, async () => {
     const cluster = await made();
     const names = Array.from({ length: 3_000 }, (_, at) => `s${at}`);
     const appendAll = (value: string, headers: RecordHeader[]): Promise<unknown> => {
@@ -157,7 +157,7 @@ describe('the records of a trimmed stream', () => {
   const trim = (cluster: SimCluster, stream: string, before: number): Promise<StreamInfo> =>
     cluster.wait(cluster.broker('n3').run('trimStream', { topic: TOPIC.name, stream, before }));
 
-  test('leave every disk, also the last one, and the stream keeps its version', async () => {
+  test('leave every disk, also the last one, and the stream keeps its version', { tags: 'slow' }, async () => {
     const cluster = await made();
     for (let turn = 0; turn < 60; turn += 1) {
       await append(cluster, 'bob', [`${turn} `.padEnd(400, '.')]);

@@ -81,7 +81,9 @@ async function expectWhole(filling: Filling): Promise<void> {
 }
 
 describe('free space below the rung', () => {
-  test('on the leader moves its leaderships to nodes with space, and appends continue there', async () => {
+  test('on the leader moves its leaderships to nodes with space, and appends continue there', {
+    tags: 'slow',
+  }, async () => {
     const filling = await start();
     const leader = (await leaderOf(filling, 'n1'))!;
     const other = IDS.find((id) => id !== leader)!;
@@ -133,7 +135,9 @@ describe('free space below the rung', () => {
     expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
   });
 
-  test('on every node does not keep workers from their jobs, and dead letters wait for room', async () => {
+  test('on every node does not keep workers from their jobs, and dead letters wait for room', {
+    tags: 'slow',
+  }, async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     const broker = cluster.broker('n1');
@@ -174,7 +178,7 @@ describe('free space below the rung', () => {
     await acksAgainWithin(filling, two, RESUME_MS);
   });
 
-  test('on a follower does not stop the group, and it catches up afterwards', async () => {
+  test('on a follower does not stop the group, and it catches up afterwards', { tags: 'slow' }, async () => {
     const filling = await start();
     const leader = (await leaderOf(filling, 'n1'))!;
     const follower = IDS.find((id) => id !== leader)!;
@@ -327,6 +331,7 @@ test('a full node knows the leaders of its idle groups all the time', async () =
 describe('a disk that refuses writes although it reports free space, as with a quota', () => {
   test.each(CALLS)(
     'in %s on the leader: appends continue, nothing is lost, and the node recovers',
+    { tags: 'slow' },
     async (_, isMeant) => {
       const filling = await start();
       const { cluster, disks } = filling;
@@ -359,26 +364,32 @@ describe('a disk that refuses writes although it reports free space, as with a q
   test.each([
     ['a majority', IDS.slice(0, 2)],
     ['every node', IDS],
-  ])('on %s: appends are refused, reads continue, and appends work again when there is space', async (_, full) => {
-    const filling = await start();
-    const { cluster, disks } = filling;
-    for (const id of full) {
-      disks.get(id)!.isOutOfRoom = (call, path) => path.includes('/logs/0000000001') && call !== 'create';
-    }
-    const first = await append(filling, 'n1');
-    await cluster.time.advance(3_000);
-    expect(first === 'acked').toBe(false);
-    // With one that has room it is that one's turn to lead, and it finds no majority for it.
-    expect(await append(filling, 'n1')).toBe(full.length < IDS.length ? 'NO_LEADER none' : 'STORAGE_FULL none');
-    for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
-    for (const disk of disks.values()) disk.isOutOfRoom = () => false;
-    expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
-    await expectWhole(filling);
-  });
+  ])(
+    'on %s: appends are refused, reads continue, and appends work again when there is space',
+    { tags: 'slow' },
+    async (_, full) => {
+      const filling = await start();
+      const { cluster, disks } = filling;
+      for (const id of full) {
+        disks.get(id)!.isOutOfRoom = (call, path) => path.includes('/logs/0000000001') && call !== 'create';
+      }
+      const first = await append(filling, 'n1');
+      await cluster.time.advance(3_000);
+      expect(first === 'acked').toBe(false);
+      // With one that has room it is that one's turn to lead, and it finds no majority for it.
+      expect(await append(filling, 'n1')).toBe(full.length < IDS.length ? 'NO_LEADER none' : 'STORAGE_FULL none');
+      for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
+      for (const disk of disks.values()) disk.isOutOfRoom = () => false;
+      expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
+      await expectWhole(filling);
+    },
+  );
 });
 
 describe('a file system that becomes read-only', () => {
-  test('on the leader: leaderships move, its reads continue, and it recovers without an operator', async () => {
+  test('on the leader: leaderships move, its reads continue, and it recovers without an operator', {
+    tags: 'slow',
+  }, async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     const leader = (await leaderOf(filling, 'n1'))!;
@@ -402,18 +413,22 @@ describe('a file system that becomes read-only', () => {
   test.each([
     ['a majority', IDS.slice(0, 2)],
     ['every node', IDS],
-  ])('on %s: appends are refused, reads continue, and the nodes recover without an operator', async (_, struck) => {
-    const filling = await start();
-    const { cluster, disks } = filling;
-    for (const id of struck) disks.get(id)!.isReadOnly = true;
-    expect(await append(filling, 'n1')).not.toBe('acked');
-    await cluster.time.advance(10_000);
-    expect(await append(filling, 'n1')).toMatch(/STORAGE_FULL none|NO_LEADER none/);
-    for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
-    for (const disk of disks.values()) disk.isReadOnly = false;
-    expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
-    await expectWhole(filling);
-  });
+  ])(
+    'on %s: appends are refused, reads continue, and the nodes recover without an operator',
+    { tags: 'slow' },
+    async (_, struck) => {
+      const filling = await start();
+      const { cluster, disks } = filling;
+      for (const id of struck) disks.get(id)!.isReadOnly = true;
+      expect(await append(filling, 'n1')).not.toBe('acked');
+      await cluster.time.advance(10_000);
+      expect(await append(filling, 'n1')).toMatch(/STORAGE_FULL none|NO_LEADER none/);
+      for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
+      for (const disk of disks.values()) disk.isReadOnly = false;
+      expect(await acksAgainWithin(filling, 'n1', RESUME_MS)).toBeLessThan(RESUME_MS);
+      await expectWhole(filling);
+    },
+  );
 
   test('does not keep the node from stopping, nor what was acknowledged from being there at the next start', async () => {
     const filling = await start();

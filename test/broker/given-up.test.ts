@@ -2,6 +2,7 @@
  * A log that is found damaged while it is open, and that nobody can mend any more: it is given up, but not before the
  * others have shown that they do without it, and the replica begins anew.
  */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { encodeCall } from '../../src/cluster/calls.ts';
 import { LogError } from '../../src/protocol/index.ts';

@@ -71,7 +71,7 @@ async function idlePartition(): Promise<{
 }
 
 describe('a partition in which nothing happens', () => {
-  test('holds a bounded log after 20,000 leader changes, a day apart each', async () => {
+  test('holds a bounded log after 20,000 leader changes, a day apart each', { tags: 'slow' }, async () => {
     const idle = await idlePartition();
     let most = 0;
     for (let term = 1; term <= 20_000; term += 1) {

@@ -2,6 +2,7 @@
  * A disk that went back to an older state of itself: entries it had acked are gone, and perhaps a vote (R21, F34, F57).
  * The leader finds it by the follower's shrinking log; the follower has no vote until it has rejoined.
  */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { crc32cPortable, decodeRecords, encodeRecordBatch } from '../../src/protocol/index.ts';
 import { type Disk, MemoryDisk } from '../../storage/index.ts';

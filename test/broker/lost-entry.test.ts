@@ -2,6 +2,7 @@
  * The same committed entry damaged on every replica: its partition stops, by name, on every node, no end of the log is
  * invented behind or before it, the other partitions live on, and one good copy that comes back heals it.
  */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
 import { crashAll, endLater } from './support/endings.ts';

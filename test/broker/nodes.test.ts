@@ -107,7 +107,9 @@ async function codeOf(cluster: SimCluster, verb: Promise<unknown>): Promise<stri
 }
 
 describe('a node that slept while another was added', () => {
-  test('is told by the others where to find it, though that one alone can tell what happened', async () => {
+  test('is told by the others where to find it, though that one alone can tell what happened', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await born();
     await cluster.crash('n1');
     await newcomer(cluster, 'n4');
@@ -126,7 +128,7 @@ describe('a node that slept while another was added', () => {
 
 describe('a node whose --peers names some of the members', () => {
   // The founder that it did not know was refused for ever, could not hand its partitions over, and never left.
-  test('hears of the founders that are left out, and takes the place of one', async () => {
+  test('hears of the founders that are left out, and takes the place of one', { tags: 'slow' }, async () => {
     const cluster = await born();
     cluster.network.ids.splice(cluster.network.ids.indexOf('n3'), 1);
     await newcomer(cluster, 'n4');
@@ -142,7 +144,7 @@ describe('a node whose --peers names some of the members', () => {
 
 describe('a node whose --peers names only nodes that have left', () => {
   // It waited for ever otherwise, not ready, and asked again and again for what only those could have who left.
-  test('has its damaged catalog mended by a member that the sound part of it names', async () => {
+  test('has its damaged catalog mended by a member that the sound part of it names', { tags: 'slow' }, async () => {
     const cluster = await born();
     await newcomer(cluster, 'n4');
     await cluster.wait(cluster.broker('n2').run('addNode', { id: 'n4', peerAddress: 'n4:1' }));
@@ -169,7 +171,7 @@ describe('a node whose --peers names only nodes that have left', () => {
 });
 
 describe('a node that is added', () => {
-  test('follows, catches up and votes; a cluster grows from three to five', async () => {
+  test('follows, catches up and votes; a cluster grows from three to five', { tags: 'slow' }, async () => {
     const cluster = await born();
     const load = new Load(cluster);
     await load.append('n1', 8);
@@ -189,7 +191,7 @@ describe('a node that is added', () => {
     expect(cluster.broker('n5').cluster().clusterId).toBe(cluster.broker('n3').cluster().clusterId);
   });
 
-  test('must be there, be new, be empty, and come alone', async () => {
+  test('must be there, be new, be empty, and come alone', { tags: 'slow' }, async () => {
     const cluster = await born();
     const { broker } = { broker: cluster.broker('n1') };
     expect(await codeOf(cluster, broker.run('addNode', { id: 'n4', peerAddress: 'n4:1' }))).toBe('NODE_DOWN');
@@ -222,7 +224,9 @@ describe('a node that is added', () => {
 });
 
 describe('a node that is removed', () => {
-  test('leaves its replicas to the others and is gone; a cluster shrinks from five to three', async () => {
+  test('leaves its replicas to the others and is gone; a cluster shrinks from five to three', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await born(['n1', 'n2', 'n3', 'n4', 'n5']);
     const load = new Load(cluster);
     await load.append('n1', 12);
@@ -296,7 +300,9 @@ describe('a node that is removed', () => {
     expect(codes).toEqual({ append: elsewhere, deleteTopic: elsewhere, removeNode: elsewhere });
   });
 
-  test('and another one that is added later: every partition has its three replicas again', async () => {
+  test('and another one that is added later: every partition has its three replicas again', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await born();
     const load = new Load(cluster);
     await load.append('n1', 8);
@@ -355,7 +361,7 @@ describe('a node that is removed', () => {
 });
 
 describe('a node whose disk was lost', () => {
-  test('is a stranger under its old id, founds nothing, and is replaced by a new one', async () => {
+  test('is a stranger under its old id, founds nothing, and is replaced by a new one', { tags: 'slow' }, async () => {
     const cluster = await born();
     const load = new Load(cluster);
     await load.append('n1', 12);
@@ -409,7 +415,7 @@ describe('a node whose disk was lost', () => {
 });
 
 describe('a replacement', () => {
-  test('survives the crash of anybody at any step', async () => {
+  test('survives the crash of anybody at any step', { tags: 'slow' }, async () => {
     for (let step = 1; step <= 8; step += 1) {
       const cluster = await born();
       const load = new Load(cluster);
@@ -456,7 +462,7 @@ describe('a topic of one replica', () => {
 });
 
 describe('a node that is drained', () => {
-  test('leads nothing and is given nothing, until it is drained no more', async () => {
+  test('leads nothing and is given nothing, until it is drained no more', { tags: 'slow' }, async () => {
     const cluster = await born();
     const led = (id: string): number =>
       cluster

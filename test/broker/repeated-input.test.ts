@@ -2,6 +2,7 @@
  * A producer that repeats its input after a restart, with its batches cut elsewhere, while leaders change: each record
  * is in the log once and in order, and every answer says where it lies (P7).
  */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import type { AppendResult } from '../../src/api/index.ts';
 import { offsetAt } from '../../src/protocol/index.ts';

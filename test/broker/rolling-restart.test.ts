@@ -3,6 +3,7 @@
  * the server does around the broker is done here too: it stops once everything is answered, and a node that starts gets
  * requests when it is ready.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { MemoryDisk } from '../../storage/index.ts';
 import { endLater } from './support/endings.ts';

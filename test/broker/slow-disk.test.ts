@@ -63,25 +63,29 @@ async function appendFor(cluster: SimCluster, on: string, ms: number): Promise<(
 }
 
 describe('a disk that takes long', () => {
-  test.each([300, 1_000, 10_000])('flushes of %i ms on the leader move it to a fast node within 10 s', async (ms) => {
-    const { cluster, flushMs } = await slowCluster();
-    const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
-    const other = IDS.find((id) => id !== leader)!;
-    flushMs.set(leader, ms);
-    await appendFor(cluster, other, 10_000);
-    const successor = await leaderAsSeenBy(cluster, other);
-    expect(successor).toBeDefined();
-    expect(successor).not.toBe(leader);
-    // And it is not given back as long as that disk is slow.
-    await appendFor(cluster, other, 10_000);
-    expect(await leaderAsSeenBy(cluster, other)).not.toBe(leader);
-    const slow = cluster.node(leader);
-    expect(slow.lines.filter(({ message }) => message.startsWith('the disk is slow'))).toHaveLength(1);
-    const check = slow.broker!.api.readiness().find(({ name }) => name === 'flushes')!;
-    // Slow is said; only a flush that hangs takes the node out of service.
-    expect(check.detail).toMatch(/are slow|running for/);
-    expect(check.isOk).toBe(!check.detail.includes('running'));
-  });
+  test.each([300, 1_000, 10_000])(
+    'flushes of %i ms on the leader move it to a fast node within 10 s',
+    { tags: 'slow' },
+    async (ms) => {
+      const { cluster, flushMs } = await slowCluster();
+      const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
+      const other = IDS.find((id) => id !== leader)!;
+      flushMs.set(leader, ms);
+      await appendFor(cluster, other, 10_000);
+      const successor = await leaderAsSeenBy(cluster, other);
+      expect(successor).toBeDefined();
+      expect(successor).not.toBe(leader);
+      // And it is not given back as long as that disk is slow.
+      await appendFor(cluster, other, 10_000);
+      expect(await leaderAsSeenBy(cluster, other)).not.toBe(leader);
+      const slow = cluster.node(leader);
+      expect(slow.lines.filter(({ message }) => message.startsWith('the disk is slow'))).toHaveLength(1);
+      const check = slow.broker!.api.readiness().find(({ name }) => name === 'flushes')!;
+      // Slow is said; only a flush that hangs takes the node out of service.
+      expect(check.detail).toMatch(/are slow|running for/);
+      expect(check.isOk).toBe(!check.detail.includes('running'));
+    },
+  );
 
   test('a slow follower has no visible effect', async () => {
     const { cluster, flushMs } = await slowCluster();

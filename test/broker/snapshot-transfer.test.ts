@@ -1,6 +1,7 @@
 /**
  * States that travel in chunks: paced, resumed after crashes on either side, and never used before they are whole (F6).
  */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { endLater, killAll } from './support/endings.ts';
 import { damageFile } from './support/files.ts';

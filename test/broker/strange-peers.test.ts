@@ -65,21 +65,25 @@ test.each([
   ['another shape', encodeCall({ leads: [null], mayLead: 1, groups: 7, index: 'x', outcome: 5 })],
   ['no JSON', [Buffer.from([0, 0, 0, 1]), Buffer.from('{')]],
   ['nothing', []],
-] as const)('an answer that is %s fails the question, and the node that asked goes on', async (_what, answer) => {
-  const cluster = await withTopic();
-  const leader = (await leaderOf(cluster, 't'))!;
-  const other = THREE.find((id) => id !== leader)!;
-  const { handler } = cluster.network.node(leader)!;
-  const sound = handler.onCall;
-  handler.onCall = async () => answer;
-  // Appends are forwarded, and everybody asks everybody what it leads.
-  const refused = failure(append(cluster, 't', ['a'], { on: other }));
-  await cluster.time.advance(11_000);
-  expect(await refused).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });
-  const told = cluster
-    .node(other)
-    .lines.filter(({ level, message }) => level === 'warn' && message.includes('partitions it leads'));
-  expect(told).toHaveLength(1);
-  handler.onCall = sound;
-  await cluster.wait(append(cluster, 't', ['b'], { on: other }));
-});
+] as const)(
+  'an answer that is %s fails the question, and the node that asked goes on',
+  { tags: 'slow' },
+  async (_what, answer) => {
+    const cluster = await withTopic();
+    const leader = (await leaderOf(cluster, 't'))!;
+    const other = THREE.find((id) => id !== leader)!;
+    const { handler } = cluster.network.node(leader)!;
+    const sound = handler.onCall;
+    handler.onCall = async () => answer;
+    // Appends are forwarded, and everybody asks everybody what it leads.
+    const refused = failure(append(cluster, 't', ['a'], { on: other }));
+    await cluster.time.advance(11_000);
+    expect(await refused).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });
+    const told = cluster
+      .node(other)
+      .lines.filter(({ level, message }) => level === 'warn' && message.includes('partitions it leads'));
+    expect(told).toHaveLength(1);
+    handler.onCall = sound;
+    await cluster.wait(append(cluster, 't', ['b'], { on: other }));
+  },
+);

@@ -67,7 +67,7 @@ describe('topics', () => {
     expect((await cluster.wait(failure(fewer))).message).toMatch(/has 3 partitions, and none is taken away/);
   });
 
-  test('leaders are spread over the nodes and return there after a restart', async () => {
+  test('leaders are spread over the nodes and return there after a restart', { tags: 'slow' }, async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t', { partitions: 6 });
     const spread = async (): Promise<number[]> => {
@@ -124,7 +124,9 @@ describe('topics', () => {
     expect(values.at(-1)).toMatch(/^59:59-/);
   });
 
-  test('retention that is changed counts for what is there, at rest or not, and a longer one keeps it', async () => {
+  test('retention that is changed counts for what is there, at rest or not, and a longer one keeps it', {
+    tags: 'slow',
+  }, async () => {
     const timing = { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks: 50 };
     const cluster = await started(THREE, { segmentBytes: 65_536, timing });
     await cluster.createTopic('t');

@@ -60,7 +60,7 @@ describe.each(WAYS)('with a breaker, %s', (_, way) => {
     expect(topic.partitions[0]!.values()).toEqual(['a', 'a', 'a']);
   });
 
-  test('counts only failures in a row', async () => {
+  test('counts only failures in a row', { tags: 'slow' }, async () => {
     const it = await withoutLeader(true);
     const { world, topic } = it;
     const append = way(it);

@@ -1,4 +1,5 @@
 /** One partition has no leader, because its only replica is on a node that is down. The others go on. */
+// @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';

@@ -37,7 +37,7 @@ test('a time in the future needs append times: without them the error is UNSUPPO
   expect(asked.size).toBeGreaterThan(1);
 });
 
-test('without new records the subscription ends at that time, not before', async () => {
+test('without new records the subscription ends at that time, not before', { tags: 'slow' }, async () => {
   const it = await hourly();
   const timestamp = it.nowMs + 2.5 * HOUR_MS;
   const reading = take(subscribe(it, { to: { timestamp } }), 100);

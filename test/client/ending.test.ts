@@ -1,4 +1,5 @@
 /** How client.drain() ends work of all kinds, and what others get of it. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { utf8 } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';

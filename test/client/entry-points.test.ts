@@ -16,11 +16,14 @@ test('the entry points for Node.js and for browsers export the same names, each 
   expect([nodePlatform.agent, browserPlatform.agent]).toEqual(['logdrive-client node', 'logdrive-client browser']);
 });
 
-test('the types of the client compile in a page for ES2022, without the types of Node.js', async () => {
+test('the types of the client compile in a page for ES2022, without the types of Node.js', {
+  tags: 'slow',
+  timeout: 300_000,
+}, async () => {
   const page = '--strict --target ES2022 --lib ES2022,DOM --module Preserve --moduleResolution bundler'.split(' ');
   const root = fileURLToPath(new URL('../../', import.meta.url));
   const options = ['--ignoreConfig', '--noEmit', '--allowImportingTsExtensions', '--types', '', ...page];
   const compiler = join(root, 'node_modules/.bin/tsc');
   const { stdout } = await run(compiler, [...options, 'src/client/browser.ts'], { cwd: root });
   expect(stdout).toBe('');
-}, 300_000);
+});

@@ -9,7 +9,7 @@ import { World } from './support/world.ts';
 
 shareBroker();
 
-test('a handler that fails is reported to onFailed and as an event', async () => {
+test('a handler that fails is reported to onFailed and as an event', { tags: 'slow' }, async () => {
   const client = connect();
   await client.admin.createTopic({ name: 'mails', partitions: 1 });
   await client.admin.ensureQueue({ topic: 'mails', name: 'send', backoffMs: [10] });

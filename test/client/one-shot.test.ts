@@ -1,4 +1,5 @@
 /** Memory and producers of single appends. Their behaviour is tested in client.test.ts. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { utf8 } from '../../src/client/records/codec.ts';
 import { partitionOfKey } from '../../src/protocol/index.ts';

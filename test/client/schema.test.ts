@@ -130,7 +130,7 @@ describe.each([
     expect(results.map(({ value }) => value?.value.id)).toEqual([0, 1, 2, undefined]);
   });
 
-  test('makes jobs that do not fit dead letters with the reason, empty ones too', async () => {
+  test('makes jobs that do not fit dead letters with the reason, empty ones too', { tags: 'slow' }, async () => {
     const orders = await open();
     const { name } = orders;
     await client.admin.ensureQueue({ topic: name, name: 'q' });
@@ -167,7 +167,9 @@ describe.each([
   });
 });
 
-test('a worker keeps the jobs that its schema still checks, and takes no others for their places', async () => {
+test('a worker keeps the jobs that its schema still checks, and takes no others for their places', {
+  tags: 'slow',
+}, async () => {
   await client.admin.createTopic({ name: 'slow' });
   await client.admin.ensureQueue({ topic: 'slow', name: 'q' });
   await client.topic('slow', json<number>()).appendBatch(Array.from({ length: 8 }, (_, value) => ({ value })));

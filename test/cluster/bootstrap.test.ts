@@ -44,7 +44,9 @@ async function callsOf(id: string): Promise<{ readonly before: number; readonly 
   return { before, born: disk.calls };
 }
 
-test('a node that is stopped at any disk call of the bootstrap no longer uses its directory', async () => {
+test('a node that is stopped at any disk call of the bootstrap no longer uses its directory', {
+  tags: 'slow',
+}, async () => {
   const { before, born } = await callsOf('n1');
   for (let stopAt = before + 1; stopAt <= born; stopAt += 1) {
     const cluster = made();
@@ -71,7 +73,7 @@ describe('a power cut at any disk call of the bootstrap', () => {
   test.each([
     ['of the founder', 'n1'],
     ['of a member that is told', 'n2'],
-  ])('%s leaves one cluster in the end', { timeout: 60_000 }, async (_, id) => {
+  ])('%s leaves one cluster in the end', { tags: 'slow', timeout: 60_000 }, async (_, id) => {
     const { before, born } = await callsOf(id);
     expect(born - before).toBeGreaterThan(10);
     for (let stopAt = before + 1; stopAt <= born + 1; stopAt += STRIDE) {

@@ -245,7 +245,7 @@ describe('a cluster of idle groups', () => {
     throw new Error(`not all led without ${gone} after ${ms} ms`);
   }
 
-  test('costs the same few messages however many there are', async () => {
+  test('costs the same few messages however many there are', { tags: 'slow' }, async () => {
     const few = await traffic(await restingCluster(1), 5_000);
     const many = await traffic(await restingCluster(40), 5_000);
     // A heartbeat every 40 ms to each of two peers from each of three nodes, and a status every few seconds.

@@ -90,9 +90,7 @@ function contract(nodes: Place['nodes'], listeners: Place['listeners']): void {
   });
 
   const check = (face: Face, node: string, { title, skip, run }: VerbCase): void => {
-    const reason = skip?.[face];
-    if (reason === undefined) test(title, () => run(listener(face, node), newTopic()));
-    else test.skip(`${title} (${reason})`, () => undefined);
+    if (skip?.[face] === undefined) test(title, () => run(listener(face, node), newTopic()));
   };
   for (const [face, node] of listeners) {
     describe(`${face} to ${node}`, () => {

@@ -34,7 +34,9 @@ function metricsIn(query: string): string[] {
 }
 
 describe('docs/deploy/alerts.yaml', () => {
-  test('fires when it should, and stays silent through restarts, upgrades and new topics', (context) => {
+  test('fires when it should, and stays silent through restarts, upgrades and new topics', {
+    tags: 'slow',
+  }, (context) => {
     expectAccepted(context, 'promtool', ['test', 'rules', CASES, 'test/deploy/alerts-over-days.cases.yaml']);
   });
 
@@ -61,7 +63,7 @@ describe('docs/deploy/alerts.yaml', () => {
 });
 
 describe('docs/deploy/dashboard.json', () => {
-  test('has valid queries', async (context) => {
+  test('has valid queries', { tags: 'slow' }, async (context) => {
     const rules = queries.map((query, at) => ({
       record: `panel:${at}`,
       expr: query.replaceAll('$__rate_interval', '5m'),

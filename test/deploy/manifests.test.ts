@@ -24,7 +24,7 @@ async function folderOf(context: TestContext): Promise<string> {
 }
 
 describe('the image', () => {
-  test('has a sound Dockerfile', (context) => {
+  test('has a sound Dockerfile', { tags: 'slow' }, (context) => {
     expectAccepted(context, 'hadolint', [`${DEPLOY}/Dockerfile`]);
   });
 
@@ -35,7 +35,9 @@ describe('the image', () => {
     expect(copied).toEqual(expect.arrayContaining(include));
   });
 
-  test('runs a node from an empty folder, with the packages for production alone', async (context) => {
+  test('runs a node from an empty folder, with the packages for production alone', {
+    tags: 'slow',
+  }, async (context) => {
     const folder = await folderOf(context);
     const packed = JSON.parse(
       execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { encoding: 'utf8' }),
@@ -74,7 +76,7 @@ describe('the image', () => {
   });
 });
 
-test('the files for Compose are sound, alone and together', (context) => {
+test('the files for Compose are sound, alone and together', { tags: 'slow' }, (context) => {
   const files = ['compose.yaml', 'compose.secure.yaml'].map((name) => `${DEPLOY}/${name}`);
   expectAccepted(context, join(BIN, 'dclint'), ['--max-warnings', '0', ...files]);
   expectAccepted(context, 'docker-compose', [...files.flatMap((file) => ['-f', file]), 'config', '--quiet']);
@@ -83,17 +85,21 @@ test('the files for Compose are sound, alone and together', (context) => {
 test.for([
   ['logdrive@.service', 'logdrive@n1.service'],
   ['logdrive-mirror.service', 'logdrive-mirror.service'],
-])('the unit %s for systemd is valid, and gives the process few rights', async ([source, name], context) => {
-  const unit = readFileSync(`${DEPLOY}/${source}`, 'utf8');
-  const file = join(await folderOf(context), name!);
-  // The program must exist.
-  await writeFile(file, unit.replace('/opt/logdrive/bin/logdrive', process.execPath));
-  expectAccepted(context, 'systemd-analyze', ['verify', file]);
-  expectAccepted(context, 'systemd-analyze', ['security', '--offline=yes', '--threshold=20', file]);
-});
+])(
+  'the unit %s for systemd is valid, and gives the process few rights',
+  { tags: 'slow' },
+  async ([source, name], context) => {
+    const unit = readFileSync(`${DEPLOY}/${source}`, 'utf8');
+    const file = join(await folderOf(context), name!);
+    // The program must exist.
+    await writeFile(file, unit.replace('/opt/logdrive/bin/logdrive', process.execPath));
+    expectAccepted(context, 'systemd-analyze', ['verify', file]);
+    expectAccepted(context, 'systemd-analyze', ['security', '--offline=yes', '--threshold=20', file]);
+  },
+);
 
 describe.each(['base', 'secure'])('the objects for Kubernetes: %s', (name) => {
-  test('have the fields of their types', async (context) => {
+  test('have the fields of their types', { tags: 'slow' }, async (context) => {
     const types = resolve('node_modules/kubernetes-types');
     if (!existsSync(types)) context.skip('kubernetes-types is not installed');
     const manifests = expectAccepted(context, 'kubectl', ['kustomize', `${DEPLOY}/kubernetes/${name}`]);

@@ -2,6 +2,7 @@
  * The browser client in a real browser: the bundle that is shipped, a page under a strict content policy, a real node.
  * Skipped where no Chromium is installed (apt-get install chromium, or LOGDRIVE_CHROMIUM=path).
  */
+// @module-tag slow
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

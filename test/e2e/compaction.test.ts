@@ -1,4 +1,5 @@
 /** A compacted topic on real nodes with real files: through every protocol, on every replica, also after an outage. */
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Client, connect, LogError, utf8 } from '../../src/client/index.ts';
 import { eventually, within } from '../support/eventually.ts';

@@ -1,4 +1,5 @@
 /** Deletes a topic while it is written and read: all clients get an error soon, and no false acks. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { type Ack, connect, LogError, utf8 } from '../../src/client/index.ts';
 import { within } from '../support/eventually.ts';

@@ -102,7 +102,7 @@ describe('a time in the past', () => {
 });
 
 describe('a time in the future', () => {
-  test('ends a subscription, also without new records', async () => {
+  test('ends a subscription, also without new records', { tags: 'slow' }, async () => {
     const { topic } = await twoDays('future');
     const timestamp = Date.now() + 2_000;
     const reading = valuesOf(topic.subscribe({ to: { timestamp } }));
@@ -111,7 +111,7 @@ describe('a time in the future', () => {
     expect(Date.now()).toBeGreaterThanOrEqual(timestamp);
   });
 
-  test('ends an event stream and a waiting read', async () => {
+  test('ends an event stream and a waiting read', { tags: 'slow' }, async () => {
     await twoDays('stream');
     const until = Date.now() + 2_000;
     const waiting = fetch(recordsUrl('stream', `until=${until}&offset=latest&waitMs=20000`));
@@ -122,7 +122,7 @@ describe('a time in the future', () => {
     expect(Date.now()).toBeGreaterThanOrEqual(until);
   });
 
-  test('excludes records appended then or later, also in a busy topic', async () => {
+  test('excludes records appended then or later, also in a busy topic', { tags: 'slow' }, async () => {
     await client.admin.createTopic({ name: 'busy' });
     const topic = client.topic('busy', utf8);
     const timestamp = Date.now() + 500;

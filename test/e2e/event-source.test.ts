@@ -2,6 +2,7 @@
  * Server-sent events in a real browser: its own EventSource, which connects again by itself. Skipped where no Chromium
  * is installed.
  */
+// @module-tag slow
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';

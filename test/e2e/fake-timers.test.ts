@@ -20,7 +20,7 @@ test('a client and an embedded broker work with fake timers', async () => {
   expect((await next).value).toMatchObject({ value: 'b' });
 });
 
-test('connect() succeeds although the process stalls for longer than its time limit', async () => {
+test('connect() succeeds although the process stalls for longer than its time limit', { tags: 'slow' }, async () => {
   await using broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0' });
   await broker.ready();
   const connecting = connect(broker.url!, { connectTimeoutMs: 400 });

@@ -3,6 +3,7 @@
  *
  * The pages are on `localhost` and the node on 127.0.0.1: for a browser these are two sites.
  */
+// @module-tag slow
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

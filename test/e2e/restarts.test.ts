@@ -2,6 +2,7 @@
  * Producers and consumers while the nodes of a cluster restart, one after the other and all together: every
  * acknowledged record is in the log once, at its offset, in the order of sending.
  */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { type Counts, describeAnomalies, judge, Recorder } from '../../bin/crash-lab/history/index.ts';
 import { type Client, connect, LogError, type Topic, utf8 } from '../../src/client/index.ts';

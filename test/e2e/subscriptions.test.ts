@@ -142,7 +142,7 @@ describe('a subscription', () => {
     }
   });
 
-  test('gets new records on every node, also on followers', async () => {
+  test('gets new records on every node, also on followers', { tags: 'slow' }, async () => {
     const topic = await newTopic();
     await Promise.all(
       cluster.ids

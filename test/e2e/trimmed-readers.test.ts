@@ -2,6 +2,7 @@
  * Readers whose next records were trimmed while they paused: they get TRIMMED with the earliest offset, and do not skip
  * silently.
  */
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Client, connect, LogError, type LogRecord, type Subscription } from '../../src/client/index.ts';
 import { eventually, within } from '../support/eventually.ts';

@@ -1,4 +1,5 @@
 /** Which nodes are ready: those that can serve their clients, whatever is wrong with single topics. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { append, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';

@@ -257,7 +257,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('takes several rounds when the table is too small, and comes to the same end', async () => {
+  test('takes several rounds when the table is too small, and comes to the same end', { tags: 'slow' }, async () => {
     const bench = await Bench.open();
     const all: Put[] = [];
     for (let i = 0; i < 400; i++) {
@@ -398,7 +398,7 @@ describe('compaction, whatever is written', () => {
     { weight: 1, arbitrary: fc.record({ do: fc.constantFrom('wait', 'agree', 'restart', 'no-op') }) },
   );
 
-  test('shows a reader the latest value of each key, and every tombstone that is young', async () => {
+  test('shows a reader the latest value of each key, and every tombstone that is young', { tags: 'slow' }, async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
         const bench = await Bench.open();
@@ -433,7 +433,9 @@ describe('compaction, whatever is written', () => {
     );
   });
 
-  test('shows it to a replica that was sent the log by several others, each compacted as far as it liked', async () => {
+  test('shows it to a replica that was sent the log by several others, each compacted as far as it liked', {
+    tags: 'slow',
+  }, async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.array(put, { minLength: 1, maxLength: 4 }), { minLength: 4, maxLength: 30 }),

@@ -26,7 +26,7 @@ describe('the hash of a key', () => {
 });
 
 describe('the table of keys', () => {
-  test('knows the highest offset of each key, like a Map, whatever order they come in', () => {
+  test('knows the highest offset of each key, like a Map, whatever order they come in', { tags: 'slow' }, () => {
     const map = new KeyMap(24 * 4_096);
     const model = new Map<string, number>();
     for (let i = 0; map.hasSpaceFor(1); i++) {

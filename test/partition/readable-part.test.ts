@@ -60,7 +60,7 @@ describe('the sound part of a damaged log', () => {
     await close();
   });
 
-  test('never has a wrong byte, wherever the files rotted', async () => {
+  test('never has a wrong byte, wherever the files rotted', { tags: 'slow' }, async () => {
     const made = entries(
       ...Array.from({ length: 30 }, (_, at) => ({ values: [`${at} `.repeat(1 + ((at * 37) % 300))] })),
     );

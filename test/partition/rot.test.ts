@@ -3,6 +3,7 @@
  * ends with the log as it was, or with the word that the log is lost; it never waits for what peers have already
  * supplied.
  */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { EntryRepair } from '../../src/partition/repair/entry-repair.ts';
 import { supplyEntry } from '../../src/partition/repair/entry-supply.ts';

@@ -173,7 +173,7 @@ describe('decodeFrame', () => {
     expect(codeOf(() => decodeFrame(bytes.subarray(0, 8 + depth)))).toBe('INVALID');
   });
 
-  test('does not make a million objects of two bytes each', () => {
+  test('does not make a million objects of two bytes each', { tags: 'slow' }, () => {
     // A response with as many empty topics as fit its cap.
     const empties = 2 * (HEADER_FIELDS_MAX + 1);
     const list = [0x22, 0x80 | (empties & 0x7f), 0x80 | ((empties >>> 7) & 0x7f), empties >>> 14];

@@ -69,7 +69,7 @@ describe('messages', () => {
     expect(decodeFrame(concat(chunks))).toEqual({ channel, message, payload: hasBatch ? BATCH : new Uint8Array(0) });
   });
 
-  test('come back as they were, whatever their fields hold', () => {
+  test('come back as they were, whatever their fields hold', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(arbitraryMessage, ({ channel, message, payload }) => {
         const bytes = concat(encodeFrame(channel, message, payload));

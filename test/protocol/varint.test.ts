@@ -33,7 +33,7 @@ describe('zigzag varints', () => {
     }
   });
 
-  test('equal the textbook encoding for any safe integer', () => {
+  test('equal the textbook encoding for any safe integer', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.maxSafeInteger(), (value) => {
         expect(encode(value)).toEqual(reference(value));

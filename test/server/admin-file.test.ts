@@ -45,7 +45,7 @@ async function callerOf(local: LocalNode): Promise<string> {
   }
 }
 
-test('its token has all rights until the node stops', async () => {
+test('its token has all rights until the node stops', { tags: 'slow' }, async () => {
   const node = await startNode();
   const local = await readNode();
   expect(local).toEqual({ node: 'n1', url: node.httpUrl, token: expect.stringMatching(/^ld_/) });
@@ -74,7 +74,7 @@ test('a node that stores nothing writes none', async () => {
   await expect(readNode()).rejects.toThrow('ENOENT');
 });
 
-test('with TLS it has the fingerprint of the certificate, and follows a new one', async () => {
+test('with TLS it has the fingerprint of the certificate, and follows a new one', { tags: 'slow' }, async () => {
   await using certificates = await testCertificates({ old: 'node.example', new: 'node.example' });
   const dir = join(dataDir, 'tls');
   await mkdir(dir);

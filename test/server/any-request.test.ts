@@ -2,6 +2,7 @@
  * Whatever a client asks of a node, sensible or not, it is answered once, and never with a defect. A real node in
  * memory.
  */
+// @module-tag slow
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, expect, test } from 'vitest';

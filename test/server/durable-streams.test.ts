@@ -116,7 +116,7 @@ test('many clients with one Stream-Seq each append in order, and lose nothing th
   expect(await (await stream.read()).text()).toBe(accepted.join(''));
 });
 
-test('the first Stream-Seq is not forgotten by appends without one at the same time', async () => {
+test('the first Stream-Seq is not forgotten by appends without one at the same time', { tags: 'slow' }, async () => {
   for (let round = 0; round < 10; round += 1) {
     const stream = await Stream.made();
     const others = ['b', 'c', 'd'].map((body) => stream.append(body));

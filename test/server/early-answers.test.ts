@@ -38,6 +38,15 @@ function post(headers: string): Sender {
   return sender;
 }
 
+/** Waits until the socket accepts more bytes or is closed, and leaves no listener on it. */
+async function drained(socket: Socket): Promise<void> {
+  const done = new AbortController();
+  const { signal } = done;
+  await Promise.race([once(socket, 'drain', { signal }), once(socket, 'close', { signal })]).finally(() =>
+    done.abort(),
+  );
+}
+
 const chunkOf = (bytes: number): string => `${bytes.toString(16)}\r\n${'a'.repeat(bytes)}\r\n`;
 
 describe('a refusal while the body arrives', () => {
@@ -58,7 +67,7 @@ describe('a refusal while the body arrives', () => {
     socket.pause();
     socket.write('Transfer-Encoding: chunked\r\n\r\nb\r\nno record\n\n\r\n');
     for (let sent = 0; sent < 20; sent++) {
-      if (!socket.write(chunkOf(MiB))) await Promise.race([once(socket, 'drain'), once(socket, 'close')]);
+      if (!socket.write(chunkOf(MiB))) await drained(socket);
     }
     socket.write('0\r\n\r\n');
     const chunks: Buffer[] = [];
@@ -81,14 +90,12 @@ describe('a refusal while the body arrives', () => {
     expect((await call('GET', '/v1/topics/orders')).status).toBe(200);
   });
 
-  test('is not followed by reading without end', async () => {
+  test('is not followed by reading without end', { tags: 'slow' }, async () => {
     const sender = post(FOREIGN);
     sender.socket.write('Transfer-Encoding: chunked\r\n\r\n');
     let sentBytes = 0;
     while (!sender.isClosed && sentBytes < 200 * MiB) {
-      if (!sender.socket.write(chunkOf(MiB))) {
-        await Promise.race([once(sender.socket, 'drain'), once(sender.socket, 'close')]).catch(() => undefined);
-      }
+      if (!sender.socket.write(chunkOf(MiB))) await drained(sender.socket).catch(() => undefined);
       sentBytes += MiB;
     }
     expect(sender.isClosed).toBe(true);

@@ -75,7 +75,7 @@ describe('a broker in this process', () => {
     expect(await valuesFrom(embedded.client(), 1)).toEqual(['over a socket']);
   });
 
-  test('keeps what was appended on disk', async () => {
+  test('keeps what was appended on disk', { tags: 'slow' }, async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-embedded-'));
     closers.push(() => rm(dataDir, { recursive: true, force: true }));
     const first = await broker({ storage: 'disk', dataDir });
@@ -113,7 +113,7 @@ describe('a broker in this process', () => {
     expect(closed.filter((client) => client.deref() !== undefined).length).toBeLessThan(5);
   });
 
-  test('says nothing on stderr when a test keeps the process busy', async () => {
+  test('says nothing on stderr when a test keeps the process busy', { tags: 'slow' }, async () => {
     const written = vi.spyOn(fs, 'writeSync');
     closers.push(async () => written.mockRestore());
     const embedded = await broker();

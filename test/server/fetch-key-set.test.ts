@@ -37,7 +37,7 @@ test('refuses a certificate that it does not know', async () => {
   await expect(fetchKeySet(await urlOf((_, response) => response.end('{}')))).rejects.toThrow(/certificate/);
 });
 
-test('waits 5 s for the whole answer', async () => {
+test('waits 5 s for the whole answer', { tags: 'slow' }, async () => {
   const url = await urlOf((_, response) => response.write('{'));
   await expect(fetchKeySet(url, TEST_CERTIFICATE)).rejects.toThrow('no whole answer within 5000 ms');
 });

@@ -15,7 +15,7 @@ test('pieces of all sizes become one whole, in order, and then there are none', 
   expect(gathered.take()).toHaveLength(0);
 });
 
-test('a hundred thousand pieces of a byte take little more than a hundred thousand bytes', () => {
+test('a hundred thousand pieces of a byte take little more than a hundred thousand bytes', { tags: 'slow' }, () => {
   setFlagsFromString('--expose-gc');
   const collectGarbage = runInNewContext('gc') as () => void;
   const gathered = new GatheredBytes();

@@ -1,4 +1,5 @@
 /** A real node whose clients ask for much at once: others are served in between. */
+// @module-tag slow
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';

@@ -202,7 +202,9 @@ describe('appending', () => {
     expect(answer.json).toMatchObject({ limitBytes: 3 * 64 * 1024, outcome: 'none' });
   });
 
-  test('a body without a length, a byte in each chunk, is one record, and one over the limit is refused', async () => {
+  test('a body without a length, a byte in each chunk, is one record, and one over the limit is refused', {
+    tags: 'slow',
+  }, async () => {
     await openListenerWith({ batchBytesMax: 4 * 1024 });
     const socket = connect(listener.port, '127.0.0.1');
     let text = '';

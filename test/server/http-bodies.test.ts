@@ -83,7 +83,7 @@ test.each(['nonsense', 'a/b/c', '"a"/b'])('the type %s is refused, also without 
   expect(listener.broker.appends).toHaveLength(0);
 });
 
-test('a compressed body counts with what it is decoded', async () => {
+test('a compressed body counts with what it is decoded', { tags: 'slow' }, async () => {
   await openListenerWith({ batchBytesMax: 64 * 1024, recordBytesMax: 1024 });
   const zeros = gzipSync(Buffer.alloc(50 * 1024 * 1024));
   const gzip = { 'content-encoding': 'gzip' };
@@ -155,7 +155,7 @@ describe('an NDJSON body that is not over', () => {
   });
 });
 
-test('a record at the limit is taken as a line too', async () => {
+test('a record at the limit is taken as a line too', { tags: 'slow' }, async () => {
   await openListenerWith({ recordBytesMax: 1024 * 1024 });
   const value = 'x'.repeat(1024 * 1024);
   expect((await post('application/x-ndjson', `{"value":"a"}\n${JSON.stringify({ value })}\n`)).status).toBe(200);

@@ -141,7 +141,7 @@ describe('a producer of a stream', () => {
     expect(await valuesIn(at)).toEqual(['a']);
   });
 
-  test('starts at 0 again after each deletion, whoever creates the stream again', async () => {
+  test('starts at 0 again after each deletion, whoever creates the stream again', { tags: 'slow' }, async () => {
     const at = newStream();
     for (const [round, count] of [8, 2, 10, 1, 9, 9].entries()) {
       const values = Array.from({ length: count }, (_, sequence) => `${round}.${sequence}`);

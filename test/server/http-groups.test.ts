@@ -91,7 +91,7 @@ describe('a consumer group', () => {
     await eventually(async () => (await metrics()).includes(ended) || undefined, { what: 'the end of its wait' });
   });
 
-  test('lets a node stop at once while consumers wait', async () => {
+  test('lets a node stop at once while consumers wait', { tags: 'slow' }, async () => {
     const waits = Array.from({ length: 50 }, async (_, at) => {
       const request = `POST /v1/locks/lock-${at}`;
       await call(request, { owner: 'a' });
@@ -129,7 +129,7 @@ const NOTE = 'é'.repeat(2_049);
 
 const hasTools = ['curl', 'jq'].every((tool) => spawnSync(tool, ['--version']).error === undefined);
 
-test.skipIf(!hasTools)('the example in docs/http.md works as it stands', async () => {
+test.skipIf(!hasTools)('the example in docs/http.md works as it stands', { tags: 'slow' }, async () => {
   await call('POST /v1/topics/orders/records', { records: [{ value: 'a' }, { value: 'b' }] });
   const [, section] = readFileSync('docs/http.md', 'utf8').split('## Consumer groups and locks\n');
   const [, script] = /```sh\n(.*?)```/s.exec(section!)!;

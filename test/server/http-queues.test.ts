@@ -37,7 +37,7 @@ beforeEach(async () => {
 afterEach(closeAll);
 
 describe('a worker', () => {
-  test('gets jobs of all partitions, settles them, and gets the next', async () => {
+  test('gets jobs of all partitions, settles them, and gets the next', { tags: 'slow' }, async () => {
     await append(0, 'a0', 'a1');
     await append(2, 'c0');
     const first = await take('w1', { max: 2 });
@@ -67,7 +67,7 @@ describe('a worker', () => {
     expect(answer).toMatchObject({ status: 200, json: { jobs: [], notHeld: [], holdMs: 1_500 } });
   });
 
-  test('waits for the first record, whichever partition it comes to', async () => {
+  test('waits for the first record, whichever partition it comes to', { tags: 'slow' }, async () => {
     for (const partition of [0, 1, 2]) {
       const waiting = take('w1', { waitMs: 10_000 });
       // An answer without a job ends a wait after a third of the hold.
@@ -80,7 +80,7 @@ describe('a worker', () => {
     expect((await take('w1', { waitMs: 100 })).json.jobs).toEqual([]);
   });
 
-  test('gets no more jobs than it wants when all partitions have some at once', async () => {
+  test('gets no more jobs than it wants when all partitions have some at once', { tags: 'slow' }, async () => {
     const waiting = take('w1', { waitMs: 10_000 });
     await new Promise((resolve) => setTimeout(resolve, 50));
     await Promise.all([append(0, 'a'), append(1, 'b'), append(2, 'c')]);
@@ -91,7 +91,7 @@ describe('a worker', () => {
     expect(others.json.jobs.map((job: Job) => job.deliveries)).toEqual([1, 1]);
   });
 
-  test('gets a job again that it does not name, and keeps one that it names', async () => {
+  test('gets a job again that it does not name, and keeps one that it names', { tags: 'slow' }, async () => {
     await append(1, 'a');
     const lost = await take('w1');
     const again = await take('w1');
@@ -109,7 +109,7 @@ describe('a worker', () => {
     expect((await take('w1', { settle: held, max: 0 })).json.notHeld).toEqual(held);
   });
 
-  test('decides how a job ends', async () => {
+  test('decides how a job ends', { tags: 'slow' }, async () => {
     await append(0, 'retry', 'reject', 'return');
     const { jobs } = (await take('w1', { max: 3 })).json;
     const settle = jobs.map((job: Job) => ({ ...placeOf(job), how: job.value, reason: 'as its value says' }));
@@ -119,7 +119,7 @@ describe('a worker', () => {
     expect((await take('w1', { held, waitMs: 450 })).json.jobs).toMatchObject([{ value: 'retry', deliveries: 2 }]);
   });
 
-  test('gets a dead letter again under its first id, and none of another queue', async () => {
+  test('gets a dead letter again under its first id, and none of another queue', { tags: 'slow' }, async () => {
     await call('POST /v1/topics/orders/queues', { queue: 'other' });
     await append(0, 'a');
     const first = await take('w1');
@@ -136,7 +136,7 @@ describe('a worker', () => {
     expect(partitions[0]).toMatchObject({ held: 0, lag: 0 });
   });
 
-  test('that hangs up while it waits leaves later records to others', async () => {
+  test('that hangs up while it waits leaves later records to others', { tags: 'slow' }, async () => {
     const client = new AbortController();
     const waiting = take('w1', { waitMs: 10_000 }, client.signal).catch((error) => error.name);
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -157,7 +157,7 @@ async function waitForJob(worker: string): Promise<{ readonly jobs: readonly Job
 
 const hasTools = ['curl', 'jq'].every((tool) => spawnSync(tool, ['--version']).error === undefined);
 
-test.skipIf(!hasTools)('the example in docs/http.md works as it stands', async () => {
+test.skipIf(!hasTools)('the example in docs/http.md works as it stands', { tags: 'slow' }, async () => {
   const [, section] = readFileSync('docs/http.md', 'utf8').split('## Work queues\n');
   const [, script] = /```sh\n(.*?)```/s.exec(section!)!;
   const own = script!.replaceAll('localhost:4437', new URL(node.httpUrl!).host);

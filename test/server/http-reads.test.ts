@@ -120,7 +120,7 @@ describe('reading', () => {
     expect((await waiting).json.records[0].value).toBe('late');
   });
 
-  test('a client that hangs up while it waits is forgotten', async () => {
+  test('a client that hangs up while it waits is forgotten', { tags: 'slow' }, async () => {
     const gone = new AbortController();
     let isAborted = false;
     listener.broker.read = ({ signal }) => {

@@ -224,7 +224,7 @@ test('what cannot be read as records is an event, and what follows comes', async
   ]);
 });
 
-test('many small records of one batch come in parts, whole and in order', async () => {
+test('many small records of one batch come in parts, whole and in order', { tags: 'slow' }, async () => {
   const count = 3_000;
   await append(Array.from({ length: count }, (_, at) => ({ key: 's', value: `${at}` })));
   const expected = Array.from({ length: count }, (_, at) => `${at}`);
@@ -236,7 +236,7 @@ test('many small records of one batch come in parts, whole and in order', async 
   }
 });
 
-test('a client that does not read costs one buffer, and gets everything once it reads', async () => {
+test('a client that does not read costs one buffer, and gets everything once it reads', { tags: 'slow' }, async () => {
   const value = 'x'.repeat(1_000_000);
   const count = 40;
   for (let at = 0; at < count; at++) await append([{ value: `${at}${value}` }]);

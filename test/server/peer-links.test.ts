@@ -32,7 +32,9 @@ describe('two nodes', () => {
     expect(texts).toEqual(Array.from({ length: 100 }, (_, i) => `${i}:a${i}!`));
   });
 
-  test('find each other when the one that dials has an address at which the other one is no more', async () => {
+  test('find each other when the one that dials has an address at which the other one is no more', {
+    tags: 'slow',
+  }, async () => {
     const first = await node('n1', { n2: '127.0.0.1:1' });
     const second = await node('n2', { n1: `127.0.0.1:${first.links.port}` });
     for (const { links, handler } of [first, second]) links.attach(handler);
@@ -41,7 +43,7 @@ describe('two nodes', () => {
     await until('it arrived', () => second.handler.messages.length === 1);
   });
 
-  test('report where they listen, which the other one may not know', async () => {
+  test('report where they listen, which the other one may not know', { tags: 'slow' }, async () => {
     const first = await node('n1', { n2: '127.0.0.1:1' });
     const second = await node('n2', { n1: `127.0.0.1:${first.links.port}` });
     second.handler.peerAddress = `127.0.0.1:${second.links.port}`;
@@ -156,7 +158,9 @@ describe('questions', () => {
     expect(Buffer.from(await first.links.call('n2', 'status', [], { timeoutMs: 5_000 })).toString()).toBe('fresh');
   });
 
-  test('thousands may wait, as readers at their tails do, and no kind keeps another one out', async () => {
+  test('thousands may wait, as readers at their tails do, and no kind keeps another one out', {
+    tags: 'slow',
+  }, async () => {
     const [first, second] = await pair();
     const release: (() => void)[] = [];
     second.handler.answer = (method) =>

@@ -257,7 +257,8 @@ describe.each(Object.entries(OPERATIONS) as [OperationName, OperationRow][])('%s
     expectAnswer(permission, user, await overHttp(name, user), named);
     expectAnswer(permission, user, await request(user, body), named);
   });
-  test.runIf(fields.stream !== undefined)('of a stream of others', async () => {
+  if (fields.stream === undefined) return;
+  test('of a stream of others', async () => {
     const of = { ...fieldsOf(name), stream: 'others~1' };
     expect(await request('own', { kind: 'operation', name, fields: of, isLegacy: false })).toBe('FORBIDDEN');
   });

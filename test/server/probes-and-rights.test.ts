@@ -30,7 +30,9 @@ async function get(path: string, headers: Record<string, string> = {}): Promise<
   return [response.status, await response.text()];
 }
 
-test('the probes answer every client, and give reasons to those with the right `monitor`', async () => {
+test('the probes answer every client, and give reasons to those with the right `monitor`', {
+  tags: 'slow',
+}, async () => {
   const [shop, prometheus] = [await addUser('shop', { append: ['*'] }), await addUser('prometheus', { monitor: true })];
   for (const headers of [STRANGER, { authorization: shop }, { authorization: 'Bearer wrong' }]) {
     for (const path of ['/livez', '/readyz', '/startupz', '/readyz/catalog', '/readyz?verbose']) {

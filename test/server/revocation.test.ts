@@ -63,13 +63,13 @@ describe('a live subscription', MEASURED, () => {
     expect(client.of('error')[0]?.failure.code).toBe('UNAUTHENTICATED');
   });
 
-  test('ends with its connection when the token expires', async () => {
+  test('ends with its connection when the token expires', { tags: 'slow' }, async () => {
     const client = await connected(await addUser(rights, 700));
     await reading(client);
     expect(await client.closed()).toBe(CLOSE_CODES.unauthenticated);
   });
 
-  test('ends alone when only the right to read is taken', async () => {
+  test('ends alone when only the right to read is taken', { tags: 'slow' }, async () => {
     const client = await connected(await addUser(rights));
     await reading(client);
     await expectEnd(() => node.broker!.run('setUser', { user: 'shop', append: ['orders'] }), client.got('end'));
@@ -82,7 +82,7 @@ describe('a live subscription', MEASURED, () => {
     expect(valuesOf(client, 1)).toEqual(['a']);
   });
 
-  test('ends over HTTP too', async () => {
+  test('ends over HTTP too', { tags: 'slow' }, async () => {
     const headers = { authorization: `Bearer ${await addUser(rights)}`, accept: 'text/event-stream' };
     const response = await fetch(`${node.httpUrl}/v1/topics/orders/records`, { headers });
     await expectEnd(

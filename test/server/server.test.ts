@@ -81,7 +81,9 @@ describe('one node', () => {
     );
   });
 
-  test('what was appended is there after a restart; meanwhile the directory belongs to one', async () => {
+  test('what was appended is there after a restart; meanwhile the directory belongs to one', {
+    tags: 'slow',
+  }, async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-server-'));
     closers.push(() => rm(dataDir, { recursive: true, force: true }));
     const onDisk = { dataDir, storage: 'disk' as const };
@@ -141,7 +143,7 @@ describe('three nodes', () => {
     }
   });
 
-  test('a node that drains is not ready, leads nothing, and the others go on', async () => {
+  test('a node that drains is not ready, leads nothing, and the others go on', { tags: 'slow' }, async () => {
     const nodes = await threeNodes();
     const [first, ...others] = nodes as [NodeServer, ...NodeServer[]];
     await call(first, 'POST', '/v1/topics', { name: 't', partitions: 3 });

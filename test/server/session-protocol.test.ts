@@ -55,7 +55,7 @@ describe('what breaks the protocol closes the connection, with the reason', () =
     expect(await client.closed()).toBe(CLOSE_CODES.tooLarge);
   });
 
-  test('random bytes and cut messages never do more than close it', async () => {
+  test('random bytes and cut messages never do more than close it', { tags: 'slow' }, async () => {
     const { listener } = await room();
     const whole = Buffer.concat(encodeFrame(0, append(1), [batchOf('a')]));
     const anything = fc.oneof(

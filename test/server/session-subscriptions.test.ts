@@ -114,7 +114,7 @@ describe('subscriptions', () => {
     await until('no reader is left', () => listener.broker.openReaders === 0);
   });
 
-  test('to single streams have a limit of their own', async () => {
+  test('to single streams have a limit of their own', { tags: 'slow' }, async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     const max = STREAM_READERS_PER_CONNECTION_MAX;
@@ -225,7 +225,7 @@ describe('subscriptions', () => {
     expect(valuesOf(client, 99)).toEqual(['a', 'b', 'c']);
   });
 
-  test('a consumer that does not read is not read for, and closed at last', async () => {
+  test('a consumer that does not read is not read for, and closed at last', { tags: 'slow' }, async () => {
     const { listener, world } = await room({ sendBytesMax: 256 * 1024 });
     const producer = await welcomed(listener);
     for (let i = 0; i < 64; i++) producer.send(append(i + 1), 0, [batchOf('x'.repeat(500_000))]);

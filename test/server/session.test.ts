@@ -190,7 +190,7 @@ describe('requests', () => {
     expect(listener.broker.calls).toHaveLength(16);
   });
 
-  test('that wait for locks keep no other request out, and have a limit of their own', async () => {
+  test('that wait for locks keep no other request out, and have a limit of their own', { tags: 'slow' }, async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     Object.assign(listener.broker, { acquireLock: () => new Promise(() => undefined) });

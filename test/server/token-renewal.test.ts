@@ -39,7 +39,7 @@ async function renew(client: Client, requestId: number, token: string): Promise<
   return client.of('response').find((response) => response.requestId === requestId)!.body;
 }
 
-test('a connection lives as long as its last token, and its subscription has no gap', async () => {
+test('a connection lives as long as its last token, and its subscription has no gap', { tags: 'slow' }, async () => {
   const client = await connected(tokenFor('u42', 1_500));
   expect((await client.got('welcome')).tokenMs).toBeGreaterThan(500);
   client.send(subscribe(), 1);

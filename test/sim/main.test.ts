@@ -1,4 +1,5 @@
 /** A run of the simulator does not change the checkout, except to record the run. */
+// @module-tag slow
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,6 +15,7 @@ const sim = (...words: string[]): string =>
   execFileSync(process.execPath, [join(checkout, 'dist/sim.js'), '--seeds', '1', '--chaos-ms', '10', ...words], {
     cwd: checkout,
     encoding: 'utf8',
+    stdio: 'pipe',
   });
 
 beforeAll(async () => {

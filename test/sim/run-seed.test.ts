@@ -7,12 +7,12 @@ import { shrink } from './shrink.ts';
 const CALM = { seed: 3, chaosMs: 200, without: [...new Plan({ seed: 3 }).kinds] };
 
 describe('a run', () => {
-  test('without faults has no crash and no unknown result', async () => {
+  test('without faults has no crash and no unknown result', { tags: 'slow' }, async () => {
     const outcome = await runSeed(CALM);
     expect(outcome).toMatchObject({ kind: 'ok', report: { unknown: 0, effects: { 'power cuts': 0, kills: 0 } } });
   });
 
-  test('without one kind of fault keeps the times of the others', async () => {
+  test('without one kind of fault keeps the times of the others', { tags: 'slow' }, async () => {
     // The seeds with both kinds change when a kind is added.
     let seed = 1;
     while (!['clock-jump', 'power'].every((kind) => new Plan({ seed }).kinds.includes(kind))) seed += 1;

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { amount, firstSeed } from '../support/amount.ts';
 import { testSeeds } from './seeds.ts';
 

@@ -2,6 +2,7 @@
  * Every state that a power failure can leave, at every disk call of random workloads. Each is recovered, and compared
  * with what was promised until then. If one failure can leave more than STATES_MAX states, a random choice is tried.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { isStorageError, type LogEntry } from '../../storage/index.ts';
 import { amount, firstSeed } from '../support/amount.ts';

@@ -2,6 +2,7 @@
  * Power failures at every disk call of a workload that appends, rolls, truncates, trims, snapshots, installs and votes;
  * then again during that recovery. The result is compared with everything that was acknowledged before.
  */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { amount, STRIDE } from '../support/amount.ts';
 import { type Call, ModelDisk } from '../support/model-disk.ts';

@@ -16,7 +16,7 @@ async function thirty(disk: ModelDisk): Promise<Opened> {
   return opened;
 }
 
-test('a lookup by time during a cut succeeds, and reports no damage where files end', async () => {
+test('a lookup by time during a cut succeeds, and reports no damage where files end', { tags: 'slow' }, async () => {
   for (let delay = 0; delay < 80; delay++) {
     const { log } = await thirty(new ModelDisk());
     log.truncateSuffix(12);
@@ -53,7 +53,7 @@ test('damage found behind a cut that waits for disk space is removed by the cut'
   expect((await readAll(log)).length).toBe(18);
 });
 
-test('damage found in a segment during its cut is removed by the cut', async () => {
+test('damage found in a segment during its cut is removed by the cut', { tags: 'slow' }, async () => {
   for (let delay = 0; delay < 60; delay++) {
     const disk = new ModelDisk();
     const { log } = await thirty(disk);

@@ -1,5 +1,6 @@
 /** Bytes of an open log are damaged, which it does not know when it is cut. A cut that failed to find its position
  *  would end the process, and with it all other logs. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import type { Log, LogEntry } from '../../storage/index.ts';
 import { isStorageError } from '../../storage/index.ts';

@@ -110,7 +110,10 @@ async function assertHeals(opened: Opened, disk: ModelDisk, story: string): Prom
 }
 
 describe('a flipped bit', () => {
-  test('anywhere is refused, harmless, or repairable damage; never other data', { timeout: TIMEOUT_MS }, async () => {
+  test('anywhere is refused, harmless, or repairable damage; never other data', {
+    tags: 'slow',
+    timeout: TIMEOUT_MS,
+  }, async () => {
     const outcomes = { refused: 0, harmless: 0, healed: 0 };
     for (const path of files) {
       for (const at of spots(path)) {
@@ -138,7 +141,7 @@ describe('a flipped bit', () => {
 });
 
 describe('a cut file', () => {
-  test('at any length loses only a torn end, or is reported', { timeout: TIMEOUT_MS }, async () => {
+  test('at any length loses only a torn end, or is reported', { tags: 'slow', timeout: TIMEOUT_MS }, async () => {
     const active = `${LOG_PATH}/0000000000000003.segment`;
     for (const path of files) {
       for (const at of spots(path)) {
@@ -165,7 +168,7 @@ describe('a cut file', () => {
 });
 
 describe('blocks out of place', () => {
-  test('of zeros, or copied from elsewhere in the file, are detected', async () => {
+  test('of zeros, or copied from elsewhere in the file, are detected', { tags: 'slow' }, async () => {
     for (const path of files.filter((file) => file.endsWith('.segment'))) {
       const size = pristine.peek(path).length;
       for (let at = 4096; at < size; at += 128) {
@@ -188,7 +191,7 @@ describe('blocks out of place', () => {
     }
   });
 
-  test('garbage behind the end is a torn end: cut durably, and overwritten', async () => {
+  test('garbage behind the end is a torn end: cut durably, and overwritten', { tags: 'slow' }, async () => {
     for (const garbage of [bytesOf('garbage', 700), new Uint8Array(700).fill(0xff), new Uint8Array(700)]) {
       const disk = pristine.afterCrash(0);
       disk.damage(`${LOG_PATH}/0000000000000003.segment`, (bytes) => new Uint8Array([...bytes, ...garbage]));
@@ -204,7 +207,7 @@ describe('blocks out of place', () => {
 });
 
 /** Raft cuts a damaged entry when another one was committed in its place. */
-test('a damaged entry above the commit hint can be cut, whichever bytes are wrong', async () => {
+test('a damaged entry above the commit hint can be cut, whichever bytes are wrong', { tags: 'slow' }, async () => {
   const uncommitted = new ModelDisk();
   const { directory, log } = await openLog(uncommitted, { segmentBytes: SEGMENT_BYTES });
   for (const count of [3, 2, 1]) {
@@ -244,6 +247,7 @@ test('a damaged entry above the commit hint can be cut, whichever bytes are wron
 // entry.
 test.each([1, 4])(
   'after a repair the log can be cut anywhere above commit %i, also at entries that were hidden',
+  { tags: 'slow' },
   async (commit) => {
     const written = new ModelDisk();
     const { directory, log } = await openLog(written, { segmentBytes: SEGMENT_BYTES });
@@ -277,7 +281,9 @@ test.each([1, 4])(
   },
 );
 
-test('a sealed segment can be cut behind every entry that was read, whatever was damaged at open', async () => {
+test('a sealed segment can be cut behind every entry that was read, whatever was damaged at open', {
+  tags: 'slow',
+}, async () => {
   const written = new ModelDisk();
   const { directory, log } = await openLog(written, { segmentBytes: SEGMENT_BYTES });
   for (const count of [3, 3]) {

@@ -154,7 +154,7 @@ describe('logs', () => {
     await (await openLog(disk)).directory.close();
   });
 
-  test('creation and removal, with a crash at any call, leave a complete log or none', async () => {
+  test('creation and removal, with a crash at any call, leave a complete log or none', { tags: 'slow' }, async () => {
     for (const isRemoval of [false, true]) {
       for (let n = 1; ; n++) {
         const prepared = new ModelDisk();

@@ -50,7 +50,9 @@ describe('a full disk', () => {
     expect((await openLog(disk.afterCrash(1))).log.lastIndex).toBe(4);
   });
 
-  test('is never fatal, whichever call fails, and all accepted entries are stored in the end', async () => {
+  test('is never fatal, whichever call fails, and all accepted entries are stored in the end', {
+    tags: 'slow',
+  }, async () => {
     for (let nth = 1; nth <= 40; nth++) {
       let seen = 0;
       let isArmed = false;

@@ -48,7 +48,7 @@ describe('group commit', () => {
     expect(flushed.map((at) => at.index)).toEqual([1, 3, 5, 7]);
   });
 
-  test('a thousand large payloads exceed one vectored write, and are all stored', async () => {
+  test('a thousand large payloads exceed one vectored write, and are all stored', { tags: 'slow' }, async () => {
     const disk = new ModelDisk();
     const { log, flushed } = await openLog(disk, { flushBytesMax: 64 * 1024 * 1024, segmentBytes: 64 * 1024 * 1024 });
     const entries = nextEntries(

@@ -33,7 +33,7 @@ async function made(): Promise<ModelDisk> {
 }
 
 describe('an incoming snapshot', () => {
-  test('arrives complete and unchanged, wherever its node was killed or lost power', async () => {
+  test('arrives complete and unchanged, wherever its node was killed or lost power', { tags: 'slow' }, async () => {
     const calls = await (async () => {
       const disk = await made();
       const before = disk.calls;

@@ -57,7 +57,7 @@ async function killedHolder(file: string): Promise<string> {
 }
 
 describe('a lock', MEASURED, () => {
-  test('of a killed process is taken at once: its socket proves that it is dead', async () => {
+  test('of a killed process is taken at once: its socket proves that it is dead', { tags: 'slow' }, async () => {
     const path = temporaryPath();
     await killedHolder(join(path, 'lock'));
     const since = performance.now();
@@ -68,7 +68,9 @@ describe('a lock', MEASURED, () => {
     expect(readdirSync(path)).toEqual([]);
   });
 
-  test('without proof that its holder is dead is taken after a wait in which a living one would end', async () => {
+  test('without proof that its holder is dead is taken after a wait in which a living one would end', {
+    tags: 'slow',
+  }, async () => {
     const sample = join(temporaryPath(), 'lock');
     const stamp = await killedHolder(sample);
     const [pid, boot, start] = stamp.trim().split(' ');
@@ -86,7 +88,7 @@ describe('a lock', MEASURED, () => {
     await Promise.all(taking);
   });
 
-  test('that is stale goes to one of many processes', async () => {
+  test('that is stale goes to one of many processes', { tags: 'slow' }, async () => {
     const [path, kept] = [temporaryPath(), temporaryPath()];
     await killedHolder(join(kept, 'lock'));
     for (let round = 0; round < 10; round++) {
@@ -102,7 +104,9 @@ describe('a lock', MEASURED, () => {
     }
   });
 
-  test('reports to its holder when its stamp, or the whole directory, was deleted or taken', async () => {
+  test('reports to its holder when its stamp, or the whole directory, was deleted or taken', {
+    tags: 'slow',
+  }, async () => {
     const damage: Record<string, (file: string) => void> = {
       'lock of a running process was deleted': (file) => rmSync(file),
       'with the whole data directory': (file) => rmSync(join(file, '..'), { recursive: true }),
@@ -138,7 +142,9 @@ describe('a lock', MEASURED, () => {
     expect(readdirSync(path)).toEqual([]);
   });
 
-  test('is taken on a full disk by its socket alone; the stamp follows when there is space', async () => {
+  test('is taken on a full disk by its socket alone; the stamp follows when there is space', {
+    tags: 'slow',
+  }, async () => {
     const path = temporaryPath();
     const file = join(path, 'lock');
     const { open } = fs.promises;

@@ -94,7 +94,7 @@ describe('reading', () => {
     expect(await log.read(2, 1_000_000)).toHaveLength(2);
   });
 
-  test('returns some thousands of small entries at once, however many would fit', async () => {
+  test('returns some thousands of small entries at once, however many would fit', { tags: 'slow' }, async () => {
     const { log } = await openLog(new MemoryDisk(), { segmentBytes: 1 << 22 });
     log.append(nextEntries(log, new Array(10_000).fill({ payloadBytes: 1 })));
     await log.flush();
@@ -151,7 +151,9 @@ describe('reading', () => {
 });
 
 describe('reading while files are removed', () => {
-  test('during a trim or an install returns entries or TRIMMED, never an error of the disk', async () => {
+  test('during a trim or an install returns entries or TRIMMED, never an error of the disk', {
+    tags: 'slow',
+  }, async () => {
     for (const kind of ['trim', 'install'] as const) {
       for (let delay = 0; delay < 60; delay++) {
         const { log } = await logOf(Array.from({ length: 30 }, (_, i) => ({ payloadBytes: 1500, seed: i })));
@@ -257,7 +259,9 @@ describe('appending', () => {
 });
 
 describe('cutting the suffix', () => {
-  test('at every index of a log of several segments leaves exactly the entries before it, durably', async () => {
+  test('at every index of a log of several segments leaves exactly the entries before it, durably', {
+    tags: 'slow',
+  }, async () => {
     const specs = Array.from({ length: 40 }, (_, i) => ({ payloadBytes: 1000, seed: i, term: 1 + Math.floor(i / 9) }));
     for (let from = 1; from <= 40; from++) {
       const disk = new MemoryDisk();

@@ -1,4 +1,5 @@
 /** Lost frame headers in a large part of a segment: they are restored, with small reads. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { DataDirectory, type File, type LogEvent, type OpenMode, type StorageError } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';

@@ -145,7 +145,7 @@ describe('a log of small frames', () => {
     }
   }
 
-  test('uses preallocated blocks: fifteen fills for two thousand frames', async () => {
+  test('uses preallocated blocks: fifteen fills for two thousand frames', { tags: 'slow' }, async () => {
     const disk = new ModelDisk();
     const opened = await openLog(disk, { segmentBytes: 64 * MIB });
     const before = { write: disk.count('write'), flush: disk.count('writeDurable') };
@@ -210,7 +210,7 @@ describe('a log of small frames', () => {
     }
   });
 
-  test('has blocks ahead of its data on a real disk', async () => {
+  test('has blocks ahead of its data on a real disk', { tags: 'slow' }, async () => {
     const path = await mkdtemp(join(tmpdir(), 'logdrive-room-'));
     try {
       const opened = await openLog(new NodeDisk(), { path, segmentBytes: 64 * MIB });

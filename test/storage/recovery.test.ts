@@ -113,7 +113,7 @@ describe('recovery', () => {
     expect((await openLog(disk.afterKill())).log.hardState).toEqual({ term: 5, votedFor: undefined });
   });
 
-  test('reads only the headers of sealed segments, and one snapshot', async () => {
+  test('reads only the headers of sealed segments, and one snapshot', { tags: 'slow' }, async () => {
     const disk = new ModelDisk();
     const { log, directory } = await openLog(disk, { segmentBytes: 64 * 1024 });
     for (let i = 0; i < 30; i++) {

@@ -375,7 +375,7 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
     await directory.close();
   });
 
-  test('replaces the old one when there is space, at once or later', async () => {
+  test('replaces the old one when there is space, at once or later', { tags: 'slow' }, async () => {
     const damaged = new ModelDisk();
     const whole = await damagedActive(damaged, 6);
     const outcomes = new Set<string>();
@@ -404,7 +404,7 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
     expect([...outcomes].sort()).toEqual(['done', 'waits']);
   });
 
-  test('is the old or the new one after a crash at any disk call', async () => {
+  test('is the old or the new one after a crash at any disk call', { tags: 'slow' }, async () => {
     let stops = 0;
     const damaged = new ModelDisk();
     const whole = await damagedActive(damaged, 3);
@@ -435,7 +435,10 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
 });
 
 describe('a crash at any disk call of a rewrite', () => {
-  test('keeps every entry, whole or compacted, and only compacted once the rewrite is done', async () => {
+  test('keeps every entry, whole or compacted, and only compacted once the rewrite is done', {
+    tags: 'slow',
+    timeout: 120_000,
+  }, async () => {
     let stops = 0;
     for (let n = 1; ; n += STRIDE) {
       const known: LogEntry[] = [];
@@ -488,5 +491,5 @@ describe('a crash at any disk call of a rewrite', () => {
       }
     }
     expect(stops).toBeGreaterThan(300 / STRIDE);
-  }, 120_000);
+  });
 });

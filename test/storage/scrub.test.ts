@@ -50,7 +50,7 @@ describe('a scrub', () => {
     }
   });
 
-  test('restores a damaged header and a damaged footer, and reports it', async () => {
+  test('restores a damaged header and a damaged footer, and reports it', { tags: 'slow' }, async () => {
     const path = mkdtempSync(join(tmpdir(), 'logdrive-scrub-'));
     try {
       const events: LogEvent[] = [];

@@ -134,7 +134,9 @@ describe('a marked replica', () => {
   });
 });
 
-test('never has an empty log without a marker, after a crash at any call of a loss or a rejoining', async () => {
+test('never has an empty log without a marker, after a crash at any call of a loss or a rejoining', {
+  tags: 'slow',
+}, async () => {
   let stops = 0;
   for (let n = 1; ; n += 1) {
     const prepared = new ModelDisk();
@@ -216,6 +218,7 @@ describe('a power failure after a kill', () => {
   // them.
   test.each(works)(
     'during $name loses nothing on which the next process has based its work',
+    { tags: 'slow' },
     async ({ group, isMarked, work }) => {
       for (let n = 1, isDone = false; !isDone; n += 1) {
         const killed = await killedAt(n, await usedDisk(isMarked), work);
@@ -235,7 +238,9 @@ describe('a power failure after a kill', () => {
     },
   );
 
-  test('during the removal of a log leaves all of it or nothing, at any call of the next start', async () => {
+  test('during the removal of a log leaves all of it or nothing, at any call of the next start', {
+    tags: 'slow',
+  }, async () => {
     for (let n = 1, isDone = false; !isDone; n += 1) {
       for (let m = 1, hasStarted = false; !hasStarted; m += 1) {
         const killed = await killedAt(n, await usedDisk(false), (directory) => directory.removeLog(1));

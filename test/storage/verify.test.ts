@@ -105,7 +105,10 @@ describe('verify', () => {
     expect(await verifyStart(pristine, PATH, 1)).toMatchObject({ start: 'opens', unmended: [] });
   });
 
-  test('a flipped bit in any meaningful byte is found, and the result of a start is predicted', async () => {
+  test('a flipped bit in any meaningful byte is found, and the result of a start is predicted', {
+    tags: 'slow',
+    timeout: 120_000,
+  }, async () => {
     const outcomes = { found: 0, padding: 0, refused: 0 };
     for (const path of files) {
       for (const at of spots(path)) {
@@ -124,9 +127,12 @@ describe('verify', () => {
     }
     expect(outcomes.found).toBeGreaterThan(1_000 / STRIDE);
     expect(outcomes.padding).toBeGreaterThan(20 / STRIDE);
-  }, 120_000);
+  });
 
-  test('a file cut at any length is found, or is shorter by padding or by a torn end', async () => {
+  test('a file cut at any length is found, or is shorter by padding or by a torn end', {
+    tags: 'slow',
+    timeout: 120_000,
+  }, async () => {
     for (const path of files) {
       for (const at of spots(path).filter((spot) => spot % 3 === 0)) {
         const disk = await changed(path, (bytes) => bytes.slice(0, at));
@@ -143,7 +149,7 @@ describe('verify', () => {
         if (at % 2 === 0) expect(await startOf(disk), `${path} cut at ${at}`).toBe(foretold);
       }
     }
-  }, 120_000);
+  });
 
   test('reports file, byte, indexes and remedy', async () => {
     const flip = (at: number) => (bytes: Uint8Array) => bytes.map((byte, i) => (i === at ? byte ^ 8 : byte));

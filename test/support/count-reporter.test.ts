@@ -1,4 +1,5 @@
 /** Runs vitest on a few generated files and checks the last line and the exit code. */
+// @module-tag slow
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

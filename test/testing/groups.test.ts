@@ -1,4 +1,5 @@
 /** Consumer groups and locks in tests of applications, and on an embedded broker. */
+// @module-tag slow
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

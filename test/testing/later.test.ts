@@ -23,7 +23,7 @@ async function valuesOf(client: Client, topic = 'orders'): Promise<readonly stri
 }
 
 describe('records for later', () => {
-  test('come with key, headers and time, alone and as a batch', async () => {
+  test('come with key, headers and time, alone and as a batch', { tags: 'slow' }, async () => {
     const { broker, client } = await started();
     const orders = client.topic('orders', utf8);
     const later = await orders.appendLater(
@@ -59,7 +59,9 @@ describe('records for later', () => {
     expect(await valuesOf(client)).toEqual([]);
   });
 
-  test('are jobs of a queue when they are due, and records of a stream unless it is closed', async () => {
+  test('are jobs of a queue when they are due, and records of a stream unless it is closed', {
+    tags: 'slow',
+  }, async () => {
     const { broker, client } = await started();
     await client.admin.createTopic({ name: 'chats', streams: true });
     await client.admin.ensureQueue({ topic: 'orders', name: 'mails' });
@@ -88,7 +90,7 @@ describe('records for later', () => {
     expect([await valuesOf(client), (await orders.tail()).offset]).toEqual([['b'], 2]);
   });
 
-  test('wait for days, while the log forgets what was sent', async () => {
+  test('wait for days, while the log forgets what was sent', { tags: 'slow' }, async () => {
     const { broker, client } = await started();
     const orders = client.topic('orders', utf8);
     const [kept, early, late] = [
@@ -216,7 +218,7 @@ describe('a schedule', () => {
     expect([attempts, (await last()).runs, (await last()).failure]).toEqual([2, 1, undefined]);
   });
 
-  test("runs a handler that fails for long until it succeeds, also with missed: 'none'", async () => {
+  test("runs a handler that fails for long until it succeeds, also with missed: 'none'", { tags: 'slow' }, async () => {
     const { broker, client } = await started();
     let isDown = true;
     const runs: number[] = [];

@@ -52,7 +52,7 @@ test('records of several topics come when they are committed, and never after a 
   expect(await client.admin.listPrepared({ outbox: 'checkout' })).toEqual([]);
 });
 
-test('another process is asked about those of a dead one, until it can say', async () => {
+test('another process is asked about those of a dead one, until it can say', { tags: 'slow' }, async () => {
   const { broker, client } = await started();
   const dead = broker.client();
   const checkAfterMs = 3_600_000;
@@ -95,7 +95,7 @@ test('a check that hangs does not hold up the others', async () => {
   expect(await valuesOf(client, 'orders')).toEqual(['b']);
 });
 
-test('time can be advanced while a check hangs', async () => {
+test('time can be advanced while a check hangs', { tags: 'slow' }, async () => {
   const { broker, client } = await started();
   let checks = 0;
   const check = (): Promise<never> => {
@@ -110,7 +110,7 @@ test('time can be advanced while a check hangs', async () => {
   expect(await valuesOf(client, 'orders')).toEqual(['later']);
 });
 
-test('what is wrong is refused before anything is prepared', async () => {
+test('what is wrong is refused before anything is prepared', { tags: 'slow' }, async () => {
   const { client } = await started();
   const check = () => 'commit' as const;
   expect(() => client.outbox('a b', { check })).toThrow('outbox name');
@@ -131,7 +131,9 @@ test('what is wrong is refused before anything is prepared', async () => {
   expect(await client.admin.listPrepared()).toEqual([]);
 });
 
-test('a check that hangs is reported and called again, and does not keep stop() waiting', async () => {
+test('a check that hangs is reported and called again, and does not keep stop() waiting', {
+  tags: 'slow',
+}, async () => {
   const { broker, client } = await started();
   const events: ClientEvent[] = [];
   void (async () => {
@@ -149,7 +151,7 @@ test('a check that hangs is reported and called again, and does not keep stop() 
   await outbox.stop();
 });
 
-test('the list of prepared records fails while their partition has no leader', async () => {
+test('the list of prepared records fails while their partition has no leader', { tags: 'slow' }, async () => {
   broker = await testBroker({ nodes: 3 });
   const client = broker.client();
   await client.admin.createTopic({ name: 'orders' });
@@ -191,7 +193,9 @@ test('commit() says when records were dropped, or their ref was committed before
   expect(await valuesOf(client, 'orders')).toEqual(['a']);
 });
 
-test('commit() resolves as pending when a topic has no leader, and holds up no other transaction', async () => {
+test('commit() resolves as pending when a topic has no leader, and holds up no other transaction', {
+  tags: 'slow',
+}, async () => {
   broker = await testBroker({ nodes: 3 });
   const client = broker.client();
   await client.admin.createTopic({ name: 'orders' });

@@ -1,4 +1,5 @@
 /** An hour in a shop: a handler with a typing error, a partner that is down, a deployment, and people who clean up. */
+// @module-tag slow
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';

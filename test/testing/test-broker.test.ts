@@ -91,7 +91,7 @@ describe('testBroker()', () => {
     expect(await valuesIn(broker, 't')).toEqual(['v']);
   });
 
-  test('advances time while a client is busy', async () => {
+  test('advances time while a client is busy', { tags: 'slow' }, async () => {
     await using broker = await testBroker();
     const client = broker.client();
     await client.admin.createTopic({ name: 't' });

@@ -53,7 +53,7 @@ test('nothing is audited before the first user, and then every change is, once',
   expect(Date.parse(String(events[0]!.time))).toBeGreaterThan(0);
 });
 
-test('denials and failed logins are reported at once, and then counted', async () => {
+test('denials and failed logins are reported at once, and then counted', { tags: 'slow' }, async () => {
   const cluster = await started(['n1']);
   const broker = cluster.broker('n1');
   await cluster.wait(broker.run('setUser', { user: 'shop', read: ['orders'] }));

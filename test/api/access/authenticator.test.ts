@@ -60,7 +60,7 @@ describe('a token', () => {
     await login(cluster, token);
   });
 
-  test('ends with its expiry, by the clock that a majority of the nodes has', async () => {
+  test('ends with its expiry, by the clock that a majority of the nodes has', { tags: 'slow' }, async () => {
     const cluster = await started(['n1', 'n2', 'n3']);
     const token = await addUser(cluster, 'shop', {}, 60_000);
     const caller = await login(cluster, token);

@@ -2,6 +2,7 @@
  * Users come, go, and gain and lose rights while they call nodes that learn of it at different times. An operation is
  * allowed exactly when the catalog that the node has applied allows it.
  */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { isCovered, LogError, type Rights } from '../../../src/protocol/index.ts';

@@ -44,7 +44,7 @@ test('a session has the rights of its user on every node, for 12 hours', async (
   expect((await login(token)).caller.name).toBe('shop');
 });
 
-test('the list of users says when a token was last used, whichever node received it', async () => {
+test('the list of users says when a token was last used, whichever node received it', { tags: 'slow' }, async () => {
   const lastUse = async (): Promise<number> => {
     const { users } = await cluster.wait(cluster.broker('n1').run('listUsers', { uses: true }));
     return users.find(({ name }) => name === 'shop')!.tokens[0]!.usedAtMs!;

@@ -101,7 +101,7 @@ test('the format does not change', async () => {
   expect(check.progressOf(0, 0)).toMatchObject({ firstOffset: 4, nextOffset: 8, gapEnd: 0 });
 });
 
-test('more positions than a block can hold are refused before a file is created', async () => {
+test('more positions than a block can hold are refused before a file is created', { tags: 'slow' }, async () => {
   const positions = Array.from({ length: 17 }, (_, partition) => ({
     partition,
     next: 0,
@@ -114,7 +114,7 @@ test('more positions than a block can hold are refused before a file is created'
 });
 
 describe('a damaged backup', () => {
-  test('is rejected with file and position, whichever bit was flipped', async () => {
+  test('is rejected with file and position, whichever bit was flipped', { tags: 'slow' }, async () => {
     const valid = readFileSync(await written(WHOLE));
     const path = newPath();
     for (let at = 0; at < valid.length; at++) {
@@ -125,7 +125,7 @@ describe('a damaged backup', () => {
     }
   });
 
-  test('is rejected when it was truncated at any byte', async () => {
+  test('is rejected when it was truncated at any byte', { tags: 'slow' }, async () => {
     const path = await written(WHOLE);
     const valid = readFileSync(path);
     for (let end = 0; end < valid.length; end++) {

@@ -33,7 +33,9 @@ const consume = async (topic: string, ...words: readonly string[]): Promise<stri
   (await logdriveOk(['consume', topic, ...server, '-e', '-o', 'earliest', ...words])).stdout.toString('latin1');
 
 describe('produce', () => {
-  test('appends each line unchanged: empty ones, any bytes, a last one without a line break', async () => {
+  test('appends each line unchanged: empty ones, any bytes, a last one without a line break', {
+    tags: 'slow',
+  }, async () => {
     const topic = newTopic();
     const input = Buffer.from('one\n\n\r\n\0\xff\xc3\n\u0085 two \ntail', 'latin1');
     await produce(topic, input);
@@ -109,7 +111,7 @@ describe('produce', () => {
     expect(await consume(topic)).toBe('a\nb\n');
   });
 
-  test('accepts more than its buffers hold', async () => {
+  test('accepts more than its buffers hold', { tags: 'slow' }, async () => {
     const topic = newTopic();
     const lines = Array.from({ length: 100_000 }, (_, at) => `${at} ${'x'.repeat(180)}\n`).join('');
     const { stdout } = await produce(topic, lines, '--output', 'json');
@@ -278,7 +280,7 @@ test('cluster info lists the nodes', async () => {
   expect((await logdriveOk(['cluster', 'info', ...server])).stdout.toString()).toMatch(/^n1\s/m);
 });
 
-test('cluster info lists what is wrong', async () => {
+test('cluster info lists what is wrong', { tags: 'slow' }, async () => {
   const info = async (): Promise<string> => (await logdriveOk(['cluster', 'info', ...server])).stdout.toString();
   expect(await info()).toContain('\nNo problem is known.\n');
   const topic = newTopic();
@@ -333,7 +335,7 @@ describe('arguments', () => {
     expect(finished.stdout.toString()).toBe('');
   });
 
-  test('an unreachable node gives exit code 3 within seconds', async () => {
+  test('an unreachable node gives exit code 3 within seconds', { tags: 'slow' }, async () => {
     const finished = await logdrive(['topic', 'ls', '-s', '127.0.0.1:9', '--timeout', '1s', '--output', 'json']);
     expect(finished.code).toBe(3);
     expect(JSON.parse(finished.stderr)).toMatchObject({
@@ -348,14 +350,14 @@ describe('arguments', () => {
   });
 });
 
-test('bench fsync measures the disk for four sizes', async () => {
+test('bench fsync measures the disk for four sizes', { tags: 'slow' }, async () => {
   const words = ['bench', 'fsync', '--data-dir', dir, '--duration', '50ms', '--output', 'json'];
   const rows = JSON.parse((await logdriveOk(words)).stdout.toString());
   expect(rows.map((row: { bytes: number }) => row.bytes)).toEqual([4096, 65536, 262144, 1048576]);
   for (const row of rows) expect(row.p99Ms).toBeGreaterThanOrEqual(row.p50Ms);
 });
 
-test('the doctor checks the parent directory before the first start of a node', async () => {
+test('the doctor checks the parent directory before the first start of a node', { tags: 'slow' }, async () => {
   const directory = join(dir, 'not/there/yet');
   // The findings depend on this machine, so exit code 1 is valid as well.
   const finished = await logdrive(['doctor', '--data-dir', directory, '--duration', '100ms', '--output', 'json']);

@@ -1,4 +1,5 @@
 /** Commands while one partition has no leader, because its only replica is on a node that is down. */
+// @module-tag slow
 import { existsSync } from 'node:fs';
 import { copyFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

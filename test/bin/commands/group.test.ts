@@ -102,7 +102,7 @@ test('reset creates a group only with --create', async () => {
   expect(await refusalOf(...named)).toEqual({ exitCode: 2, code: 'INVALID' });
 });
 
-test('a group with consumers is neither reset nor deleted', async () => {
+test('a group with consumers is neither reset nor deleted', { tags: 'slow' }, async () => {
   await save('busy', [40]);
   await send('POST /v1/groups/busy/consumers/c1', { topics: [TOPIC], waitMs: 5_000 });
   expect(await resultOf('info', 'busy')).toMatchObject({

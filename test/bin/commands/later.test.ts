@@ -34,7 +34,7 @@ async function run(...words: readonly string[]): Promise<string> {
 const listed = async (): Promise<readonly { readonly id: string }[]> =>
   JSON.parse(await run('later', 'ls', 'orders', '--output', 'json'));
 
-test('records are listed and cancelled by their ids', async () => {
+test('records are listed and cancelled by their ids', { tags: 'slow' }, async () => {
   const orders = client.topic('orders', utf8);
   const { id } = await orders.appendLater({ key: 'a\nb', value: 'x' }, { afterMs: 2 * HOUR_MS });
   await orders.appendLater([{ value: 'y' }, { value: 'z' }], { afterMs: HOUR_MS });
@@ -108,7 +108,7 @@ test('schedules are listed and deleted', async () => {
   expect(JSON.parse(await run('schedule', 'ls', '--output', 'json'))).toEqual([]);
 });
 
-test('a backup has what waits, and a restore lets it wait again', async () => {
+test('a backup has what waits, and a restore lets it wait again', { tags: 'slow' }, async () => {
   const file = join(dir, 'backup');
   const before = await listed();
   expect(before.length).toBeGreaterThan(0);

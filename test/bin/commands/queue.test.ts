@@ -20,7 +20,7 @@ async function resultOf(...words: readonly string[]): Promise<Record<string, unk
   return JSON.parse(stdout.toString());
 }
 
-test('create finds a queue by the flags that are given, and set changes them', async () => {
+test('create finds a queue by the flags that are given, and set changes them', { tags: 'slow' }, async () => {
   const settings = { holdMs: 30_000, ratePerSecond: 50, perKey: 2, paused: null };
   expect(await resultOf('create', 'orders', 'crm', '--rate', '50', '--per-key', '2')).toMatchObject(settings);
   expect(await resultOf('create', 'orders', 'crm')).toMatchObject(settings);

@@ -86,7 +86,7 @@ test('a stream is read to its end, or for as long as it grows', async () => {
 test.each([
   ['consume', 'chats', '-o', 'earliest'],
   ['stream', 'read', 'chats', 'stuck', '--follow'],
-])('SIGTERM ends %s also when nobody reads its output', async (...words) => {
+])('SIGTERM ends %s also when nobody reads its output', { tags: 'slow' }, async (...words) => {
   await stream('stuck').append('x'.repeat(100_000));
   const stuck = new Command([...words, '-s', node.httpUrl!]);
   const { stdout } = stuck.process;

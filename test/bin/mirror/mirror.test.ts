@@ -1,4 +1,5 @@
 /** A copy in another cluster: equal to its source whatever ends the mirror, and complete when it is promoted. */
+// @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { SavedQueue } from '../../../bin/backup/format.ts';

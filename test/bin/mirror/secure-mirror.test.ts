@@ -1,4 +1,5 @@
 /** A mirror between clusters with certificates and users of their own, with the rights that the manual names. */
+// @module-tag slow
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';

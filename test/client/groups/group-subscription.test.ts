@@ -67,7 +67,7 @@ const numbers = (count: number) => Array.from({ length: count }, (_, at) => Stri
 const all = (...consumers: readonly Consumer[]) => consumers.flatMap(({ seen }) => seen).sort();
 
 describe('consumers of a group', () => {
-  test('handle each record once, in whatever number they come and go', async () => {
+  test('handle each record once, in whatever number they come and go', { tags: 'slow' }, async () => {
     const topic = await topicWith(6, 300);
     const first = consume(topic);
     await until(() => first.seen.length > 50, 'the first one works');
@@ -96,7 +96,10 @@ describe('consumers of a group', () => {
     expect(all(first, second)).toEqual(numbers(150));
   });
 
-  test('take over from one that dies, and repeat only what it had not saved', MEASURED, async () => {
+  test('take over from one that dies, and repeat only what it had not saved', {
+    tags: 'slow',
+    ...MEASURED,
+  }, async () => {
     const topic = await topicWith(2, 100);
     const first = consume(topic, { saveMs: false }, () => new Promise((resolve) => setTimeout(resolve, 1)));
     await until(() => first.seen.length >= 20, 'some are handled');
@@ -147,7 +150,7 @@ describe('consumers of a group', () => {
     expect(await expiry()).toBeUndefined();
   });
 
-  test('read partitions that are added from their beginning', async () => {
+  test('read partitions that are added from their beginning', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 5);
     const first = consume(topic, { from: 'latest' });
     await first.subscription.started();
@@ -238,7 +241,7 @@ describe('consumers of a group', () => {
 });
 
 describe('a consumer', () => {
-  test('saves where the application says, and not by itself, with saveMs false', async () => {
+  test('saves where the application says, and not by itself, with saveMs false', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 10);
     const first = consume(topic, { saveMs: false });
     await until(() => first.seen.length === 10, 'all are handled');

@@ -32,7 +32,9 @@ test('one process at a time has a lock, and tokens rise', async () => {
   expect(tokens).toHaveLength(8);
 });
 
-test('a lock stays with its owner for longer than a session, and moves on when the owner is gone', async () => {
+test('a lock stays with its owner for longer than a session, and moves on when the owner is gone', {
+  tags: 'slow',
+}, async () => {
   const other = broker.client();
   const first = await other.lock('long', { sessionMs: 1_000 });
   let second: number | undefined;

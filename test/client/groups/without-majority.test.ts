@@ -1,4 +1,5 @@
 /** What consumers do while their group has no leader. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';

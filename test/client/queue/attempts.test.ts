@@ -100,7 +100,7 @@ describe('the next attempt begins after the running steps', () => {
     expect(runs).toEqual(ONCE);
   });
 
-  test('when a step postpones its own job, and waits for that', async () => {
+  test('when a step postpones its own job, and waits for that', { tags: 'slow' }, async () => {
     const { work, isDone } = await scene();
     let runs = 0;
     work((job) =>
@@ -113,7 +113,7 @@ describe('the next attempt begins after the running steps', () => {
     expect(runs).toBe(1);
   });
 
-  test('unless one of them hangs for timeoutMs', async () => {
+  test('unless one of them hangs for timeoutMs', { tags: 'slow' }, async () => {
     const { work, isDone, failures } = await scene();
     const hang = (job: Order) => job.step('hang', () => job.deliveries > 1 || new Promise(() => undefined));
     work((job) => Promise.all([hang(job), job.deliveries === 1 && Promise.reject(new Error('no mail'))]), {
@@ -157,7 +157,7 @@ describe('waitFor()', () => {
     ['one callback for both', (job) => Promise.all(['ann', 'bob'].map((name) => job.waitFor(name).then(same)))],
     ['Promise.allSettled()', (job) => Promise.allSettled([job.waitFor('ann'), job.waitFor('bob')])],
     ['one after the other', (job) => job.waitFor('ann').catch(() => job.waitFor('bob'))],
-  ])('keeps a partly answered job whose handler catches everything: %s', async (_, both) => {
+  ])('keeps a partly answered job whose handler catches everything: %s', { tags: 'slow' }, async (_, both) => {
     const { work, queue, id, waitsFor, isDone } = await scene();
     await queue.answer(id, 'bob', 2);
     work((job) => both(job).catch(() => undefined));
@@ -258,7 +258,7 @@ describe('waitFor()', () => {
     }
   });
 
-  test('finds the answer within an hour if the job has the id of its origin', async () => {
+  test('finds the answer within an hour if the job has the id of its origin', { tags: 'slow' }, async () => {
     const { broker, client, work, queue, id, waitsFor } = await scene();
     const answers: unknown[] = [];
     await client.topic('orders', utf8).append({ value: 'copy', headers: { 'logdrive-origin': id } });
@@ -271,7 +271,9 @@ describe('waitFor()', () => {
     await eventually(() => answers.length === 1, { what: 'the job continues' });
   });
 
-  test('keeps steps and answers for months without running the job, and only while the job exists', async () => {
+  test('keeps steps and answers for months without running the job, and only while the job exists', {
+    tags: 'slow',
+  }, async () => {
     // More jobs than the search for idle streams has in one page.
     const { broker, client, work, queue, id, jobs } = await scene({}, 120);
     const runs: string[] = [];

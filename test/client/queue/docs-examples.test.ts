@@ -45,7 +45,7 @@ async function example(at: number, scope: Readonly<Record<string, unknown>>, ids
 }
 
 describe('docs/work-queues.md', () => {
-  test('begins with a worker that runs until a signal', async () => {
+  test('begins with a worker that runs until a signal', { tags: 'slow' }, async () => {
     let stop = (): void => undefined;
     const process = {
       once: (_: string, listener: () => void): void => {
@@ -59,7 +59,7 @@ describe('docs/work-queues.md', () => {
     await running;
   });
 
-  test('shows how to treat the records of each key apart', async () => {
+  test('shows how to treat the records of each key apart', { tags: 'slow' }, async () => {
     const client = broker.client();
     await runExample(EXAMPLES[1]!.code, { client });
     for (const id of [1, 2, 3]) await orders.append({ key: 'a', value: { id } });
@@ -75,7 +75,7 @@ describe('docs/work-queues.md', () => {
     await worker.drain();
   });
 
-  test('shows how to reject a job', async () => {
+  test('shows how to reject a job', { tags: 'slow' }, async () => {
     await example(2, { Reject }, [0, 1, 2, 4, 5]);
     const letters = broker.client().topic('orders.dead', utf8);
     await eventually(async () => (await letters.tail()).offset === 1, { what: 'the dead letter' });

@@ -69,7 +69,7 @@ test('after a break, it waits for jobs that run in the background', async () => 
   expect(await countsOf(connect().admin, 'background')).toEqual({ held: 0, waiting: 0 });
 });
 
-test('awaited inside the loop, it ends after timeoutMs', async () => {
+test('awaited inside the loop, it ends after timeoutMs', { tags: 'slow' }, async () => {
   const { client, queue } = await queueOf('inside');
   for await (const job of queue.jobs()) {
     await client.drain({ timeoutMs: 100 });
@@ -97,7 +97,7 @@ test.each([
   ['event', new Event('abort')],
   ['error', new Error('failed')],
   ['null', null],
-])('as a listener, it ignores its argument: %s', async (topic, argument) => {
+])('as a listener, it ignores its argument: %s', { tags: 'slow' }, async (topic, argument) => {
   const { client, queue } = await queueOf(topic);
   let handled = 0;
   const worker = queue.work(() => (handled += 1));

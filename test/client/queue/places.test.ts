@@ -1,4 +1,5 @@
 /** Which worker gets a job, over all partitions, and when it gives one back. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { type Job, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';

@@ -103,7 +103,9 @@ test('a worker that another one has replaced can add no result, and begins no st
   expect(ends[0]).toBeInstanceOf(LogError);
 });
 
-test('a result that cannot be kept ends the job at once, and a redrive goes on at that step', async () => {
+test('a result that cannot be kept ends the job at once, and a redrive goes on at that step', {
+  tags: 'slow',
+}, async () => {
   const topic = await queueWith(['book']);
   const runs: string[] = [];
   let size = 2_000_000;
@@ -142,7 +144,7 @@ async function jobsOf(topic: string): Promise<JobInfo[]> {
   return jobs;
 }
 
-test('a job waits for an answer without a worker, says for what, and goes on with it', async () => {
+test('a job waits for an answer without a worker, says for what, and goes on with it', { tags: 'slow' }, async () => {
   const topic = await queueWith(['refund', 'next']);
   const queue = connect().topic(topic, utf8).queue('ship');
   const [runs, results, failures]: [string[], unknown[], unknown[]] = [[], [], []];
@@ -163,7 +165,7 @@ test('a job waits for an answer without a worker, says for what, and goes on wit
   await eventually(async () => (await streamsOf(topic)).length === 0, { what: 'the answer is deleted' });
 });
 
-test('a job that may be begun once can wait for an answer, too', async () => {
+test('a job that may be begun once can wait for an answer, too', { tags: 'slow' }, async () => {
   const topic = await queueWith(['refund'], { maxDeliveries: 1 });
   const queue = connect().topic(topic, utf8).queue('ship');
   const answered = eventually(async () => (await jobsOf(topic))[0]?.state === 'postponed', { what: 'the job waits' });
@@ -172,7 +174,7 @@ test('a job that may be begun once can wait for an answer, too', async () => {
   await answering;
 });
 
-test('an answer that comes before the wait counts, and a second one is refused', async () => {
+test('an answer that comes before the wait counts, and a second one is refused', { tags: 'slow' }, async () => {
   const topic = await queueWith(['refund'], { paused: true });
   const client = connect();
   const queue = client.topic(topic, utf8).queue('ship');
@@ -184,7 +186,7 @@ test('an answer that comes before the wait counts, and a second one is refused',
   expect(await work(topic, 1, (each) => each.waitFor('approval'))).toEqual(['ann']);
 });
 
-test('an answer is found at whatever moment it comes', async () => {
+test('an answer is found at whatever moment it comes', { tags: 'slow' }, async () => {
   const values = Array.from({ length: 12 }, (_, at) => String(at));
   const topic = await queueWith(values);
   const queue = connect().topic(topic, utf8).queue('ship');

@@ -40,7 +40,7 @@ async function firstDeadLetter(topic: string): Promise<[string, string]> {
 const numbers = (count: number) => Array.from({ length: count }, (_, at) => String(at)).sort();
 
 describe('workers', () => {
-  test('handle each record once, however many there are', async () => {
+  test('handle each record once, however many there are', { tags: 'slow' }, async () => {
     const topic = await queueWith(500);
     const seen: string[] = [];
     const workers = [1, 2, 3].map(() =>
@@ -63,7 +63,7 @@ describe('workers', () => {
     ]);
   });
 
-  test('get a job again when its handler throws, and not when it rejects', async () => {
+  test('get a job again when its handler throws, and not when it rejects', { tags: 'slow' }, async () => {
     const topic = await queueWith(2, { backoffMs: [50] }, 1);
     const seen: string[] = [];
     const worker = connect()
@@ -80,7 +80,7 @@ describe('workers', () => {
     expect(await firstDeadLetter(topic)).toEqual(['1', 'never']);
   });
 
-  test('leave a job as its handler has settled it', async () => {
+  test('leave a job as its handler has settled it', { tags: 'slow' }, async () => {
     const topic = await queueWith(3, { backoffMs: [60_000] }, 1);
     const seen: string[] = [];
     const worker = connect()
@@ -101,7 +101,7 @@ describe('workers', () => {
     expect(await firstDeadLetter(topic)).toEqual(['2', 'never']);
   });
 
-  test('get dead letters again under the first id, and not those of another queue', async () => {
+  test('get dead letters again under the first id, and not those of another queue', { tags: 'slow' }, async () => {
     const topic = await queueWith(3, {}, 2);
     const client = connect();
     await client.admin.ensureQueue({ topic, name: 'other' });
@@ -129,7 +129,7 @@ describe('workers', () => {
     expect(ids('send').sort()).toEqual(ids('other').sort());
   });
 
-  test('try a job again whose handler takes too long', async () => {
+  test('try a job again whose handler takes too long', { tags: 'slow' }, async () => {
     const topic = await queueWith(1, { backoffMs: [10] }, 1);
     const aborted: boolean[] = [];
     const handler = async (job: { readonly deliveries: number; readonly signal: AbortSignal }) => {
@@ -201,7 +201,7 @@ describe('workers', () => {
     await worker.drain();
   });
 
-  test('are replaced when they die, and notice when they lose a job', async () => {
+  test('are replaced when they die, and notice when they lose a job', { tags: 'slow' }, async () => {
     const topic = await queueWith(1, { holdMs: 1_000 }, 1);
     const dying = connect();
     let signal: AbortSignal | undefined;
@@ -244,7 +244,7 @@ describe('workers', () => {
   });
 });
 
-test('a worker ends when no node answers', async () => {
+test('a worker ends when no node answers', { tags: 'slow' }, async () => {
   await using alone = await testBroker();
   const client = alone.client({ requestTimeoutMs: 500 });
   await client.admin.createTopic({ name: 'mails' });
@@ -312,7 +312,9 @@ test('jobs by hand', async () => {
   expect(seen.sort()).toEqual(numbers(10));
 });
 
-test('a job that is in hand when the loop ends can still be settled, and no others are taken', async () => {
+test('a job that is in hand when the loop ends can still be settled, and no others are taken', {
+  tags: 'slow',
+}, async () => {
   const topic = await queueWith(10, { holdMs: 1_000 }, 1);
   let inHand: Job<string, string> | undefined;
   for await (const job of connect().topic(topic, utf8).queue('send').jobs({ inHand: 3 })) {

@@ -59,7 +59,9 @@ async function advanceUntil(condition: () => boolean | Promise<boolean>): Promis
 }
 
 describe('a handler', () => {
-  test("runs again when its process dies, also with missed: 'none' in a process that starts later", async () => {
+  test("runs again when its process dies, also with missed: 'none' in a process that starts later", {
+    tags: 'slow',
+  }, async () => {
     const first = newProcess();
     const runs: number[] = [];
     await first.schedule('s', { ...HOURLY, missed: 'none' }, ({ dueMs }) => runs.push(dueMs) && never());
@@ -77,7 +79,7 @@ describe('a handler', () => {
     expect(await info()).toMatchObject({ runs: 1 });
   });
 
-  test("that always fails for one run does not block later runs with missed: 'all'", async () => {
+  test("that always fails for one run does not block later runs with missed: 'all'", { tags: 'slow' }, async () => {
     let badMs: number | undefined;
     await client.schedule('s', { ...HOURLY, missed: 'all' }, ({ dueMs }) => {
       badMs ??= dueMs;
@@ -90,7 +92,7 @@ describe('a handler', () => {
     expect(await info()).toMatchObject({ runs: 2, abandoned: 1 });
   });
 
-  test('that hangs is reported, and not aborted without a time limit', async () => {
+  test('that hangs is reported, and not aborted without a time limit', { tags: 'slow' }, async () => {
     const runs: ScheduledRun[] = [];
     await client.schedule('s', HOURLY, (run) => runs.push(run) && never());
     await broker.advance(HOUR_MS);
@@ -100,7 +102,7 @@ describe('a handler', () => {
     );
   });
 
-  test('that hangs is aborted after timeoutMs, and the run is attempted again', async () => {
+  test('that hangs is aborted after timeoutMs, and the run is attempted again', { tags: 'slow' }, async () => {
     const runs: ScheduledRun[] = [];
     await client.schedule('s', { ...HOURLY, timeoutMs: 5_000 }, (run) => runs.push(run) === 1 && never());
     await broker.advance(HOUR_MS);
@@ -119,7 +121,7 @@ describe('a handler', () => {
     expect(await info()).toMatchObject({ runs: 1, lastMs: nextMs });
   });
 
-  test('during which the times change runs once', async () => {
+  test('during which the times change runs once', { tags: 'slow' }, async () => {
     let calls = 0;
     await client.schedule('s', HOURLY, async () => {
       calls += 1;
@@ -171,7 +173,7 @@ describe('a record', () => {
     expect(await tails()).toEqual([1, 0, 0, 0, 0, 0, 0]);
   });
 
-  test('goes to its stream if the stored partition refuses it', async () => {
+  test('goes to its stream if the stored partition refuses it', { tags: 'slow' }, async () => {
     await (await client.schedule('s', HOURLY, RECORD)).stop();
     await client.admin.setPartitions('jobs', 7);
     await client.admin.enableStreams('jobs');
@@ -197,7 +199,7 @@ describe('a record', () => {
     expect([(await client.topic('future').tail()).offset, (await info()).failure]).toEqual([3, undefined]);
   });
 
-  test('leaves a short history', async () => {
+  test('leaves a short history', { tags: 'slow' }, async () => {
     await client.schedule('s', { everyMs: MINUTE_MS, missed: 'all' }, RECORD);
     await broker.advance(70 * MINUTE_MS);
     await eventually(async () => (await info()).runs === 70, { what: 'all runs' });
@@ -251,7 +253,7 @@ test.each(['no JSON', 'null', '{}', '{"id":"a","runs":0,"cron":"@daily","afterMs
   },
 );
 
-test.runIf(hasReleased)('processes of 0.3.0 and of today share schedules', async () => {
+test.runIf(hasReleased)('processes of 0.3.0 and of today share schedules', { tags: 'slow' }, async () => {
   const released = await (await Released.build('0.3.0')).client();
   const [old, today] = [await released.connect(broker.url!), await connect(broker.url!)];
   remotes.push(old, today);
@@ -277,33 +279,37 @@ test.runIf(hasReleased)('processes of 0.3.0 and of today share schedules', async
   expect(runs).toEqual(Array.from({ length: counts.s! }, (_, at) => runs[0]! + at * 1_000));
 });
 
-test.runIf(hasReleased)('a failure of a run that 0.3.0 has done since does not count against a later run', async () => {
-  const released = await (await Released.build('0.3.0')).client();
-  const [old, today] = [await released.connect(broker.url!), await connect(broker.url!)];
-  remotes.push(old, today);
-  const runs: number[] = [];
-  /** Runs the schedule until it has made these attempts. */
-  const attempt = async (one: Client, everyMs: number, outcomes: ('fails' | 'done')[]): Promise<void> => {
-    let stopped: Promise<void> | undefined;
-    const schedule = await one.schedule('s', { everyMs, missed: 'all' }, ({ dueMs }) => {
-      const outcome = outcomes.shift();
-      if (outcomes.length === 0) stopped = schedule.stop();
-      if (outcome === 'fails') throw new Error('the database is down');
-      runs.push(dueMs);
-    });
-    await eventually(() => stopped !== undefined, { what: 'the attempts' });
-    await stopped;
-  };
-  await attempt(today, 1_000, ['fails']);
-  await attempt(old, 1_000, ['done', 'fails']);
-  await attempt(today, 1_000, ['fails']);
-  expect((await info()).abandoned).toBeUndefined();
-  // The failed run stays owed when the times change, and 0.3.0 continues with the new times.
-  await attempt(today, 1_100, ['done']);
-  await attempt(old, 1_100, ['done']);
-  await attempt(old, 1_200, ['done']);
-  await attempt(today, 1_200, ['done']);
-  expect([runs[1]! - runs[0]!, runs[4]! - runs[3]!, new Set(runs).size, (await info()).runs]).toEqual([
-    1_000, 1_200, 5, 5,
-  ]);
-});
+test.runIf(hasReleased)(
+  'a failure of a run that 0.3.0 has done since does not count against a later run',
+  { tags: 'slow' },
+  async () => {
+    const released = await (await Released.build('0.3.0')).client();
+    const [old, today] = [await released.connect(broker.url!), await connect(broker.url!)];
+    remotes.push(old, today);
+    const runs: number[] = [];
+    /** Runs the schedule until it has made these attempts. */
+    const attempt = async (one: Client, everyMs: number, outcomes: ('fails' | 'done')[]): Promise<void> => {
+      let stopped: Promise<void> | undefined;
+      const schedule = await one.schedule('s', { everyMs, missed: 'all' }, ({ dueMs }) => {
+        const outcome = outcomes.shift();
+        if (outcomes.length === 0) stopped = schedule.stop();
+        if (outcome === 'fails') throw new Error('the database is down');
+        runs.push(dueMs);
+      });
+      await eventually(() => stopped !== undefined, { what: 'the attempts' });
+      await stopped;
+    };
+    await attempt(today, 1_000, ['fails']);
+    await attempt(old, 1_000, ['done', 'fails']);
+    await attempt(today, 1_000, ['fails']);
+    expect((await info()).abandoned).toBeUndefined();
+    // The failed run stays owed when the times change, and 0.3.0 continues with the new times.
+    await attempt(today, 1_100, ['done']);
+    await attempt(old, 1_100, ['done']);
+    await attempt(old, 1_200, ['done']);
+    await attempt(today, 1_200, ['done']);
+    expect([runs[1]! - runs[0]!, runs[4]! - runs[3]!, new Set(runs).size, (await info()).runs]).toEqual([
+      1_000, 1_200, 5, 5,
+    ]);
+  },
+);

@@ -1,4 +1,5 @@
 /** What a user with the permission `names` can store in `.schedules`. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';

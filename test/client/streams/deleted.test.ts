@@ -67,7 +67,7 @@ test('a source whose time is over is read by its forks alone', async () => {
   expect(await (await fetch(`${url}/stream/fork`)).text()).toBe('private');
 });
 
-test('thousands of streams whose time is over end together', async () => {
+test('thousands of streams whose time is over end together', { tags: 'slow' }, async () => {
   const topic = client.topic('streams', utf8);
   // As PUT begins them.
   const headers = { 'logdrive.stream': 'create', 'content-type': 'text/plain', 'stream-ttl': '60' };
@@ -145,7 +145,7 @@ test('a reader that is behind gets the end of the deleted stream, and nothing of
   expect(await traces('chat')).toContain('new');
 });
 
-test('a list has each stream once, also those that are written to meanwhile', async () => {
+test('a list has each stream once, also those that are written to meanwhile', { tags: 'slow' }, async () => {
   const topic = client.topic('streams', utf8);
   const names = Array.from({ length: 2_500 }, (_, at) => `chat-${at}`);
   await Promise.all(names.map((key) => topic.append({ key, value: 'hello' })));

@@ -39,7 +39,7 @@ test('a record in the wrong partition is refused, and those beside it are not', 
   await client.topic('chats', utf8).append({ key: 'x'.repeat(600), value: 'a', partition: 0 });
 });
 
-test('a topic gets streams only when they will have all of its records', async () => {
+test('a topic gets streams only when they will have all of its records', { tags: 'slow' }, async () => {
   broker = await testBroker();
   const client = broker.client();
   await client.admin.createTopic({ name: 'chats' });

@@ -2,6 +2,7 @@
  * Random steps on streams through the client, HTTP and Durable Streams, with kills, restarts, forks, trims and
  * passing days, compared with a model. The topic had records before it had streams.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';

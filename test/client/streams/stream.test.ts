@@ -173,7 +173,7 @@ describe('a stream', () => {
     expect((await one.fold((sum) => sum + 1, 0)).version).toBe('new');
   });
 
-  test('is read at the same time as hundreds of others', async () => {
+  test('is read at the same time as hundreds of others', { tags: 'slow' }, async () => {
     const many = Array.from({ length: 300 }, chat);
     await Promise.all(many.map((one) => one.append(one.name)));
     const impatient = broker.client({ reconnect: false });

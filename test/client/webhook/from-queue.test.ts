@@ -1,4 +1,5 @@
 /** A webhook as the handler of a work queue, on a real broker in memory. */
+// @module-tag slow
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';

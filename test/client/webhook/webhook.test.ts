@@ -169,7 +169,7 @@ describe('a webhook', () => {
     ]);
   });
 
-  test('has an answer when the status is there, and gives the rest the same time', async () => {
+  test('has an answer when the status is there, and gives the rest the same time', { tags: 'slow' }, async () => {
     const ends: string[] = [];
     let last: ServerResponse | undefined;
     const port = await receiver((_, response) => {
@@ -185,7 +185,7 @@ describe('a webhook', () => {
     expect([ends, received.length]).toEqual([['whole', 'cut off'], 2]);
   });
 
-  test('keeps a limited number of answers without an end', async () => {
+  test('keeps a limited number of answers without an end', { tags: 'slow' }, async () => {
     let open = 0;
     const port = await receiver((_, response) => {
       open += 1;
@@ -278,7 +278,7 @@ describe('a webhook', () => {
     expect(outcome).toEqual(['Error', expect.stringContaining('self-signed certificate')]);
   });
 
-  test('postpones a record while the URL fails, so that its deliveries are not used up', async () => {
+  test('postpones a record while the URL fails, so that its deliveries are not used up', { tags: 'slow' }, async () => {
     const port = await receiver((_, response) => response.writeHead(500).end());
     const options = local(port);
     const postponed = ['postpone', { afterMs: expect.any(Number) }];

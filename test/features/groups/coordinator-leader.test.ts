@@ -451,7 +451,7 @@ describe('limits', () => {
     return machine;
   };
 
-  test('a full coordinator takes no new partitions, and goes on with those that it has', async () => {
+  test('a full coordinator takes no new partitions, and goes on with those that it has', { tags: 'slow' }, async () => {
     const one = led({ machine: filled(COORDINATOR_ROWS_MAX - 6) });
     const { rows } = await one.joined('a');
     await one.wait(one.ask(save([{ grant: rows[0]!.grant }], 'a')));
@@ -465,7 +465,7 @@ describe('limits', () => {
     await one.joined('b', { group: 'new' });
   });
 
-  test('notes do not grow beyond their limit, new or replaced', async () => {
+  test('notes do not grow beyond their limit, new or replaced', { tags: 'slow' }, async () => {
     const bytes = 4_096;
     const one = led({ machine: filled(COORDINATOR_NOTE_BYTES_MAX / bytes - 1, 'n'.repeat(bytes)) });
     await one.wait(one.ask(save([{}, { partition: 1 }])));

@@ -1,4 +1,5 @@
 /** The log under consumer groups: bounded, quick to open, and written on a full disk too. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import type { PositionUpdate } from '../../../src/protocol/index.ts';
 import { append, failure, started, THREE } from '../../broker/support/clients.ts';

@@ -90,7 +90,7 @@ async function withTopic(partitions = 6): Promise<SimCluster> {
 }
 
 describe('a consumer group', () => {
-  test('divides partitions, and moves only those that have to', async () => {
+  test('divides partitions, and moves only those that have to', { tags: 'slow' }, async () => {
     const cluster = await withTopic();
     const first = new Consumer(cluster, 'c1');
     await cluster.until(() => isDivided([first], 6), 'one has all');
@@ -102,7 +102,7 @@ describe('a consumer group', () => {
     await cluster.until(() => isDivided([first], 6), 'the first has those of the dead one', SESSION_MS + 2_000);
   });
 
-  test('gives a partition away only after its owner released it', async () => {
+  test('gives a partition away only after its owner released it', { tags: 'slow' }, async () => {
     const cluster = await withTopic(2);
     const first = new Consumer(cluster, 'c1', { revokeMs: 5_000 });
     await cluster.until(() => isDivided([first], 2), 'one has all');
@@ -118,7 +118,7 @@ describe('a consumer group', () => {
     expect(second.assignment!.partitions).toMatchObject([{ partition: moving, position: { next: 17 } }]);
   });
 
-  test('takes partitions from a consumer that does not release them in its time', async () => {
+  test('takes partitions from a consumer that does not release them in its time', { tags: 'slow' }, async () => {
     const cluster = await withTopic(2);
     const first = new Consumer(cluster, 'c1', { revokeMs: 2_000 });
     await cluster.until(() => isDivided([first], 2), 'one has all');
@@ -128,7 +128,7 @@ describe('a consumer group', () => {
     await cluster.until(() => first.partitions.length === 1, 'the first knows that it lost one', 100);
   });
 
-  test('fences a consumer that was silent for too long', async () => {
+  test('fences a consumer that was silent for too long', { tags: 'slow' }, async () => {
     const cluster = await withTopic(2);
     const sleeper = new Consumer(cluster, 'c1');
     await cluster.until(() => isDivided([sleeper], 2), 'one has all');
@@ -145,7 +145,7 @@ describe('a consumer group', () => {
     expect(second.assignment!.partitions[0]).toMatchObject({ partition: 0, position: { next: 5 } });
   });
 
-  test('goes on when the nodes that coordinate it die', async () => {
+  test('goes on when the nodes that coordinate it die', { tags: 'slow' }, async () => {
     const cluster = await withTopic();
     const consumers = ['c1', 'c2'].map((id) => new Consumer(cluster, id, { on: 'n1' }));
     await cluster.until(() => isDivided(consumers, 6), 'both have half');
@@ -220,7 +220,7 @@ describe('a consumer group', () => {
 });
 
 describe('a coordinator without a majority', () => {
-  test('refuses saves with their outcome, and takes them again afterwards', async () => {
+  test('refuses saves with their outcome, and takes them again afterwards', { tags: 'slow' }, async () => {
     const cluster = await withTopic(1);
     const broker = cluster.broker('n1');
     const save = (next: number) =>
@@ -281,7 +281,7 @@ describe('saved positions', () => {
 });
 
 describe('a lock', () => {
-  test('has one owner at a time, in the order of the line, with growing tokens', async () => {
+  test('has one owner at a time, in the order of the line, with growing tokens', { tags: 'slow' }, async () => {
     const cluster = await started(THREE);
     const acquire = (owner: string, waitMs = 0) =>
       cluster.broker('n1').run('acquireLock', { lock: 'nightly', owner, waitMs, sessionMs: SESSION_MS });
@@ -333,24 +333,28 @@ describe('a lock', () => {
     });
   });
 
-  test.each(THREE)('has one owner while %s stands still, whether that leads or not', async (still) => {
-    const cluster = await started(THREE);
-    const acquire = (owner: string, on: string, waitMs = 0) =>
-      cluster.broker(on).run('acquireLock', { lock: 'nightly', owner, waitMs, sessionMs: SESSION_MS });
-    await cluster.wait(acquire('a', 'n1'));
-    cluster.pause(still, 6_000);
-    await cluster.time.advance(2_000);
-    // The owner trusts the answer for a session from now on. A former leader must not give it.
-    const trustedMs = cluster.time.nowMs + SESSION_MS;
-    const renewed = acquire('a', still);
-    const on = THREE.find((id) => id !== still)!;
-    let gotMs: number | undefined;
-    const waiting = (async () => {
-      while ((await acquire('b', on, 500)).token === undefined);
-      gotMs = cluster.time.nowMs;
-    })();
-    const { token } = await cluster.wait(renewed);
-    await cluster.wait(waiting);
-    if (token !== undefined) expect(gotMs).toBeGreaterThanOrEqual(trustedMs);
-  });
+  test.each(THREE)(
+    'has one owner while %s stands still, whether that leads or not',
+    { tags: 'slow' },
+    async (still) => {
+      const cluster = await started(THREE);
+      const acquire = (owner: string, on: string, waitMs = 0) =>
+        cluster.broker(on).run('acquireLock', { lock: 'nightly', owner, waitMs, sessionMs: SESSION_MS });
+      await cluster.wait(acquire('a', 'n1'));
+      cluster.pause(still, 6_000);
+      await cluster.time.advance(2_000);
+      // The owner trusts the answer for a session from now on. A former leader must not give it.
+      const trustedMs = cluster.time.nowMs + SESSION_MS;
+      const renewed = acquire('a', still);
+      const on = THREE.find((id) => id !== still)!;
+      let gotMs: number | undefined;
+      const waiting = (async () => {
+        while ((await acquire('b', on, 500)).token === undefined);
+        gotMs = cluster.time.nowMs;
+      })();
+      const { token } = await cluster.wait(renewed);
+      await cluster.wait(waiting);
+      if (token !== undefined) expect(gotMs).toBeGreaterThanOrEqual(trustedMs);
+    },
+  );
 });

@@ -41,7 +41,9 @@ test('a closed stream drops its own records, and no others of the same batch', a
   expect((await valuesIn(cluster)).filter((value) => value !== '')).toEqual(['ann', 'bob', 'cem', 'dee']);
 });
 
-test('records reach their streams after partitions were added and the topic was switched', async () => {
+test('records reach their streams after partitions were added and the topic was switched', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const api = cluster.broker('n1');
@@ -74,7 +76,7 @@ test('a batch arrives although the limits were lowered after it was accepted', a
 test.each([
   ['all nodes up', false],
   ['one node down', true],
-])('the sequences of a producer count for each topic, with %s', async (_, isDown) => {
+])('the sequences of a producer count for each topic, with %s', { tags: 'slow' }, async (_, isDown) => {
   const cluster = await started(THREE);
   for (const topic of [...TOPICS, 'orders']) await cluster.createTopic(topic);
   await cluster.wait(later(cluster, ['creates .later'], { delayMs: 0 }));
@@ -142,7 +144,9 @@ test('an id that names a record of an outbox cancels nothing', async () => {
   }
 });
 
-test('limits.delayedBytesMax refuses a topic until records are canceled or due, also after a restart', async () => {
+test('limits.delayedBytesMax refuses a topic until records are canceled or due, also after a restart', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started(['n1'], { delayedBytesMax: 2_500 });
   for (const topic of ['orders', 'other']) await cluster.createTopic(topic);
   const send = (delayMs: number, options = {}): Promise<AppendResult> =>
@@ -168,7 +172,7 @@ test('limits.delayedBytesMax refuses a topic until records are canceled or due, 
   await expectFull();
 });
 
-test('the id of a deleted topic cancels no record of the next topic with its name', async () => {
+test('the id of a deleted topic cancels no record of the next topic with its name', { tags: 'slow' }, async () => {
   const cluster = await started(['n1']);
   const api = cluster.broker('n1');
   const atMs = cluster.time.nowMs + 120_000;

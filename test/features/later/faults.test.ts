@@ -2,6 +2,7 @@
  * Records for later while nodes end and start: each acknowledged one comes once, not before its time, in due order, and
  * a cancelled one never.
  */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import type { AppendResult } from '../../../src/api/index.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';

@@ -6,7 +6,7 @@ import { cancel, later, valuesIn } from './support/later.ts';
 
 afterEach(crashAll);
 
-test('records come when they are due, in that order', async () => {
+test('records come when they are due, in that order', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const beganMs = cluster.time.nowMs;

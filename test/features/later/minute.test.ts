@@ -1,4 +1,5 @@
 /** The records of one minute, as they are read from the log. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { type LaterReads, Minute } from '../../../src/features/later/minute.ts';
 import { recordOf } from '../../../src/features/later/waiting.ts';

@@ -10,7 +10,7 @@ import { SimCluster } from '../../broker/support/sim-cluster.ts';
 
 afterEach(crashAll);
 
-test('without memory for more streams, a rollback and the commit of a repeat succeed', async () => {
+test('without memory for more streams, a rollback and the commit of a repeat succeed', { tags: 'slow' }, async () => {
   const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
   const broker = cluster.broker('n1');
   await cluster.wait(broker.run('createTopic', { name: 'orders' }));

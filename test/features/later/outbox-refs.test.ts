@@ -55,7 +55,9 @@ class Attempts {
   }
 }
 
-test('a ref is a repeat for a day after its commit, also for another leader, and is free after that', async () => {
+test('a ref is a repeat for a day after its commit, also for another leader, and is free after that', {
+  tags: 'slow',
+}, async () => {
   const all = new Attempts();
   await all.commit('first', 'order 7');
   await all.commit('soon', 'order 7');
@@ -81,7 +83,7 @@ test('a ref that was rolled back is free at once', async () => {
   expect(await all.values()).toEqual(['second']);
 });
 
-test('a repeat stays one after the commit of its ref has left the log', async () => {
+test('a repeat stays one after the commit of its ref has left the log', { tags: 'slow' }, async () => {
   const all = new Attempts();
   await all.settled(all.prepare('before', 'order 7'));
   await all.commit('first', 'order 7');
@@ -120,7 +122,7 @@ test.each(FATES)('one of two attempts is appended when the first commit is %s', 
   expect(await all.values()).toEqual([fate.endsWith('after') ? 'first' : 'second']);
 });
 
-test('more open attempts than one batch marks are all repeats', async () => {
+test('more open attempts than one batch marks are all repeats', { tags: 'slow' }, async () => {
   const all = new Attempts();
   const ids = Array.from({ length: 1_003 }, (_, at) => `t${at}`);
   await all.settled(Promise.all(ids.map((id) => all.prepare(id, 'order 7'))));
@@ -130,7 +132,7 @@ test('more open attempts than one batch marks are all repeats', async () => {
   expect(await all.values()).toEqual(['t0']);
 });
 
-test('a new leader finds packed entries in few reads, and the newest of a name', async () => {
+test('a new leader finds packed entries in few reads, and the newest of a name', { tags: 'slow' }, async () => {
   const records: { key: Uint8Array; value: Uint8Array }[] = [];
   let [earliest, readCount] = [0, 0];
   const offsetsOf = (name: Uint8Array): number[] =>
@@ -173,7 +175,7 @@ test('a new leader finds packed entries in few reads, and the newest of a name',
   expect([await next.find(names[1]!), (await next.find(names[299]!))?.outcome]).toEqual([undefined, 'rollback']);
 });
 
-test('verdicts and refs outlast the deleted streams of a node', { timeout: 60_000 }, async () => {
+test('verdicts and refs outlast the deleted streams of a node', { tags: 'slow', timeout: 60_000 }, async () => {
   const config = { storage: 'memory', listen: false, streams: { eraseMs: 1_000 }, log: { level: 'silent' } } as const;
   await using broker = await createBroker(config);
   await broker.ready();

@@ -43,7 +43,7 @@ function expectAll(logs: LaterLogs, sent: readonly Sent[], context: string, isIn
 
 describe('each record comes once', () => {
   const cases = STEPS.flatMap((step) => FATES.flatMap((fate) => [1, 2].map((time) => [step, fate, time] as const)));
-  test.each(cases)('when step "%s" is %s, at time %i', async (step, fate, time) => {
+  test.each(cases)('when step "%s" is %s, at time %i', { tags: 'slow' }, async (step, fate, time) => {
     const logs = new LaterLogs();
     await logs.time.advance(100);
     const sent: Sent[] = [];
@@ -79,7 +79,7 @@ describe('each record comes once', () => {
     expectAll(logs, sent, `${step} ${fate} ${time}`, step !== 'rewind');
   });
 
-  test('in random runs, with jumping clocks and full topics', async () => {
+  test('in random runs, with jumping clocks and full topics', { tags: 'slow' }, async () => {
     const first = firstSeed(1, TRIED);
     for (let seed = first; seed < first + amount(TRIED, 200); seed += 1) await random(seed);
   });
@@ -224,7 +224,9 @@ test('after a long pause everything comes in order, from more minutes than memor
   for (const target of TARGETS) expect(logs.valuesOf(target)).toEqual(expected.get(target));
 });
 
-test('the log is trimmed up to the first record that waits, also one that was accepted by a clock far ahead', async () => {
+test('the log is trimmed up to the first record that waits, also one that was accepted by a clock far ahead', {
+  tags: 'slow',
+}, async () => {
   const logs = new LaterLogs();
   await logs.time.advance(100);
   void logs.accept(1, 'a', 10);
@@ -248,7 +250,7 @@ test('the log is trimmed up to the first record that waits, also one that was ac
   expect(logs.valuesOf(1).at(-1)).toBe('far');
 });
 
-test('what waits for days does not keep the log, and can be cancelled', async () => {
+test('what waits for days does not keep the log, and can be cancelled', { tags: 'slow' }, async () => {
   const logs = new LaterLogs();
   await logs.time.advance(100);
   const waiting = [4, 4, 4, 5].map((days, at) => logs.accept(1, `far ${at}`, days * 24 * HOUR_MS));

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { Candidates } from '../../../src/features/queues/candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';

@@ -38,13 +38,13 @@ function candidatesWith(keys: number): Promise<KeyedCandidates> {
   return candidatesOf(queue, numbers);
 }
 
-test('with too many gaps the oldest records go first, whatever keys there are', async () => {
+test('with too many gaps the oldest records go first, whatever keys there are', { tags: 'slow' }, async () => {
   const candidates = await candidatesWith(RECORDS);
   expect(candidates.takeNew(3).map(({ first }) => first)).toEqual([0, 2, 4]);
   expect(candidates.has(RECORDS, 0, false)).toBe(true);
 });
 
-test('with too many gaps a key that has a job holds back its next one', async () => {
+test('with too many gaps a key that has a job holds back its next one', { tags: 'slow' }, async () => {
   const candidates = await candidatesWith(2);
   expect(candidates.takeNew(4).map(({ first }) => first)).toEqual([0, 2]);
   expect(candidates.takeNew(4)).toEqual([]);

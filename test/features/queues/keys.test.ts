@@ -82,7 +82,7 @@ test('the order outlives the leader and the worker', async () => {
   await expectOrderOfNextLeader(cluster);
 });
 
-test('a new leader keeps the order of a key whose record waits for another delivery', async () => {
+test('a new leader keeps the order of a key whose record waits for another delivery', { tags: 'slow' }, async () => {
   const cluster = await withQueue(0, { order: 'key', backoffMs: [5_000] });
   await appendKeyed(cluster, ['a1', 'a2', 'b1']);
   const first = await cluster.wait(take(cluster, A, { max: 1 }));
@@ -191,7 +191,9 @@ test('markers are no work from the moment on when the topic of a queue is switch
   expect((await workThrough(cluster)).toSorted()).toEqual(['', 'a1', 'a2', 'b1']);
 });
 
-test('jobs that are returned while the topic of their queue is switched to streams come again', async () => {
+test('jobs that are returned while the topic of their queue is switched to streams come again', {
+  tags: 'slow',
+}, async () => {
   const count = 300;
   const cluster = await withQueue(count);
   const { taken } = await cluster.wait(take(cluster, A, { max: count }));

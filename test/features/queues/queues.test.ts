@@ -162,7 +162,9 @@ describe('a work queue', () => {
     expect(values.slice(0, 5)).toEqual(['m0', 'm1', 'm2', 'm3', 'm4']);
   });
 
-  test('leaves a worker its jobs for as long as it promised, whenever the worker was last heard', async () => {
+  test('leaves a worker its jobs for as long as it promised, whenever the worker was last heard', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await withQueue(1);
     for (const phaseMs of [0, 60, 120, 180, 240]) {
       await cluster.time.advance(phaseMs);
@@ -178,7 +180,7 @@ describe('a work queue', () => {
     }
   });
 
-  test('sends a worker no job again that it is about to lose', async () => {
+  test('sends a worker no job again that it is about to lose', { tags: 'slow' }, async () => {
     const cluster = await withQueue(1, { maxDeliveries: 1_000 });
     const on = await leaderOf(cluster);
     for (let earlyMs = 0; earlyMs < 10; earlyMs += 1) {
@@ -217,7 +219,7 @@ describe('a work queue', () => {
     expect(cluster.time.nowMs - sinceMs).toBeLessThan(1_000);
   });
 
-  test('gives a record that ends its workers out alone: the others are settled', async () => {
+  test('gives a record that ends its workers out alone: the others are settled', { tags: 'slow' }, async () => {
     const cluster = await withQueue(5, { holdMs: 1_000, maxDeliveries: 4 });
     const isDone = async (): Promise<boolean> => {
       const info = await cluster.wait(cluster.broker('n1').run('describeQueue', { topic: 'mails', queue: 'send' }));
@@ -260,7 +262,7 @@ describe('a work queue', () => {
     }
   });
 
-  test('names the limit when a topic has too many queues', async () => {
+  test('names the limit when a topic has too many queues', { tags: 'slow' }, async () => {
     const cluster = await withQueue(0);
     const create = (queue: string) => cluster.broker('n1').run('createQueue', { topic: 'mails', queue });
     for (let made = 1; made < QUEUES_PER_TOPIC_MAX; made += 1) await cluster.wait(create(`queue-${made}`));
@@ -276,7 +278,7 @@ describe('a work queue', () => {
     expect((await cluster.wait(take(cluster, A, { waitMs: 1_000 }))).values).toEqual([]);
   });
 
-  test('gives out only what is open when that is too much, and says so', async () => {
+  test('gives out only what is open when that is too much, and says so', { tags: 'slow' }, async () => {
     const cluster = await withQueue(QUEUE_OPEN_MAX + 10, { holdMs: 60_000 });
     const blocked = async () => {
       const { partitions } = await cluster.wait(

@@ -1,4 +1,5 @@
 /** Random workers that die or stand still, while the leader changes or waits for its followers. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import {
   crc32cPortable,

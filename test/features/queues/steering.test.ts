@@ -43,7 +43,7 @@ describe('an attempt', () => {
     expect((await takeNow(cluster, A, { max: 4, ahead: 3 })).values).toEqual(['m0']);
   });
 
-  test('is none when the job is postponed, also across an election', async () => {
+  test('is none when the job is postponed, also across an election', { tags: 'slow' }, async () => {
     const cluster = await withQueue(1, { maxDeliveries: 2 });
     await list(cluster, 'dead');
     for (let times = 0; times < 4; times += 1) {
@@ -63,7 +63,7 @@ describe('an attempt', () => {
     expect((await takeNow(cluster, A)).taken).toHaveLength(1);
   });
 
-  test('comes for a new job while more than 20,000 others are postponed', async () => {
+  test('comes for a new job while more than 20,000 others are postponed', { tags: 'slow' }, async () => {
     const cluster = await withQueue(21_000);
     await list(cluster, 'dead');
     for (let settle: JobSettlement[] = []; ; ) {
@@ -77,7 +77,7 @@ describe('an attempt', () => {
     expect(info.partitions).toMatchObject([{ waiting: 21_000, held: 1 }]);
   });
 
-  test('of a job that kills its workers makes no dead letters of the others', async () => {
+  test('of a job that kills its workers makes no dead letters of the others', { tags: 'slow' }, async () => {
     const cluster = await withQueue(13, { maxDeliveries: 2 });
     await list(cluster, 'dead');
     const done: string[] = [];
@@ -283,7 +283,9 @@ describe('people', () => {
   });
 });
 
-test('a queue that expires ends when nobody has worked on it for so long, and not before', async () => {
+test('a queue that expires ends when nobody has worked on it for so long, and not before', {
+  tags: 'slow',
+}, async () => {
   const cluster = await withQueue(1, { expiresAfterMs: 20_000 });
   const isThere = async (): Promise<boolean> =>
     (await cluster.wait(cluster.broker('n1').run('listQueues', { topic: 'mails' }))).queues.length > 0;

@@ -82,7 +82,9 @@ class Scene {
 }
 
 describe('a waiting job', () => {
-  test('is woken by an answer to any of its names and by nothing else, also after an election', async () => {
+  test('is woken by an answer to any of its names and by nothing else, also after an election', {
+    tags: 'slow',
+  }, async () => {
     const scene = await Scene.create();
     await scene.attempt(waitingFor('approved', 'canceled'));
     const { jobs } = (await scene.run('listJobs', { state: 'postponed' })) as JobList;
@@ -147,7 +149,9 @@ test.each<[string, How]>([
   expect(await scene.stateAfter(6_000)).toBe('postponed');
 });
 
-test('a prefetched job that kills each of its workers begins once more than maxDeliveries, at most', async () => {
+test('a prefetched job that kills each of its workers begins once more than maxDeliveries, at most', {
+  tags: 'slow',
+}, async () => {
   const cluster = await withQueue(2, { maxDeliveries: 4 });
   let begun = 0;
   for (let round = 0; round < 12; round += 1) {

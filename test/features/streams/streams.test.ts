@@ -107,7 +107,7 @@ describe('the new records of a partly repeated batch', () => {
 });
 
 describe('a stream', () => {
-  test('has the records of its key, on every node, over files and restarts', async () => {
+  test('has the records of its key, on every node, over files and restarts', { tags: 'slow' }, async () => {
     const chats = await Chats.made();
     const expected: string[] = [];
     for (let turn = 0; turn < 40; turn += 1) {
@@ -125,7 +125,7 @@ describe('a stream', () => {
     for (const id of THREE) expect(chats.cluster.node(id).metrics.get('logdrive_streams')).toBe(30);
   });
 
-  test('is read from large batches that it shares with others', async () => {
+  test('is read from large batches that it shares with others', { tags: 'slow' }, async () => {
     const chats = await Chats.made();
     for (let turn = 0; turn < 3; turn += 1) {
       const rows = Array.from({ length: 1_500 }, (_, at): Row => [`s${at % 700}`, `${turn}/${at}/${'x'.repeat(50)}`]);
@@ -194,7 +194,7 @@ describe('a stream', () => {
     expect(await chats.read('a')).toEqual(['new']);
   });
 
-  test('refuses a version only while its leader has a majority', async () => {
+  test('refuses a version only while its leader has a majority', { tags: 'slow' }, async () => {
     const chats = await Chats.made();
     const { cluster } = chats;
     await cluster.wait(chats.append([['a', '1']]));
@@ -284,7 +284,7 @@ describe('a stream', () => {
     expect(await chats.read('a')).toEqual(['3']);
   });
 
-  test('wakes its own readers alone', async () => {
+  test('wakes its own readers alone', { tags: 'slow' }, async () => {
     const chats = await Chats.made();
     const { cluster } = chats;
     await cluster.wait(
@@ -323,7 +323,7 @@ describe('a reader whose stream rests for longer than retention keeps records', 
   test.each([
     ['with a replica on its node', true],
     ['of a node without one', false],
-  ])('misses nothing, %s', async (_, hasReplica) => {
+  ])('misses nothing, %s', { tags: 'slow' }, async (_, hasReplica) => {
     const nodes = [...THREE, 'n4'];
     const chats = await Chats.made(nodes);
     const { cluster } = chats;
@@ -379,14 +379,14 @@ describe('the streams of a topic', () => {
 
   const NAMES: readonly string[] = Array.from({ length: 25 }, (_, at) => `room/${at}`);
 
-  test('are listed page by page, the most recently written first', async () => {
+  test('are listed page by page, the most recently written first', { tags: 'slow' }, async () => {
     const { listPages } = await madeRooms(3, [...NAMES, 'room/3']);
     const expected = ['room/3', ...NAMES.toReversed().filter((name) => name !== 'room/3')];
     expect(await listPages(10)).toEqual(expected);
     expect(await listPages(1)).toEqual(expected);
   });
 
-  test('are listed whole when one partition has nearly all', async () => {
+  test('are listed whole when one partition has nearly all', { tags: 'slow' }, async () => {
     const inFirst = Array.from({ length: 900 }, (_, at) => `r${at}`).filter(
       (name) => partitionOfKey(Buffer.from(name), 8) === 0,
     );
@@ -397,12 +397,12 @@ describe('the streams of a topic', () => {
     expect([page.streams.map(({ stream }) => stream), page.next]).toEqual([expected, undefined]);
   });
 
-  test('are listed on from a cursor for as many partitions as a topic can have', async () => {
+  test('are listed on from a cursor for as many partitions as a topic can have', { tags: 'slow' }, async () => {
     const { listPages } = await madeRooms(256, NAMES, ['n1']);
     expect(await listPages(10)).toEqual(NAMES.toReversed());
   });
 
-  test('are listed with cursors that a node of 0.2.0 takes, while there is one', async () => {
+  test('are listed with cursors that a node of 0.2.0 takes, while there is one', { tags: 'slow' }, async () => {
     const { cluster, listPages } = await madeRooms(3, NAMES);
     const lengths = new Set<number>();
     const count = (next = '') => next !== '' && lengths.add(next.split('-').length);
@@ -546,7 +546,7 @@ describe('trimming a stream', () => {
     expect(await failure(chats.cluster.wait(unknown))).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  test('outlives index files, restarts and a change of the leader', async () => {
+  test('outlives index files, restarts and a change of the leader', { tags: 'slow' }, async () => {
     const chats = await Chats.made();
     const { cluster } = chats;
     for (let turn = 0; turn < 3; turn += 1) {
@@ -598,7 +598,9 @@ test('a topic without streams has none, and one with them keeps its partitions',
   expect(await cluster.wait(broker.run('describeTopic', { topic: 'chats' }))).toMatchObject({ streams: true });
 });
 
-test('a stream is deleted when it was idle for as long as the topic says, and not when it is in use', async () => {
+test('a stream is deleted when it was idle for as long as the topic says, and not when it is in use', {
+  tags: 'slow',
+}, async () => {
   const chats = await Chats.made();
   const broker = chats.cluster.broker('n1');
   const rows = Array.from({ length: 250 }, (_, at): Row => [`s${at}`, 'old']);
@@ -618,7 +620,7 @@ test('a stream is deleted when it was idle for as long as the topic says, and no
   expect(refused.message).toContain('has no streams');
 });
 
-test('no Durable Stream ends by a clock that is wrong for a while', async () => {
+test('no Durable Stream ends by a clock that is wrong for a while', { tags: 'slow' }, async () => {
   const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
   await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'chats', streams: true }));
   const texts = { [MARKER_HEADER]: 'create', 'stream-ttl': '3600' };
@@ -639,7 +641,7 @@ test('no Durable Stream ends by a clock that is wrong for a while', async () => 
   expect(await count()).toBe(0);
 });
 
-test('each Durable Stream ends in its time, among thousands that do not end', async () => {
+test('each Durable Stream ends in its time, among thousands that do not end', { tags: 'slow' }, async () => {
   const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
   const broker = cluster.broker('n1');
   await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
@@ -692,7 +694,7 @@ test.each([
   ['the index was not complete', undefined, 200_000],
   // The list of streams leaves such a one out.
   ['its last record could not be read', { listed: [] }, 3_800_000],
-])('a Durable Stream ends that a search has missed since %s', async (_, page, withinMs) => {
+])('a Durable Stream ends that a search has missed since %s', { tags: 'slow' }, async (_, page, withinMs) => {
   const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
   const broker = cluster.broker('n1');
   const missing = vi.spyOn(Reads.prototype, 'newestStreams').mockResolvedValue(page);
@@ -728,7 +730,7 @@ test('without memory for more names, only new streams are refused', async () => 
   expect(await chats.read('a')).toEqual(['1', '3']);
 });
 
-test('streams that are made and deleted again and again leave no trace in memory', async () => {
+test('streams that are made and deleted again and again leave no trace in memory', { tags: 'slow' }, async () => {
   // Room for some 3,000 streams.
   const sizes = { streamSpan: 1_024, streamsBytesMax: 120_000, eraseMs: 2_000 };
   const periods = { lookMs: 200, retryMs: 1_000, reportMs: 200 };

@@ -67,7 +67,7 @@ function enable(cluster: SimCluster, on = 'n2'): Promise<object> {
 }
 
 describe('a topic that is switched to streams', () => {
-  test('has its old and its new records in them, on every node, also after restarts', async () => {
+  test('has its old and its new records in them, on every node, also after restarts', { tags: 'slow' }, async () => {
     const cluster = await started(THREE, { streamSpan: SPAN });
     await cluster.createTopic(TOPIC);
     const expected = new Map<string, string[]>();
@@ -101,7 +101,7 @@ describe('a topic that is switched to streams', () => {
     await check();
   });
 
-  test('takes no marker from before for one', async () => {
+  test('takes no marker from before for one', { tags: 'slow' }, async () => {
     const cluster = await started(THREE, { streamSpan: SPAN });
     await cluster.createTopic(TOPIC);
     const looks = [
@@ -228,21 +228,25 @@ describe('while the keys of a topic are checked', () => {
   test.each([
     ['their log', false],
     ['a snapshot', true],
-  ])('replicas that restart learn of the check from %s, and forget it after a minute', async (_, hasSnapshot) => {
-    const { cluster, check } = await madeTopic();
-    await cluster.wait(check());
-    if (hasSnapshot) {
-      await cluster.time.advance(100);
-      for (const id of THREE)
-        await cluster.wait(cluster.broker(id).run('takeSnapshot', { topic: TOPIC, partition: 0 }));
-    }
-    for (const id of THREE) await cluster.crash(id);
-    for (const id of THREE) await cluster.start(id);
-    await cluster.ready();
-    expect(await failure(append(cluster, [{ stream: misplaced }]))).toMatchObject({ code: 'INVALID' });
-    await cluster.time.advance(61_000);
-    expect(await append(cluster, [{ stream: misplaced }])).toMatchObject({ baseOffset: 0 });
-  });
+  ])(
+    'replicas that restart learn of the check from %s, and forget it after a minute',
+    { tags: 'slow' },
+    async (_, hasSnapshot) => {
+      const { cluster, check } = await madeTopic();
+      await cluster.wait(check());
+      if (hasSnapshot) {
+        await cluster.time.advance(100);
+        for (const id of THREE)
+          await cluster.wait(cluster.broker(id).run('takeSnapshot', { topic: TOPIC, partition: 0 }));
+      }
+      for (const id of THREE) await cluster.crash(id);
+      for (const id of THREE) await cluster.start(id);
+      await cluster.ready();
+      expect(await failure(append(cluster, [{ stream: misplaced }]))).toMatchObject({ code: 'INVALID' });
+      await cluster.time.advance(61_000);
+      expect(await append(cluster, [{ stream: misplaced }])).toMatchObject({ baseOffset: 0 });
+    },
+  );
 
   test('a node that is down keeps the feature level where it is, and the topic is switched', async () => {
     const { cluster } = await madeTopic();

@@ -44,6 +44,7 @@ function batchOf(records: readonly MarkedRecord[], baseOffset: number): Uint8Arr
 describe('the index', () => {
   test.each(Array.from({ length: amount(TRIED, 500) }, (_, at) => firstSeed(0, TRIED) + at))(
     'agrees with the log after every step, seed %i',
+    { tags: 'slow' },
     async (seed) => {
       const below = randomBelow(seed);
       const disk = new MemoryDisk();
@@ -182,7 +183,7 @@ describe('the index', () => {
   );
 });
 
-test('a long stream has its records counted, its markers listed and its end found', async () => {
+test('a long stream has its records counted, its markers listed and its end found', { tags: 'slow' }, async () => {
   const disk = new MemoryDisk();
   await disk.makeDirectory('/log');
   const [span, records, everyMarker] = [16_384, 40_000, 5_000];
@@ -212,7 +213,9 @@ test('a long stream has its records counted, its markers listed and its end foun
 });
 
 describe('a list of streams', () => {
-  test('has each one once, over its pages, and goes through the table once for many of them', async () => {
+  test('has each one once, over its pages, and goes through the table once for many of them', {
+    tags: 'slow',
+  }, async () => {
     const disk = new MemoryDisk();
     await disk.makeDirectory('/log');
     const below = randomBelow(3);
@@ -250,7 +253,7 @@ describe('a list of streams', () => {
     await index.close();
   });
 
-  test('stays as it was when it began, however many records come meanwhile', async () => {
+  test('stays as it was when it began, however many records come meanwhile', { tags: 'slow' }, async () => {
     const disk = new MemoryDisk();
     await disk.makeDirectory('/log');
     const below = randomBelow(5);

@@ -86,7 +86,7 @@ test('eight event streams and a request share a connection', async () => {
   expect(streams.some(({ isOver }) => isOver)).toBe(false);
 });
 
-test('requests have the answers and limits of HTTP/1.1', async () => {
+test('requests have the answers and limits of HTTP/1.1', { tags: 'slow' }, async () => {
   const session = dial(await open());
   await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
   const value = 'é'.repeat(300_000);
@@ -112,7 +112,7 @@ test('a body of unknown length belongs to its request, whatever the method', asy
   expect(statusOf(await call(session, 'DELETE /v1/topics/orders', JSON_BODY, '{}'))).toBe(204);
 });
 
-test('requests that their client gives up leave nothing', async () => {
+test('requests that their client gives up leave nothing', { tags: 'slow' }, async () => {
   const node = await open();
   const watching = dial(node);
   const count = () => connectionsOf(watching);
@@ -153,14 +153,16 @@ test.each(['request', 'connection'])(
   },
 );
 
-test('a caller without a token is refused, and its connection ends after seconds of silence', async () => {
+test('a caller without a token is refused, and its connection ends after seconds of silence', {
+  tags: 'slow',
+}, async () => {
   const node = await openNode({ tls: { dir: made.dirOf('n1') } });
   const session = dial(node);
   expect(statusOf(await call(session, 'GET /v1/topics'))).toBe(401);
   await once(session, 'close');
 });
 
-test('a node that drains answers what is under way, and sends its clients elsewhere', async () => {
+test('a node that drains answers what is under way, and sends its clients elsewhere', { tags: 'slow' }, async () => {
   const node = await open();
   const session = dial(node);
   await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');

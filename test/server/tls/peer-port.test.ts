@@ -59,7 +59,9 @@ describe('two nodes with certificates of one authority', () => {
     expect([plainOnes(second), reasons(first), reasons(second)]).toEqual([0, [], []]);
   });
 
-  test('keep their link while a new authority replaces the old one, and find each other at every step', async () => {
+  test('keep their link while a new authority replaces the old one, and find each other at every step', {
+    tags: 'slow',
+  }, async () => {
     const next = await testCertificates({ n1: HERE, n2: HERE });
     closeLater(async () => next[Symbol.asyncDispose]());
     const dirs = [await made.addNode('moving-1', [HERE]), await made.addNode('moving-2', [HERE])] as const;

@@ -1,4 +1,5 @@
 /** What waits for a client with TLS that does not read. */
+// @module-tag slow
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';

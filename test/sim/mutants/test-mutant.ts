@@ -21,7 +21,7 @@ async function passes(root: string, test: string, mutant: Mutant | undefined): P
   const vitest = await startVitest(
     'test',
     [],
-    { root, config: false, include: [test], watch: false, reporters: [{}], testTimeout: 120_000 },
+    { root, config: false, include: [test], watch: false, strictTags: false, reporters: [{}], testTimeout: 120_000 },
     { plugins: [patching] },
   );
   const modules = vitest.state.getTestModules();

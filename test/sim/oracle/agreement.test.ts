@@ -1,3 +1,4 @@
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { describeAnomalies, encodeHistory, type HistoryEvent, judge } from '../../../bin/crash-lab/history/index.ts';
 import { Prng } from '../../raft/support/prng.ts';

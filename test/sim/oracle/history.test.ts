@@ -118,7 +118,7 @@ describe('a history that is none', () => {
   });
 });
 
-test('a long history is judged in a time that grows with its length', { timeout: 60_000 }, () => {
+test('a long history is judged in a time that grows with its length', { tags: 'slow', timeout: 60_000 }, () => {
   // Appended and read ten at a time. An algorithm with quadratic time would need hours.
   const recorder = new Recorder();
   const count = amount(5_000, 20_000);

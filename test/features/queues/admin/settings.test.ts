@@ -61,7 +61,7 @@ describe('the period of expiry', () => {
     ['shortened', 3, 3_600_000],
     ['set again', 2, null],
     ['shortened', 2, 3_600_000],
-  ])('starts when it is %s, with %i nodes up', async (_, count, before) => {
+  ])('starts when it is %s, with %i nodes up', { tags: 'slow' }, async (_, count, before) => {
     const cluster = await withQueue(0, { expiresAfterMs: 3_600_000 });
     if (count === 2) await cluster.crash('n3');
     await cluster.ready();
@@ -72,7 +72,7 @@ describe('the period of expiry', () => {
     await expectExpiryAfter(cluster, 10_000);
   });
 
-  test('starts when it is changed, also if no leader has seen the change', async () => {
+  test('starts when it is changed, also if no leader has seen the change', { tags: 'slow' }, async () => {
     const cluster = await withQueue(0, { expiresAfterMs: 3_600_000 });
     await set(cluster, { expiresAfterMs: 3_000_000 });
     await cluster.time.advance(100_000);
@@ -84,7 +84,7 @@ describe('the period of expiry', () => {
     await expectExpiryAfter(cluster, 90_000, other);
   });
 
-  test('starts with a worker that comes and leaves between two ticks', async () => {
+  test('starts with a worker that comes and leaves between two ticks', { tags: 'slow' }, async () => {
     const cluster = await withQueue(0, { expiresAfterMs: 10_000 });
     await cluster.time.advance(8_100);
     await cluster.wait(take(cluster, A, { isLeaving: true }));

@@ -127,7 +127,7 @@ describe('a dead letter that is sent back', () => {
     expect(await rejectAll(cluster)).toBe(0);
   });
 
-  test('is dead as long as its letter is there', async () => {
+  test('is dead as long as its letter is there', { tags: 'slow' }, async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails', valuesFrom(0, 3));

@@ -75,7 +75,7 @@ test('a redrive does not repeat a job that a queue with firstOffsets has deliver
   expect(await work(cluster)).toEqual(['m0']);
 });
 
-test('all are kept when the leader crashes during the deletion', async () => {
+test('all are kept when the leader crashes during the deletion', { tags: 'slow' }, async () => {
   const cluster = await withDeadJobs(2_500);
   const leader = await leaderOf(cluster);
   const archive = vi.spyOn(EarlierLetters.prototype, 'archive');

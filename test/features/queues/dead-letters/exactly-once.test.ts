@@ -43,7 +43,7 @@ describe('every rejected record is a dead letter once', () => {
     expect(logs.relay.counts).toEqual({ open: 0, stopped: 0 });
   });
 
-  test('in random runs, with trims: what was trimmed is named', async () => {
+  test('in random runs, with trims: what was trimmed is named', { tags: 'slow' }, async () => {
     for (let seed = FROM; seed < FROM + SEEDS; seed += 1) {
       const random = new Prng(seed);
       const logs = new TwoLogs();

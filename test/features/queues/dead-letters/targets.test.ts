@@ -112,7 +112,7 @@ describe('rejected records wait', () => {
   });
 });
 
-test('dead letters exist once when both leaders end at any time', async () => {
+test('dead letters exist once when both leaders end at any time', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   await createQueue(cluster);
   const leaderOf = async (topic: string) => {

@@ -192,7 +192,9 @@ function newCommands(
   ];
 }
 
-test('replicas have the same bytes, also one that began with a snapshot, and every record is accounted for', () => {
+test('replicas have the same bytes, also one that began with a snapshot, and every record is accounted for', {
+  tags: 'slow',
+}, () => {
   for (let seed = 1; seed <= 60; seed += 1) {
     const random = new Prng(seed);
     const log = opened(random.below(5));

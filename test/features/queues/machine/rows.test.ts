@@ -159,7 +159,7 @@ describe('a job', () => {
   });
 });
 
-test('a snapshot of a million postponed jobs shares them', MEASURED, () => {
+test('a snapshot of a million postponed jobs shares them', { tags: 'slow', ...MEASURED }, () => {
   const rows = new Rows();
   for (let offset = 0; offset < 1_000_000; offset += 1) rows.set(rowOf(offset, 1_700_000_000_000 + offset));
   const beganMs = performance.now();
