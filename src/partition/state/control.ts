@@ -9,6 +9,7 @@
  *   {"v":1,"kind":"rejoin","node":"n2","marker":"9f..."}
  *   {"v":1,"kind":"key-check"}
  *   {"v":1,"kind":"streams"}
+ *   {"v":1,"kind":"fence"}
  *   {"v":1,"kind":"machine","command":{...}}
  *
  * Commands of all other state machines are bytes, and those that arrive in one turn of the event loop share an entry:
@@ -38,6 +39,8 @@ export type Control =
   | { readonly kind: 'key-check' }
   /** The topic was switched to streams: markers count from here on. Only the first one has an effect. */
   | { readonly kind: 'streams' }
+  /** Starts the producer epoch in the header of the entry, without a record. Needs feature level 10. */
+  | { readonly kind: 'fence' }
   | { readonly kind: 'machine'; readonly command: unknown }
   | { readonly kind: 'commands'; readonly commands: readonly Uint8Array[] };
 
@@ -74,7 +77,7 @@ export function decodeControl(payload: Uint8Array): Control {
   const { kind, before, node, marker, command } = fieldsOf(payload, 'a control entry');
   if ((kind === 'trim' || kind === 'compacted') && isOffset(before)) return { kind, before };
   if (kind === 'rejoin' && typeof node === 'string' && typeof marker === 'string') return { kind, node, marker };
-  if (kind === 'streams' || kind === 'key-check') return { kind };
+  if (kind === 'streams' || kind === 'key-check' || kind === 'fence') return { kind };
   if (kind === 'machine') return { kind, command };
   throw new UnsupportedEntry(`a control entry of kind ${String(kind)}`);
 }

@@ -164,6 +164,10 @@ export class PartitionState {
       if (this.#streamsFrom === undefined) this.#keyCheckAtMs = header.appendTimeMs;
       return undefined;
     }
+    if (control.kind === 'fence') {
+      this.producers.applied(header);
+      return undefined;
+    }
     if (control.kind === 'machine') return this.#machine?.apply(control.command, header);
     const machine = this.#machine;
     if (machine === undefined) throw new UnsupportedEntry('commands for a state machine');

@@ -101,6 +101,15 @@ export class ProducerTable {
     return { kind: 'known', knownCount: end - sequence, found: findRecords(batches, sequence, end), nextSequence };
   }
 
+  /**
+   * Whether the batch at this sequence is not in the log, so that a fence entry may start the next epoch. That also
+   * holds if such an entry is there already: only a fence leaves an epoch at sequence 0.
+   */
+  mayFence(producer: ProducerTuple): boolean {
+    const { kind } = this.check(producer, 1);
+    return kind === 'new' || (kind === 'fenced' && this.check(nextEpochOf(producer), 1).kind === 'new');
+  }
+
   /** An entry was accepted into the log. */
   appended(header: EntryHeader): void {
     const producer = header.producer;
@@ -213,6 +222,10 @@ function rowAfter(before: ProducerRow | undefined, producer: ProducerTuple, head
   const count = sequencesOf(producer, header.recordCount);
   const batches = withBatch(before?.epoch === epoch ? before.batches : NO_BATCHES, sequence, count, header);
   return { id, epoch, nextSequence: sequence + count, lastAppendTimeMs: header.appendTimeMs, batches };
+}
+
+export function nextEpochOf({ id, epoch }: ProducerTuple): ProducerTuple {
+  return { id, epoch: epoch + 1, sequence: 0 };
 }
 
 /** How many sequence numbers a batch takes. */
