@@ -4,12 +4,14 @@
  */
 
 import { Admission } from '../broker/admission.ts';
-import type { BrokerApi, Caller } from '../broker/api.ts';
+import type { Caller } from '../broker/api.ts';
+import type { Context, Feature } from '../broker/feature.ts';
 import { Fetch } from '../broker/fetch.ts';
 import { NodeOperations } from '../broker/nodes.ts';
 import { Produce } from '../broker/produce.ts';
 import { ReadScheduler } from '../broker/read-scheduler.ts';
 import { RemovalClock } from '../broker/removal-clock.ts';
+import { TICK_MS } from '../broker/running-time.ts';
 import { Shedding } from '../broker/shedding.ts';
 import { type TopicUsage, TopicUsages } from '../broker/topic-usage.ts';
 import { Topics } from '../broker/topics.ts';
@@ -17,6 +19,7 @@ import {
   type AnswerOf,
   Bootstrap,
   type CallOf,
+  type CallServer,
   ClusterClock,
   decodeCall,
   encodeCall,
@@ -27,14 +30,6 @@ import {
   type PeerHandler,
   type PeerMethod,
 } from '../cluster/index.ts';
-import { COORDINATOR_TOPIC, type GroupLag, Groups } from '../features/groups/groups.ts';
-import { LATER_TOPIC } from '../features/later/later-topic.ts';
-import { Laters } from '../features/later/laters.ts';
-import { Outboxes } from '../features/later/outbox/outboxes.ts';
-import { Relays } from '../features/queues/dead-letters/relays.ts';
-import { Queues as QueueMachine } from '../features/queues/machine/index.ts';
-import { Queues } from '../features/queues/queues.ts';
-import { IdleStreams } from '../features/streams/idle-streams.ts';
 import { Streams } from '../features/streams/streams.ts';
 import {
   CATALOG_GROUP,
@@ -62,7 +57,6 @@ import {
   Scrubber,
   Ticker,
   TopicLogger,
-  type TopicMachine,
 } from '../node/index.ts';
 import { CacheBudget } from '../partition/index.ts';
 import { FEATURE_LEVEL, type QueueOverview } from '../protocol/index.ts';
@@ -74,6 +68,9 @@ import { IssuerKeys } from './access/issuer-keys.ts';
 import { IssuerTokens } from './access/issuer-tokens.ts';
 import { OwnerSessions } from './access/owner-sessions.ts';
 import { Quotas } from './access/quotas.ts';
+import type { BrokerApi } from './broker-api.ts';
+import { createLater } from './frame-later.ts';
+import { createGroups, createQueues, type GroupLag } from './frame-queues.ts';
 import { Guard } from './guard.ts';
 import { LatestCatalog } from './latest-catalog.ts';
 import { Overviews } from './overview/overviews.ts';
@@ -81,6 +78,16 @@ import { Overviews } from './overview/overviews.ts';
 const NOTIFY_AGAIN_MS = 200;
 /** How long a node that drains waits until the calls of other nodes are answered. */
 const CALLS_MS = 5_000;
+
+function createFeatures(context: Context) {
+  const streams = new Streams(context);
+  return {
+    queues: createQueues(context, streams),
+    later: createLater(context),
+    streams,
+    groups: createGroups(context),
+  };
+}
 
 export class Broker {
   /** For this process itself; as() makes one for each connection. */
@@ -95,13 +102,10 @@ export class Broker {
   readonly #produce: Produce;
   readonly #fetch: Fetch;
   readonly #topics: Topics;
-  readonly #groups: Groups;
-  readonly #queues: Queues;
-  readonly #streams: Streams;
-  readonly #idleStreams: IdleStreams;
-  readonly #relays: Relays;
-  readonly #laters: Laters;
-  readonly #outboxes: Outboxes;
+  readonly #features: ReturnType<typeof createFeatures>;
+  readonly #featureList: readonly Feature[];
+  readonly #featureCalls: CallServer;
+  #featuresDueMs = 0;
   readonly #maintenance: Maintenance;
   readonly #compaction: CompactionDriver;
   readonly #bootstrap: Bootstrap;
@@ -158,16 +162,10 @@ export class Broker {
     const logger = new TopicLogger(given.env.logger, () => this.#host.catalog);
     const dependencies = { ...given, env: { ...given.env, clock, logger } };
     const removal = { ...given, env: { ...dependencies.env, clock: clock.forRemoval } };
-    const coordinator: InternalTopic = { ...COORDINATOR_TOPIC, lead: (...led) => this.#groups.lead(...led) };
-    const later: InternalTopic = { ...LATER_TOPIC, lead: (...led) => this.#laters.lead(...led) };
-    const topicMachine: TopicMachine = {
-      createMachine: () => new QueueMachine(),
-      lead: (...led) => this.#queues.lead(...led),
-    };
-    const internalTopics = [...(options.internalTopics ?? []), coordinator, later];
+    const features = (): readonly Feature[] => this.#featureList;
     this.#options = options;
     this.#dependencies = dependencies;
-    const { nodeId, nodeIds, segmentBytes, batchBytesMax, recordBytesMax = batchBytesMax } = options;
+    const { nodeId, nodeIds, segmentBytes, batchBytesMax } = options;
     const { env, metrics, directory, peers } = dependencies;
     const budget = new CacheBudget(options.cacheBytesMax);
     this.#diskHealth = new DiskHealth({
@@ -179,7 +177,15 @@ export class Broker {
       onChange: () => this.#gossip.hasNews(),
     });
     this.#host = new Host(
-      { ...options, internalTopics, topicMachine },
+      {
+        ...options,
+        get internalTopics() {
+          return [...(options.internalTopics ?? []), ...features().flatMap(({ internalTopic }) => internalTopic ?? [])];
+        },
+        get topicMachine() {
+          return features().find(({ topicMachine }) => topicMachine !== undefined)!.topicMachine!;
+        },
+      },
       dependencies,
       this.#diskHealth,
       budget,
@@ -224,25 +230,24 @@ export class Broker {
     const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
     const leaders = this.#leaders;
     const expectKeysInPlace = (topic: string, deadlineMs: number): Promise<void> =>
-      this.#streams.expectKeysInPlace(topic, deadlineMs);
-    const onlyOfTopics = { leaders, gossip, turns, keepLeadership, expectKeysInPlace };
+      this.#features.streams.expectKeysInPlace(topic, deadlineMs);
+    const onlyOfTopics = { leaders, gossip, turns, keepLeadership, expectKeysInPlace, features };
     this.#topics = new Topics({ nodeId, env, peers, host, routes, ...onlyOfTopics });
     const onTopics = { nodeId, env, metrics, peers, host, routes, topics: this.#topics };
     const removalClock = new RemovalClock(removal.env.clock);
-    this.#groups = new Groups({ ...onTopics, removalClock });
-    this.#relays = new Relays({ ...onTopics, produce: this.#produce, fetch: this.#fetch, batchBytesMax });
-    this.#streams = new Streams({ ...onTopics, levels, produce: this.#produce });
-    this.#queues = new Queues({ ...onTopics, relays: this.#relays, streams: this.#streams, removalClock });
-    this.#outboxes = new Outboxes({ ...onTopics, shedding, recordBytesMax, batchBytesMax });
-    const ofLater = { produce: this.#produce, admission, shedding, batchBytesMax, outboxes: this.#outboxes };
-    this.#laters = new Laters({ ...onTopics, ...ofLater, delayedBytesMax: options.delayedBytesMax });
-    this.#idleStreams = new IdleStreams(
-      removal.env,
-      host,
-      this.#streams,
-      this.#queues.jobStreams,
-      options.durableStreamsTopic,
-    );
+    const context = {
+      ...onTopics,
+      options,
+      levels,
+      produce: this.#produce,
+      fetch: this.#fetch,
+      admission,
+      shedding,
+      removalClock,
+    };
+    this.#features = createFeatures(context);
+    this.#featureList = Object.values(this.#features);
+    this.#featureCalls = Object.assign({}, ...this.#featureList.map(({ calls }) => calls));
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
     this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, mayLead, scrubber });
@@ -288,8 +293,8 @@ export class Broker {
       host,
       leaders,
       usages,
-      groups: this.#groups,
-      queues: this.#queues,
+      groups: this.#features.groups,
+      queues: this.#features.queues,
       readiness: this.#readiness,
       shedding,
       measure: given.measure,
@@ -312,11 +317,12 @@ export class Broker {
         fetch: this.#fetch,
         topics: this.#topics,
         nodes: this.#nodeOperations,
-        groups: this.#groups,
-        queues: this.#queues,
-        streams: this.#streams,
-        laters: this.#laters,
-        outboxes: this.#outboxes,
+        groups: this.#features.groups,
+        queues: this.#features.queues,
+        streams: this.#features.streams,
+        laters: this.#features.later,
+        outboxes: this.#features.later.outboxes,
+        features: this.#featureList,
         access: new Access({ env, host, topics: this.#topics, ownerSessions, overviews: this.#overviews }),
         overviews: this.#overviews,
         audit: this.#audit,
@@ -349,12 +355,12 @@ export class Broker {
 
   /** For the metrics of work queues: of the partitions that this node leads. */
   queueUses(): Promise<readonly QueueOverview[]> {
-    return this.#queues.uses();
+    return this.#features.queues.uses();
   }
 
   /** For the metrics of consumer groups: those whose coordinator is on this node. */
   groupLags(): Promise<readonly GroupLag[]> {
-    return this.#groups.lags();
+    return this.#features.groups.lags();
   }
 
   /** The logs on the disk are open, except those that may wait for long. */
@@ -416,17 +422,20 @@ export class Broker {
     this.#maintenance.tick();
     this.#reassignment.tick();
     this.#topics.tick();
-    this.#queues.tick();
-    this.#laters.tick();
-    this.#outboxes.tick();
-    this.#idleStreams.tick();
-    this.#groups.tick();
+    this.#tickFeatures();
     this.#compaction.tick();
     this.#gossip.tick();
     this.#rejoins.tick();
     this.#authenticator.tick();
     this.#audit.tick();
     this.#shedding.tick();
+  }
+
+  #tickFeatures(): void {
+    const nowMs = this.#dependencies.env.clock.monotonicMs();
+    if (nowMs < this.#featuresDueMs) return;
+    this.#featuresDueMs = nowMs + TICK_MS;
+    for (const feature of this.#featureList) feature.tick();
   }
 
   #found(): void {
@@ -509,7 +518,7 @@ export class Broker {
       onCall: (from, method, body) => {
         const answer = this.#onCall(from, method, body);
         // Their nodes send these to another replica, or to the next leader. Those of consumers may wait for long.
-        if (method !== 'read' && method !== 'coordinator') this.#noteCall(answer);
+        if (method !== 'read' && this.#featureCalls[method]?.isAbandonedOnDrain !== true) this.#noteCall(answer);
         return answer;
       },
       onUp: (peer) => this.#peerUp(peer),
@@ -585,20 +594,8 @@ export class Broker {
       case 'trim':
       case 'snapshot':
         return this.#topics.onRequest(method, body);
-      case 'take':
-        return this.#queues.onRequest(body);
-      case 'relay':
-        return this.#relays.onRequest(body);
-      case 'streams':
-        return this.#streams.onRequest(body);
-      case 'later':
-        return this.#laters.onRequest(body);
-      case 'outbox':
-        return this.#outboxes.onRequest(body);
-      case 'coordinator':
-        return this.#groups.onRequest(body);
       default:
-        return method satisfies never;
+        return this.#featureCalls[method]!.answer(from, body);
     }
   }
 

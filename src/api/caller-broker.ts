@@ -10,6 +10,7 @@ import type {
   AppendResult,
   Caller,
   FoundTopic,
+  Identity,
   Reader,
   ReadRequest,
   ReadResult,
@@ -17,6 +18,7 @@ import type {
   TailResult,
 } from '../broker/api.ts';
 import { withClientProducer } from '../broker/cluster-producers.ts';
+import type { Feature } from '../broker/feature.ts';
 import { type Fetch, withoutEffect } from '../broker/fetch.ts';
 import type { NodeOperations } from '../broker/nodes.ts';
 import type { Produce } from '../broker/produce.ts';
@@ -24,11 +26,6 @@ import type { Shedding } from '../broker/shedding.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
 import type { TopicUsages } from '../broker/topic-usage.ts';
 import type { Topics } from '../broker/topics.ts';
-import type { Groups } from '../features/groups/groups.ts';
-import type { Laters } from '../features/later/laters.ts';
-import type { Outboxes } from '../features/later/outbox/outboxes.ts';
-import type { TakeResult } from '../features/queues/queue-leader.ts';
-import type { Queues } from '../features/queues/queues.ts';
 import type { Streams } from '../features/streams/streams.ts';
 import type { HealthCheck, Readiness, Routes } from '../node/index.ts';
 import {
@@ -36,18 +33,13 @@ import {
   type ClusterInfo,
   checkedFields,
   type Fields,
-  GROUP_OPERATIONS,
   type HeaderTexts,
   isOperation,
-  LATER_OPERATIONS,
   LogError,
   NODE_OPERATIONS,
   OPERATIONS,
   type OperationName,
   type OperationRow,
-  OUTBOX_OPERATIONS,
-  QUEUE_OPERATIONS,
-  STREAM_OPERATIONS,
   type StreamEnds,
   type TakeBody,
   TOPIC_OPERATIONS,
@@ -56,8 +48,10 @@ import {
 } from '../protocol/index.ts';
 import type { Access } from './access/access.ts';
 import type { Audit, AuditEvent } from './access/audit.ts';
-import type { Identity, Principal } from './access/principal.ts';
+import type { Principal } from './access/principal.ts';
 import { textWithoutSecrets, withoutSecrets } from './access/secrets.ts';
+import type { Laters, Outboxes } from './frame-later.ts';
+import type { Groups, Queues, TakeResult } from './frame-queues.ts';
 import type { Overviews } from './overview/overviews.ts';
 
 export interface CallerBrokerParts {
@@ -75,6 +69,7 @@ export interface CallerBrokerParts {
   readonly streams: Streams;
   readonly laters: Laters;
   readonly outboxes: Outboxes;
+  readonly features: readonly Feature[];
   readonly access: Access;
   readonly overviews: Overviews;
   readonly audit: Audit;
@@ -194,8 +189,7 @@ export class CallerBroker {
   }
 
   async run(name: string, given: Fields, guarded: Guarded): Promise<object> {
-    const { nodeId, version, topics, nodes, groups, queues, streams, laters, outboxes, access, overviews } =
-      this.#parts;
+    const { nodeId, version, topics, nodes, features, access, overviews } = this.#parts;
     if (!isOperation(name)) {
       const what = `Node ${nodeId} (version ${version}) has no operation ${JSON.stringify(name.slice(0, 64))}.`;
       throw new LogError('UNSUPPORTED', what);
@@ -203,12 +197,8 @@ export class CallerBroker {
     const handlers: unknown = (
       [
         [ACCESS_OPERATIONS, access],
-        [STREAM_OPERATIONS, streams],
-        [LATER_OPERATIONS, laters],
-        [OUTBOX_OPERATIONS, outboxes],
+        ...features.map(({ operations }) => [operations, operations] as const),
         [TOPIC_OPERATIONS, topics],
-        [GROUP_OPERATIONS, groups],
-        [QUEUE_OPERATIONS, queues],
         [NODE_OPERATIONS, nodes],
       ] as const
     ).find(([operations]) => Object.hasOwn(operations, name))![1];

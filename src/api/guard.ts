@@ -9,7 +9,6 @@ import type { Timers } from '../base/env.ts';
 import type {
   AppendRequest,
   AppendResult,
-  BrokerApi,
   Caller,
   FoundTopic,
   Reader,
@@ -22,7 +21,6 @@ import type {
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
 import { withoutStreams } from '../broker/produce.ts';
-import type { TakeResult } from '../features/queues/queue-leader.ts';
 import type { HealthCheck, Routes } from '../node/index.ts';
 import {
   type ClusterInfo,
@@ -66,7 +64,9 @@ import type { QuotaRate, Quotas, UserQuota } from './access/quotas.ts';
 import { allowedBatch } from './access/reserved-headers.ts';
 import { admitScheduleState, deferredStateError } from './access/schedule-states.ts';
 import { digestOf } from './access/tokens.ts';
+import type { BrokerApi } from './broker-api.ts';
 import { CallerBroker, type CallerBrokerParts } from './caller-broker.ts';
+import type { TakeResult } from './frame-queues.ts';
 import type { LatestCatalog } from './latest-catalog.ts';
 
 /** The members of BrokerApi that are no operations. */

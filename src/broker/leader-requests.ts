@@ -1,17 +1,20 @@
 /** Requests that only the leader of a partition can answer, sent to it from any node. */
 
 import type { Env } from '../base/env.ts';
+import { sleep } from '../base/sleep.ts';
 import {
   type AnswerOf,
+  type AnyCalls,
   CALLS,
-  type CallName,
+  type Call,
   type CallOf,
+  type CallServer,
+  type ClusterCalls,
   type Decoded,
-  decodeAnswer,
   encodeCall,
-  methodOf,
   type PeerMethod,
   type Peers,
+  readAnswer,
 } from '../cluster/index.ts';
 import type { CatalogPartition } from '../machines/index.ts';
 import { type Routes, withDeadline } from '../node/index.ts';
@@ -49,17 +52,21 @@ export interface PartialAnswer<T> {
   readonly missing: readonly MissingPartition[];
 }
 
-export class LeaderRequests {
+export class LeaderRequests<Calls extends AnyCalls = ClusterCalls> {
   readonly #parts: LeaderRequestsParts;
   readonly #answerHere: (method: PeerMethod, body: Uint8Array) => Promise<readonly Uint8Array[]>;
+  readonly #calls: Calls;
 
-  /** @param answerHere Answers when this node is the leader. */
+  /** @param server Answers when this node is the leader. */
   constructor(
     parts: LeaderRequestsParts,
-    answerHere: (method: PeerMethod, body: Uint8Array) => Promise<readonly Uint8Array[]>,
+    server: CallServer | ((method: PeerMethod, body: Uint8Array) => Promise<readonly Uint8Array[]>),
+    calls: Calls = CALLS as AnyCalls as Calls,
   ) {
     this.#parts = parts;
-    this.#answerHere = answerHere;
+    this.#answerHere =
+      typeof server === 'function' ? server : (method, body) => server[method]!.answer(parts.nodeId, body);
+    this.#calls = calls;
   }
 
   /**
@@ -67,24 +74,25 @@ export class LeaderRequests {
    * is also sent again after such a failure, and as soon as another node leads.
    * @throws LogError NO_LEADER
    */
-  async send<Name extends CallName>(
+  async send<Name extends keyof Calls>(
     groupId: number,
     name: Name,
-    call: CallOf<Name>,
+    request: CallOf<Name, Calls>,
     deadlineMs: number,
     options: SendOptions = {},
-  ): Promise<Decoded<AnswerOf<Name>>> {
-    return decodeAnswer(await this.#send(groupId, name, call, deadlineMs, options), name);
+  ): Promise<Decoded<AnswerOf<Name, Calls>>> {
+    const call = this.#calls[name]!;
+    return readAnswer(await this.#send(groupId, call, request, deadlineMs, options), call);
   }
 
   async #send(
     groupId: number,
-    name: CallName,
-    call: object,
+    call: Call,
+    request: object,
     deadlineMs: number,
-    { leaderWaitMs = LEADER_WAIT_MS, bytes, isRepeatable = CALLS[name].isRepeatable }: SendOptions,
+    { leaderWaitMs = LEADER_WAIT_MS, bytes, isRepeatable = call.isRepeatable }: SendOptions,
   ): Promise<Uint8Array> {
-    const method = methodOf(name);
+    const { method } = call;
     const { nodeId, routes, peers, env } = this.#parts;
     /** Of an earlier attempt that may have had an effect. */
     let unknown: LogError | undefined;
@@ -99,7 +107,7 @@ export class LeaderRequests {
       await routes.waitForLeader(groupId, leaderMs);
       const leader = routes.leader(groupId);
       if (leader === undefined) continue;
-      const body = encodeCall(call, bytes);
+      const body = encodeCall(request, bytes);
       try {
         if (leader === nodeId) {
           const asked = this.#answerHere(method, Buffer.concat(body));
@@ -113,7 +121,7 @@ export class LeaderRequests {
         if (!LogError.is(error) || (error.outcome !== 'none' && !isRepeatable)) throw error;
         if (error.outcome !== 'none') unknown = error;
         if (error.code !== 'NOT_LEADER' && error.code !== 'CONNECTION' && error.code !== 'NO_LEADER') throw error;
-        await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
+        await sleep(env.timers, RETRY_MS);
       }
     }
   }

@@ -10,9 +10,14 @@
  * a sequence that continues a deleted stream would be accepted, and all lower ones would count as duplicates.
  */
 import { crc32c } from '../partition/index.ts';
-import { encodeRecordBatch, LogError, type ProducerTuple } from '../protocol/index.ts';
-import type { AppendRequest, AppendResult, BrokerApi } from './api.ts';
+import { encodeRecordBatch, LogError, type ProducerTuple, type StreamEnds } from '../protocol/index.ts';
+import type { AppendRequest, AppendResult } from './api.ts';
 import { scopedProducer } from './cluster-producers.ts';
+
+interface StreamAccess {
+  append(request: AppendRequest): Promise<AppendResult>;
+  streamEnds(topic: string, stream: string): Promise<StreamEnds | undefined>;
+}
 
 /** A version that no stream has. Duplicates are recognized before the condition is checked, so only they pass it. */
 export const ONLY_DUPLICATES: number = Number.MAX_SAFE_INTEGER;
@@ -20,7 +25,7 @@ export const ONLY_DUPLICATES: number = Number.MAX_SAFE_INTEGER;
 const GENERATIONS_MAX = 100;
 const ATTEMPTS_MAX = 100;
 
-type Log = Pick<BrokerApi, 'append' | 'streamEnds'>;
+type Log = StreamAccess;
 
 interface ProducerAppend {
   readonly topic: string;

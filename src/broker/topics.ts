@@ -15,7 +15,6 @@ import {
   type Leaders,
   type Peers,
 } from '../cluster/index.ts';
-import { isQueueChange, QueueChanges } from '../features/queues/versions.ts';
 import {
   areFirstOffsets,
   CATALOG_GROUP,
@@ -56,6 +55,21 @@ import { AccessChanges, mustChange } from './versions.ts';
 /** Those that the leader of a group answers. */
 type LeaderMethod = 'catalog' | 'transfer' | 'trim' | 'snapshot';
 
+/** A command that the catalog's leader, this node, is about to append. */
+export interface CatalogChange {
+  /** The replica of the catalog on this node. */
+  readonly partition: Partition;
+  readonly command: CatalogCommand;
+  /** The version of what the command replaces, as the requesting node read it. */
+  readonly ifVersion: string | undefined;
+  append(): Promise<AnswerOf<'catalog'>>;
+}
+
+export interface CatalogHooks {
+  /** Lets a feature order or refuse its own catalog commands. Returns undefined for the commands of others. */
+  proposeChange?(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined;
+}
+
 export interface TopicsParts {
   readonly nodeId: string;
   readonly env: Env;
@@ -67,6 +81,7 @@ export interface TopicsParts {
   readonly turns: ReadScheduler;
   /** This node leads the group because a caller asked for it: the leadership is not returned to the preferred node. */
   keepLeadership(groupId: number): void;
+  features(): readonly CatalogHooks[];
   /** See Streams. */
   expectKeysInPlace(topic: string, deadlineMs: number): Promise<void>;
 }
@@ -86,7 +101,6 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
   readonly #parts: TopicsParts;
   readonly #placement: Placement;
   readonly #accessChanges = new AccessChanges();
-  readonly #queueChanges = new QueueChanges();
   readonly #requests: LeaderRequests;
   /** The version of the catalog in which every internal topic had enough replicas. */
   #checkedVersion: number | undefined;
@@ -472,9 +486,9 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
       const appended = expectAppended(await this.#placement.propose(catalog, command));
       return { outcome: appended.result as CatalogOutcome, index: appended.index };
     };
-    if (isQueueChange(command)) {
-      const leader = { partition: catalog, catalog: this.#parts.host.catalog };
-      return await this.#queueChanges.inOrder(leader, command, ifVersion, append);
+    for (const feature of this.#parts.features()) {
+      const proposed = feature.proposeChange?.({ partition: catalog, command, ifVersion, append });
+      if (proposed !== undefined) return await proposed;
     }
     if (!isAccessCommand(command)) return await append();
     return await this.#accessChanges.inTurn(async () => {

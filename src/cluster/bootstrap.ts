@@ -14,7 +14,8 @@ import type { Env } from '../base/env.ts';
 import { type BootstrapCall, CATALOG_GROUP, type CatalogNode } from '../machines/index.ts';
 import { type DataDirectory, encodeFirstEntry } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
-import { type AnswerOf, ask, type CallOf, decodeCall, decodeHead } from './calls.ts';
+import { decodeHead } from './call-codec.ts';
+import { type AnswerOf, ask, type CallOf, decodeCall } from './calls.ts';
 import type { PeerDescription, Peers } from './peers.ts';
 
 export interface BootstrapParts {

@@ -1,22 +1,19 @@
-/**
- * Every call between nodes, once: its fields, those of its answer, and whether it may be repeated. call-fields.ts has
- * the types; `type?` may be absent, `type[]` is a list. A call is a JSON head, followed by raw bytes:
- *
- *   u32 length of the head   head (UTF-8 JSON)   bytes ...
- *
- * Peers are trusted: the handshake checks their cluster, node and disk, and their frames have a checksum. They may run
- * another version, so the types of the fields are checked here, and unknown fields are ignored. The receiver checks
- * their meaning. A new field may be absent, because older nodes do not send it.
- */
-import { MalformedBytes } from '../base/byte-fields.ts';
-import { LogError } from '../protocol/index.ts';
-import { CALL_CHECKS, type CallTypes, type FieldCheck, listOf, optional, withFields } from './call-fields.ts';
+/** The calls between nodes that every cluster needs. A feature has its own table, in the format of call-table.ts. */
+import type { Decoded } from './call-codec.ts';
+import {
+  type AnswerType,
+  type AnyCalls,
+  type CallOptions,
+  type CallSender,
+  type CallTable,
+  defineCalls,
+  type RequestType,
+  readAnswer,
+  readRequest,
+  sendCall,
+} from './call-table.ts';
 
-/**
- * `method`: the name on the wire, where a call has several forms. `isRepeatable`: twice has the same effect as once. An
- * append decides by its producer.
- */
-export const CALLS = {
+const ROWS = {
   // Bytes: the record batch.
   append: {
     fields: {
@@ -286,124 +283,31 @@ export const CALLS = {
   },
 } as const;
 
-type Calls = typeof CALLS;
-export type CallName = keyof Calls;
-/** The name of a call on the wire. */
-export type PeerMethod = {
-  [Name in CallName]: Calls[Name] extends { readonly method: string } ? never : Name;
-}[CallName];
+export type ClusterCalls = CallTable<typeof ROWS>;
+export const CALLS: ClusterCalls = defineCalls(ROWS, {});
+type CallName = keyof ClusterCalls;
 
-type ValueOf<Type> = Type extends `${infer Item}[]`
-  ? readonly ValueOf<Item>[]
-  : Type extends keyof CallTypes
-    ? CallTypes[Type]
-    : never;
-type FieldsOf<Rows> = {
-  readonly [Name in keyof Rows as Rows[Name] extends `${string}?` ? never : Name]: ValueOf<Rows[Name]>;
-} & {
-  readonly [Name in keyof Rows as Rows[Name] extends `${string}?` ? Name : never]?:
-    | (Rows[Name] extends `${infer Type}?` ? ValueOf<Type> : never)
-    | undefined;
-};
+/** The request of a call of this table, or of another one. */
+export type CallOf<Name extends keyof Calls, Calls extends AnyCalls = ClusterCalls> = RequestType<Calls[Name]>;
+export type AnswerOf<Name extends keyof Calls, Calls extends AnyCalls = ClusterCalls> = AnswerType<Calls[Name]>;
 
-export type CallOf<Name extends CallName> = FieldsOf<Calls[Name]['fields']>;
-export type AnswerOf<Name extends CallName> = FieldsOf<Calls[Name]['answer']>;
-
-export interface Decoded<T> {
-  readonly head: T;
-  readonly bytes: Uint8Array;
-}
-
-type Checks = Readonly<Record<string, FieldCheck>>;
-
-function checkOf(type: string): FieldCheck {
-  if (type.endsWith('?')) return optional(checkOf(type.slice(0, -1)));
-  if (type.endsWith('[]')) return listOf(checkOf(type.slice(0, -2)));
-  return CALL_CHECKS[type as keyof CallTypes];
-}
-
-function checksOf(side: 'fields' | 'answer'): Readonly<Record<CallName, Checks>> {
-  const checks = Object.entries(CALLS).map(([name, call]) => {
-    const types = Object.entries<string>(call[side]);
-    return [name, Object.fromEntries(types.map(([field, type]) => [field, checkOf(type)]))];
-  });
-  return Object.fromEntries(checks);
-}
-
-const FIELDS = checksOf('fields');
-const ANSWERS = checksOf('answer');
-const LENGTH_BYTES = 4;
-
-export function methodOf(name: CallName): PeerMethod {
-  const call = CALLS[name];
-  return 'method' in call ? call.method : (name as PeerMethod);
-}
-
-export interface CallSender {
-  /**
-   * Asks a peer and waits for its answer. Bodies are frozen. Rejects with LogError: CONNECTION 'none' when it was never
-   * sent, CONNECTION 'unknown' when the link broke after, TIMEOUT 'unknown', or the error the peer's handler threw,
-   * code, outcome and details intact.
-   */
-  call(
-    to: string,
-    method: PeerMethod,
-    body: readonly Uint8Array[],
-    options: { readonly timeoutMs: number },
-  ): Promise<Uint8Array>;
-}
-
-/** Sends a call to a node, and returns its answer. Rejects as CallSender.call() does. */
-export async function ask<Name extends CallName>(
+/** sendCall() for a call of this table. */
+export function ask<Name extends CallName>(
   peers: CallSender,
   to: string,
   name: Name,
-  call: CallOf<Name>,
-  { timeoutMs, bytes }: { readonly timeoutMs: number; readonly bytes?: readonly Uint8Array[] },
+  request: CallOf<Name>,
+  options: CallOptions,
 ): Promise<Decoded<AnswerOf<Name>>> {
-  return decodeAnswer(await peers.call(to, methodOf(name), encodeCall(call, bytes), { timeoutMs }), name);
+  return sendCall(peers, to, CALLS[name], request, options);
 }
 
-export function encodeCall(head: object, bytes: readonly Uint8Array[] = []): Uint8Array[] {
-  const text = Buffer.from(JSON.stringify(head), 'utf8');
-  const length = Buffer.allocUnsafe(LENGTH_BYTES);
-  length.writeUInt32BE(text.length);
-  return [length, text, ...bytes];
-}
-
-/** Decodes a request. @throws MalformedBytes when it has no head, or not one of this call. */
+/** readRequest() for a call of this table. */
 export function decodeCall<Name extends CallName>(body: Uint8Array, name: Name): Decoded<CallOf<Name>> {
-  const { head, bytes } = decodeHead(body);
-  return { head: withFields(head, FIELDS[name]) as unknown as CallOf<Name>, bytes };
+  return readRequest(body, CALLS[name]);
 }
 
-/** Decodes a response. @throws LogError INTERNAL, 'unknown': the peer may have carried out the request. */
+/** readAnswer() for a call of this table. */
 export function decodeAnswer<Name extends CallName>(body: Uint8Array, name: Name): Decoded<AnswerOf<Name>> {
-  try {
-    const { head, bytes } = decodeHead(body);
-    return { head: withFields(head, ANSWERS[name]) as unknown as AnswerOf<Name>, bytes };
-  } catch (error) {
-    if (!(error instanceof MalformedBytes)) throw error;
-    const what = `A node gave an answer that this one cannot read (${error.message}): their versions may differ.`;
-    throw new LogError('INTERNAL', what, { cause: error });
-  }
-}
-
-/** Unchecked, to find out which form of a call it is. */
-export function decodeHead(body: Uint8Array): Decoded<Readonly<Record<string, unknown>>> {
-  const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
-  const end = body.length < LENGTH_BYTES ? Number.POSITIVE_INFINITY : LENGTH_BYTES + view.getUint32(0);
-  if (end > body.length) throw new MalformedBytes('a call between nodes is cut short');
-  const head = parsed(Buffer.from(body.subarray(LENGTH_BYTES, end)).toString('utf8'));
-  if (typeof head !== 'object' || head === null) throw new MalformedBytes('the head of a call is no object');
-  return { head: head as Readonly<Record<string, unknown>>, bytes: body.subarray(end) };
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    // The parser's own words quote the text, which may hold secrets.
-    throw new MalformedBytes('the head of a call is not JSON');
-  }
+  return readAnswer(body, CALLS[name]);
 }

@@ -3,7 +3,7 @@
  * Implemented by src/server/peers/link.ts and by the simulated network of the tests.
  */
 import type { Transport } from '../partition/index.ts';
-import type { CallSender, PeerMethod } from './calls.ts';
+import type { CallSender, PeerMethod } from './call-table.ts';
 
 /** Where clients reach a node, `ws://host:port/v1/ws`. It may accept connections with TLS, without, or both. */
 export interface ClientUrls {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { Admission } from '../../src/broker/admission.ts';
 import type { Caller } from '../../src/broker/api.ts';
 import { Produce, type ProduceParts } from '../../src/broker/produce.ts';
-import { type AnswerOf, decodeHead, encodeCall } from '../../src/cluster/calls.ts';
+import { type AnswerOf, decodeHead, encodeCall } from '../../src/cluster/index.ts';
 import type { AppendOutcome } from '../../src/partition/index.ts';
 import { crc32cPortable, LogError, verifyBatch } from '../../src/protocol/index.ts';
 import { batchOf } from './support/sim-cluster.ts';

@@ -4,7 +4,7 @@
  */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
-import { encodeCall } from '../../src/cluster/calls.ts';
+import { encodeCall } from '../../src/cluster/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { crashAll, endLater } from './support/endings.ts';
 import { FaultyDisk } from './support/faulty-disk.ts';

@@ -4,7 +4,7 @@
  */
 import { afterEach, expect, test } from 'vitest';
 import type { PeerMethod } from '../../src/api/index.ts';
-import { encodeCall } from '../../src/cluster/calls.ts';
+import { encodeCall } from '../../src/cluster/index.ts';
 import { append, failure, leaderOf, PRODUCER, started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { batchOf, type SimCluster } from './support/sim-cluster.ts';

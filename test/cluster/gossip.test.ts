@@ -1,7 +1,7 @@
 /** The status messages between nodes: only news at a change, and everything every few seconds. */
 import { describe, expect, test } from 'vitest';
-import { type CallOf, decodeCall, encodeCall } from '../../src/cluster/calls.ts';
 import { Gossip } from '../../src/cluster/gossip.ts';
+import { type CallOf, decodeCall, encodeCall } from '../../src/cluster/index.ts';
 import { Leaders } from '../../src/cluster/leaders.ts';
 import type { PeerDescription, Peers } from '../../src/cluster/peers.ts';
 import { SimTime, simEnv } from '../broker/support/sim-env.ts';

@@ -61,6 +61,9 @@ const MODULES: readonly Module[] = [
     modules: ['config-text', 'pem', 'protocol'],
     packages: ['node:crypto', 'node:fs'],
   },
+  { name: 'sleep', at: 'src/base/sleep.ts', modules: ['env'], packages: [] },
+  { name: 'backoff', at: 'src/base/backoff.ts', modules: [], packages: [] },
+  { name: 'background', at: 'src/base/background.ts', modules: ['env', 'protocol'], packages: [] },
   { name: 'fifo', at: 'src/base/fifo.ts', modules: [], packages: [] },
   { name: 'due-queue', at: 'src/base/due-queue.ts', modules: [], packages: [] },
   { name: 'pieces', at: 'src/base/pieces.ts', modules: ['env'], packages: [] },
@@ -97,6 +100,7 @@ const MODULES: readonly Module[] = [
     modules: [
       ...['node', 'cluster', 'partition', 'machines', 'protocol'],
       ...['env', 'metrics', 'byte-fields', 'pieces', 'sorting', 'fifo', 'due-queue', 'json', 'url'],
+      ...['sleep', 'backoff', 'background'],
     ],
     packages: ['node:assert'],
     homes: {

@@ -1,6 +1,6 @@
 /** Partitions that come and go while the node is busy with them. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { decodeAnswer, encodeCall } from '../../src/cluster/calls.ts';
+import { decodeAnswer, encodeCall } from '../../src/cluster/index.ts';
 import type { Catalog } from '../../src/machines/catalog/catalog.ts';
 import { DiskHealth } from '../../src/node/disk-health.ts';
 import { EntryRequests } from '../../src/node/entry-requests.ts';

@@ -5,14 +5,13 @@
  */
 import type { Env } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import type { Caller } from '../../broker/api.ts';
+import type { Caller, Identity } from '../../broker/api.ts';
 import type { Produce } from '../../broker/produce.ts';
 import type { Topics } from '../../broker/topics.ts';
 import type { Catalog } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { AUDIT_TOPIC, encodeRecordBatch, type Fields, LogError } from '../../protocol/index.ts';
-import type { Identity } from './principal.ts';
 
 export interface AuditParts {
   readonly nodeId: string;

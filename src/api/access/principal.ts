@@ -3,20 +3,9 @@
  * guard reads its rights before each operation. The rights are looked up again only when users, issuers or their keys
  * changed.
  */
+import type { Identity } from '../../broker/api.ts';
 import type { AccessState, StoredSession, StoredToken } from '../../machines/index.ts';
 import { type CallerInfo, LogError, NO_RIGHTS, type Rights } from '../../protocol/index.ts';
-
-/** The client at the other end of a connection. */
-export interface Identity {
-  /** 'anonymous' without a token. */
-  readonly name: string;
-  /** host:port, or a node's id. Empty: this process. */
-  readonly address: string;
-  /** 'node': another node forwards what a client of its own asked for. */
-  readonly protocol: 'websocket' | 'http' | 'in-process' | 'node';
-  /** The connection has TLS. The client then receives such URLs of other nodes. */
-  readonly isTls?: boolean;
-}
 
 /** What a client shows, and where it shows it. */
 export interface Credential extends Omit<Identity, 'name'> {

@@ -15,8 +15,6 @@ import {
   type Leaders,
   type Peers,
 } from '../../cluster/index.ts';
-import type { Groups } from '../../features/groups/groups.ts';
-import type { Queues } from '../../features/queues/queues.ts';
 import type { Host, MeasureNode, Readiness } from '../../node/index.ts';
 import {
   type ClusterInfo,
@@ -29,6 +27,7 @@ import {
   SERIES_POINTS_MAX,
   type TopicOverview,
 } from '../../protocol/index.ts';
+import type { Groups, Queues } from '../frame-queues.ts';
 import type { NodeReport } from './node-report.ts';
 import { problemsOf } from './problems.ts';
 

@@ -9,8 +9,30 @@ import { mirrorOf } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { LogError } from '../../protocol/index.ts';
-import type { JobStreams } from '../queues/job-streams.ts';
-import type { Streams } from './streams.ts';
+
+/** Keeps idle streams that another feature still needs. */
+export interface StreamHolder {
+  /** Whether the holder may need streams of this topic. */
+  areIn(topic: string): boolean;
+  /** @throws LogError if that cannot be determined now. */
+  isNeeded(topic: string, stream: string): Promise<boolean>;
+}
+
+export interface StreamsOver {
+  readonly over: readonly { readonly stream: string; readonly version: number }[];
+  /** When the first one of the others is over. */
+  readonly endMs: number;
+  /** Why some could not be read: an error. */
+  readonly failure: unknown;
+  /** Where the next page begins. Undefined: there is none. */
+  readonly next: number | undefined;
+}
+
+interface StreamOperations {
+  findOver(partition: Partition, before: number, nowMs: number): Promise<StreamsOver>;
+  endExpired(topic: string, stream: string, version: number): Promise<boolean>;
+  deleteIdle(topic: string, stream: string, version: number): Promise<boolean>;
+}
 
 /** Between two looks for partitions that are due. */
 const LOOK_MS = 500;
@@ -55,8 +77,8 @@ function newSearch(last: Search | undefined, tail: number, nowMs: number): Searc
 export class IdleStreams {
   readonly #env: Env;
   readonly #host: Host;
-  readonly #streams: Streams;
-  readonly #jobStreams: JobStreams;
+  readonly #streams: StreamOperations;
+  readonly #holders: StreamHolder[] = [];
   /** The topic of the Durable Streams. */
   readonly #durable: string | undefined;
   /** When the next search of a partition begins. One that this node has just begun to lead is due at once. */
@@ -65,12 +87,15 @@ export class IdleStreams {
   #lookMs = 0;
   #isBusy = false;
 
-  constructor(env: Env, host: Host, streams: Streams, jobStreams: JobStreams, durable: string | undefined) {
+  constructor(env: Env, host: Host, streams: StreamOperations, durable: string | undefined) {
     this.#durable = durable;
     this.#env = env;
     this.#host = host;
     this.#streams = streams;
-    this.#jobStreams = jobStreams;
+  }
+
+  addHolder(holder: StreamHolder): void {
+    this.#holders.push(holder);
   }
 
   tick(): void {
@@ -98,7 +123,8 @@ export class IdleStreams {
           this.#dueMs.set(partition, this.#env.clock.monotonicMs() + restMs);
         }
         if (idleMs === undefined) continue;
-        if (this.#jobStreams.areIn(topic.name)) await this.#deleteWithoutJob(topic.name, partition, idleMs);
+        const holder = this.#holders.find((each) => each.areIn(topic.name));
+        if (holder !== undefined) await this.#deleteUnheld(topic.name, partition, idleMs, holder);
         else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));
       } catch (error) {
         // Any other error is a broken invariant.
@@ -141,7 +167,7 @@ export class IdleStreams {
   }
 
   /** Pages through all idle streams of a steps topic, because any number of them may have to stay. */
-  async #deleteWithoutJob(topic: string, partition: Partition, idleMs: number): Promise<void> {
+  async #deleteUnheld(topic: string, partition: Partition, idleMs: number, holder: StreamHolder): Promise<void> {
     const { clock } = this.#env;
     const found = await partition.reads.offsetOfTime(clock.nowMs() - idleMs);
     let before = found.kind === 'offset' ? found.offset : undefined;
@@ -149,7 +175,7 @@ export class IdleStreams {
     while (before !== undefined && partition.isReadyLeader) {
       const page = await partition.reads.newestStreams(before, AT_ONCE);
       const each = (page?.listed ?? []).map(async ({ stream, version }) => {
-        if (await this.#jobStreams.isNeeded(topic, stream)) kept += 1;
+        if (await holder.isNeeded(topic, stream)) kept += 1;
         else await this.#streams.deleteIdle(topic, stream, version);
       });
       await Promise.all(each);

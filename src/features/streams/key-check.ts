@@ -12,12 +12,12 @@
  */
 
 import type { Clock, Env } from '../../base/env.ts';
+import { unreadable } from '../../broker/stored-records.ts';
 import type { Topics } from '../../broker/topics.ts';
 import { ask, type Peers } from '../../cluster/index.ts';
 import { type Host, type ReadLevels, waitApplied } from '../../node/index.ts';
 import { KEY_CHECK_MS, misplacedIn, type Partition } from '../../partition/index.ts';
 import { LogError, readBatchHeader } from '../../protocol/index.ts';
-import { unreadable } from '../queues/dead-letters/letters.ts';
 
 /** What a leader found in one piece of its log. */
 export interface CheckedKeys {

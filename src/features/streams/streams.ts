@@ -4,16 +4,18 @@
  */
 
 import type { Caller } from '../../broker/api.ts';
+import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
+import { LeaderRequests, REQUEST_MS, type SendOptions } from '../../broker/leader-requests.ts';
+import { notIndexed, withoutStreams } from '../../broker/produce.ts';
 import {
-  LeaderRequests,
-  type LeaderRequestsParts,
-  REQUEST_MS,
-  type SendOptions,
-} from '../../broker/leader-requests.ts';
-import { notIndexed, type Produce, withoutStreams } from '../../broker/produce.ts';
-import type { Topics } from '../../broker/topics.ts';
-import { type AnswerOf, type CallOf, type CallTypes, decodeCall, encodeCall, type Peers } from '../../cluster/index.ts';
-import { type Host, type ReadLevels, waitPast, withDeadline } from '../../node/index.ts';
+  type AnswerOf,
+  type CallOf,
+  type CallServer,
+  type CallTypes,
+  decodeCall,
+  encodeCall,
+} from '../../cluster/index.ts';
+import { waitPast, withDeadline } from '../../node/index.ts';
 import {
   crc32c,
   type KnownStream,
@@ -39,7 +41,7 @@ import {
   SEQUENCE_MARKER,
   SOURCE,
   STREAM_NAME_BYTES_MAX,
-  type STREAM_OPERATIONS,
+  STREAM_OPERATIONS,
   STREAMS_PER_PAGE_MAX,
   type StreamEnds,
   type StreamInfo,
@@ -47,16 +49,9 @@ import {
   TRIM_HEADER,
 } from '../../protocol/index.ts';
 import { endMsOf, hidingMarker, isOver } from './ends.ts';
+import { IdleStreams, type StreamHolder, type StreamsOver } from './idle-streams.ts';
 import { checkKeys, KeyCheck } from './key-check.ts';
 import { listStreams, STREAMS_PER_PAGE } from './lists.ts';
-
-export interface StreamsParts extends LeaderRequestsParts {
-  readonly peers: Pick<Peers, 'call' | 'list'>;
-  readonly host: Host;
-  readonly levels: ReadLevels;
-  readonly produce: Produce;
-  readonly topics: Pick<Topics, 'tryRaiseLevel'>;
-}
 
 type Ends = CallTypes['streamEnds'];
 
@@ -67,26 +62,31 @@ const TAILS_LEVEL = 6;
 /** Streams that one reads from. */
 const FORKS_DEEP_MAX = 16;
 
-export interface StreamsOver {
-  readonly over: readonly { readonly stream: string; readonly version: number }[];
-  /** When the first one of the others is over. */
-  readonly endMs: number;
-  /** Why some could not be read: an error. */
-  readonly failure: unknown;
-  /** Where the next page begins. Undefined: there is none. */
-  readonly next: number | undefined;
-}
-
-export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
-  readonly #parts: StreamsParts;
+export class Streams implements Feature, Handlers<typeof STREAM_OPERATIONS> {
+  readonly #parts: Context;
   readonly #requests: LeaderRequests;
   /** By the id of a topic that is to get streams. */
   readonly #keyChecks = new Map<number, KeyCheck>();
   readonly #caller: Caller = { name: 'streams', address: '', protocol: 'in-process', inflightBytes: 0 };
 
-  constructor(parts: StreamsParts) {
+  readonly operations: OperationHandlers = handlersOf(STREAM_OPERATIONS, this);
+  readonly calls: CallServer = { streams: { answer: (_, body) => this.onRequest(body) } };
+  readonly #idle: IdleStreams;
+
+  constructor(parts: Context) {
     this.#parts = parts;
-    this.#requests = new LeaderRequests(parts, (_, body) => this.onRequest(body));
+    this.#requests = new LeaderRequests(parts, this.calls);
+    const env = { ...parts.env, clock: parts.removalClock };
+    this.#idle = new IdleStreams(env, parts.host, this, parts.options.durableStreamsTopic);
+  }
+
+  tick(): void {
+    this.#idle.tick();
+  }
+
+  /** The streams that `holder` needs are not deleted when they are idle. */
+  addHolder(holder: StreamHolder): void {
+    this.#idle.addHolder(holder);
   }
 
   /** From any node, for a partition that this one leads. */
@@ -358,7 +358,7 @@ export class Streams implements Handlers<typeof STREAM_OPERATIONS> {
     return (await this.#requests.send(call.groupId, 'streams', call, deadlineMs, options)).head;
   }
 
-  #topic(name: string): ReturnType<StreamsParts['routes']['topic']> {
+  #topic(name: string): ReturnType<Context['routes']['topic']> {
     const topic = this.#parts.routes.topic({ name });
     if (topic.streams !== true) throw withoutStreams(name);
     return topic;
