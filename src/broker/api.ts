@@ -47,6 +47,11 @@ export interface AppendRequest {
   readonly isOwn?: boolean;
   /** The records keep their partition, also if their streams lie in another one: they are in none then. */
   readonly isAnywhere?: boolean | undefined;
+  /**
+   * Appends no record. A batch that the partition has is acknowledged as a duplicate; otherwise the producer's epoch is
+   * fenced, so that the batch can never arrive (delivery.ts). Needs feature level 10.
+   */
+  readonly isFence?: boolean | undefined;
   /** Of the mirror that copies the batch into its topic, with the offset that it has. Nobody else may. */
   readonly mirrorEpoch?: number | undefined;
   /** It waits until then. Its producer counts batches, not records. */

@@ -51,6 +51,7 @@ interface Attempt {
   readonly producer: ProducerTuple | undefined;
   readonly ifVersion: WantedVersion | undefined;
   readonly isAnywhere: boolean | undefined;
+  readonly isFence: boolean | undefined;
   readonly mirrorEpoch: number | undefined;
   readonly redirect: boolean;
   readonly caller: Caller;
@@ -87,7 +88,7 @@ export class Produce {
   async append(request: AppendRequest, caller: Caller): Promise<AppendResult> {
     const { routes, admission, shedding, turns } = this.#parts;
     shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
-    const { batch, producer, ifVersion, isAnywhere, mirrorEpoch, redirect } = request;
+    const { batch, producer, ifVersion, isAnywhere, isFence, mirrorEpoch, redirect } = request;
     const route = routes.partition(request.topic, request.partition);
     const header = checkBatch(route, batch, this.#limitsOf(producer), mirrorEpoch);
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
@@ -101,6 +102,7 @@ export class Produce {
       producer,
       ifVersion,
       isAnywhere,
+      isFence,
       mirrorEpoch,
       redirect,
       caller,
@@ -217,8 +219,8 @@ export class Produce {
       const details = leaderUrl === undefined ? { leader } : { leader, leaderUrl };
       throw new LogError('NOT_LEADER', `Node ${leader} leads this partition.`, { details });
     }
-    const { producer, ifVersion, isAnywhere, mirrorEpoch } = attempt;
-    const call = { groupId, producer, ifVersion, isAnywhere, mirrorEpoch };
+    const { producer, ifVersion, isAnywhere, isFence, mirrorEpoch } = attempt;
+    const call = { groupId, producer, ifVersion, isAnywhere, isFence, mirrorEpoch };
     const timeoutMs = Math.max(1, attempt.deadlineMs - env.clock.monotonicMs());
     attempt.isSent = true;
     attempt.isFrozen = true;
@@ -239,8 +241,13 @@ export class Produce {
   }
 }
 
-function demandsOf({ ifVersion, isAnywhere, mirrorEpoch }: CallOf<'append'>): Parameters<Partition['append']>[3] {
-  return { ifVersion, isAnywhere, isCopy: mirrorEpoch !== undefined };
+function demandsOf({
+  ifVersion,
+  isAnywhere,
+  isFence,
+  mirrorEpoch,
+}: CallOf<'append'>): Parameters<Partition['append']>[3] {
+  return { ifVersion, isAnywhere, isFence, isCopy: mirrorEpoch !== undefined };
 }
 
 function asUnknown(error: LogError): LogError {

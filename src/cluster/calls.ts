@@ -21,6 +21,7 @@ const ROWS = {
       producer: 'producer?',
       ifVersion: 'wantedVersion?',
       isAnywhere: 'flag?',
+      isFence: 'flag?', // from feature level 10
       mirrorEpoch: 'count?',
     },
     answer: {
