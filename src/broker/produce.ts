@@ -247,7 +247,7 @@ function demandsOf({
   isFence,
   mirrorEpoch,
 }: CallOf<'append'>): Parameters<Partition['append']>[3] {
-  return { ifVersion, isAnywhere, isFence, isCopy: mirrorEpoch !== undefined };
+  return { ifVersion, isAnywhere, isCopy: mirrorEpoch !== undefined, ...(isFence === true && { isFence }) };
 }
 
 function asUnknown(error: LogError): LogError {
