@@ -197,6 +197,8 @@ export class SimPeers implements Peers {
 
   linkUp(id: string, linkId: number, identity: ReturnType<PeerHandler['identity']>): void {
     const { nodeId: _, ...own } = identity;
+    // The peer may have restarted before this node noticed its end. As in production, the old link goes down first.
+    this.linkDown(id);
     this.#known.set(id, { id, isUp: true, ...own });
     this.#links.set(id, linkId);
     this.handler.onUp(id);

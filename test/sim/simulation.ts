@@ -445,7 +445,8 @@ class Simulation {
       RECOVERY_MS,
     );
     this.#world.isOver = true;
-    this.#until(() => this.#clientsAtWork === 0, 'every client has its responses', RECOVERY_MS);
+    const settleMs = Math.max(RECOVERY_MS, ...this.#plan.workloads.map(({ workload }) => workload.settleMs ?? 0));
+    this.#until(() => this.#clientsAtWork === 0, 'every client has its responses', settleMs);
     this.#until(() => this.#isConverged(), 'all replicas end with the same entry', RECOVERY_MS);
     this.#until(() => isPlaced(this.view), 'every partition is where the catalog has it', RECOVERY_MS);
     this.#untilCompacted();

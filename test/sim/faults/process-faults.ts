@@ -1,4 +1,5 @@
 /** Faults of processes and their clocks. */
+import { CLOCK_ERROR_MS_MAX } from '../world/process.ts';
 import { awhile, type Fault } from './fault.ts';
 
 export const PROCESS_FAULTS: readonly Fault[] = [
@@ -109,7 +110,8 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     everyMs: 600,
     strike({ cluster, nodeIds }, random) {
       const { process, faults } = cluster.node(random.pick(nodeIds));
-      faults.wallSkewMs = (random.below(3) - 1) * random.below(3_600_000);
+      faults.wallSkewMs = (random.below(3) - 1) * random.below(CLOCK_ERROR_MS_MAX);
+      cluster.scheduler.hasClockJumped = true;
       if (process !== undefined) process.wallSkewMs = faults.wallSkewMs;
       return true;
     },

@@ -7,7 +7,8 @@
  *   lost its session. Then it handles one record after the other. So records come again only after such a position.
  * - A consumer that gives a partition up, or leaves, has saved everything that it handled there. So records come again
  *   only after a lost session, a kill or a takeover.
- * - Of two consumers with the same instance, the one that was started last stays.
+ * - Of two consumers with the same instance, the one that was started last stays, unless the cluster cannot tell which
+ *   one that is: a request of the earlier one was late, or clocks have jumped.
  */
 import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
 import type { GroupPartition } from '../../../src/features/groups/machine/types.ts';
@@ -26,6 +27,13 @@ interface Tenure {
   isReleased: boolean;
 }
 
+/** When a consumer was started, and what may mislead the cluster about that. */
+export interface Start {
+  readonly atMs: number;
+  /** How much later than `atMs` the start can appear to a node. */
+  errorMs(): number;
+}
+
 export class GroupOracle {
   readonly #group: string;
   /** The last command that a replica has applied. */
@@ -39,8 +47,11 @@ export class GroupOracle {
   readonly #tenures = new Map<string, Tenure>();
   /** Those that could not save what they handled. */
   readonly #unsaved = new Set<string>();
-  /** In the order in which they were started. */
-  readonly #consumers: string[] = [];
+  readonly #consumers = new Map<string, Start>();
+  /** Who has joined, by the start time that the coordinator has recorded. */
+  readonly #joins = new Map<number, string>();
+  /** Consumers whose first request was placed after the start of another one, however long it had waited in a node. */
+  readonly #takenForNewest = new Set<string>();
   /** Those that lose a partition when they do not release it in time, as the leader then does. */
   readonly #hurried = new Set<string>();
   readonly counts: { handled: number; again: number } = { handled: 0, again: 0 };
@@ -57,8 +68,8 @@ export class GroupOracle {
 
   // What consumers do.
 
-  started(consumer: string, isHurried: boolean): void {
-    this.#consumers.push(consumer);
+  started(consumer: string, isHurried: boolean, start: Start): void {
+    this.#consumers.set(consumer, start);
     if (isHurried) this.#hurried.add(consumer);
   }
 
@@ -103,7 +114,8 @@ export class GroupOracle {
 
   /** The consumer ends because another one has its instance. */
   replaced(consumer: string, heir: string): void {
-    if (this.#consumers.indexOf(heir) > this.#consumers.indexOf(consumer)) return;
+    const { atMs, errorMs } = this.#consumers.get(heir)!;
+    if (atMs + errorMs() >= this.#consumers.get(consumer)!.atMs || this.#takenForNewest.has(heir)) return;
     throw new Violation(`${consumer} is replaced by ${heir}, which was started before it`);
   }
 
@@ -117,6 +129,7 @@ export class GroupOracle {
     if (index < last.index || (index === last.index && at <= last.at)) return;
     this.#applied = { index, at };
     const decoded = decodeCommand(command);
+    if (decoded.kind === 'join' && decoded.group === this.#group) this.#joined(decoded.id, decoded.startedAtMs);
     const isRelease = decoded.kind === 'release';
     const isOutside = decoded.kind === 'save' && decoded.consumer === '';
     for (const [key, row] of rowsOf(machine).partitions) {
@@ -132,6 +145,12 @@ export class GroupOracle {
       if (row.owner !== undefined) this.#owned(row.owner, partition, next);
       this.#rows.set(partition, row);
     }
+  }
+
+  #joined(consumer: string, startedAtMs: number): void {
+    const previous = this.#joins.get(startedAtMs - 1);
+    if (previous !== undefined && previous !== consumer) this.#takenForNewest.add(consumer);
+    this.#joins.set(startedAtMs, consumer);
   }
 
   #isOwn(key: string): boolean {

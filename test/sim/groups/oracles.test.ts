@@ -14,8 +14,8 @@ class Scene {
   readonly #log = new Log();
 
   constructor() {
-    for (const consumer of ['a', 'b']) {
-      this.oracle.started(consumer, false);
+    for (const [at, consumer] of ['a', 'b'].entries()) {
+      this.oracle.started(consumer, false, { atMs: 100 * at, errorMs: () => 99 });
       this.apply(join(consumer));
     }
     this.give('a');

@@ -14,14 +14,18 @@ import { followRuns } from './scheduled-records.ts';
 import { timetableOf } from './timetable.ts';
 
 const PARTITIONS_MAX = 4;
-/** A process that died with the lock of a schedule keeps it for 30 s. */
-const SETTLE_MS = 38_000;
+/**
+ * A process that died with the lock of a schedule keeps it for a session of 30 s. Each new leader of the coordinator
+ * restarts that session, and leaders move for the last time when a slow disk has been fast again for 30 s.
+ */
+const SETTLE_MS = 68_000;
 
 export const SCHEDULES: Workload = {
   name: 'schedules',
   chance: 0.08,
   // The owner of a lock measures its session itself.
   excludes: ['clock-drift'],
+  settleMs: SETTLE_MS + 2_000,
   create,
 };
 

@@ -10,8 +10,9 @@ export class IndexComparison {
   readonly #logged: LoggedRecords;
   readonly #partitionsOf: (node: string) => ReadonlyMap<number, Partition> | undefined;
   /** The log of each partition when it was compared last. */
-  readonly #compared = new WeakMap<Partition, string>();
+  readonly #compared = new WeakMap<Partition, { high: number; low: number; earliest: number }>();
   readonly #internal = new Map<number, boolean>();
+  #checks = 0;
 
   constructor(
     view: View,
@@ -24,7 +25,9 @@ export class IndexComparison {
   }
 
   check(node: string | undefined, onViolation: (error: Violation) => void): void {
-    if (node === undefined) return;
+    // The view sees every change of a log, so most events need no comparison.
+    if (node === undefined || this.#view.checks === this.#checks) return;
+    this.#checks = this.#view.checks;
     for (const [group, partition] of this.#partitionsOf(node) ?? []) {
       if (partition.streams === undefined || partition.isClosed || this.#isInternal(group)) continue;
       const replica = this.#view.groups.get(group)?.replicas.get(node);
@@ -46,9 +49,10 @@ export class IndexComparison {
 
   #problemOf(group: number, partition: Partition, { observed: { log } }: ReplicaView): string | undefined {
     const { earliest } = partition.reads;
-    const state = `${log.lastChain.high}/${log.lastChain.low}/${earliest}`;
-    if (this.#compared.get(partition) === state) return undefined;
-    this.#compared.set(partition, state);
+    const { high, low } = log.lastChain;
+    const last = this.#compared.get(partition);
+    if (last?.high === high && last.low === low && last.earliest === earliest) return undefined;
+    this.#compared.set(partition, { high, low, earliest });
     const records: LoggedRecord[] = [];
     const streams = new Set<string>();
     for (let index = log.firstIndex; index <= log.lastIndex; index += 1) {

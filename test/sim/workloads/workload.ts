@@ -12,6 +12,8 @@ export interface Workload {
   readonly chance: number;
   /** Kinds of faults that its promises do not cover. A seed with this workload leaves them out. */
   readonly excludes?: readonly string[];
+  /** Time limit for run() after `world.isOver` is set, if the usual 40 simulated seconds are too few. */
+  readonly settleMs?: number;
   /** Node options that the workload needs. */
   options?(random: Prng): Partial<BrokerOptions>;
   /** Called once per run, before the nodes start. */
@@ -33,7 +35,7 @@ export interface WorkloadContext {
 
 export interface WorkloadRun {
   readonly invariants?: readonly Invariant[];
-  /** Starts with the faults. Must resolve within 40 simulated seconds after `world.isOver` is set. */
+  /** Starts with the faults. Must resolve within `settleMs` after `world.isOver` is set. */
   run(client: SimClient): Promise<void>;
   /** The final check, after all replicas have converged. @throws Violation */
   check?(): void;

@@ -198,8 +198,11 @@ export class SimPeers implements Peers {
     const { nodeId: _, ...own } = identity;
     this.#known.set(id, { id, isUp: true, ...own });
     const lanes = { control: 0, bulk: 0 };
+    const replaced = this.#links.get(id);
     this.#links.set(id, { linkId, pending: new Set(), laneFreeMs: { ...lanes }, queuedBytes: lanes });
     this.process.in(0, 'message', () => {
+      // The peer restarted before this node noticed its end. As in production, the old link goes down first.
+      if (replaced !== undefined) this.#closed(id, replaced);
       if (this.linkTo(id) === linkId) this.handler.onUp(id);
     });
   }
@@ -208,6 +211,10 @@ export class SimPeers implements Peers {
     const end = this.#links.get(id);
     if (end?.linkId !== linkId) return;
     this.#links.delete(id);
+    this.#closed(id, end);
+  }
+
+  #closed(id: string, end: LinkEnd): void {
     for (const call of end.pending) call.reject(new LogError('CONNECTION'));
     this.handler.onDown(id);
   }

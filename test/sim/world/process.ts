@@ -8,6 +8,8 @@ import type { EventKind, Scheduler, SimEvent } from './scheduler.ts';
 
 /** Wall-clock time at the start of every run. */
 export const EPOCH_MS = 1_700_000_000_000;
+/** How far a fault moves a wall clock from the true time, at most. */
+export const CLOCK_ERROR_MS_MAX = 3_600_000;
 const LAST_LINES = 40;
 /** Some time must pass for every timer, or a deadline that is a rounding error away would never be reached. */
 const TIMER_MS_MIN = 0.001;
@@ -33,6 +35,8 @@ export class SimProcess {
   onOver: () => void = () => undefined;
   /** The error of the wall clock, ms; it may jump. */
   wallSkewMs = 0;
+  /** The longest time that a message of this client has taken to reach a node. */
+  longestDelayMs = 0;
   /** Local milliseconds in one simulated millisecond. */
   #rate = 1;
   #rateSinceMs = 0;

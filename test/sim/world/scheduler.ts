@@ -32,6 +32,8 @@ export class Scheduler {
   nowMs = 0;
   /** How far all wall clocks were moved ahead together, ms. Timers and monotonic clocks do not see it. */
   skippedMs = 0;
+  /** Whether the wall clock of a single node has jumped in this run. */
+  hasClockJumped = false;
   /** The process whose event is running. */
   current: SimProcess | undefined;
   /** A hash of all events: equal for two equal runs. */
