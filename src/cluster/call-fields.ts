@@ -5,7 +5,7 @@
  */
 import { MalformedBytes } from '../base/byte-fields.ts';
 import type { Due } from '../features/later/machine/index.ts';
-import type { Adopted, Copy } from '../features/queues/machine/index.ts';
+import type { Adopted, DeadLetterRef } from '../features/queues/machine/index.ts';
 import type { BootstrapCommand, CatalogCommand, CatalogNode, CatalogOutcome } from '../machines/index.ts';
 import type { DescribedStream, EntryId, ListedStream, PlannedTrim, WantedVersion } from '../partition/index.ts';
 import type {
@@ -31,7 +31,7 @@ export type FieldChecks<T> = { readonly [Name in keyof T]-?: FieldCheck };
 
 /** A job without what only the catalog knows. */
 export interface FoundJob extends Omit<JobInfo, 'job' | 'partition' | 'deadLetter'> {
-  readonly copy?: Copy | undefined;
+  readonly copy?: DeadLetterRef | undefined;
 }
 
 /** Which jobs of a partition are to be changed, from an offset on: all that fit. */
@@ -247,7 +247,7 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   letters: isObject,
   adopted: having<Adopted>({
     ...{ offset: isCount, timeMs: isCount, deliveries: isCount, share: isCount, reason: isText },
-    copy: having<Copy>({ group: isCount, offset: isCount }),
+    copy: having<DeadLetterRef>({ group: isCount, offset: isCount }),
   }),
   decide: isObject,
   stream: having<DescribedStream>({

@@ -134,7 +134,7 @@ export class Candidates {
       if (offset === undefined) return undefined;
       const queue = this.#parts.queue();
       const record = queue?.find(offset);
-      if (record === undefined ? queue?.isGiven(offset) !== false : !isFree(record)) continue;
+      if (record === undefined ? queue?.isDispatched(offset) !== false : !isFree(record)) continue;
       // It was postponed meanwhile.
       if (record !== undefined && record.dueMs > nowMs) this.add(offset, record.dueMs);
       else if (record === undefined || isWanted(offset, record)) return offset;
@@ -144,22 +144,22 @@ export class Candidates {
 
   /** New records, at most `max`. */
   takeNew(max: number, tail: number): readonly WantedRange[] {
-    const ranges: { first: number; last: number; share: 0; after: -1 }[] = [];
+    const ranges: { first: number; last: number; keyHash: 0; after: -1 }[] = [];
     const { ahead } = this.#parts.queue() ?? {};
     const next = (offset: number): number => ahead?.nextOutside(offset) ?? offset;
     let offset = next(this.#from());
     for (let left = max; left > 0 && offset < tail; left -= 1, offset = next(offset + 1)) {
       const range = ranges.at(-1);
       if (range?.last === offset - 1) range.last = offset;
-      else ranges.push({ first: offset, last: offset, share: 0, after: -1 });
+      else ranges.push({ first: offset, last: offset, keyHash: 0, after: -1 });
     }
     this.#cursor = offset;
     return ranges;
   }
 
   /** What became of records that were taken from here. */
-  chosen(ranges: readonly WantedRange[], isGiven: (offset: number) => boolean): void {
-    for (const offset of offsetsOf(ranges)) if (!isGiven(offset)) this.add(offset);
+  chosen(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
+    for (const offset of offsetsOf(ranges)) if (!isDispatched(offset)) this.add(offset);
   }
 
   /** To be called before records are settled. @returns what to call after that. */

@@ -51,7 +51,7 @@ export function stateOf({ queue, nowMs, tail }: JobsView, offset: number): JobSt
   const record = queue.find(offset);
   // Also while it is on its way to the dead letters.
   if (queue.dead.has(offset) || record?.reason !== undefined) return 'dead';
-  if (record === undefined) return queue.isGiven(offset) || offset >= tail ? undefined : 'waiting';
+  if (record === undefined) return queue.isDispatched(offset) || offset >= tail ? undefined : 'waiting';
   if (record.worker !== undefined) return 'running';
   return record.dueMs > nowMs ? 'postponed' : 'waiting';
 }

@@ -19,8 +19,8 @@ import {
   visitKeys,
 } from '../../protocol/index.ts';
 import { Candidates, type CandidatesParts } from './candidates.ts';
+import { keyHashOf } from './key-hash.ts';
 import { type OffsetRange, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
-import { shareOf } from './shares.ts';
 
 export interface KeyRules {
   readonly isOrdered: boolean;
@@ -31,7 +31,7 @@ export interface KeyRules {
 }
 
 interface Turn {
-  readonly share: number;
+  readonly keyHash: number;
   /** Records that were never given, in the order of the log, from `at` on. */
   offsets: number[];
   at: number;
@@ -47,7 +47,7 @@ interface Turn {
 
 interface FoundRecord {
   readonly offset: number;
-  readonly share: number;
+  readonly keyHash: number;
   /** Of a record without a value. */
   readonly headers: readonly DecodedHeader[];
 }
@@ -107,9 +107,9 @@ export class KeyedCandidates extends Candidates {
     super(parts);
     this.#parts = parts;
     this.#postponedFrom = parts.rules.isOrdered ? 0 : undefined;
-    for (const [offset, { share }] of parts.queue()?.open ?? []) {
-      if (parts.rules.isOrdered && share === 0) this.#unkeyed.add(offset);
-      const turn = this.#turn(share);
+    for (const [offset, { keyHash }] of parts.queue()?.open ?? []) {
+      if (parts.rules.isOrdered && keyHash === 0) this.#unkeyed.add(offset);
+      const turn = this.#turn(keyHash);
       turn.last = Math.max(turn.last, offset);
     }
   }
@@ -155,21 +155,21 @@ export class KeyedCandidates extends Candidates {
   override add(offset: number, dueMs = 0): void {
     super.add(offset, dueMs);
     // No worker has it: another one of its key may go.
-    this.#release(this.#shareOf(offset));
+    this.#release(this.#keyHashOf(offset));
   }
 
   override takeWaiting(...args: Parameters<Candidates['takeWaiting']>): number | undefined {
     const offset = super.takeWaiting(...args);
-    if (offset !== undefined) this.#choose(offset, this.#turn(this.#shareOf(offset)));
+    if (offset !== undefined) this.#choose(offset, this.#turn(this.#keyHashOf(offset)));
     return offset;
   }
 
   protected override isHeldBack(offset: number): boolean {
-    return !this.#hasPlace(this.#turn(this.#shareOf(offset)));
+    return !this.#hasPlace(this.#turn(this.#keyHashOf(offset)));
   }
 
   protected override addDue(offset: number): void {
-    const turn = this.#turn(this.#shareOf(offset));
+    const turn = this.#turn(this.#keyHashOf(offset));
     turn.retries ??= new Fifo();
     turn.retries.push(offset);
     this.#retries += 1;
@@ -243,19 +243,19 @@ export class KeyedCandidates extends Candidates {
     }
   }
 
-  override chosen(ranges: readonly WantedRange[], isGiven: (offset: number) => boolean): void {
+  override chosen(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
     // The last one first, so that they stand in order again.
     for (const { first: offset, after } of ranges.toReversed()) {
       const turn = this.#chosen.get(offset);
       if (turn === undefined) {
-        if (!isGiven(offset)) this.add(offset);
+        if (!isDispatched(offset)) this.add(offset);
         continue;
       }
       this.#chosen.delete(offset);
       turn.chosen -= 1;
       this.#touched.add(turn);
-      if (isGiven(offset)) continue;
-      if (this.#parts.queue()?.isGiven(offset) !== false) {
+      if (isDispatched(offset)) continue;
+      if (this.#parts.queue()?.isDispatched(offset) !== false) {
         // It was given out before.
         this.add(offset);
         continue;
@@ -268,9 +268,9 @@ export class KeyedCandidates extends Candidates {
   }
 
   override settling(ranges: readonly OffsetRange[]): () => void {
-    const shares = new Set(offsetsOf(ranges).map((offset) => this.#shareOf(offset)));
+    const shares = new Set(offsetsOf(ranges).map((offset) => this.#keyHashOf(offset)));
     return () => {
-      for (const share of shares) this.#release(share);
+      for (const keyHash of shares) this.#release(keyHash);
     };
   }
 
@@ -312,7 +312,7 @@ export class KeyedCandidates extends Candidates {
     if (mayGo || hasRetries(turn)) this.#reopen(turn);
     const isIdle = turn.chosen === 0 && !hasRetries(turn) && this.#firstOf(turn, queue) === undefined;
     if (!isIdle || !mayGo) return;
-    this.#turns.delete(turn.share);
+    this.#turns.delete(turn.keyHash);
     this.#free.delete(turn);
   }
 
@@ -346,14 +346,14 @@ export class KeyedCandidates extends Candidates {
     await this.#parts.nextTurn();
     this.#postponedFrom = undefined;
     let visits = 0;
-    for (const { offset, share } of this.#parts.queue()?.postponed.from(from) ?? []) {
+    for (const { offset, keyHash } of this.#parts.queue()?.postponed.from(from) ?? []) {
       if (visits === RECORDS_AT_ONCE) {
         this.#postponedFrom = offset;
         return;
       }
       visits += 1;
-      if (share === 0) this.#unkeyed.add(offset);
-      const turn = this.#turn(share);
+      if (keyHash === 0) this.#unkeyed.add(offset);
+      const turn = this.#turn(keyHash);
       turn.last = Math.max(turn.last, offset);
     }
   }
@@ -364,10 +364,10 @@ export class KeyedCandidates extends Candidates {
       const outcome = this.#isEnded ? undefined : await this.#parts.reads.read(wanted, READ_BYTES);
       for (const batch of outcome?.kind === 'batches' ? outcome.batches : []) {
         await this.#parts.nextTurn();
-        for (const { offset, share } of this.#recordsOf(batch)) {
-          if (!this.#unkeyed.delete(offset) || share === 0) continue;
-          this.#learned.set(offset, share);
-          const turn = this.#turn(share);
+        for (const { offset, keyHash } of this.#recordsOf(batch)) {
+          if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
+          this.#learned.set(offset, keyHash);
+          const turn = this.#turn(keyHash);
           turn.last = Math.max(turn.last, offset);
         }
       }
@@ -378,11 +378,11 @@ export class KeyedCandidates extends Candidates {
 
   async #learn(batch: Uint8Array, from: number, noWork: OffsetRange[], goTo: (offset: number) => void): Promise<void> {
     await this.#parts.nextTurn();
-    for (const [at, { offset, share, headers }] of this.#recordsOf(batch).entries()) {
+    for (const [at, { offset, keyHash, headers }] of this.#recordsOf(batch).entries()) {
       if (at % RECORDS_AT_ONCE === RECORDS_AT_ONCE - 1) await this.#parts.nextTurn();
       goTo(offset);
-      if (offset < from || this.#parts.queue()?.isGiven(offset) !== false) continue;
-      const turn = this.#turn(share);
+      if (offset < from || this.#parts.queue()?.isDispatched(offset) !== false) continue;
+      const turn = this.#turn(keyHash);
       const marker = offset >= this.#parts.reads.markersFrom ? markerIn(headers) : undefined;
       if (marker === undefined) {
         this.#put(turn, offset);
@@ -406,7 +406,7 @@ export class KeyedCandidates extends Candidates {
         visitKeys(batch, (record) => {
           const { offset, key } = record;
           const headers = record.isTombstone ? record.headers : NO_HEADERS;
-          found.push({ offset, share: shareOf(key), headers });
+          found.push({ offset, keyHash: keyHashOf(key), headers });
         });
         return found;
       }
@@ -415,7 +415,7 @@ export class KeyedCandidates extends Candidates {
     }
     const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
     return offsetsOf([{ first: baseOffset, last: baseOffset + lastOffsetDelta }]).map((offset) => {
-      return { offset, share: 0, headers: NO_HEADERS };
+      return { offset, keyHash: 0, headers: NO_HEADERS };
     });
   }
 
@@ -426,27 +426,27 @@ export class KeyedCandidates extends Candidates {
     this.#free.add(turn);
   }
 
-  #turn(share: number): Turn {
-    let turn = this.#turns.get(share);
+  #turn(keyHash: number): Turn {
+    let turn = this.#turns.get(keyHash);
     if (turn === undefined) {
-      turn = { share, offsets: [], at: 0, last: -1, chosen: 0, retries: undefined, restsUntilMs: 0 };
-      this.#turns.set(share, turn);
+      turn = { keyHash, offsets: [], at: 0, last: -1, chosen: 0, retries: undefined, restsUntilMs: 0 };
+      this.#turns.set(keyHash, turn);
     }
     return turn;
   }
 
   /** Of a record that is open; 0: it has none, or there is no rule that needs it. */
-  #shareOf(offset: number): number {
-    return this.#learned.get(offset) ?? this.#parts.queue()?.find(offset)?.share ?? 0;
+  #keyHashOf(offset: number): number {
+    return this.#learned.get(offset) ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
   }
 
-  #claim({ share, last }: Turn): Pick<WantedRange, 'share' | 'after'> {
-    return { share, after: share !== 0 && this.#parts.rules.isOrdered ? last : -1 };
+  #claim({ keyHash, last }: Turn): Pick<WantedRange, 'keyHash' | 'after'> {
+    return { keyHash, after: keyHash !== 0 && this.#parts.rules.isOrdered ? last : -1 };
   }
 
   /** The first record that was not given. */
   #firstOf(turn: Turn, queue: Queue): number | undefined {
-    while (turn.at < turn.offsets.length && queue.isGiven(turn.offsets[turn.at]!)) {
+    while (turn.at < turn.offsets.length && queue.isDispatched(turn.offsets[turn.at]!)) {
       turn.at += 1;
       this.#known -= 1;
     }
@@ -459,15 +459,15 @@ export class KeyedCandidates extends Candidates {
   }
 
   #mayGo(turn: Turn, queue: Queue): boolean {
-    if (turn.share === 0) return true;
+    if (turn.keyHash === 0) return true;
     const isNext = !this.#parts.rules.isOrdered || turn.last < 0 || queue.isDecided(turn.last);
     return isNext && this.#hasPlace(turn);
   }
 
-  #hasPlace({ share, chosen, restsUntilMs }: Turn): boolean {
+  #hasPlace({ keyHash, chosen, restsUntilMs }: Turn): boolean {
     const { perKey } = this.#parts.rules;
     if (restsUntilMs > this.#nowMs) return false;
-    return share === 0 || perKey === 0 || (this.#parts.queue()?.heldOf(share) ?? 0) + chosen < perKey;
+    return keyHash === 0 || perKey === 0 || (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) + chosen < perKey;
   }
 
   /** A record of the key goes to a worker. */
@@ -476,7 +476,7 @@ export class KeyedCandidates extends Candidates {
     if (!this.#chosen.has(offset)) turn.chosen += 1;
     this.#chosen.set(offset, turn);
     const { ratePerKey } = this.#parts.rules;
-    if (ratePerKey === undefined || turn.share === 0) return;
+    if (ratePerKey === undefined || turn.keyHash === 0) return;
     turn.restsUntilMs = this.#nowMs + 1_000 / ratePerKey;
     this.#resting.push(turn);
   }
@@ -494,8 +494,8 @@ export class KeyedCandidates extends Candidates {
   }
 
   /** A record of the key was settled, or lost its worker. */
-  #release(share: number): void {
-    const turn = this.#turns.get(share);
+  #release(keyHash: number): void {
+    const turn = this.#turns.get(keyHash);
     if (turn === undefined) return;
     this.#touched.add(turn);
     this.#reopen(turn);

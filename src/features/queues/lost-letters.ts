@@ -4,7 +4,7 @@ import { expectAppended } from '../../broker/leader-requests.ts';
 import type { Topics } from '../../broker/topics.ts';
 import type { Host, TopicLog } from '../../node/index.ts';
 import { LogError, NUMBER_MAX } from '../../protocol/index.ts';
-import { type Copy, encodeQueueCommand, type Queues as QueueMachine, rangesOf } from './machine/index.ts';
+import { type DeadLetterRef, encodeQueueCommand, type Queues as QueueMachine, rangesOf } from './machine/index.ts';
 
 export interface LostLettersParts {
   readonly env: Env;
@@ -68,7 +68,7 @@ export class LostLetters {
     for (let from = 0; ; ) {
       // Also before the first ones: hundreds of partitions may have a few each.
       await this.#parts.nextTurn();
-      const letters: { readonly offset: number; readonly copy: Copy | undefined }[] = [];
+      const letters: { readonly offset: number; readonly copy: DeadLetterRef | undefined }[] = [];
       for (const row of machine.get(queue)?.dead.from(from) ?? []) {
         if (letters.push(row) === LETTERS_AT_ONCE) break;
       }

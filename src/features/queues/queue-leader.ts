@@ -34,7 +34,7 @@ import { type Cut, Cutter } from './cutter.ts';
 import { Expiry } from './expiry.ts';
 import { KeyedCandidates, type KeyRules } from './keyed-candidates.ts';
 import {
-  type Copy,
+  type DeadLetterRef,
   ERROR_CHARS_MAX,
   encodeQueueCommand,
   type OffsetRange,
@@ -80,7 +80,7 @@ export interface QueueLeaderParts {
   /** Whether an answer with this name is stored for the job. */
   hasAnswer(offset: number, name: string): Promise<boolean>;
   /** A record as the topic of the dead letters has it, for the place of the job; undefined: it is gone. */
-  readCopy(copy: Copy, offset: number): Promise<Uint8Array | undefined>;
+  readCopy(copy: DeadLetterRef, offset: number): Promise<Uint8Array | undefined>;
   readonly removalClock: RemovalClock;
   /** Ends the queue if nobody has worked on it since then, in any partition. */
   endUnused(sinceMs: number): Promise<unknown>;
@@ -209,7 +209,7 @@ export class QueueLeader {
     this.#candidates.tick(false, clock.nowMs());
     // A key may have moved here, and its last record waits for another delivery there.
     const isAdded = parts.partition >= (parts.settings()?.partitions ?? 0);
-    this.#isHeldBack = rules?.isOrdered === true && isAdded && queue()?.isGiven(log.reads.earliest) === false;
+    this.#isHeldBack = rules?.isOrdered === true && isAdded && queue()?.isDispatched(log.reads.earliest) === false;
     // An earlier leader has reported what was removed in its time.
     this.#queue?.takeTrimmed();
   }
@@ -306,7 +306,7 @@ export class QueueLeader {
       const { heardMs, end, giving } = worker;
       if (!isSilent(heardMs, holdMs, time.nowMs) || end !== undefined || this.#losing.has(id)) continue;
       this.#forget(id);
-      if (this.#queue?.heldBy(id).size === 0 && giving.size === 0) continue;
+      if (this.#queue?.leasedBy(id).size === 0 && giving.size === 0) continue;
       const losing = this.#lose(id, worker).finally(() => this.#losing.delete(id));
       this.#losing.set(id, losing);
       // If it fails, the worker is lost after another hold.
@@ -321,7 +321,7 @@ export class QueueLeader {
   async #lose(id: string, { ahead, giving }: Worker): Promise<void> {
     // Others get what is still on its way to it, too.
     await Promise.allSettled(giving);
-    const held = [...(this.#queue?.heldBy(id).keys() ?? [])];
+    const held = [...(this.#queue?.leasedBy(id).keys() ?? [])];
     if (held.length === 0) return;
     const { env, topic, name, metrics } = this.#parts;
     env.logger.warn({ topic, queue: name, worker: id, jobs: held.length }, 'a worker was silent for too long');
@@ -339,7 +339,7 @@ export class QueueLeader {
 
   info(): Omit<QueuePartitionInfo, 'partition'> {
     const queue = this.#queue;
-    const { held, leaving } = queue?.counts ?? { held: 0, leaving: 0 };
+    const { leased: held, rejected: leaving } = queue?.counts ?? { leased: 0, rejected: 0 };
     const waiting = (queue?.open.size ?? 0) - held - leaving + (queue?.postponed.size ?? 0);
     const { tail } = this.#parts.log.reads;
     const lag = Math.max(0, tail - (queue?.next ?? 0) - (queue?.ahead.size ?? 0));
@@ -469,8 +469,8 @@ export class QueueLeader {
     if (looking !== undefined) await looking;
     // Workers that wait share what there is: a few records go to as many workers.
     const count = this.#candidates.count(this.#parts.log.reads.tail, this.#parts.env.clock.nowMs());
-    const share = Math.max(1, Math.ceil(count / (this.#waiting.size + 1)));
-    const max = count === 0 && this.#suspects.isEmpty ? 0 : Math.min(recordsMax, share, this.#allowed());
+    const fairShare = Math.max(1, Math.ceil(count / (this.#waiting.size + 1)));
+    const max = count === 0 && this.#suspects.isEmpty ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
     const places = Math.max(0, Math.min(max, recordsMax - ahead));
     const chosen = this.#choose(id, places, max, settings);
     if (chosen.length === 0) return NOTHING;
@@ -480,13 +480,13 @@ export class QueueLeader {
       const found = await this.#cutter.cut(chosen, bytesMax);
       if (found.erased.length > 0) await this.#skipErased(found.erased);
       if (found.ranges.length === 0) return NOTHING;
-      const perShare = this.#parts.rules?.perKey ?? 0;
+      const perKey = this.#parts.rules?.perKey ?? 0;
       // Only a range of several records is cut in two, and it has no share.
       const claims = new Map(chosen.map((range) => [range.first, range]));
-      const ranges = found.ranges.map((range) => ({ share: 0, after: -1, ...claims.get(range.first), ...range }));
-      const command = { kind: 'take', queue: this.#parts.name, worker: id, perShare, ranges } as const;
+      const ranges = found.ranges.map((range) => ({ keyHash: 0, after: -1, ...claims.get(range.first), ...range }));
+      const command = { kind: 'take', queue: this.#parts.name, worker: id, perKey, ranges } as const;
       const { outcome, index: grant } = await this.#propose(command);
-      if (outcome.kind !== 'given') return NOTHING;
+      if (outcome.kind !== 'dispatched') return NOTHING;
       taken = outcome.ranges.map((range) => ({ ...range, grant }));
       const sinceMs = this.#parts.time.nowMs;
       for (const offset of offsetsOf(taken).slice(places)) worker.ahead.set(offset, { grant, sinceMs });
@@ -528,7 +528,7 @@ export class QueueLeader {
     while (jobs.length < max) {
       const offset = suspect() ?? this.#candidates.takeWaiting(nowMs, isWanted) ?? suspect();
       if (offset === undefined) break;
-      jobs.push({ first: offset, last: offset, share: this.#queue?.find(offset)?.share ?? 0, after: -1 });
+      jobs.push({ first: offset, last: offset, keyHash: this.#queue?.find(offset)?.keyHash ?? 0, after: -1 });
     }
     return jobs;
   }
@@ -539,9 +539,10 @@ export class QueueLeader {
 
   /** Some of them may not have been given. */
   #chosen(id: string, chosen: readonly WantedRange[], given: readonly OffsetRange[]): void {
-    const isGiven = (offset: number): boolean => given.some(({ first, last }) => first <= offset && offset <= last);
-    this.#suspects.chosen(id, chosen, isGiven);
-    this.#candidates.chosen(chosen, isGiven);
+    const isDispatched = (offset: number): boolean =>
+      given.some(({ first, last }) => first <= offset && offset <= last);
+    this.#suspects.chosen(id, chosen, isDispatched);
+    this.#candidates.chosen(chosen, isDispatched);
     if (countOf(chosen) !== countOf(given)) this.#wake();
   }
 
@@ -549,7 +550,7 @@ export class QueueLeader {
   #missing({ worker, held, settle }: TakeRequest): readonly TakenRange[] {
     const known = [...held, ...settle];
     const missing: { first: number; last: number; grant: number; deliveries: number }[] = [];
-    for (const [offset, { grant, deliveries }] of this.#queue?.heldBy(worker) ?? []) {
+    for (const [offset, { grant, deliveries }] of this.#queue?.leasedBy(worker) ?? []) {
       if (known.some((range) => range.first <= offset && offset <= range.last && range.grant === grant)) continue;
       const range = missing.at(-1);
       if (range?.last === offset - 1 && range.grant === grant && range.deliveries === deliveries) range.last = offset;
@@ -560,7 +561,7 @@ export class QueueLeader {
 
   /** What the worker takes for its own, and is not. */
   #lost({ worker, held }: TakeRequest): readonly JobRange[] {
-    const own = this.#queue?.heldBy(worker);
+    const own = this.#queue?.leasedBy(worker);
     return held.flatMap(({ first, last, grant }) =>
       offsetsOf([{ first, last }])
         .filter((offset) => own?.get(offset)?.grant !== grant)
@@ -681,7 +682,7 @@ export class QueueLeader {
   async #return(id: string, settled: readonly JobSettlement[]): Promise<void> {
     await Promise.allSettled(this.#worker(id).giving);
     const isSettled = (offset: number): boolean => settled.some(({ first, last }) => first <= offset && offset <= last);
-    const held = [...(this.#queue?.heldBy(id) ?? [])].filter(([offset]) => !isSettled(offset));
+    const held = [...(this.#queue?.leasedBy(id) ?? [])].filter(([offset]) => !isSettled(offset));
     const commands = held.map(([offset, { grant }]) => {
       return { first: offset, last: offset, grant, how: 'return' } as const;
     });
@@ -778,7 +779,7 @@ export class QueueLeader {
 
   /** What the worker still has after that time was begun, and what it has no more does not matter. */
   #forgetBegun({ ahead }: Worker, id: string): void {
-    const held = ahead.size === 0 ? undefined : this.#queue?.heldBy(id);
+    const held = ahead.size === 0 ? undefined : this.#queue?.leasedBy(id);
     for (const [offset, { grant, sinceMs }] of ahead) {
       const isOver = this.#parts.time.nowMs - sinceMs >= BEGUN_MS;
       if (isOver || held?.get(offset)?.grant !== grant) ahead.delete(offset);

@@ -411,7 +411,8 @@ export class Queues implements Handlers<typeof QUEUE_OPERATIONS> {
     const isDead = steer.offset !== undefined && stateOf(this.#viewOf(led, leader, name), steer.offset) === 'dead';
     if (steer.state === 'dead' || (steer.state === undefined && isDead)) await led.earlier.restore(name);
     // The letter that is named may be among those that are being moved.
-    if (steer.copy !== undefined) await leader.arrival(led.machine.get(name)?.routes.get(steer.copy.group)?.lot ?? []);
+    if (steer.copy !== undefined)
+      await leader.arrival(led.machine.get(name)?.targets.get(steer.copy.group)?.inFlight ?? []);
     if (hasAgeFilter(steer) && steer.from === 0) await leader.arrival(leavingOf(led.machine.get(name)));
     return await steerJobs(
       {
@@ -741,8 +742,8 @@ function rulesOf(queue: CatalogQueue | undefined, hasStreams: boolean): KeyRules
   return isPlain && !hasStreams ? undefined : { isOrdered, perKey: isOrdered ? 1 : perKey, ratePerKey };
 }
 
-function isLeaving({ leaving, routes }: Queue): boolean {
-  return leaving.size > 0 || [...routes.values()].some(({ lot }) => lot !== undefined);
+function isLeaving({ unsent, targets }: Queue): boolean {
+  return unsent.size > 0 || [...targets.values()].some(({ inFlight }) => inFlight !== undefined);
 }
 
 /** The rejected jobs whose dead letters have not been written yet. */

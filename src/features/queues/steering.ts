@@ -2,7 +2,7 @@
 import type { FoundJob, SteeredJobs } from '../../cluster/index.ts';
 import { type JobState, LogError } from '../../protocol/index.ts';
 import { describe, type JobsView, jobsOf, stateOf } from './jobs.ts';
-import { type Copy, ERROR_CHARS_MAX } from './machine/index.ts';
+import { type DeadLetterRef, ERROR_CHARS_MAX } from './machine/index.ts';
 
 export interface SteeringParts {
   view(): JobsView;
@@ -12,7 +12,7 @@ export interface SteeringParts {
   /** @returns how many jobs were changed. */
   change(offsets: readonly number[]): Promise<number>;
   /** Why a job is dead, as its dead letter says. */
-  reasonIn(copy: Copy): Promise<string | undefined>;
+  reasonIn(copy: DeadLetterRef): Promise<string | undefined>;
 }
 
 export interface Steered {

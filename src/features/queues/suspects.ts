@@ -11,7 +11,7 @@ interface Trial {
   readonly offset: number;
   readonly sinceMs: number;
   /** The state has it. */
-  isGiven: boolean;
+  isDispatched: boolean;
 }
 
 interface Free {
@@ -41,7 +41,8 @@ export class Suspects {
     for (const [offset, record] of queue()?.open ?? []) {
       const { worker, deliveries } = record;
       const wasSuspect = isSuspect({ ...record, deliveries: deliveries - 1 }, deliveriesMax());
-      if (worker !== undefined && wasSuspect) this.#trials.set(worker, { offset, sinceMs: nowMs(), isGiven: true });
+      if (worker !== undefined && wasSuspect)
+        this.#trials.set(worker, { offset, sinceMs: nowMs(), isDispatched: true });
     }
   }
 
@@ -60,7 +61,7 @@ export class Suspects {
   mayGoTo(worker: string, holdMs: number): boolean {
     const trial = this.#trials.get(worker);
     if (trial === undefined || this.#parts.nowMs() - trial.sinceMs >= holdMs) return true;
-    return trial.isGiven && this.#parts.queue()?.open.get(trial.offset)?.worker !== worker;
+    return trial.isDispatched && this.#parts.queue()?.open.get(trial.offset)?.worker !== worker;
   }
 
   /** The next one, for this worker. @returns undefined: there is none that it may have. */
@@ -72,17 +73,17 @@ export class Suspects {
       // Otherwise its lost worker has settled it after all.
       const now = this.#parts.queue()?.find(offset);
       if (now?.grant !== record.grant || now.worker !== undefined || now.dueMs !== record.dueMs) continue;
-      this.#trials.set(worker, { offset, sinceMs: this.#parts.nowMs(), isGiven: false });
+      this.#trials.set(worker, { offset, sinceMs: this.#parts.nowMs(), isDispatched: false });
       return offset;
     }
     return undefined;
   }
 
   /** What became of records that were chosen for this worker. */
-  chosen(worker: string, ranges: readonly OffsetRange[], isGiven: (offset: number) => boolean): void {
+  chosen(worker: string, ranges: readonly OffsetRange[], isDispatched: (offset: number) => boolean): void {
     const trial = this.#trials.get(worker);
     if (trial === undefined || !ranges.some(({ first }) => first === trial.offset)) return;
-    if (isGiven(trial.offset)) trial.isGiven = true;
+    if (isDispatched(trial.offset)) trial.isDispatched = true;
     else this.#trials.delete(worker);
   }
 

@@ -7,7 +7,7 @@ const JOBS = 100_000;
 
 function postpone(queue: Queue, first: number, last: number, dueMs: number): void {
   const grant = first + 1;
-  queue.take('worker', [{ first, last, share: 0, after: -1 }], 0, grant);
+  queue.take('worker', [{ first, last, keyHash: 0, after: -1 }], 0, grant);
   queue.settle([{ first, last }], grant, { kind: 'postpone', dueMs });
 }
 

@@ -1,13 +1,13 @@
 /** The search for dead jobs whose dead letters are gone. */
 import { expect, test } from 'vitest';
 import { LostLetters, type LostLettersParts } from '../../../src/features/queues/lost-letters.ts';
-import { Rows } from '../../../src/features/queues/machine/rows.ts';
+import { JobTable } from '../../../src/features/queues/machine/job-table.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
 test('looks at the dead jobs of each partition in a turn of its own, also if they are few', async () => {
   const time = new SimTime();
-  const dead = new Rows();
-  dead.set({ offset: 0, grant: 1, timeMs: 0, deliveries: 1, losses: 0, share: 0, copy: undefined });
+  const dead = new JobTable();
+  dead.set({ offset: 0, grant: 1, timeMs: 0, deliveries: 1, losses: 0, keyHash: 0, copy: undefined });
   let turn = 0;
   const nextTurn = async (): Promise<void> => {
     turn += 1;

@@ -8,7 +8,7 @@ const HOLD_MS = 1_000;
 /** A queue that lost its first records with two workers each. */
 function lostTwice(records: number): Queue {
   const queue = new Queue('q', 1, 0);
-  const range = { first: 0, last: records - 1, share: 0, after: -1 };
+  const range = { first: 0, last: records - 1, keyHash: 0, after: -1 };
   for (const [at, worker] of [A, B].entries()) {
     queue.take(worker, [range], 0, at + 1);
     queue.lose(worker);
@@ -39,7 +39,7 @@ test('a record that its lost worker has settled after all is no longer here', ()
 
 test('a new leader gives a worker no second one while the first may end it', () => {
   const queue = lostTwice(2);
-  queue.take(C, [{ first: 0, last: 0, share: 0, after: -1 }], 0, 3);
+  queue.take(C, [{ first: 0, last: 0, keyHash: 0, after: -1 }], 0, 3);
   const clock = { ms: 0 };
   const suspects = suspectsOf(queue, clock);
   suspects.add(1, queue.open.get(1)!);

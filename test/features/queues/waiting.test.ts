@@ -170,7 +170,7 @@ describe('the sweep', () => {
   function sweepOf(jobs: number, hasAnswer: (offset: number) => Promise<boolean>) {
     const queue = new Queue('q', 1, 0);
     const wait = (first: number, last = first): void => {
-      queue.take(A, [{ first, last, share: 0, after: -1 }], 0, 1);
+      queue.take(A, [{ first, last, keyHash: 0, after: -1 }], 0, 1);
       queue.settle([{ first, last }], 1, { kind: 'await', dueMs: 9e12, error: '', worker: '', names: ['a'] });
     };
     wait(0, jobs - 1);

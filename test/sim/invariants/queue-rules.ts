@@ -2,7 +2,7 @@
 import { decodeQueueCommand } from '../../../src/features/queues/machine/commands.ts';
 import { type OffsetRange, offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
-import type { OpenRecord, QueueCommand, Route } from '../../../src/features/queues/machine/types.ts';
+import type { DeliveryState, OpenRecord, QueueCommand } from '../../../src/features/queues/machine/types.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
 import type { QueueStep } from '../world/observer.ts';
@@ -84,17 +84,17 @@ export function firstSteps(): (group: number, step: QueueStep) => boolean {
 }
 
 function countProblem(queue: Queue): string | undefined {
-  const lots = [...queue.routes.values()].flatMap(({ lot = [] }) => offsetsOf(lot));
+  const lots = [...queue.targets.values()].flatMap(({ inFlight = [] }) => offsetsOf(inFlight));
   const underWay = new Set(lots);
   if (underWay.size < lots.length) return 'a record is in two lots';
   for (const [offset, { worker, reason }] of queue.open) {
-    if (!queue.isGiven(offset)) return `${offset} is open and was never given out`;
-    if (worker !== undefined && queue.heldBy(worker).get(offset) === undefined)
+    if (!queue.isDispatched(offset)) return `${offset} is open and was never given out`;
+    if (worker !== undefined && queue.leasedBy(worker).get(offset) === undefined)
       return `${offset} is not with its worker`;
-    const isLeaving = queue.leaving.has(offset) || underWay.has(offset);
+    const isLeaving = queue.unsent.has(offset) || underWay.has(offset);
     if ((reason !== undefined) !== isLeaving) return `${offset} leaves without a reason, or stays with one`;
   }
-  const held = [...queue.workers].reduce((sum, worker) => sum + queue.heldBy(worker).size, 0);
+  const held = [...queue.workers].reduce((sum, worker) => sum + queue.leasedBy(worker).size, 0);
   const worked = [...queue.open.values()].filter(({ worker }) => worker !== undefined).length;
   if (held !== worked) return `workers hold ${held} records, and ${worked} are with one`;
   for (const { offset } of queue.postponed.from()) {
@@ -106,11 +106,11 @@ function countProblem(queue: Queue): string | undefined {
 
 /** Every record that was given out before still is; each new one is open, unless it was skipped or trimmed. */
 function givenProblem(before: Queue, queue: Queue, change: QueueChange): string | undefined {
-  const isKept = before.ahead.runs.every(({ first, last }) => queue.isGiven(first) && queue.isGiven(last));
+  const isKept = before.ahead.runs.every(({ first, last }) => queue.isDispatched(first) && queue.isDispatched(last));
   if (queue.next < before.next || !isKept) return 'what was given out is no more';
   if (change.kind === 'trim' || change.kind === 'skip') return undefined;
   const given = givenCount(queue) - givenCount(before);
-  const opened = [...openIn(queue).keys()].filter((offset) => !before.isGiven(offset)).length;
+  const opened = [...openIn(queue).keys()].filter((offset) => !before.isDispatched(offset)).length;
   return given === opened ? undefined : `${given} records were given out, and ${opened} opened`;
 }
 
@@ -127,7 +127,7 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
     if (change.kind === 'reopen' && old === undefined && isIn(offset, change.ranges)) continue;
     const problem =
       old === undefined
-        ? before.isGiven(offset)
+        ? before.isDispatched(offset)
           ? 'is settled, and was given out again'
           : newRecordProblem(record, change, index)
         : changedRecordProblem(offset, old, record, change, index);
@@ -174,10 +174,10 @@ function maySettle(before: Queue, offset: number, { grant, reason }: OpenRecord,
   switch (change.kind) {
     case 'settle':
       return change.settlement.kind === 'ack' && change.grant === grant && isIn(offset, change.ranges);
-    case 'relayed':
-    case 'buried': {
-      const route = before.routes.get(change.target);
-      return route?.lot !== undefined && isAt(route, change) && isIn(offset, route.lot);
+    case 'delivered':
+    case 'dead-lettered': {
+      const route = before.targets.get(change.target);
+      return route?.inFlight !== undefined && isAt(route, change) && isIn(offset, route.inFlight);
     }
     case 'skip':
       return isIn(offset, change.ranges);
@@ -189,21 +189,21 @@ function maySettle(before: Queue, offset: number, { grant, reason }: OpenRecord,
 }
 
 function lotProblem(before: Queue, queue: Queue, change: QueueChange): string | undefined {
-  for (const target of new Set([...before.routes.keys(), ...queue.routes.keys()])) {
-    const [old, route] = [before.routes.get(target), queue.routes.get(target)];
+  for (const target of new Set([...before.targets.keys(), ...queue.targets.keys()])) {
+    const [old, route] = [before.targets.get(target), queue.targets.get(target)];
     if (old === route) continue;
     const what = `the route to group ${target}: ${JSON.stringify(old)} became ${JSON.stringify(route)}`;
     const isOwn = 'target' in change && change.target === target;
     if (!isOwn) return `${what} without a command`;
-    if (change.kind === 'recall') continue;
-    if (change.kind === 'lot' && old?.lot !== undefined) return `${what} while a lot is under way`;
+    if (change.kind === 'abort') continue;
+    if (change.kind === 'begin-batch' && old?.inFlight !== undefined) return `${what} while a batch is in flight`;
     const isNext = old === undefined || change.epoch > old.epoch ? change.sequence === 0 : isAt(old, change);
     if (!isNext) return `${what} out of turn`;
   }
   return undefined;
 }
 
-function isAt(route: Route, { epoch, sequence }: Pick<Route, 'epoch' | 'sequence'>): boolean {
+function isAt(route: DeliveryState, { epoch, sequence }: Pick<DeliveryState, 'epoch' | 'sequence'>): boolean {
   return route.epoch === epoch && route.sequence === sequence;
 }
 

@@ -98,7 +98,7 @@ export class KeyOracle {
     const isDone = (other: number): boolean => {
       const record = queue.find(other);
       if (this.#reopened.has(`${group}/${other}`)) return true;
-      return record === undefined ? queue.isGiven(other) : record.reason !== undefined;
+      return record === undefined ? queue.isDispatched(other) : record.reason !== undefined;
     };
     const open = order === undefined ? undefined : others.find((other) => other < offset && !isDone(other));
     if (open !== undefined) return `and ${open} is not settled`;

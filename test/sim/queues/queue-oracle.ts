@@ -191,7 +191,11 @@ export class QueueOracle {
   #end({ records }: PartitionStory, offset: number, { kind }: QueueChange): void {
     const story = records.get(offset)!;
     story.end =
-      kind === 'relayed' || kind === 'buried' ? 'dead' : kind === 'trim' || kind === 'skip' ? 'trimmed' : 'done';
+      kind === 'delivered' || kind === 'dead-lettered'
+        ? 'dead'
+        : kind === 'trim' || kind === 'skip'
+          ? 'trimmed'
+          : 'done';
     this.counts[story.end] += 1;
   }
 

@@ -1,11 +1,11 @@
 /**
- * The coordinator: consumer groups with their positions, and locks. It is the state machine of the partitions of the
- * internal topic `.coordinator`; the node that leads one decides (src/features/groups), and this only keeps the rules:
+ * The state machine of the internal topic `.coordinator`: consumer groups with their positions, and locks. The leader
+ * of each partition makes the decisions, and this class enforces the invariants:
  *
- * - A partition has one owner. Another one gets it only after the owner released it, was removed, or was replaced by a
+ * - A partition has one owner. Ownership moves only after the owner has released it, was removed, or was replaced by a
  *   consumer with the same instance.
- * - A consumer saves positions only of partitions that it owns. Its saves do not go back, so that a late one is
- *   harmless, unless it names the position that it replaces.
+ * - A consumer saves positions only for partitions that it owns. An unconditional save never moves a position backward,
+ *   so a delayed one is harmless.
  */
 import type { Pieces } from '../../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
@@ -35,7 +35,7 @@ interface MutableGroup extends Group {
 }
 
 export interface CoordinatorSize {
-  /** Consumers, and partitions with an owner or a position. */
+  /** The number of consumers, plus the partitions with an owner or a position. */
   readonly rows: number;
   readonly noteBytes: number;
 }
@@ -108,15 +108,15 @@ export class Coordinator implements StateMachine {
     return DONE;
   }
 
-  /** Gives everything that one consumer has, or is to have, to another one. */
-  #replace(group: MutableGroup, id: string, heir: string, index: number): void {
+  /** Transfers the owned and assigned partitions of a consumer to its successor. */
+  #replace(group: MutableGroup, id: string, successor: string, index: number): void {
     this.#dropConsumer(group, id);
     for (const row of rowsOf(group)) {
       if (row.owner !== id && row.wanted !== id) continue;
-      const wanted = row.wanted === id ? heir : row.wanted;
-      this.#set(group, row.owner === id ? { ...row, wanted, owner: heir, grant: index } : { ...row, wanted });
+      const wanted = row.wanted === id ? successor : row.wanted;
+      this.#set(group, row.owner === id ? { ...row, wanted, owner: successor, grant: index } : { ...row, wanted });
     }
-    this.#changed(group, heir, index);
+    this.#changed(group, successor, index);
   }
 
   #remove({ group: name, consumers }: CommandOf<'remove'>, { index, appendTimeMs }: AppliedAt): CoordinatorOutcome {
@@ -127,7 +127,7 @@ export class Coordinator implements StateMachine {
     group.epoch = index;
     for (const row of rowsOf(group)) {
       const wanted = row.wanted !== undefined && gone.has(row.wanted) ? undefined : row.wanted;
-      if (row.owner !== undefined && gone.has(row.owner)) this.#give(group, { ...row, wanted }, index);
+      if (row.owner !== undefined && gone.has(row.owner)) this.#grant(group, { ...row, wanted }, index);
       else if (wanted !== row.wanted) this.#set(group, { ...row, wanted });
     }
     if (group.isLock) this.#passLock(group, index);
@@ -136,25 +136,25 @@ export class Coordinator implements StateMachine {
     return DONE;
   }
 
-  /** The lock belongs to the first in line. */
+  /** Grants a free lock to the consumer that has waited longest. */
   #passLock(group: MutableGroup, index: number): void {
     const [first] = group.consumers.keys();
     const row = rowOf(group, LOCK) ?? freeRow(LOCK);
-    if (row.owner === undefined && first !== undefined) this.#give(group, { ...row, wanted: first }, index);
+    if (row.owner === undefined && first !== undefined) this.#grant(group, { ...row, wanted: first }, index);
   }
 
   #assign({ group: name, epoch, rows }: CommandOf<'assign'>, index: number): CoordinatorOutcome {
     const group = this.#groups.get(name);
     if (group?.epoch !== epoch) return { kind: 'stale' };
     const isNamed = new Set(rows.map(keyText));
-    for (const row of rowsOf(group)) if (!isNamed.has(keyText(row))) this.#want(group, row, undefined, index);
-    for (const key of rows) this.#want(group, rowOf(group, key) ?? freeRow(key), key.consumer, index);
+    for (const row of rowsOf(group)) if (!isNamed.has(keyText(row))) this.#setTarget(group, row, undefined, index);
+    for (const key of rows) this.#setTarget(group, rowOf(group, key) ?? freeRow(key), key.consumer, index);
     return DONE;
   }
 
-  #want(group: MutableGroup, row: GroupPartition, wanted: string | undefined, index: number): void {
+  #setTarget(group: MutableGroup, row: GroupPartition, wanted: string | undefined, index: number): void {
     if (row.wanted === wanted) return;
-    if (row.owner === undefined) this.#give(group, { ...row, wanted }, index);
+    if (row.owner === undefined) this.#grant(group, { ...row, wanted }, index);
     else {
       this.#set(group, { ...row, wanted });
       this.#changed(group, row.owner, index);
@@ -166,16 +166,16 @@ export class Coordinator implements StateMachine {
     if (group === undefined) return { kind: 'not-found' };
     for (const key of rows) {
       const row = rowOf(group, key);
-      // Otherwise it was released before, and may have come back under another grant.
+      // A repeated release must not affect a partition that has come back under a new grant.
       if (row?.owner !== consumer || row.grant !== key.grant) continue;
-      this.#give(group, row, index);
+      this.#grant(group, row, index);
       this.#changed(group, consumer, index);
     }
     return DONE;
   }
 
-  /** Makes the wanted consumer the owner. */
-  #give(group: MutableGroup, row: GroupPartition, index: number): void {
+  /** Makes the assigned consumer the owner. */
+  #grant(group: MutableGroup, row: GroupPartition, index: number): void {
     this.#set(group, { ...row, owner: row.wanted, grant: index });
     if (row.wanted !== undefined) this.#changed(group, row.wanted, index);
   }
@@ -238,7 +238,7 @@ export class Coordinator implements StateMachine {
     return group;
   }
 
-  /** A free lock, and a group that knows nothing, leave no state. */
+  /** A free lock and an empty group leave no state behind. */
   #deleteIfEmpty({ name, consumers, topics }: MutableGroup): void {
     if (consumers.size === 0 && topics.size === 0) this.#groups.delete(name);
   }
@@ -274,7 +274,7 @@ export class Coordinator implements StateMachine {
   }
 
   freeze(): FrozenState {
-    // Rows and consumers are replaced, never changed, so lists of them suffice.
+    // Rows and consumers are never mutated, so shallow copies suffice.
     const groups = [...this.#groups.values()].map((group) => {
       const { name, isLock, epoch, consumers, expiry } = group;
       return { name, isLock, epoch, expiry, consumers: [...consumers.values()], rows: rowsOf(group) };
@@ -318,7 +318,7 @@ function refusalOf(save: PositionSave, consumer: string, known: GroupPartition):
     return { kind: 'fenced', at, owner: known.owner };
   }
   if (ifWas === undefined || ifWas === (known.position?.next ?? null)) return undefined;
-  // The same save again, after its answer was lost.
+  // A repeated save, sent because the response was lost.
   if (known.position?.next === next && known.position.note === note) return undefined;
   return { kind: 'moved', at, next: known.position?.next };
 }

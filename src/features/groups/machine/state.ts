@@ -1,10 +1,9 @@
 /**
- * The state of the coordinator as bytes, for snapshots. Replicas with the same state write the same bytes: maps keep
- * the order in which the log filled them.
+ * Snapshot format of the coordinator. Replicas with the same state write the same bytes, because maps keep the order in
+ * which the log filled them.
  *
- *   u8 version, then for each group: name, isLock, epoch, its consumers, its partitions
- *
- * Version 2 has `afterMs` behind the epoch, and `usedAtMs` unless that is 0. It is written once a group expires.
+ * A version byte is followed, for each group, by its name, isLock, epoch, consumers and partitions. Version 2 adds
+ * `afterMs` after the epoch, and `usedAtMs` if `afterMs` is not 0. It is written only if some group has an expiry.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
@@ -13,7 +12,7 @@ import { CONSUMER } from './commands.ts';
 import type { Group, GroupConsumer, GroupPartition } from './types.ts';
 
 const VERSIONS = [1, 2];
-/** Partitions and consumers that are encoded or decoded in one piece of work. */
+/** How many partitions and consumers are encoded or decoded between two yields. */
 export const PIECE_ROWS = 1_000;
 
 const CONSUMERS = list(u32, struct<GroupConsumer>({ ...CONSUMER, changed: u53 }));
@@ -42,10 +41,10 @@ export function* encodeState(groups: readonly ListedState[]): Pieces<Uint8Array>
     if (expiry !== undefined) writer.u53(expiry.usedAtMs);
     CONSUMERS.write(writer, consumers);
     left -= consumers.length;
-    const numbers = new Map(consumers.map(({ id }, at) => [id, at]));
+    const indexes = new Map(consumers.map(({ id }, at) => [id, at]));
     writer.u32(rows.length);
     for (const row of rows) {
-      writeRow(writer, row, numbers);
+      writeRow(writer, row, indexes);
       left -= 1;
       if (left > 0) continue;
       left = PIECE_ROWS;
@@ -84,8 +83,8 @@ export function* decodeState(bytes: Uint8Array): Pieces<ListedState[]> {
   return groups;
 }
 
-/** @param numbers Of the consumers, in their order: shorter than their ids. */
-function writeRow(writer: ByteWriter, row: GroupPartition, numbers: ReadonlyMap<string, number>): void {
+/** @param indexes The index of each consumer in its group, which is shorter than its id. */
+function writeRow(writer: ByteWriter, row: GroupPartition, indexes: ReadonlyMap<string, number>): void {
   const { topicId, partition, owner, wanted, grant, position } = row;
   writer.u53(topicId);
   writer.u32(partition);
@@ -95,8 +94,8 @@ function writeRow(writer: ByteWriter, row: GroupPartition, numbers: ReadonlyMap<
       (wanted === undefined ? 0 : HAS_WANTED),
   );
   writer.u53(grant);
-  if (owner !== undefined) writer.u32(numbers.get(owner)!);
-  if (wanted !== undefined) writer.u32(numbers.get(wanted)!);
+  if (owner !== undefined) writer.u32(indexes.get(owner)!);
+  if (wanted !== undefined) writer.u32(indexes.get(wanted)!);
   if (position === undefined) return;
   writer.u53(position.next);
   writer.u53(position.term);

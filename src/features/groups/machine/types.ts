@@ -1,10 +1,9 @@
-/** The state of the coordinator: consumer groups, their positions, and locks. Every value is replaced, never
- *  changed. */
+/** State and commands of the coordinator: groups, their positions, and locks. Values are replaced, never mutated. */
 
 export interface SavedPosition {
   /** The offset to read next. */
   readonly next: number;
-  /** Of the record before it; 0: unknown. */
+  /** The Raft term of the record before `next`, or 0 if unknown. */
   readonly term: number;
   readonly note: string;
   readonly savedAtMs: number;
@@ -19,57 +18,61 @@ export interface PartitionKey {
 export interface GroupPartition extends PartitionKey {
   /** The consumer that reads it. */
   readonly owner: string | undefined;
-  /** Log index of the entry that made it the owner. Commands of one entry share an index, and none is answered before
-   *  all are applied: two owners never see the same grant. */
+  /**
+   * The fencing token: the log index of the entry that set the owner. The commands of one entry share an index, but
+   * none is answered before all are applied, so two owners never see the same grant.
+   */
   readonly grant: number;
-  /** The consumer that shall have it. While another one is the owner, that one is to release it. */
+  /** The consumer that the partition is assigned to. If the owner differs, it must release the partition first. */
   readonly wanted: string | undefined;
   readonly position: SavedPosition | undefined;
 }
 
 export interface GroupConsumer {
   readonly id: string;
-  /** Names the consumer over restarts; empty: none. */
+  /** Static membership: a name that identifies the consumer across restarts, or empty. */
   readonly instance: string;
-  /** Wall clock of the consumer when it was started. Of two with one instance, the later one stays: a request of the
-   *  earlier one can arrive after it was replaced. */
+  /**
+   * The consumer's wall clock when it started. Of two consumers with the same instance the later one stays, because a
+   * request of the earlier one can arrive after it was replaced.
+   */
   readonly startedAtMs: number;
   /** Ids of the topics that it reads. */
   readonly topics: readonly number[];
   readonly sessionMs: number;
   readonly revokeMs: number;
-  /** Log index of the last change of what it owns, or has to release. */
+  /** Log index of the last change to the partitions that it owns or must release. */
   readonly changed: number;
 }
 
 export interface GroupExpiry {
-  /** The group is deleted when it was not used for so long. */
+  /** The group is deleted after being unused for this long. */
   readonly afterMs: number;
-  /** When a consumer left it, or a position was saved, for the last time. */
+  /** When a consumer last left the group or a position was last saved. */
   readonly usedAtMs: number;
 }
 
 /**
- * A group divides partitions among its consumers. A lock is a group with one thing to divide, LOCK: the first consumer
- * in line owns it.
+ * A group assigns partitions to its consumers. A lock is a group with the single pseudo-partition LOCK, which the
+ * consumer that joined first owns.
  */
 export interface Group {
   readonly name: string;
   readonly isLock: boolean;
-  /** Log index of the last change of its consumers, or of what they read. */
+  /** Log index of the last change to its consumers or their subscriptions. */
   readonly epoch: number;
-  /** In the order in which they joined. */
+  /** The consumers in the order in which they joined. */
   readonly consumers: ReadonlyMap<string, GroupConsumer>;
-  /** By topic id, then by partition. */
+  /** The partitions by topic id, then by partition number. */
   readonly topics: ReadonlyMap<number, ReadonlyMap<number, GroupPartition>>;
-  /** Undefined: it stays until it is deleted. */
+  /** Undefined if the group never expires. */
   readonly expiry: GroupExpiry | undefined;
 }
 
-/** Of the commands for groups that expire. */
+/** The feature level of the commands `set-expiry` and `expire`. */
 export const GROUP_EXPIRY_LEVEL = 8;
 
-/** No topic has this id. */
+/** The pseudo-partition of a lock. No topic has the id 0. */
 export const LOCK: { readonly topicId: 0; readonly partition: 0 } = { topicId: 0, partition: 0 };
 
 /** Every partition that the group has an owner or a position for. */
@@ -88,17 +91,17 @@ export interface PositionSave extends PartitionKey {
   readonly next: number;
   readonly term: number;
   readonly note: string;
-  /** Of the consumer that saves; 0 without one. */
+  /** The grant of the saving consumer, or 0 for a save without a consumer. */
   readonly grant: number;
-  /** The save happens only if the position is this one; null: only if there is none. Undefined: no condition. */
+  /** Compare-and-set: the expected position, null to expect none, or undefined for an unconditional save. */
   readonly ifWas: number | null | undefined;
 }
 
 export type CoordinatorCommand =
-  /** Adds a consumer, or changes what it reads. It replaces an earlier one with the same instance. */
+  /** Adds a consumer or changes its subscription. It replaces an earlier consumer with the same instance. */
   | ({ readonly kind: 'join'; readonly group: string; readonly isLock: boolean } & Omit<GroupConsumer, 'changed'>)
   | { readonly kind: 'remove'; readonly group: string; readonly consumers: readonly string[] }
-  /** Who is to have which partition; those that are not named are for none. Void if the epoch is another one. */
+  /** Sets the target assignment. Unlisted partitions become unassigned. Ignored if the group's epoch has changed. */
   | {
       readonly kind: 'assign';
       readonly group: string;
@@ -111,7 +114,7 @@ export type CoordinatorCommand =
       readonly consumer: string;
       readonly rows: readonly (PartitionKey & { readonly grant: number })[];
     }
-  /** All rows or none. An empty consumer is none. */
+  /** Saves all rows atomically. `consumer` is empty for a save from outside the group. */
   | {
       readonly kind: 'save';
       readonly group: string;
@@ -119,20 +122,20 @@ export type CoordinatorCommand =
       readonly rows: readonly PositionSave[];
     }
   | { readonly kind: 'delete-group'; readonly group: string }
-  /** These topics were deleted. */
+  /** Removes the partitions of deleted topics from all groups. */
   | { readonly kind: 'forget-topics'; readonly topicIds: readonly number[] }
-  /** 0: it does not expire. */
+  /** An `afterMs` of 0 turns expiry off. */
   | { readonly kind: 'set-expiry'; readonly group: string; readonly afterMs: number }
-  /** Deletes those that nobody has used since then. */
+  /** Deletes each group that has not been used since its `usedAtMs`. */
   | { readonly kind: 'expire'; readonly groups: readonly { readonly name: string; readonly usedAtMs: number }[] };
 
 export type CoordinatorOutcome =
   | { readonly kind: 'done' }
-  /** The consumers are others by now. */
+  /** The group's epoch has changed. */
   | { readonly kind: 'stale' }
   | { readonly kind: 'wrong-kind' }
   | { readonly kind: 'not-found' }
-  /** A later consumer has the instance. */
+  /** A consumer that started later has this instance. */
   | { readonly kind: 'replaced'; readonly by: string }
   /** The partition, or the group, has an owner. */
   | { readonly kind: 'in-use' }

@@ -72,7 +72,7 @@ export class EarlierLetters {
     const queue = ARCHIVE_PREFIX + name;
     await this.#restoring.get(name);
     const known = machine.get(queue);
-    if (deleted.dead.size + deleted.routes.size === 0 || !deleted.hasAdopted) {
+    if (deleted.dead.size + deleted.targets.size === 0 || !deleted.hasAdopted) {
       if (known?.hasAdopted === false && known.dead.size === 0) await this.#propose({ kind: 'close', queue });
       return;
     }
@@ -133,7 +133,7 @@ export class EarlierLetters {
 function* deadJobsOf(queue: Queue): Generator<readonly Adopted[]> {
   for (let from = 0; ; ) {
     const jobs: Adopted[] = [];
-    for (const { offset, timeMs, deliveries, share, copy } of queue.dead.from(from)) {
+    for (const { offset, timeMs, deliveries, keyHash: share, copy } of queue.dead.from(from)) {
       if (copy === undefined) continue;
       const reason = queue.notes.get(offset)?.error ?? '';
       if (jobs.push({ offset, timeMs, deliveries, share, copy, reason }) === JOBS_AT_ONCE) break;

@@ -6,6 +6,7 @@
 import { expectAppended } from '../../../broker/leader-requests.ts';
 import type { AnswerOf, CallTypes } from '../../../cluster/index.ts';
 import { deadLettersOf, jobIdOf, LogError, type NewRecord, type QueueSettings } from '../../../protocol/index.ts';
+import { keyHashOf } from '../key-hash.ts';
 import {
   type Adopted,
   encodeQueueCommand,
@@ -14,7 +15,6 @@ import {
   type QueueCommand,
   REDRIVE,
 } from '../machine/index.ts';
-import { shareOf } from '../shares.ts';
 import { deadLetter, type Found, readDeadLetter, recordsOf, sentBack, unreadable } from './letters.ts';
 import { RouteSender, type SenderParts } from './route-sender.ts';
 
@@ -49,7 +49,7 @@ export class Relay {
 
   /** Nothing leaves the partition, and nothing ever did. */
   get isUnused(): boolean {
-    for (const { routes, leaving } of this.#parts.machine.all()) if (routes.size + leaving.size > 0) return false;
+    for (const { targets, unsent } of this.#parts.machine.all()) if (targets.size + unsent.size > 0) return false;
     return this.#senders.size === 0 && this.#lost.size === 0;
   }
 
@@ -68,12 +68,12 @@ export class Relay {
       inBackground(isRecalled ? sender.recall() : sender.send(choose));
     };
     for (const queue of machine.all()) {
-      for (const [target, { lot }] of queue.routes) {
-        if (lot !== undefined || catalog().isDeleted(target)) send(queue, target, NONE);
+      for (const [target, { inFlight }] of queue.targets) {
+        if (inFlight !== undefined || catalog().isDeleted(target)) send(queue, target, NONE);
       }
-      const to = queue.leaving.size > 0 && queue.name !== REDRIVE ? this.#deadLettersOf(queue) : undefined;
+      const to = queue.unsent.size > 0 && queue.name !== REDRIVE ? this.#deadLettersOf(queue) : undefined;
       if (to === 'dropped') this.#dropSoon(queue);
-      else if (typeof to === 'number') send(queue, to, () => [...queue.leaving].sort((a, b) => a - b));
+      else if (typeof to === 'number') send(queue, to, () => [...queue.unsent].sort((a, b) => a - b));
       else if (to !== undefined) lost.set(queue.name, to.trouble);
     }
     for (const [key, sender] of this.#senders) if (!used.has(sender) && sender.isIdle) this.#senders.delete(key);
@@ -86,9 +86,9 @@ export class Relay {
   /** Records that are on their way, and routes that stand still. */
   get counts(): { readonly open: number; readonly stopped: number } {
     let open = 0;
-    for (const { leaving, routes, name } of this.#parts.machine.all()) {
-      if (name !== REDRIVE) open += leaving.size;
-      for (const { lot = [] } of routes.values()) open += offsetsOf(lot).length;
+    for (const { unsent, targets, name } of this.#parts.machine.all()) {
+      if (name !== REDRIVE) open += unsent.size;
+      for (const { inFlight = [] } of targets.values()) open += offsetsOf(inFlight).length;
     }
     return { open, stopped: this.#lost.size + this.#stopped().length };
   }
@@ -137,8 +137,8 @@ export class Relay {
   }
 
   /** Settles rejected records without a dead letter: twice is as good as once. @returns how many. */
-  async #drop({ name, leaving }: Queue): Promise<number> {
-    const ranges = [...leaving].map((offset) => ({ first: offset, last: offset }));
+  async #drop({ name, unsent }: Queue): Promise<number> {
+    const ranges = [...unsent].map((offset) => ({ first: offset, last: offset }));
     await this.#propose({ kind: 'skip', queue: name, ranges });
     return ranges.length;
   }
@@ -160,7 +160,7 @@ export class Relay {
   async letters({ topic: name, queue, partition, from }: CallTypes['letters']): Promise<AnswerOf<'letters'>> {
     const { catalog, groupId, log, machine } = this.#parts;
     const redrive = machine.get(REDRIVE);
-    if ([...(redrive?.routes.values() ?? [])].some(({ lot }) => lot !== undefined)) {
+    if ([...(redrive?.targets.values() ?? [])].some(({ inFlight }) => inFlight !== undefined)) {
       throw new LogError('NOT_YET', 'Dead letters are on their way back to their topic.');
     }
     const topic = catalog().topic(name);
@@ -174,13 +174,13 @@ export class Relay {
       [...(recordsOf(batch)?.values() ?? [])].flatMap((record): readonly Adopted[] => {
         const { offset } = record;
         const about = readDeadLetter(record);
-        const isSentBack = redrive?.isGiven(offset) === true && !redrive.leaving.has(offset);
+        const isSentBack = redrive?.isDispatched(offset) === true && !redrive.unsent.has(offset);
         if (about?.topic !== name || about.queue !== queue || about.missing !== undefined || isSentBack) return [];
         const [topicId, origin, job] = about.origin.split('-').map(Number);
         const isOwn = (topicId === topic?.id || isRestored) && origin === partition && Number.isSafeInteger(job);
         if (!isOwn || offset < first) return [];
         const { deliveries, reason } = about;
-        const [timeMs, share] = [outcome.appendTimes[at] ?? 0, shareOf(record.key)];
+        const [timeMs, share] = [outcome.appendTimes[at] ?? 0, keyHashOf(record.key)];
         return [{ offset: job!, timeMs, deliveries, share, reason, copy: { group: groupId, offset } }];
       }),
     );

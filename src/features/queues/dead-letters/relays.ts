@@ -13,7 +13,7 @@ import { type AnswerOf, type CallTypes, decodeCall, encodeCall, type Peers } fro
 import type { CatalogQueue, CatalogTopic } from '../../../machines/index.ts';
 import type { Host, Routes, TopicLog } from '../../../node/index.ts';
 import { type DecodedRecord, type FieldsOf, LogError } from '../../../protocol/index.ts';
-import type { Copy, Queues as QueueMachine } from '../machine/index.ts';
+import type { DeadLetterRef, Queues as QueueMachine } from '../machine/index.ts';
 import { recordIn, recordsOf } from './letters.ts';
 import { Relay } from './relay.ts';
 
@@ -103,7 +103,7 @@ export class Relays {
   }
 
   /** Undefined: it is gone. */
-  async readRecord({ group, offset }: Copy): Promise<DecodedRecord | undefined> {
+  async readRecord({ group, offset }: DeadLetterRef): Promise<DecodedRecord | undefined> {
     const topic = this.#parts.host.catalog.topicOfGroup(group);
     if (topic === undefined) return undefined;
     const { partition } = topic.partitions.find(({ groupId }) => groupId === group)!;

@@ -41,7 +41,8 @@ import {
   recordBytes,
 } from '../../../protocol/index.ts';
 import {
-  type Copy,
+  type DeadLetterRef,
+  type DeliveryState,
   encodeQueueCommand,
   JOBS_LEVEL,
   offsetsOf,
@@ -50,7 +51,6 @@ import {
   type QueueOutcome,
   type Queues,
   REDRIVE,
-  type Route,
   rangesOf,
 } from '../machine/index.ts';
 import { type Found, readRecords } from './letters.ts';
@@ -65,7 +65,7 @@ export interface SenderParts {
   catalog(): Pick<Catalog, 'topic' | 'topicOfGroup' | 'isDeleted' | 'level'>;
   append(request: AppendRequest): Promise<Pick<AppendResult, 'baseOffset'>>;
   /** A record that the source has lost, as its earlier dead letter has it. */
-  readCopy(copy: Copy): Promise<DecodedRecord | undefined>;
+  readCopy(copy: DeadLetterRef): Promise<DecodedRecord | undefined>;
   /** This node leads the source no more. */
   isEnded(): boolean;
 }
@@ -158,9 +158,9 @@ export class RouteSender {
   /** Gives back the lot that is under way, to be sent as a new one, or dropped. @returns its records. */
   recall(): Promise<number> {
     return this.#inTurn(async () => {
-      const { epoch: own = 0, lot = [] } = this.#route ?? {};
+      const { epoch: own = 0, inFlight: lot = [] } = this.#route ?? {};
       const epoch = Math.max(own, this.#trouble?.epoch ?? 0) + 1;
-      if (lot.length > 0) await this.#propose({ kind: 'recall', queue: this.queue, target: this.#target, epoch });
+      if (lot.length > 0) await this.#propose({ kind: 'abort', queue: this.queue, target: this.#target, epoch });
       this.#trouble = undefined;
       this.#retryAtMs = 0;
       return offsetsOf(lot).length;
@@ -183,11 +183,11 @@ export class RouteSender {
     while (!this.#parts.isEnded()) {
       // Nothing that it had received can be read any more, so the records may go to another topic.
       if (catalog().isDeleted(target)) {
-        if (this.#route !== undefined) await this.#propose({ kind: 'recall', queue, target, epoch: 0 });
+        if (this.#route !== undefined) await this.#propose({ kind: 'abort', queue, target, epoch: 0 });
         return;
       }
       let letters: Letters | undefined;
-      if (this.#route?.lot === undefined) {
+      if (this.#route?.inFlight === undefined) {
         const state = machine.get(queue);
         const chosen = choose().slice(0, LOT_RECORDS_MAX);
         if (state === undefined || chosen.length === 0) return;
@@ -203,7 +203,13 @@ export class RouteSender {
     const letters = await this.#read(queue, offsets, Math.min(LOT_BYTES_MAX, this.#parts.batchBytesMax));
     const place = nextPlace(this.#route, this.#parts.env.clock.nowMs());
     const ranges = rangesOf(offsets.slice(0, letters.records.length));
-    const outcome = await this.#propose({ kind: 'lot', queue: this.queue, target: this.#target, ...place, ranges });
+    const outcome = await this.#propose({
+      kind: 'begin-batch',
+      queue: this.queue,
+      target: this.#target,
+      ...place,
+      ranges,
+    });
     return outcome.kind === 'done' ? letters : undefined;
   }
 
@@ -215,11 +221,11 @@ export class RouteSender {
     const { env, machine, catalog } = this.#parts;
     const [queue, target] = [this.queue, this.#target];
     const state = machine.get(queue);
-    const route = state?.routes.get(target);
+    const route = state?.targets.get(target);
     // The queue was deleted just now.
-    if (state === undefined || route?.lot === undefined) return;
+    if (state === undefined || route?.inFlight === undefined) return;
     const { epoch, sequence, sinceMs } = route;
-    const offsets = offsetsOf(route.lot);
+    const offsets = offsetsOf(route.inFlight);
     const topic = catalog().topicOfGroup(target);
     if (topic === undefined) throw new LogError('NOT_YET', 'This node does not know the topic yet.');
     const nowMs = env.clock.nowMs();
@@ -249,7 +255,7 @@ export class RouteSender {
     const place = { queue, target, epoch, sequence };
     const copies = baseOffset === undefined ? [] : [{ first: baseOffset, last: baseOffset + offsets.length - 1 }];
     const isDead = queue !== REDRIVE && catalog().level >= JOBS_LEVEL;
-    await this.#propose(isDead ? { kind: 'buried', ...place, copies } : { kind: 'relayed', ...place });
+    await this.#propose(isDead ? { kind: 'dead-lettered', ...place, copies } : { kind: 'delivered', ...place });
   }
 
   /** @param bytesMax Of their batch, unless the first one is larger: the others are left out. */
@@ -277,8 +283,8 @@ export class RouteSender {
     return { records, missing };
   }
 
-  get #route(): Route | undefined {
-    return this.#parts.machine.get(this.queue)?.routes.get(this.#target);
+  get #route(): DeliveryState | undefined {
+    return this.#parts.machine.get(this.queue)?.targets.get(this.#target);
   }
 
   #failed(error: LogError): void {
@@ -290,7 +296,7 @@ export class RouteSender {
     const isFinal = isUndecided || (!error.retriable && error.outcome === 'none');
     const trouble = { what, isUndecided, isFinal, epoch: details.epoch ?? 0 };
     if (trouble.what !== this.#trouble?.what) {
-      const records = offsetsOf(this.#route?.lot ?? []).length;
+      const records = offsetsOf(this.#route?.inFlight ?? []).length;
       const to = this.#parts.catalog().topicOfGroup(this.#target)?.name;
       const fields = { group: this.#parts.groupId, queue: this.queue, to, records, err: error };
       env.logger.warn(fields, 'records of a queue cannot be moved to another topic; retrying');
@@ -311,7 +317,10 @@ function undecided(topic: string, offsets: readonly number[], why: string, detai
   return new LogError('SEQUENCE_GAP', what, { outcome: 'unknown', details });
 }
 
-function nextPlace(route: Route | undefined, nowMs: number): { readonly epoch: number; readonly sequence: number } {
+function nextPlace(
+  route: DeliveryState | undefined,
+  nowMs: number,
+): { readonly epoch: number; readonly sequence: number } {
   if (route === undefined) return { epoch: 0, sequence: 0 };
   const { epoch, sequence, sinceMs } = route;
   return nowMs - sinceMs > IDLE_MS_MAX ? { epoch: epoch + 1, sequence: 0 } : { epoch, sequence };

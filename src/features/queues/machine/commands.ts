@@ -1,7 +1,7 @@
 /** Byte layouts of the work queue commands. A new command needs a new tag and a feature level. */
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
 import type { OffsetRange } from './offset-set.ts';
-import type { Adopted, Copy, QueueCommand, Settlement, WantedRange } from './types.ts';
+import type { Adopted, DeadLetterRef, QueueCommand, Settlement, WantedRange } from './types.ts';
 
 export const WORKER_ID: Layout<string> = { write: (to, id) => to.hex(id, 16), read: (from) => from.hex(16) };
 
@@ -19,19 +19,19 @@ const range: Layout<OffsetRange> = {
 const wanted: Layout<WantedRange> = {
   write(writer, value) {
     range.write(writer, value);
-    writer.varint(value.share);
+    writer.varint(value.keyHash);
     writer.varint(value.after + 1);
   },
   read(reader) {
     const { first, last } = range.read(reader);
-    return { first, last, share: reader.varint(), after: reader.varint() - 1 };
+    return { first, last, keyHash: reader.varint(), after: reader.varint() - 1 };
   },
 };
 
 export const RANGES: Layout<readonly OffsetRange[]> = list(varint, range);
 export const NAMES: Layout<readonly string[]> = list(varint, text);
 
-const copy = struct<Copy>({ group: varint, offset: varint });
+const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
 const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varint, share: varint, copy, reason: text });
 const batch = { queue: text, target: varint, epoch: varint, sequence: varint };
 
@@ -50,15 +50,15 @@ const settlement = union<Settlement>((tag) => `settlement ${tag} of a work queue
 const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   open: [1, { queue: text, next: varint }],
   close: [2, { queue: text }],
-  take: [3, { queue: text, worker: WORKER_ID, perShare: varint, ranges: list(varint, wanted) }],
+  take: [3, { queue: text, worker: WORKER_ID, perKey: varint, ranges: list(varint, wanted) }],
   settle: [4, { queue: text, grant: varint, settlement, ranges: RANGES }],
   skip: [5, { queue: text, ranges: RANGES }],
   lose: [6, { queue: text, worker: WORKER_ID }],
-  lot: [7, { ...batch, ranges: RANGES }],
-  relayed: [8, batch],
-  recall: [9, { queue: text, target: varint, epoch: varint }],
+  'begin-batch': [7, { ...batch, ranges: RANGES }],
+  delivered: [8, batch],
+  abort: [9, { queue: text, target: varint, epoch: varint }],
   lost: [10, { queue: text, worker: WORKER_ID, ahead: RANGES }],
-  buried: [11, { ...batch, copies: RANGES }],
+  'dead-lettered': [11, { ...batch, copies: RANGES }],
   reopen: [12, { queue: text, to: text, ranges: RANGES }],
   adopt: [13, { queue: text, isLast: flag, dead: list(varint, dead) }],
   used: [14, { queue: text }],

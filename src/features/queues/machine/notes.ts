@@ -1,21 +1,21 @@
 /**
- * Why jobs failed last, and who had them: for people, so that an election during an incident does not hide it. The
- * newest ones are kept.
+ * The last error and worker of each failed job, for operators. They are replicated so that an election during an
+ * incident does not lose them. Only the newest are kept.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 
 export interface Note {
   readonly error: string;
-  /** The name of the worker; empty: it has none. */
+  /** The worker's name, or empty if it has none. */
   readonly worker: string;
 }
 
 const NOTES_MAX = 10_000;
 
 export class Notes {
-  /** By offset, the oldest first. */
+  /** The notes by offset, oldest first. */
   #notes = new Map<number, Note>();
-  /** A snapshot has the same map: it is copied before the next change. */
+  /** The map is shared with a snapshot, and must be copied before the next change. */
   #isShared = false;
 
   get size(): number {

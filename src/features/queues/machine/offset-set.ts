@@ -1,10 +1,10 @@
 /**
- * A set of offsets as sorted runs. It is small when neighbours are in it together, and in a snapshot also when they are
- * not: 65,536 offsets are written as runs or as bits, whichever is shorter.
+ * A set of offsets, stored as sorted runs. In a snapshot, each chunk of 65,536 offsets is written as runs or as a
+ * bitmap, whichever is shorter.
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 
-/** Both ends belong to it. */
+/** An inclusive range. */
 export interface OffsetRange {
   readonly first: number;
   readonly last: number;
@@ -14,7 +14,7 @@ export function offsetsOf(ranges: readonly OffsetRange[]): number[] {
   return ranges.flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, at) => first + at));
 }
 
-/** @param offsets In order. */
+/** @param offsets Sorted in ascending order. */
 export function rangesOf(offsets: readonly number[]): readonly OffsetRange[] {
   const ranges: { first: number; last: number }[] = [];
   for (const offset of offsets) {
@@ -28,15 +28,15 @@ export function rangesOf(offsets: readonly number[]): readonly OffsetRange[] {
 const CHUNK_OFFSETS = 65_536;
 const AS_RUNS = 0;
 const AS_BITS = 1;
-/** About what a run takes in a snapshot. */
+/** Approximate size of a run in a snapshot. */
 const RUN_BYTES = 3;
 
 export class OffsetSet {
-  /** Sorted, with a gap between two of them. */
+  /** The runs are sorted and never adjacent. */
   #runs: OffsetRange[] = [];
   #size = 0;
 
-  /** How many offsets are in it. */
+  /** The number of offsets in the set. */
   get size(): number {
     return this.#size;
   }
@@ -45,7 +45,7 @@ export class OffsetSet {
     return this.#runs.length === 0;
   }
 
-  /** For a limit on memory. */
+  /** The number of runs, which determines the memory use. */
   get runCount(): number {
     return this.#runs.length;
   }
@@ -59,14 +59,14 @@ export class OffsetSet {
     return run !== undefined && run.first <= offset;
   }
 
-  /** The first offset from this one on that is not in it. */
+  /** The first offset at or after `offset` that is not in the set. */
   nextOutside(offset: number): number {
     const run = this.#runs[this.#at(offset)];
     return run !== undefined && run.first <= offset ? run.last + 1 : offset;
   }
 
   add({ first, last }: OffsetRange): void {
-    // The runs that touch the new one become part of it.
+    // Adjacent and overlapping runs are merged with the new one.
     const from = this.#at(first - 1);
     let to = from;
     while (to < this.#runs.length && this.#runs[to]!.first <= last + 1) to += 1;
@@ -80,7 +80,9 @@ export class OffsetSet {
     else this.#runs.splice(from, to - from, joined);
   }
 
-  /** Removes everything below `offset`, and the run that begins there. @returns the first offset that is not in it. */
+  /**
+   * Removes everything below `offset`, and the run that contains it. @returns nextOutside(offset) before the removal.
+   */
   passFrom(offset: number): number {
     let passed = 0;
     let next = offset;
@@ -100,7 +102,7 @@ export class OffsetSet {
     return copy;
   }
 
-  /** @param base At or below every offset in it. */
+  /** @param base A lower bound for the offsets in the set. */
   encode(writer: ByteWriter, base: number): void {
     const chunks = new Map<number, OffsetRange[]>();
     for (const { first, last } of this.#runs) {
@@ -133,7 +135,7 @@ export class OffsetSet {
     return set;
   }
 
-  /** Of the first run that ends at or after `offset`. */
+  /** The index of the first run that ends at or after `offset`. */
   #at(offset: number): number {
     let low = 0;
     let high = this.#runs.length;

@@ -1,74 +1,74 @@
 /**
- * One work queue in one partition. A record is *given* when it lies below `next`, or in `ahead`. Given records that are
- * neither in `open` nor postponed are settled. So the state holds exceptions, not records.
+ * One work queue in one partition. A record is *dispatched* if it lies below `next` or in `ahead`. A dispatched record
+ * that is neither open nor postponed is settled, so the state stores only the exceptions.
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
 import { firstChars } from '../../../protocol/index.ts';
+import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf } from './offset-set.ts';
-import { type Row, Rows } from './rows.ts';
 import type {
   Adopted,
-  GivenRange,
-  LotPlace,
+  BatchId,
+  DeliveryState,
+  DispatchedRange,
   OpenRecord,
   QueueCommand,
-  Route,
   Settlement,
   WantedRange,
 } from './types.ts';
 import { Waits } from './waits.ts';
 
 /**
- * The queue of a partition of dead letters that holds which of them were sent back. It has no workers, and its name
- * cannot be that of a user's queue.
+ * The queue in a dead-letter partition that tracks which letters were redriven. It has no workers, and users cannot
+ * create a queue with this name.
  */
 export const REDRIVE = '.redrive';
 
-/** Of what people see of a failure. */
+/** Maximum length of the error that is stored for a job. */
 export const ERROR_CHARS_MAX = 200;
 
-/** Postponed jobs that firstLate() looks at. */
-const LOOKED_MAX = 10_000;
+/** How many postponed jobs firstLate() scans. */
+const SCANNED_MAX = 10_000;
 
 const NO_RECORDS: ReadonlyMap<number, OpenRecord> = new Map();
-/** A record that leaves and was never with a worker. */
-const UNWORKED = { share: 0, deliveries: 0, losses: 0, worker: undefined, dueMs: 0, reason: '' } as const;
+/** The state of a record that is sent to another partition without ever having had a worker. */
+const NEVER_LEASED = { keyHash: 0, deliveries: 0, losses: 0, worker: undefined, dueMs: 0, reason: '' } as const;
 
 export class Queue {
   readonly name: string;
-  /** Log index of the command that began it: a queue that is created again has another one. */
+  /** Log index of the command that created the queue. A recreated queue gets a new id. */
   readonly id: number;
   #next: number;
-  /** Given before their turn. */
+  /** Records that were dispatched out of order, beyond `next`. */
   #ahead = new OffsetSet();
   #open = new Map<number, OpenRecord>();
-  /** A snapshot has the same map: it is copied before the next change. */
+  /** The map is shared with a snapshot, and must be copied before the next change. */
   #isOpenShared = false;
-  /** They wait for their time. Those of versions before feature level 7 do that in `open`. */
-  #postponed = new Rows();
-  /** Dead letters that nobody has worked on again, nor dropped. */
-  #dead = new Rows();
+  /** Postponed jobs. Below feature level 7 they stay in `open` instead. */
+  #postponed = new JobTable();
+  /** Dead jobs that have been neither redriven nor dropped. */
+  #dead = new JobTable();
   #notes = new Notes();
   #waits = new Waits();
-  /** Earlier versions, and backups, have dead letters that are no rows. */
+  /** Whether the dead letters of earlier releases and of backups have been imported into `dead`. */
   #hasAdopted = false;
-  /** When somebody worked on it, in ms since the epoch; 0: unknown. */
+  /** When a worker last used the queue, in ms since the epoch, or 0 if unknown. */
   usedAtMs = 0;
-  /** The open records that each worker has. */
-  readonly #held = new Map<string, Map<number, OpenRecord>>();
-  /** How many records of each share are held. */
-  readonly #heldOfShare = new Map<number, number>();
+  /** The records leased to each worker. */
+  readonly #leased = new Map<string, Map<number, OpenRecord>>();
+  /** The number of leased records, by key hash. */
+  readonly #leasedOfKey = new Map<number, number>();
   #trimmed = 0;
-  /** Open records that workers have, and rejected ones. */
-  #counts = { held: 0, leaving: 0 };
-  /** The first open record; undefined: to be looked for. */
-  #firstOpen: number | undefined = Number.POSITIVE_INFINITY;
-  /** Rejected records that are in no lot. */
-  readonly #leaving = new Set<number>();
-  /** By the Raft group of the other partition. */
-  readonly #routes = new Map<number, Route>();
+  /** How many open records are leased, and how many are rejected. */
+  #counts = { leased: 0, rejected: 0 };
+  /** The lowest open offset. Undefined if it must be recomputed. */
+  #cachedFirstOpen: number | undefined = Number.POSITIVE_INFINITY;
+  /** Rejected records that are not part of an in-flight batch. */
+  readonly #unsent = new Set<number>();
+  /** The delivery state of each target partition, by Raft group. */
+  readonly #targets = new Map<number, DeliveryState>();
 
   constructor(name: string, id: number, next: number) {
     this.name = name;
@@ -76,7 +76,7 @@ export class Queue {
     this.#next = next;
   }
 
-  /** Everything below it was given out. */
+  /** All records below this offset have been dispatched. */
   get next(): number {
     return this.#next;
   }
@@ -85,16 +85,16 @@ export class Queue {
     return this.#ahead;
   }
 
-  /** By offset. */
+  /** The open records, by offset. */
   get open(): ReadonlyMap<number, OpenRecord> {
     return this.#open;
   }
 
-  get postponed(): Pick<Rows, 'size' | 'get' | 'has' | 'from' | 'within'> {
+  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within'> {
     return this.#postponed;
   }
 
-  get dead(): Pick<Rows, 'size' | 'get' | 'has' | 'from'> {
+  get dead(): Pick<JobTable, 'size' | 'get' | 'has' | 'from'> {
     return this.#dead;
   }
 
@@ -106,12 +106,12 @@ export class Queue {
     return this.#waits;
   }
 
-  /** Whether all its dead letters are rows. */
+  /** Whether `dead` covers all dead letters of the queue. */
   get hasAdopted(): boolean {
     return this.#hasAdopted;
   }
 
-  /** A record that is open, or postponed. */
+  /** Finds a record that is open or postponed. */
   find(offset: number): OpenRecord | undefined {
     const open = this.#open.get(offset);
     if (open !== undefined || this.#postponed.size === 0) return open;
@@ -119,75 +119,75 @@ export class Queue {
     return row && recordOf(row);
   }
 
-  get counts(): { readonly held: number; readonly leaving: number } {
+  get counts(): { readonly leased: number; readonly rejected: number } {
     return this.#counts;
   }
 
   get workers(): Iterable<string> {
-    return this.#held.keys();
+    return this.#leased.keys();
   }
 
-  heldBy(worker: string): ReadonlyMap<number, OpenRecord> {
-    return this.#held.get(worker) ?? NO_RECORDS;
+  leasedBy(worker: string): ReadonlyMap<number, OpenRecord> {
+    return this.#leased.get(worker) ?? NO_RECORDS;
   }
 
-  /** Rejected, and not under way yet. */
-  get leaving(): ReadonlySet<number> {
-    return this.#leaving;
+  /** Rejected records that are not in flight yet. */
+  get unsent(): ReadonlySet<number> {
+    return this.#unsent;
   }
 
-  get routes(): ReadonlyMap<number, Route> {
-    return this.#routes;
+  get targets(): ReadonlyMap<number, DeliveryState> {
+    return this.#targets;
   }
 
-  isGiven(offset: number): boolean {
+  isDispatched(offset: number): boolean {
     return offset < this.#next || this.#ahead.has(offset);
   }
 
   isSettled(offset: number): boolean {
-    return this.isGiven(offset) && !this.#open.has(offset) && !this.#postponed.has(offset);
+    return this.isDispatched(offset) && !this.#open.has(offset) && !this.#postponed.has(offset);
   }
 
-  /** Whether what becomes of it is certain: it is settled, or on its way to the dead letters. */
+  /** Whether the record's outcome is final: it is settled or rejected. */
   isDecided(offset: number): boolean {
     return this.isSettled(offset) || this.#open.get(offset)?.reason !== undefined;
   }
 
-  /** How many records of a share workers have. */
-  heldOf(share: number): number {
-    return this.#heldOfShare.get(share) ?? 0;
+  /** How many records with this key hash are leased. */
+  leasedOfKey(keyHash: number): number {
+    return this.#leasedOfKey.get(keyHash) ?? 0;
   }
 
-  /** Gives the worker those that are free. */
-  take(worker: string, ranges: readonly WantedRange[], perShare: number, grant: number): readonly GivenRange[] {
-    const given: { first: number; last: number; deliveries: number }[] = [];
-    for (const { first, last, share, after } of ranges) {
+  /** Leases those of the requested records that are free to the worker. */
+  take(worker: string, ranges: readonly WantedRange[], perKey: number, grant: number): readonly DispatchedRange[] {
+    const dispatched: { first: number; last: number; deliveries: number }[] = [];
+    for (const { first, last, keyHash, after } of ranges) {
       if (after >= 0 && !this.isDecided(after)) continue;
       for (let offset = first; offset <= last; offset += 1) {
-        if (perShare > 0 && share !== 0 && this.heldOf(share) >= perShare) continue;
+        if (perKey > 0 && keyHash !== 0 && this.leasedOfKey(keyHash) >= perKey) continue;
         const before = this.find(offset);
-        if (before === undefined ? this.isGiven(offset) : !isFree(before)) continue;
-        if (before === undefined) this.#give({ first: offset, last: offset });
+        if (before === undefined ? this.isDispatched(offset) : !isFree(before)) continue;
+        if (before === undefined) this.#markDispatched({ first: offset, last: offset });
         const deliveries = (before?.deliveries ?? 0) + 1;
         const losses = before?.losses ?? 0;
-        const record = { share, deliveries, losses, grant, worker, dueMs: 0, reason: undefined };
+        const record = { keyHash, deliveries, losses, grant, worker, dueMs: 0, reason: undefined };
         this.set(offset, before?.copy === undefined ? record : { ...record, copy: before.copy });
-        const run = given.at(-1);
+        const run = dispatched.at(-1);
         if (run?.last === offset - 1 && run.deliveries === deliveries) run.last = offset;
-        else given.push({ first: offset, last: offset, deliveries });
+        else dispatched.push({ first: offset, last: offset, deliveries });
       }
     }
-    return given;
+    return dispatched;
   }
 
-  /** @returns those that are open under another grant. */
+  /** @returns the records that are open under another grant. */
   settle(ranges: readonly OffsetRange[], grant: number, settlement: Settlement): readonly OffsetRange[] {
     const notHeld: { first: number; last: number }[] = [];
     for (const { first, last } of ranges) {
       for (let offset = first; offset <= last; offset += 1) {
         const record = this.find(offset);
-        // Given out and no longer open: it is settled already.
-        if (record === undefined && this.isGiven(offset)) continue;
+        // Dispatched and no longer open means settled already.
+        if (record === undefined && this.isDispatched(offset)) continue;
         if (record?.grant === grant) {
           this.#settleOne(offset, record, settlement);
           continue;
@@ -211,17 +211,17 @@ export class Queue {
     if (settlement.kind === 'refuse') this.#notes.set(offset, noteOf(settlement.reason, settlement.worker));
   }
 
-  #postpone(offset: number, { grant, dueMs, deliveries, losses, share, copy }: OpenRecord): void {
+  #postpone(offset: number, { grant, dueMs, deliveries, losses, keyHash, copy }: OpenRecord): void {
     const note = this.#notes.get(offset);
     this.set(offset, undefined);
     if (note !== undefined) this.#notes.set(offset, note);
-    this.#postponed.set({ offset, grant, timeMs: dueMs, deliveries, losses, share, copy });
+    this.#postponed.set({ offset, grant, timeMs: dueMs, deliveries, losses, keyHash, copy });
   }
 
-  /** Also ends jobs that are postponed or dead. */
+  /** Settles the records, including postponed and dead jobs. */
   skip(ranges: readonly OffsetRange[]): void {
     for (const range of ranges) {
-      this.#give(range);
+      this.#markDispatched(range);
       for (const offset of this.#openIn(range)) this.set(offset, undefined);
       for (const offset of this.#postponed.offsetsIn(range)) this.set(offset, undefined);
       for (const offset of this.#dead.offsetsIn(range)) this.#forget(offset);
@@ -233,7 +233,7 @@ export class Queue {
     this.#notes.delete(dead);
   }
 
-  /** @returns how many were dead, or waited for their time. */
+  /** @returns how many dead or postponed jobs were reopened. */
   reopen(ranges: readonly OffsetRange[], to: Queue, index: number): number {
     let jobs = 0;
     for (const offset of to === this ? ranges.flatMap((range) => this.#postponed.offsetsIn(range)) : []) {
@@ -248,7 +248,7 @@ export class Queue {
       jobs += 1;
       if (to !== this) this.#forget(row.offset);
       else this.#dead.delete(row.offset);
-      // Otherwise that queue gives it to a worker anyway.
+      // If the target queue has not settled the record, it will dispatch it anyway.
       if (!to.isSettled(row.offset)) continue;
       to.#dead.delete(row.offset);
       to.#postponed.set({ ...row, grant: index, timeMs: 0, deliveries: 0, losses: 0 });
@@ -257,15 +257,15 @@ export class Queue {
   }
 
   adopt(dead: readonly Adopted[], isLast: boolean): void {
-    for (const { offset, timeMs, deliveries, share, copy, reason } of dead) {
+    for (const { offset, timeMs, deliveries, share: keyHash, copy, reason } of dead) {
       if (!this.isSettled(offset) || this.#dead.has(offset)) continue;
-      this.#dead.set({ offset, grant: 0, timeMs, deliveries, losses: 0, share, copy });
+      this.#dead.set({ offset, grant: 0, timeMs, deliveries, losses: 0, keyHash, copy });
       this.#notes.set(offset, noteOf(reason, ''));
     }
     this.#hasAdopted ||= isLast;
   }
 
-  /** A job that has died again since has a later letter. */
+  /** A job that has died again has a later dead letter, and stays. */
   forget({ group, before, ranges }: Extract<QueueCommand, { kind: 'forget' }>): void {
     for (const offset of ranges.flatMap((range) => this.#dead.offsetsIn(range))) {
       const { copy } = this.#dead.get(offset)!;
@@ -279,69 +279,74 @@ export class Queue {
     return [...this.#open.keys()].filter((offset) => first <= offset && offset <= last);
   }
 
-  /** @param ahead It had not begun these. */
+  /** Ends the worker's leases. @param ahead Prefetched jobs that it had not started. */
   lose(worker: string, ahead: readonly OffsetRange[] = []): void {
-    const notBegun = new Set(offsetsOf(ahead));
-    for (const [offset, record] of [...this.heldBy(worker)]) {
-      const deliveries = record.deliveries - (notBegun.has(offset) ? 1 : 0);
+    const notStarted = new Set(offsetsOf(ahead));
+    for (const [offset, record] of [...this.leasedBy(worker)]) {
+      const deliveries = record.deliveries - (notStarted.has(offset) ? 1 : 0);
       this.set(offset, { ...record, worker: undefined, deliveries, losses: record.losses + 1 });
     }
   }
 
-  /** Begins a lot. @returns false: the route has one already, or the place is not the next one. */
-  lot({ target, epoch, sequence }: LotPlace, ranges: readonly OffsetRange[], nowMs: number, index: number): boolean {
-    const route = this.#routes.get(target);
-    const isNext = route === undefined || epoch > route.epoch ? sequence === 0 : isAt(route, epoch, sequence);
+  /** @returns false if a batch is already in flight to this target, or this one is out of sequence or invalid. */
+  beginBatch(
+    { target, epoch, sequence }: BatchId,
+    ranges: readonly OffsetRange[],
+    nowMs: number,
+    index: number,
+  ): boolean {
+    const delivery = this.#targets.get(target);
+    const isNext = delivery === undefined || epoch > delivery.epoch ? sequence === 0 : isAt(delivery, epoch, sequence);
     const offsets = offsetsOf(ranges);
-    const mayLeave = (offset: number): boolean => this.#leaving.has(offset) || !this.isGiven(offset);
-    if (route?.lot !== undefined || !isNext || offsets.length === 0 || !offsets.every(mayLeave)) return false;
+    const maySend = (offset: number): boolean => this.#unsent.has(offset) || !this.isDispatched(offset);
+    if (delivery?.inFlight !== undefined || !isNext || offsets.length === 0 || !offsets.every(maySend)) return false;
     for (const offset of offsets) {
-      if (!this.isGiven(offset)) {
-        this.#give({ first: offset, last: offset });
-        this.set(offset, { ...UNWORKED, grant: index });
+      if (!this.isDispatched(offset)) {
+        this.#markDispatched({ first: offset, last: offset });
+        this.set(offset, { ...NEVER_LEASED, grant: index });
       }
-      this.#leaving.delete(offset);
+      this.#unsent.delete(offset);
     }
-    this.#routes.set(target, { epoch, sequence, lot: ranges, sinceMs: nowMs });
+    this.#targets.set(target, { epoch, sequence, inFlight: ranges, sinceMs: nowMs });
     return true;
   }
 
   /**
-   * The other partition has the lot. Again, or late: changes nothing.
-   * @param copies Of dead letters: where they are. Undefined: they are no business of this queue any more.
+   * Settles the in-flight batch, which the target has acknowledged. A repeated or late command changes nothing.
+   * @param copies The offsets of the dead letters. If undefined, the jobs are not kept as dead jobs.
    */
-  relayed({ target, epoch, sequence }: LotPlace, nowMs: number, copies?: readonly OffsetRange[]): void {
-    const route = this.#routes.get(target);
-    if (route?.lot === undefined || !isAt(route, epoch, sequence)) return;
-    const offsets = offsetsOf(route.lot);
-    const places = offsetsOf(copies ?? []);
+  delivered({ target, epoch, sequence }: BatchId, nowMs: number, copies?: readonly OffsetRange[]): void {
+    const delivery = this.#targets.get(target);
+    if (delivery?.inFlight === undefined || !isAt(delivery, epoch, sequence)) return;
+    const offsets = offsetsOf(delivery.inFlight);
+    const letterOffsets = offsetsOf(copies ?? []);
     for (const [at, offset] of offsets.entries()) {
       const record = this.#open.get(offset);
       const note = this.#notes.get(offset);
       this.set(offset, undefined);
       if (copies === undefined || record?.reason === undefined) continue;
-      const copy = places[at] === undefined ? record.copy : { group: target, offset: places[at] };
-      const { grant, deliveries, losses, share } = record;
-      this.#dead.set({ offset, grant, timeMs: nowMs, deliveries, losses, share, copy });
+      const copy = letterOffsets[at] === undefined ? record.copy : { group: target, offset: letterOffsets[at] };
+      const { grant, deliveries, losses, keyHash } = record;
+      this.#dead.set({ offset, grant, timeMs: nowMs, deliveries, losses, keyHash, copy });
       this.#notes.set(offset, noteOf(record.reason, note?.worker ?? ''));
     }
-    this.#routes.set(target, { epoch, sequence: sequence + offsets.length, lot: undefined, sinceMs: nowMs });
+    this.#targets.set(target, { epoch, sequence: sequence + offsets.length, inFlight: undefined, sinceMs: nowMs });
   }
 
-  recall(target: number, epoch: number, nowMs: number): void {
-    const route = this.#routes.get(target);
-    if (route === undefined) return;
-    for (const offset of offsetsOf(route.lot ?? [])) if (this.#open.has(offset)) this.#leaving.add(offset);
-    if (epoch === 0) this.#routes.delete(target);
-    else this.#routes.set(target, { epoch, sequence: 0, lot: undefined, sinceMs: nowMs });
+  abort(target: number, epoch: number, nowMs: number): void {
+    const delivery = this.#targets.get(target);
+    if (delivery === undefined) return;
+    for (const offset of offsetsOf(delivery.inFlight ?? [])) if (this.#open.has(offset)) this.#unsent.add(offset);
+    if (epoch === 0) this.#targets.delete(target);
+    else this.#targets.set(target, { epoch, sequence: 0, inFlight: undefined, sinceMs: nowMs });
   }
 
-  /** Rejected records stay: their dead letters say what became of them, though not what they held. */
+  /** Forgets the records that retention has removed. Rejected ones stay, and get a dead letter without their value. */
   trimmed(logStart: number): void {
     if (logStart > this.#next) {
-      let given = 0;
-      for (const { first, last } of this.#ahead.runs) given += Math.max(0, Math.min(last + 1, logStart) - first);
-      if (this.name !== REDRIVE) this.#trimmed += logStart - this.#next - given;
+      let dispatched = 0;
+      for (const { first, last } of this.#ahead.runs) dispatched += Math.max(0, Math.min(last + 1, logStart) - first);
+      if (this.name !== REDRIVE) this.#trimmed += logStart - this.#next - dispatched;
       this.#next = this.#ahead.passFrom(logStart);
     }
     if (this.#first >= logStart) return;
@@ -368,35 +373,35 @@ export class Queue {
     return trimmed;
   }
 
-  /** The first record that is not settled: what retention has to keep. Infinity: none. */
+  /** The first unsettled offset, from which retention must keep the log. Infinity if there is none. */
   get firstUnsettled(): number {
     return this.name === REDRIVE ? this.#first : Math.min(this.#next, this.#first);
   }
 
-  /** As firstUnsettled, without jobs that nobody has failed at, and that wait for their time or a person. */
+  /** Like firstUnsettled, but ignores jobs that have never failed and are postponed until after `nowMs`. */
   firstLate(nowMs: number): number {
-    return Math.min(this.#next, this.#firstHeld, this.#postponed.firstLate(nowMs, LOOKED_MAX));
+    return Math.min(this.#next, this.#firstOpen, this.#postponed.firstLate(nowMs, SCANNED_MAX));
   }
 
-  /** The first record that is open or postponed; Infinity: none. */
+  /** The first open or postponed offset, or Infinity. */
   get #first(): number {
-    return Math.min(this.#firstHeld, this.#postponed.first);
+    return Math.min(this.#firstOpen, this.#postponed.first);
   }
 
-  get #firstHeld(): number {
-    if (this.#firstOpen === undefined) {
-      this.#firstOpen = Number.POSITIVE_INFINITY;
-      for (const offset of this.#open.keys()) this.#firstOpen = Math.min(this.#firstOpen, offset);
+  get #firstOpen(): number {
+    if (this.#cachedFirstOpen === undefined) {
+      this.#cachedFirstOpen = Number.POSITIVE_INFINITY;
+      for (const offset of this.#open.keys()) this.#cachedFirstOpen = Math.min(this.#cachedFirstOpen, offset);
     }
-    return this.#firstOpen;
+    return this.#cachedFirstOpen;
   }
 
-  #give({ first, last }: OffsetRange): void {
+  #markDispatched({ first, last }: OffsetRange): void {
     if (first > this.#next) this.#ahead.add({ first, last });
     else if (last >= this.#next) this.#next = this.#ahead.isEmpty ? last + 1 : this.#ahead.passFrom(last + 1);
   }
 
-  /** Replaces an open record; undefined: it is settled. */
+  /** Replaces an open record, or settles it if `record` is undefined. */
   set(offset: number, record: OpenRecord | undefined): void {
     const before = this.#open.get(offset);
     if (this.#postponed.size > 0) {
@@ -411,50 +416,50 @@ export class Queue {
     if (before?.worker !== undefined) this.#count(offset, before, -1);
     if (record === undefined) {
       this.#open.delete(offset);
-      if (offset === this.#firstOpen) this.#firstOpen = undefined;
+      if (offset === this.#cachedFirstOpen) this.#cachedFirstOpen = undefined;
     } else {
       this.#open.set(offset, record);
-      if (this.#firstOpen !== undefined && offset < this.#firstOpen) this.#firstOpen = offset;
+      if (this.#cachedFirstOpen !== undefined && offset < this.#cachedFirstOpen) this.#cachedFirstOpen = offset;
     }
     if (record?.worker !== undefined) this.#count(offset, record, 1);
     if (record?.reason === undefined) {
       if (before?.reason !== undefined) {
-        this.#counts.leaving -= 1;
-        this.#leaving.delete(offset);
+        this.#counts.rejected -= 1;
+        this.#unsent.delete(offset);
       }
     } else if (before?.reason === undefined) {
-      this.#counts.leaving += 1;
-      this.#leaving.add(offset);
+      this.#counts.rejected += 1;
+      this.#unsent.add(offset);
     }
   }
 
   #count(offset: number, record: OpenRecord, change: 1 | -1): void {
     const worker = record.worker!;
-    const held = this.#held.get(worker);
-    this.#counts.held += change;
+    const leased = this.#leased.get(worker);
+    this.#counts.leased += change;
     if (change === -1) {
-      held!.delete(offset);
-      if (held!.size === 0) this.#held.delete(worker);
-    } else if (held === undefined) this.#held.set(worker, new Map([[offset, record]]));
-    else held.set(offset, record);
-    if (record.share === 0) return;
-    const count = (this.#heldOfShare.get(record.share) ?? 0) + change;
-    if (count === 0) this.#heldOfShare.delete(record.share);
-    else this.#heldOfShare.set(record.share, count);
+      leased!.delete(offset);
+      if (leased!.size === 0) this.#leased.delete(worker);
+    } else if (leased === undefined) this.#leased.set(worker, new Map([[offset, record]]));
+    else leased.set(offset, record);
+    if (record.keyHash === 0) return;
+    const count = (this.#leasedOfKey.get(record.keyHash) ?? 0) + change;
+    if (count === 0) this.#leasedOfKey.delete(record.keyHash);
+    else this.#leasedOfKey.set(record.keyHash, count);
   }
 
   encodeAhead(writer: ByteWriter): void {
     this.#ahead.encode(writer, this.#next);
   }
 
-  /** As it is now, for a snapshot. A partition may have 64 queues with 20,000 open records each. */
+  /** A copy-on-write clone for a snapshot. A partition may have 64 queues with 20,000 open records each. */
   copy(): Queue {
     const copy = new Queue(this.name, this.id, this.#next);
     copy.#ahead = this.#ahead.copy();
     copy.#open = this.#open;
     copy.#isOpenShared = true;
     this.#isOpenShared = true;
-    for (const [target, route] of this.#routes) copy.#routes.set(target, route);
+    for (const [target, delivery] of this.#targets) copy.#targets.set(target, delivery);
     copy.#postponed = this.#postponed.copy();
     copy.#dead = this.#dead.copy();
     copy.#notes = this.#notes.copy();
@@ -464,14 +469,14 @@ export class Queue {
     return copy;
   }
 
-  /** Whether it has something that versions before feature level 7 do not know. */
-  get isNew(): boolean {
+  /** Whether the queue has state that needs feature level 7. */
+  get needsJobsLevel(): boolean {
     const rows = this.#postponed.size + this.#dead.size + this.#notes.size;
     return rows > 0 || this.#hasAdopted || this.usedAtMs > 0;
   }
 
-  /** What those versions do not know. */
-  *encodeRest(writer: ByteWriter): Pieces<void> {
+  /** Encodes the state that needs feature level 7. */
+  *encodeJobs(writer: ByteWriter): Pieces<void> {
     writer.u8(this.#hasAdopted ? 1 : 0);
     writer.varint(this.usedAtMs);
     const copies = [...this.#open].filter(([, { copy }]) => copy !== undefined).sort(([a], [b]) => a - b);
@@ -483,7 +488,7 @@ export class Queue {
     yield* this.#dead.encode(writer);
   }
 
-  *decodeRest(reader: ByteReader): Pieces<void> {
+  *decodeJobs(reader: ByteReader): Pieces<void> {
     this.#hasAdopted = reader.u8() === 1;
     this.usedAtMs = reader.varint();
     for (let left = reader.varint(); left > 0; left -= 1) {
@@ -493,21 +498,21 @@ export class Queue {
       this.set(offset, { ...record, copy });
     }
     this.#notes = Notes.decode(reader);
-    this.#postponed = yield* Rows.decode(reader);
-    this.#dead = yield* Rows.decode(reader);
+    this.#postponed = yield* JobTable.decode(reader);
+    this.#dead = yield* JobTable.decode(reader);
   }
 
   *decodeWaits(reader: ByteReader): Pieces<void> {
     this.#waits = yield* Waits.decode(reader);
   }
 
-  /** From a snapshot, once its open records are set. */
-  setRoute(target: number, route: Route): void {
-    for (const offset of offsetsOf(route.lot ?? [])) this.#leaving.delete(offset);
-    this.#routes.set(target, route);
+  /** Restores a delivery state from a snapshot. The open records must be restored first. */
+  restoreTarget(target: number, delivery: DeliveryState): void {
+    for (const offset of offsetsOf(delivery.inFlight ?? [])) this.#unsent.delete(offset);
+    this.#targets.set(target, delivery);
   }
 
-  /** From a snapshot. */
+  /** Begins to restore a queue from a snapshot. */
   static of(name: string, id: number, next: number, ahead: OffsetSet): Queue {
     const queue = new Queue(name, id, next);
     queue.#ahead = ahead;
@@ -515,17 +520,17 @@ export class Queue {
   }
 }
 
-function isAt(route: Route, epoch: number, sequence: number): boolean {
-  return route.epoch === epoch && route.sequence === sequence;
+function isAt(delivery: DeliveryState, epoch: number, sequence: number): boolean {
+  return delivery.epoch === epoch && delivery.sequence === sequence;
 }
 
-/** Whether a worker can have it. */
+/** Whether the record can be leased. */
 export function isFree({ worker, reason }: OpenRecord): boolean {
   return worker === undefined && reason === undefined;
 }
 
 function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undefined {
-  // The same settlement again: its answer was lost.
+  // A repeated settlement, sent because the response was lost.
   if (record.reason !== undefined) return record;
   switch (settlement.kind) {
     case 'ack':
@@ -551,8 +556,8 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
   }
 }
 
-function recordOf({ timeMs: dueMs, deliveries, losses, grant, share, copy }: Row): OpenRecord {
-  const record = { share, deliveries, losses, grant, worker: undefined, dueMs, reason: undefined };
+function recordOf({ timeMs: dueMs, deliveries, losses, grant, keyHash, copy }: JobRow): OpenRecord {
+  const record = { keyHash, deliveries, losses, grant, worker: undefined, dueMs, reason: undefined };
   return copy === undefined ? record : { ...record, copy };
 }
 

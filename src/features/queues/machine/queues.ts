@@ -1,7 +1,6 @@
 /**
- * The work queues of a topic's partition: the state machine of its Raft group, beside the records that the queues give
- * out. The leader decides who gets which record (src/features/queues); applying gives only what is free, so that a
- * record has one worker.
+ * The state machine of a topic partition: its work queues. The leader chooses which worker gets which record, but
+ * applying a command leases only records that are free, so a record never has two workers.
  */
 import type { Pieces } from '../../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
@@ -10,12 +9,12 @@ import { Queue } from './queue.ts';
 import { decodeState, encodeState } from './state.ts';
 import type { QueueCommand, QueueOutcome } from './types.ts';
 
-/** The feature level of jobs that are postponed or dead, and of the commands for them. */
+/** The feature level of postponed and dead jobs, and of their commands. */
 export const JOBS_LEVEL = 7;
 /** The feature level at which the state knows the names that a job waits for. */
 export const WAITS_LEVEL = 10;
 
-/** Begins the name of a queue that only keeps the dead jobs of deleted queues. It needs no record of the partition. */
+/** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
 
 const DONE: QueueOutcome = { kind: 'done' };
@@ -31,7 +30,7 @@ export class Queues implements StateMachine {
     return this.#queues.values();
   }
 
-  /** The first record that a queue still needs. Undefined: none does. */
+  /** The first offset that any queue still needs, or undefined. */
   get keepFrom(): number | undefined {
     const working = [...this.#queues.values()].filter(({ name }) => !name.startsWith(ARCHIVE_PREFIX));
     const first = Math.min(...working.map((queue) => queue.firstUnsettled));
@@ -41,7 +40,7 @@ export class Queues implements StateMachine {
   apply(command: unknown, at: AppliedAt): QueueOutcome {
     const decoded = decodeQueueCommand(command as Uint8Array);
     if (decoded.kind === 'open') {
-      // Opened again by a leader that did not know: the queue goes on where it is.
+      // A new leader may open the queue again. It keeps its position.
       const { queue: name, next } = decoded;
       if (!this.#queues.has(name)) this.#queues.set(name, new Queue(name, at.index, next));
       return DONE;
@@ -60,8 +59,8 @@ export class Queues implements StateMachine {
         this.#queues.delete(queue.name);
         return DONE;
       case 'take': {
-        const { worker, ranges, perShare } = command;
-        return { kind: 'given', ranges: queue.take(worker, ranges, perShare, index) };
+        const { worker, ranges, perKey } = command;
+        return { kind: 'dispatched', ranges: queue.take(worker, ranges, perKey, index) };
       }
       case 'settle': {
         const { ranges, grant, settlement } = command;
@@ -73,19 +72,19 @@ export class Queues implements StateMachine {
       case 'lose':
         queue.lose(command.worker);
         return DONE;
-      case 'lot':
-        return queue.lot(command, command.ranges, appendTimeMs, index) ? DONE : { kind: 'refused' };
-      case 'relayed':
-        queue.relayed(command, appendTimeMs);
+      case 'begin-batch':
+        return queue.beginBatch(command, command.ranges, appendTimeMs, index) ? DONE : { kind: 'refused' };
+      case 'delivered':
+        queue.delivered(command, appendTimeMs);
         return DONE;
-      case 'recall':
-        queue.recall(command.target, command.epoch, appendTimeMs);
+      case 'abort':
+        queue.abort(command.target, command.epoch, appendTimeMs);
         return DONE;
       case 'lost':
         queue.lose(command.worker, command.ahead);
         return DONE;
-      case 'buried':
-        queue.relayed(command, appendTimeMs, command.copies);
+      case 'dead-lettered':
+        queue.delivered(command, appendTimeMs, command.copies);
         return DONE;
       case 'reopen': {
         const to = command.to === '' ? queue : this.#queues.get(command.to);

@@ -1,82 +1,80 @@
-/** The state of the work queues of a partition. Rows are replaced, never changed. */
+/** State and commands of the work queues of a partition. Records in the state are replaced, never mutated. */
 import type { OffsetRange } from './offset-set.ts';
 
-/** A record that was given to a worker and is not settled. */
+/** A record that was dispatched to a worker and is not settled. */
 export interface OpenRecord {
-  /** A hash of its key; 0: none. */
-  readonly share: number;
-  /** How many workers began it. */
+  /** The hash of its key, or 0 if it has none. */
+  readonly keyHash: number;
+  /** How many times a worker started it. */
   readonly deliveries: number;
-  /** How many of them were lost while they had it. */
+  /** How many times a worker lost its lease on it. */
   readonly losses: number;
-  /** Log index of the entry that gave it to its last worker: the fencing token. */
+  /** The fencing token: the log index of the entry that last leased it to a worker. */
   readonly grant: number;
-  /** The worker that has it. */
+  /** The worker that holds the lease. */
   readonly worker: string | undefined;
-  /** When it may be given out again, in ms since the epoch. */
+  /** When it may be dispatched again, in ms since the epoch. */
   readonly dueMs: number;
-  /** Why it goes to the dead letters; undefined: it does not. */
+  /** Why it was rejected. Set only while it is on its way to the dead-letter topic. */
   readonly reason: string | undefined;
-  /** It was a dead letter: its record is also there, if its own log has lost it. */
-  readonly copy?: Copy | undefined;
+  /** The dead letter of a redriven job, which still has the record after retention has removed the original. */
+  readonly copy?: DeadLetterRef | undefined;
 }
 
-/** A dead letter: the Raft group of its partition, and its offset there. */
-export interface Copy {
+/** Where a dead letter is stored: the Raft group of its partition, and its offset there. */
+export interface DeadLetterRef {
   readonly group: number;
   readonly offset: number;
 }
 
-/** A dead letter of an earlier version, or of a backup. */
+/** A dead job that is imported from a dead letter written by an earlier release or restored from a backup. */
 export interface Adopted {
-  /** Of the job. */
+  /** The offset of the job. */
   readonly offset: number;
   readonly timeMs: number;
   readonly deliveries: number;
+  /** The key hash. Nodes exchange the field under this name. */
   readonly share: number;
-  readonly copy: Copy;
+  readonly copy: DeadLetterRef;
   readonly reason: string;
 }
 
-/** Records that a take asks for. A record with `share` or `after` is a range of its own. */
+/** Records that a `take` command asks for. A record with `keyHash` or `after` forms a range of its own. */
 export interface WantedRange extends OffsetRange {
-  readonly share: number;
-  /** The record before it with the same key, which has to be settled; -1: none. */
+  readonly keyHash: number;
+  /** The previous record with the same key, which must be settled first, or -1. */
   readonly after: number;
 }
 
-/** Records that were given out together. */
-export interface GivenRange extends OffsetRange {
+/** Consecutive records that were dispatched together. */
+export interface DispatchedRange extends OffsetRange {
   readonly deliveries: number;
 }
 
-/**
- * The way of a queue's records into another partition's log, as the idempotent producer that it is there. At most one
- * batch of them is under way.
- */
-export interface Route {
+/** The state of a queue as an idempotent producer to another partition. At most one batch is in flight. */
+export interface DeliveryState {
   readonly epoch: number;
-  /** Of the first record that the other partition has not acknowledged. */
+  /** The sequence number of the first record that the target has not acknowledged. */
   readonly sequence: number;
-  /** The records that are under way, in order. Undefined: all are acknowledged. */
-  readonly lot: readonly OffsetRange[] | undefined;
-  /** When the lot was made, or acknowledged, in ms since the epoch. */
+  /** The records of the in-flight batch, in order. Undefined if all are acknowledged. */
+  readonly inFlight: readonly OffsetRange[] | undefined;
+  /** When the last batch was begun or acknowledged, in ms since the epoch. */
   readonly sinceMs: number;
 }
 
 export type Settlement =
   | { readonly kind: 'ack' }
-  /** To be given out again, not before this time. */
+  /** Dispatch the job again, but not before `dueMs`. */
   | { readonly kind: 'retry'; readonly dueMs: number }
-  /** To the dead letters. */
+  /** Move the job to the dead-letter topic. */
   | { readonly kind: 'reject'; readonly reason: string }
-  /** The worker did not begin it. */
+  /** The worker did not start the job, so the delivery is not counted. */
   | { readonly kind: 'return' }
-  /** The same, and nobody gets it before this time. */
+  /** Like `return`, but the job is not dispatched before `dueMs`. */
   | { readonly kind: 'postpone'; readonly dueMs: number }
-  /** As postponed, with what it waits for. */
+  /** Like `postpone`, with a note on what the job waits for. */
   | { readonly kind: 'wait'; readonly dueMs: number; readonly error: string; readonly worker: string }
-  /** As `wait`, with the names of the answers that end the delay. From feature level 10 on. */
+  /** Like `wait`, with the names of the answers that end the delay. Needs feature level 10. */
   | {
       readonly kind: 'await';
       readonly dueMs: number;
@@ -84,13 +82,13 @@ export type Settlement =
       readonly worker: string;
       readonly names: readonly string[];
     }
-  /** As a retry, with what people want to know. */
+  /** Like `retry`, with the error and the worker's name for operators. */
   | { readonly kind: 'fail'; readonly dueMs: number; readonly error: string; readonly worker: string }
-  /** As a rejection, with the name of the worker. */
+  /** Like `reject`, with the worker's name. */
   | { readonly kind: 'refuse'; readonly reason: string; readonly worker: string };
 
 export type QueueCommand =
-  /** Begins a queue with the record at `next`. */
+  /** Creates a queue that starts at offset `next`. */
   | { readonly kind: 'open'; readonly queue: string; readonly next: number }
   | { readonly kind: 'close'; readonly queue: string }
   | {
@@ -98,8 +96,8 @@ export type QueueCommand =
       readonly queue: string;
       /** 32 hex digits. */
       readonly worker: string;
-      /** Records of one share that may be held at a time; 0: any number. */
-      readonly perShare: number;
+      /** How many records of one key may be leased at a time. 0 means no limit. */
+      readonly perKey: number;
       readonly ranges: readonly WantedRange[];
     }
   | {
@@ -109,37 +107,37 @@ export type QueueCommand =
       readonly settlement: Settlement;
       readonly ranges: readonly OffsetRange[];
     }
-  /** Records that are no work: given out and settled at once. */
+  /** Settles records without a worker: markers, erased records and dropped jobs. */
   | { readonly kind: 'skip'; readonly queue: string; readonly ranges: readonly OffsetRange[] }
-  /** The worker is gone: others get what it held. */
+  /** The worker's lease has expired, so its jobs are free again. */
   | { readonly kind: 'lose'; readonly queue: string; readonly worker: string }
-  /** These leave as one batch: records that were rejected, or never given out. */
-  | ({ readonly kind: 'lot'; readonly ranges: readonly OffsetRange[] } & LotPlace)
-  /** The other partition has them: they are settled. */
-  | ({ readonly kind: 'relayed' } & LotPlace)
+  /** Begins an in-flight batch of records that were rejected or never dispatched. */
+  | ({ readonly kind: 'begin-batch'; readonly ranges: readonly OffsetRange[] } & BatchId)
+  /** The target has acknowledged the in-flight batch, so its records are settled. */
+  | ({ readonly kind: 'delivered' } & BatchId)
   /**
-   * Ends a route. A lot that was under way leaves again, under the epoch given here or a later one. Epoch 0: the other
-   * partition is gone, and needs none.
+   * Aborts the in-flight batch. Its records are sent again under this epoch or a later one. Epoch 0 means that the
+   * target was deleted, and removes its delivery state.
    */
-  | ({ readonly kind: 'recall' } & Omit<LotPlace, 'sequence'>)
-  // From feature level 7 on.
-  /** The worker is gone, and had not begun these. */
+  | ({ readonly kind: 'abort' } & Omit<BatchId, 'sequence'>)
+  // The commands below need feature level 7.
+  /** Like `lose`. The jobs in `ahead` were only prefetched, so their delivery is not counted. */
   | { readonly kind: 'lost'; readonly queue: string; readonly worker: string; readonly ahead: readonly OffsetRange[] }
-  /** As `relayed`: these are the dead letters of the lot, in its order. None: nobody knows where they are. */
-  | ({ readonly kind: 'buried'; readonly copies: readonly OffsetRange[] } & LotPlace)
+  /** Like `delivered`, and the jobs become dead. `copies` has the offsets of their dead letters, if known. */
+  | ({ readonly kind: 'dead-lettered'; readonly copies: readonly OffsetRange[] } & BatchId)
   /**
-   * Dead jobs get workers again, in this queue or in another one of the topic. Postponed ones of this queue need not
-   * wait any more.
+   * Redrives dead jobs into this queue or another queue of the topic. Also ends the delay of postponed jobs of this
+   * queue.
    */
   | { readonly kind: 'reopen'; readonly queue: string; readonly to: string; readonly ranges: readonly OffsetRange[] }
-  /** Dead letters that the state does not know yet. The last ones: it knows all from now on. */
+  /** Imports dead jobs that the state does not know yet. `isLast` marks the end of the import. */
   | {
       readonly kind: 'adopt';
       readonly queue: string;
       readonly isLast: boolean;
       readonly dead: readonly Adopted[];
     }
-  /** The dead letters of these jobs are gone, if they are in that Raft group, before that offset. */
+  /** Removes these dead jobs if their dead letters were in that Raft group before that offset. */
   | {
       readonly kind: 'forget';
       readonly queue: string;
@@ -147,13 +145,13 @@ export type QueueCommand =
       readonly before: number;
       readonly ranges: readonly OffsetRange[];
     }
-  /** Somebody works on the queue. */
+  /** Records that a worker uses the queue, which postpones its expiry. */
   | { readonly kind: 'used'; readonly queue: string };
 
-/** Where a lot goes, and what it is called there. */
-export interface LotPlace {
+/** Identifies an in-flight batch by its target and its producer epoch and sequence number. */
+export interface BatchId {
   readonly queue: string;
-  /** The Raft group of the other partition. */
+  /** The Raft group of the target partition. */
   readonly target: number;
   readonly epoch: number;
   readonly sequence: number;
@@ -162,11 +160,11 @@ export interface LotPlace {
 export type QueueOutcome =
   | { readonly kind: 'done' }
   | { readonly kind: 'not-found' }
-  /** A lot that does not follow the one before, or with records that do not leave. */
+  /** The batch is out of sequence, or contains a record that may not be sent. */
   | { readonly kind: 'refused' }
-  /** The worker has these now. */
-  | { readonly kind: 'given'; readonly ranges: readonly GivenRange[] }
-  /** So many. */
+  /** These records are now leased to the worker. */
+  | { readonly kind: 'dispatched'; readonly ranges: readonly DispatchedRange[] }
+  /** The number of jobs that were changed. */
   | { readonly kind: 'changed'; readonly jobs: number }
-  /** These are open under another grant. */
+  /** `notHeld` lists the jobs that were not settled because they are open under another grant. */
   | { readonly kind: 'settled'; readonly notHeld: readonly OffsetRange[] };

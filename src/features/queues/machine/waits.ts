@@ -3,13 +3,13 @@ import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
 import { NAMES } from './commands.ts';
 
-/** Jobs that are encoded or decoded in one piece. */
+/** How many jobs are encoded or decoded between two yields. */
 const PIECE_JOBS = 2_000;
 
 export class Waits {
-  /** By offset, in the order in which the jobs began to wait. */
+  /** The names by offset, in the order in which the jobs began to wait. */
   #names = new Map<number, readonly string[]>();
-  /** A snapshot has the same map: it is copied before the next change. */
+  /** The map is shared with a snapshot, and must be copied before the next change. */
   #isShared = false;
 
   get size(): number {

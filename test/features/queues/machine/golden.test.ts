@@ -26,25 +26,25 @@ const COMMANDS: readonly QueueCommand[] = [
     kind: 'take',
     queue,
     worker: A,
-    perShare: 0,
-    ranges: [{ first: 2 ** 40, last: 2 ** 40 + 9, share: 0, after: -1 }],
+    perKey: 0,
+    ranges: [{ first: 2 ** 40, last: 2 ** 40 + 9, keyHash: 0, after: -1 }],
   },
   {
     kind: 'take',
     queue,
     worker: B,
-    perShare: 3,
-    ranges: [{ first: 2 ** 40 + 20, last: 2 ** 40 + 20, share: 2 ** 50, after: 2 ** 40 - 1 }],
+    perKey: 3,
+    ranges: [{ first: 2 ** 40 + 20, last: 2 ** 40 + 20, keyHash: 2 ** 50, after: 2 ** 40 - 1 }],
   },
   settle({ kind: 'ack' }, 2 ** 40),
   settle({ kind: 'retry', dueMs: 1_700_000_000_000 }, 2 ** 40 + 1),
   settle({ kind: 'reject', reason: 'zu spät' }, 2 ** 40 + 2, 2 ** 40 + 6),
   settle({ kind: 'return' }, 2 ** 40 + 7),
   { kind: 'skip', queue, ranges: [{ first: 2 ** 40 + 10, last: 2 ** 40 + 12 }] },
-  { kind: 'lot', ...place, ranges: [{ first: 2 ** 40 + 2, last: 2 ** 40 + 3 }] },
-  { kind: 'relayed', ...place },
-  { kind: 'lot', ...place, sequence: 2, ranges: [{ first: 2 ** 40 + 4, last: 2 ** 40 + 4 }] },
-  { kind: 'recall', queue, target: 13, epoch: 1 },
+  { kind: 'begin-batch', ...place, ranges: [{ first: 2 ** 40 + 2, last: 2 ** 40 + 3 }] },
+  { kind: 'delivered', ...place },
+  { kind: 'begin-batch', ...place, sequence: 2, ranges: [{ first: 2 ** 40 + 4, last: 2 ** 40 + 4 }] },
+  { kind: 'abort', queue, target: 13, epoch: 1 },
   { kind: 'lose', queue, worker: B },
   { kind: 'open', queue: 'other', next: 0 },
   { kind: 'close', queue: 'other' },
@@ -53,13 +53,13 @@ const COMMANDS: readonly QueueCommand[] = [
 /** Those of feature level 7. */
 const NEW_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue, next: 0 },
-  { kind: 'take', queue, worker: A, perShare: 0, ranges: [{ first: 0, last: 9, share: 2 ** 50, after: -1 }] },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 9, keyHash: 2 ** 50, after: -1 }] },
   settle({ kind: 'postpone', dueMs: 1_700_000_000_000 }, 0),
   settle({ kind: 'fail', dueMs: 1_700_000_000_001, error: 'zu spät', worker: 'host-1' }, 1),
   settle({ kind: 'refuse', reason: 'no address', worker: 'host-1' }, 2, 4),
   settle({ kind: 'wait', dueMs: 1_700_000_000_002, error: 'waits for "approval"', worker: 'host-1' }, 5),
-  { kind: 'lot', ...place, ranges: [{ first: 2, last: 4 }] },
-  { kind: 'buried', ...place, copies: [{ first: 70, last: 72 }] },
+  { kind: 'begin-batch', ...place, ranges: [{ first: 2, last: 4 }] },
+  { kind: 'dead-lettered', ...place, copies: [{ first: 70, last: 72 }] },
   { kind: 'skip', queue, ranges: [{ first: 10, last: 20 }] },
   {
     kind: 'adopt',
@@ -68,7 +68,7 @@ const NEW_COMMANDS: readonly QueueCommand[] = [
     dead: [{ offset: 12, timeMs: 5, deliveries: 8, share: 3, copy: { group: 12, offset: 9 }, reason: 'old' }],
   },
   { kind: 'reopen', queue, to: '', ranges: [{ first: 3, last: 12 }] },
-  { kind: 'take', queue, worker: B, perShare: 0, ranges: [{ first: 3, last: 3, share: 0, after: -1 }] },
+  { kind: 'take', queue, worker: B, perKey: 0, ranges: [{ first: 3, last: 3, keyHash: 0, after: -1 }] },
   { kind: 'lost', queue, worker: A, ahead: [{ first: 8, last: 9 }] },
   { kind: 'used', queue },
   { kind: 'forget', queue, group: 12, before: 72, ranges: [{ first: 2, last: 4 }] },
@@ -77,7 +77,7 @@ const NEW_COMMANDS: readonly QueueCommand[] = [
 /** Those of feature level 10. */
 const WAIT_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue, next: 0 },
-  { kind: 'take', queue, worker: A, perShare: 0, ranges: [{ first: 0, last: 3, share: 0, after: -1 }] },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 3, keyHash: 0, after: -1 }] },
   settle({ kind: 'await', dueMs: 8_640_000_000_000_000, error: 'waits', worker: 'host-1', names: ['a', 'ü'] }, 0, 2),
   { kind: 'reopen', queue, to: '', ranges: [{ first: 1, last: 1 }] },
   { kind: 'open', queue: 'other', next: 0 },
@@ -107,6 +107,6 @@ test.each([
   const copy = new Queues();
   restoreMachine(copy, stored.at(-1)!);
   expect(hexOf(encodeMachine(copy))).toBe(hexOf(stored.at(-1)!));
-  expect([...copy.get(queue)!.routes]).toEqual([...machine.get(queue)!.routes]);
-  expect(copy.get(queue)!.leaving).toEqual(machine.get(queue)!.leaving);
+  expect([...copy.get(queue)!.targets]).toEqual([...machine.get(queue)!.targets]);
+  expect(copy.get(queue)!.unsent).toEqual(machine.get(queue)!.unsent);
 });

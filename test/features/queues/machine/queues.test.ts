@@ -1,10 +1,10 @@
 /** The state machine of work queues. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { encodeQueueCommand } from '../../../../src/features/queues/machine/commands.ts';
+import { JobTable } from '../../../../src/features/queues/machine/job-table.ts';
 import { type OffsetRange, offsetsOf } from '../../../../src/features/queues/machine/offset-set.ts';
 import { Queues } from '../../../../src/features/queues/machine/queues.ts';
-import { Rows } from '../../../../src/features/queues/machine/rows.ts';
-import type { LotPlace, QueueCommand, Settlement, WantedRange } from '../../../../src/features/queues/machine/types.ts';
+import type { BatchId, QueueCommand, Settlement, WantedRange } from '../../../../src/features/queues/machine/types.ts';
 import { encodeMachine, restoreMachine } from '../../../machines/support/machine-bytes.ts';
 import { atOnce } from '../../../partition/support/state-bytes.ts';
 import { Prng } from '../../../raft/support/prng.ts';
@@ -14,7 +14,7 @@ const B = 'b'.repeat(32);
 const ranges = (...list: readonly (number | readonly [number, number])[]): WantedRange[] =>
   list.map((item) => {
     const [first, last] = typeof item === 'number' ? [item, item] : item;
-    return { first, last, share: 0, after: -1 };
+    return { first, last, keyHash: 0, after: -1 };
   });
 
 class Log {
@@ -24,8 +24,8 @@ class Log {
     this.index += 1;
     return { ...this.machine.apply(encodeQueueCommand(command), { index: this.index, appendTimeMs: this.index }) };
   }
-  take(worker: string, wanted: readonly WantedRange[], perShare = 0) {
-    return this.apply({ kind: 'take', queue: 'mails', worker, perShare, ranges: wanted }).ranges;
+  take(worker: string, wanted: readonly WantedRange[], perKey = 0) {
+    return this.apply({ kind: 'take', queue: 'mails', worker, perKey, ranges: wanted }).ranges;
   }
 }
 
@@ -41,7 +41,7 @@ describe('a queue', () => {
     expect(log.take(A, ranges([0, 9]))).toEqual([{ first: 0, last: 9, deliveries: 1 }]);
     expect(log.take(B, ranges([5, 14]))).toEqual([{ first: 10, last: 14, deliveries: 1 }]);
     const queue = log.machine.get('mails')!;
-    expect([queue.next, queue.open.size, queue.heldBy(A).size]).toEqual([15, 15, 10]);
+    expect([queue.next, queue.open.size, queue.leasedBy(A).size]).toEqual([15, 15, 10]);
   });
 
   test('is not late because of jobs that wait for their time, unless one has failed', () => {
@@ -69,7 +69,7 @@ describe('a queue', () => {
     postpone([0, 1_999], 9_000);
     postpone([2_000, 2_999], 5_000);
     // A node does this for many partitions in one turn, and rows take a hundred times as long.
-    const rows = vi.spyOn(Rows.prototype, 'from');
+    const rows = vi.spyOn(JobTable.prototype, 'from');
     onTestFinished(() => rows.mockRestore());
     expect([4_000, 5_000, 9_000].map((nowMs) => queue.firstLate(nowMs))).toEqual([3_000, 2_000, 0]);
     expect(rows).not.toHaveBeenCalled();
@@ -93,14 +93,14 @@ describe('a queue', () => {
 
   test('gives records by key only in order, and as many of a share as allowed', () => {
     const log = opened();
-    const row = (offset: number, after: number): WantedRange => ({ first: offset, last: offset, share: 7, after });
+    const row = (offset: number, after: number): WantedRange => ({ first: offset, last: offset, keyHash: 7, after });
     expect(log.take(A, [row(0, -1), row(4, 0)], 1)).toEqual([{ first: 0, last: 0, deliveries: 1 }]);
     const grant = log.index;
     expect(log.take(B, [row(4, 0)], 1)).toEqual([]);
     log.apply({ kind: 'settle', queue: 'mails', grant, settlement: { kind: 'ack' }, ranges: ranges(0) });
     expect(log.take(B, [row(4, 0)], 1)).toEqual([{ first: 4, last: 4, deliveries: 1 }]);
     const queue = log.machine.get('mails')!;
-    expect([queue.next, queue.isGiven(4), queue.isGiven(3)]).toEqual([1, true, false]);
+    expect([queue.next, queue.isDispatched(4), queue.isDispatched(3)]).toEqual([1, true, false]);
   });
 
   test('has each of the two rules by itself', () => {
@@ -108,7 +108,7 @@ describe('a queue', () => {
     const record = (offset: number, before: number): WantedRange => ({
       first: offset,
       last: offset,
-      share: 7,
+      keyHash: 7,
       after: before,
     });
     expect(ordered.take(A, [record(0, -1), record(4, 0)], 0)).toEqual([{ first: 0, last: 0, deliveries: 1 }]);
@@ -158,14 +158,14 @@ describe('a queue', () => {
 });
 
 /** The next place of a lot on a route, that of the lot under way, and a wrong one. */
-function places(log: Log): LotPlace[] {
-  const { epoch = 0, sequence = 0 } = log.machine.get('mails')!.routes.get(7) ?? {};
+function places(log: Log): BatchId[] {
+  const { epoch = 0, sequence = 0 } = log.machine.get('mails')!.targets.get(7) ?? {};
   const place = { queue: 'mails', target: 7, epoch, sequence };
   return [place, { ...place, epoch: epoch + 1, sequence: 0 }, { ...place, sequence: sequence + 1 }];
 }
 
-function leavingOf(log: Log): OffsetRange[] {
-  return [...log.machine.get('mails')!.leaving].slice(0, 3).map((offset) => ({ first: offset, last: offset }));
+function unsentOf(log: Log): OffsetRange[] {
+  return [...log.machine.get('mails')!.unsent].slice(0, 3).map((offset) => ({ first: offset, last: offset }));
 }
 
 /** Those of feature level 7. */
@@ -185,7 +185,7 @@ function newCommands(
     () => settle({ kind: 'fail', dueMs: random.below(99), error: 'no', worker: 'w' }),
     () => settle({ kind: 'refuse', reason: 'no', worker: 'w' }),
     () => ({ kind: 'lost', queue: 'mails', worker, ahead: range }),
-    () => ({ kind: 'buried', ...random.pick(places(log)), copies }),
+    () => ({ kind: 'dead-lettered', ...random.pick(places(log)), copies }),
     () => ({ kind: 'reopen', queue: 'mails', to: '', ranges: range }),
     () => ({ kind: 'adopt', queue: 'mails', isLast: random.chance(0.1), dead: [] }),
     () => ({ kind: 'used', queue: 'mails' }),
@@ -210,10 +210,10 @@ test('replicas have the same bytes, also one that began with a snapshot, and eve
           kind: 'take',
           queue: 'mails',
           worker,
-          perShare: random.below(3),
-          ranges: range.map((row) => ({ ...row, share: random.below(3) })),
+          perKey: random.below(3),
+          ranges: range.map((row) => ({ ...row, keyHash: random.below(3) })),
         }),
-        () => ({ kind: 'take', queue: 'mails', worker, perShare: 0, ranges: range }),
+        () => ({ kind: 'take', queue: 'mails', worker, perKey: 0, ranges: range }),
         () => ({ kind: 'settle', queue: 'mails', grant, settlement: { kind: 'ack' }, ranges: range }),
         () => ({
           kind: 'settle',
@@ -226,9 +226,9 @@ test('replicas have the same bytes, also one that began with a snapshot, and eve
         () => ({ kind: 'settle', queue: 'mails', grant, settlement: { kind: 'return' }, ranges: range }),
         () => ({ kind: 'skip', queue: 'mails', ranges: random.chance(0.2) ? range : [] }),
         () => ({ kind: 'lose', queue: 'mails', worker }),
-        () => ({ kind: 'lot', ...random.pick(places(log)), ranges: leavingOf(log) }),
-        () => ({ kind: 'relayed', ...random.pick(places(log)) }),
-        () => ({ kind: 'recall', queue: 'mails', target: 7, epoch: random.below(3) }),
+        () => ({ kind: 'begin-batch', ...random.pick(places(log)), ranges: unsentOf(log) }),
+        () => ({ kind: 'delivered', ...random.pick(places(log)) }),
+        () => ({ kind: 'abort', queue: 'mails', target: 7, epoch: random.below(3) }),
         ...(seed % 2 === 0 ? [] : newCommands(random, log, worker, grant, range)),
       ])();
       log.apply(command);
@@ -239,15 +239,16 @@ test('replicas have the same bytes, also one that began with a snapshot, and eve
       }
       const queue = log.machine.get('mails')!;
       const opened = [...queue.open.keys()];
-      const underWay = [...queue.routes.values()].flatMap(({ lot = [] }) => offsetsOf(lot));
+      const underWay = [...queue.targets.values()].flatMap(({ inFlight = [] }) => offsetsOf(inFlight));
       const rejected = opened.filter((offset) => queue.open.get(offset)!.reason !== undefined);
-      const leaves = [...queue.leaving, ...underWay.filter((offset) => queue.open.has(offset))];
+      const leaves = [...queue.unsent, ...underWay.filter((offset) => queue.open.has(offset))];
       if (leaves.sort().join() !== rejected.sort().join()) throw new Error(`seed ${seed}: what leaves`);
       for (const { offset } of queue.dead.from()) if (!queue.isSettled(offset)) throw new Error(`seed ${seed}: dead`);
       // A dead letter that was sent back.
       if (seed % 2 === 1) continue;
       // What is settled is never open again.
-      if (opened.some((offset) => settledOnce.has(offset) || !queue.isGiven(offset))) throw new Error(`seed ${seed}`);
+      if (opened.some((offset) => settledOnce.has(offset) || !queue.isDispatched(offset)))
+        throw new Error(`seed ${seed}`);
       for (let offset = 0; offset < 206; offset += 1) if (queue.isSettled(offset)) settledOnce.add(offset);
     }
     expect(Buffer.from(encodeMachine(late!))).toEqual(Buffer.from(encodeMachine(log.machine)));

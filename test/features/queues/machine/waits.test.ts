@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { Queue } from '../../../../src/features/queues/machine/queue.ts';
 
-const at = (offset: number) => [{ first: offset, last: offset, share: 0, after: -1 }];
+const at = (offset: number) => [{ first: offset, last: offset, keyHash: 0, after: -1 }];
 
 test('a job waits for its names until it is trimmed, woken, dropped or taken; a snapshot keeps what it had', () => {
   const queue = new Queue('q', 1, 0);
-  const all = [{ first: 0, last: 4, share: 0, after: -1 }];
+  const all = [{ first: 0, last: 4, keyHash: 0, after: -1 }];
   queue.take('a', all, 0, 2);
   queue.settle(all, 2, { kind: 'await', dueMs: 9, error: '', worker: '', names: ['approval'] });
   const snapshot = queue.copy();

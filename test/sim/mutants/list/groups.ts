@@ -11,8 +11,8 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: COORDINATOR,
-        from: 'if (row.owner === undefined) this.#give(group, { ...row, wanted }, index);',
-        to: 'if (row.wanted !== wanted) this.#give(group, { ...row, wanted }, index);',
+        from: 'if (row.owner === undefined) this.#grant(group, { ...row, wanted }, index);',
+        to: 'if (row.wanted !== wanted) this.#grant(group, { ...row, wanted }, index);',
       },
     ],
   },

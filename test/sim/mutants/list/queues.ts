@@ -41,8 +41,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: KEYED,
-        from: 'isOrdered && share === 0) this.#unkeyed.add(offset);\n      const turn = this.#turn(share);\n      turn.last = Math.max(turn.last, offset);',
-        to: 'isOrdered && share === 0) this.#unkeyed.add(offset);\n      const turn = this.#turn(share);\n      void [turn, offset];',
+        from: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const turn = this.#turn(keyHash);\n      turn.last = Math.max(turn.last, offset);',
+        to: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const turn = this.#turn(keyHash);\n      void [turn, offset];',
       },
     ],
   },

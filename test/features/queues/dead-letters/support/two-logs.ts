@@ -102,8 +102,8 @@ export class TwoLogs {
     patchBatch(batch, range.first, 1);
     this.#batches.push(batch);
     this.#tail += values.length;
-    const ranges = [{ ...range, share: 0, after: -1 }];
-    this.apply({ kind: 'take', queue: 'send', worker: WORKER, perShare: 0, ranges });
+    const ranges = [{ ...range, keyHash: 0, after: -1 }];
+    this.apply({ kind: 'take', queue: 'send', worker: WORKER, perKey: 0, ranges });
     const settlement = { kind: 'reject', reason: 'no' } as const;
     this.apply({ kind: 'settle', queue: 'send', grant: this.#index, settlement, ranges: [range] });
   }

@@ -1,8 +1,8 @@
 /** Postponed and dead jobs in the state machine of work queues. */
 import { describe, expect, test } from 'vitest';
 import { encodeQueueCommand } from '../../../../src/features/queues/machine/commands.ts';
+import { type JobRow, JobTable } from '../../../../src/features/queues/machine/job-table.ts';
 import { Queues } from '../../../../src/features/queues/machine/queues.ts';
-import { type Row, Rows } from '../../../../src/features/queues/machine/rows.ts';
 import type { QueueCommand, Settlement } from '../../../../src/features/queues/machine/types.ts';
 import { Prng } from '../../../raft/support/prng.ts';
 import { MEASURED } from '../../../support/measured.ts';
@@ -10,14 +10,14 @@ import { MEASURED } from '../../../support/measured.ts';
 const [A, B] = ['a'.repeat(32), 'b'.repeat(32)];
 const queue = 'mails';
 
-function rowOf(offset: number, timeMs: number): Row {
-  return { offset, grant: 1, timeMs, deliveries: 2, losses: 0, share: 3, copy: undefined };
+function rowOf(offset: number, timeMs: number): JobRow {
+  return { offset, grant: 1, timeMs, deliveries: 2, losses: 0, keyHash: 3, copy: undefined };
 }
 
 describe('rows', () => {
   test('are what a map would be, in any order of changes, and a copy stays as it was', () => {
     const random = new Prng(7);
-    const [rows, expected] = [new Rows(), new Map<number, number>()];
+    const [rows, expected] = [new JobTable(), new Map<number, number>()];
     for (let round = 0; round < 6; round += 1) {
       for (let step = 0; step < 4_000; step += 1) {
         const offset = random.below(round === 3 ? 100 : 5_000);
@@ -48,10 +48,10 @@ describe('rows', () => {
 
 test('a trim removes rows that have no dead letter, in one moment', () => {
   const random = new Prng(11);
-  for (const share of [0, 0.5, 1]) {
-    const rows = new Rows();
+  for (const fraction of [0, 0.5, 1]) {
+    const rows = new JobTable();
     for (let offset = 0; offset < 1_500; offset += 1) {
-      const copy = random.chance(share) ? { group: 9, offset } : undefined;
+      const copy = random.chance(fraction) ? { group: 9, offset } : undefined;
       if (random.chance(0.9)) rows.set({ ...rowOf(offset, offset), copy });
     }
     const before = [...rows.from()];
@@ -80,7 +80,7 @@ class Log {
   }
 
   take(first: number, last: number, worker: string = A): number {
-    this.apply({ kind: 'take', queue, worker, perShare: 0, ranges: [{ first, last, share: 0, after: -1 }] });
+    this.apply({ kind: 'take', queue, worker, perKey: 0, ranges: [{ first, last, keyHash: 0, after: -1 }] });
     return this.index;
   }
 
@@ -107,7 +107,7 @@ describe('a job', () => {
     expect(log.queue.notes.get(1)).toMatchObject({ error: 'no route', worker: 'host-1' });
     const next = log.take(0, 1, B);
     expect(log.settle(grant, { kind: 'ack' }, 0)).toHaveLength(1);
-    expect([...log.queue.heldBy(B).values()].map(({ deliveries }) => deliveries)).toEqual([1, 2]);
+    expect([...log.queue.leasedBy(B).values()].map(({ deliveries }) => deliveries)).toEqual([1, 2]);
     log.settle(next, { kind: 'ack' }, 0, 1);
     expect(log.queue.notes.get(1)).toBeUndefined();
   });
@@ -126,9 +126,9 @@ describe('a job', () => {
     const log = new Log();
     const place = { queue, target: 9, epoch: 0, sequence: 0 };
     log.settle(log.take(0, 3), { kind: 'refuse', reason: 'no address', worker: 'host-1' }, 1, 2);
-    log.apply({ kind: 'lot', ...place, ranges: [{ first: 1, last: 2 }] });
+    log.apply({ kind: 'begin-batch', ...place, ranges: [{ first: 1, last: 2 }] });
     for (let times = 0; times < 2; times += 1) {
-      log.apply({ kind: 'buried', ...place, copies: [{ first: 40, last: 41 }] });
+      log.apply({ kind: 'dead-lettered', ...place, copies: [{ first: 40, last: 41 }] });
     }
     expect([...log.queue.dead.from()]).toMatchObject(
       [1, 2].map((offset) => ({ offset, copy: { offset: 39 + offset } })),
@@ -139,7 +139,7 @@ describe('a job', () => {
     // Its own log has lost the record, and the dead letter has not.
     log.machine.trimmed(10);
     log.take(1, 1, B);
-    expect([...log.queue.heldBy(B)]).toMatchObject([[1, { deliveries: 1, copy: { group: 9, offset: 40 } }]]);
+    expect([...log.queue.leasedBy(B)]).toMatchObject([[1, { deliveries: 1, copy: { group: 9, offset: 40 } }]]);
     log.apply({ kind: 'skip', queue, ranges: [{ first: 0, last: 5 }] });
     expect([log.queue.open.size, log.queue.dead.size]).toEqual([0, 0]);
   });
@@ -160,7 +160,7 @@ describe('a job', () => {
 });
 
 test('a snapshot of a million postponed jobs shares them', { tags: 'slow', ...MEASURED }, () => {
-  const rows = new Rows();
+  const rows = new JobTable();
   for (let offset = 0; offset < 1_000_000; offset += 1) rows.set(rowOf(offset, 1_700_000_000_000 + offset));
   const beganMs = performance.now();
   const copy = rows.copy();

@@ -1,45 +1,45 @@
 /**
- * Jobs that no worker can have now, in the order of their offsets: a million of them in one partition is usual when a
- * receiver is down for days. They stand in chunks of numbers, without an object for each. A snapshot shares the chunks,
- * and who changes one copies it first.
+ * A table of postponed or dead jobs, sorted by offset. A partition can have a million of them when a downstream service
+ * is down for days, so rows are stored in typed-array chunks instead of objects. Snapshots share the chunks, which are
+ * copied on write.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
 import type { OffsetRange } from './offset-set.ts';
-import type { Copy } from './types.ts';
+import type { DeadLetterRef } from './types.ts';
 
-export interface Row {
+export interface JobRow {
   readonly offset: number;
-  /** Log index of the entry that gave it to its last worker, or that brought it here. */
+  /** Log index of the entry that last leased or redrove the job. */
   readonly grant: number;
-  /** When it may be given out again, or since when it is dead: in ms since the epoch. */
+  /** When a postponed job is due, or when a dead job died, in ms since the epoch. */
   readonly timeMs: number;
   readonly deliveries: number;
   readonly losses: number;
-  readonly share: number;
-  /** Its dead letter. Undefined: there is none, or nobody knows where. */
-  readonly copy: Copy | undefined;
+  readonly keyHash: number;
+  /** The job's dead letter. Undefined if it has none, or if its position is unknown. */
+  readonly copy: DeadLetterRef | undefined;
 }
 
 interface Chunk {
-  /** Who may change it. */
+  /** Token of the table that may change the chunk in place. */
   readonly owner: object;
   readonly values: Float64Array;
   rows: number;
-  /** No row of it has an earlier time. */
+  /** A lower bound for the times of its rows. */
   earliestMs: number;
 }
 
 const COLUMNS = 8;
 const [TIME, DELIVERIES] = [2, 3];
-/** The column with the Raft group of the dead letter; 0: there is none. */
+/** The column with the Raft group of the dead letter, or 0 if there is none. */
 const GROUP = 6;
 const ROWS_MAX = 512;
-/** Rows that are encoded or decoded in one piece. */
+/** How many rows are encoded or decoded between two yields. */
 const PIECE_ROWS = 5_000;
 
-export class Rows {
-  /** None is empty. */
+export class JobTable {
+  /** The chunks in offset order. None is empty. */
   #chunks: Chunk[] = [];
   #owner = {};
   #size = 0;
@@ -48,31 +48,32 @@ export class Rows {
     return this.#size;
   }
 
-  /** The first offset; Infinity: none. */
+  /** The lowest offset, or Infinity if the table is empty. */
   get first(): number {
     return this.#chunks[0]?.values[0] ?? Number.POSITIVE_INFINITY;
   }
 
   has(offset: number): boolean {
     const chunk = this.#chunks[this.#chunkOf(offset)];
-    return chunk !== undefined && chunk.values[placeIn(chunk, offset) * COLUMNS] === offset;
+    return chunk !== undefined && chunk.values[positionIn(chunk, offset) * COLUMNS] === offset;
   }
 
-  get(offset: number): Row | undefined {
+  get(offset: number): JobRow | undefined {
     const chunk = this.#chunks[this.#chunkOf(offset)];
     if (chunk === undefined) return undefined;
-    const place = placeIn(chunk, offset);
-    return chunk.values[place * COLUMNS] === offset ? rowAt(chunk, place) : undefined;
+    const position = positionIn(chunk, offset);
+    return chunk.values[position * COLUMNS] === offset ? rowAt(chunk, position) : undefined;
   }
 
-  set(row: Row): void {
+  set(row: JobRow): void {
     const { offset, timeMs } = row;
     let at = this.#chunkOf(offset);
     if (at === this.#chunks.length) at -= 1;
     const last = this.#chunks[at];
-    // Most jobs come in the order of the log: those chunks are full.
-    const isBehind = last === undefined || (last.rows === ROWS_MAX && offset > last.values[(last.rows - 1) * COLUMNS]!);
-    if (isBehind) {
+    // Most jobs arrive in log order. Starting a new chunk instead of splitting keeps the chunks full.
+    const isPastEnd =
+      last === undefined || (last.rows === ROWS_MAX && offset > last.values[(last.rows - 1) * COLUMNS]!);
+    if (isPastEnd) {
       at += 1;
       this.#chunks.splice(at, 0, emptyChunk(this.#owner));
     } else if (last.rows === ROWS_MAX && !this.has(offset)) {
@@ -80,16 +81,16 @@ export class Rows {
       if (offset > this.#chunks[at]!.values[(this.#chunks[at]!.rows - 1) * COLUMNS]!) at += 1;
     }
     const chunk = this.#own(at);
-    const place = placeIn(chunk, offset);
+    const position = positionIn(chunk, offset);
     const { values } = chunk;
-    const start = place * COLUMNS;
-    if (place === chunk.rows || values[start] !== offset) {
+    const start = position * COLUMNS;
+    if (position === chunk.rows || values[start] !== offset) {
       values.copyWithin(start + COLUMNS, start, chunk.rows * COLUMNS);
       chunk.rows += 1;
       this.#size += 1;
     }
-    const { grant, deliveries, losses, share, copy } = row;
-    values.set([offset, grant, timeMs, deliveries, losses, share, copy?.group ?? 0, copy?.offset ?? 0], start);
+    const { grant, deliveries, losses, keyHash, copy } = row;
+    values.set([offset, grant, timeMs, deliveries, losses, keyHash, copy?.group ?? 0, copy?.offset ?? 0], start);
     chunk.earliestMs = Math.min(chunk.earliestMs, timeMs);
   }
 
@@ -97,16 +98,16 @@ export class Rows {
     if (!this.has(offset)) return;
     const at = this.#chunkOf(offset);
     const chunk = this.#own(at);
-    const start = placeIn(chunk, offset) * COLUMNS;
+    const start = positionIn(chunk, offset) * COLUMNS;
     chunk.values.copyWithin(start, start + COLUMNS, chunk.rows * COLUMNS);
-    // What stands behind the rows is never taken for one.
+    // The sentinel -1 after the last row matches no offset.
     chunk.rows -= 1;
     chunk.values[chunk.rows * COLUMNS] = -1;
     this.#size -= 1;
     if (chunk.rows === 0) this.#chunks.splice(at, 1);
   }
 
-  /** Removes the rows below an offset that have no dead letter: a million of them in a moment. @returns how many. */
+  /** Removes the rows below an offset that have no dead letter, a chunk at a time. @returns how many were removed. */
   trim(before: number): number {
     const size = this.#size;
     const end = this.#chunkOf(before);
@@ -114,7 +115,7 @@ export class Rows {
     const kept = below.map((chunk) => this.#withLetters(chunk));
     for (const [at, { rows }] of below.entries()) this.#size -= rows - kept[at]!.rows;
     this.#chunks = [...kept.filter(({ rows }) => rows > 0), ...this.#chunks.slice(end)];
-    // The others are in one chunk.
+    // The remaining rows below the offset are all in one chunk.
     const first = this.#chunks[this.#chunkOf(before)]?.values[0] ?? before;
     for (const offset of this.offsetsIn({ first, last: before - 1 })) {
       if (this.get(offset)!.copy === undefined) this.delete(offset);
@@ -133,11 +134,11 @@ export class Rows {
     return { ...kept, rows: starts.length, earliestMs };
   }
 
-  /** In order, from an offset on. It may be left at any row, and no row may change meanwhile. */
-  *from(offset = 0): Generator<Row> {
+  /** Iterates over the rows from an offset on. The table must not change during the iteration. */
+  *from(offset = 0): Generator<JobRow> {
     for (let at = this.#chunkOf(offset); at < this.#chunks.length; at += 1) {
       const chunk = this.#chunks[at]!;
-      for (let place = placeIn(chunk, offset); place < chunk.rows; place += 1) yield rowAt(chunk, place);
+      for (let position = positionIn(chunk, offset); position < chunk.rows; position += 1) yield rowAt(chunk, position);
     }
   }
 
@@ -150,21 +151,21 @@ export class Rows {
     return offsets;
   }
 
-  /** Those with a time from `fromMs` on and before `toMs`, as from(). */
-  *within(fromMs: number, toMs: number, offset = 0): Generator<Row> {
+  /** Like from(), but only the rows with a time in [fromMs, toMs). */
+  *within(fromMs: number, toMs: number, offset = 0): Generator<JobRow> {
     for (let at = this.#chunkOf(offset); at < this.#chunks.length; at += 1) {
       const chunk = this.#chunks[at]!;
       if (chunk.earliestMs >= toMs) continue;
-      for (let place = placeIn(chunk, offset); place < chunk.rows; place += 1) {
-        const timeMs = chunk.values[place * COLUMNS + TIME]!;
-        if (fromMs <= timeMs && timeMs < toMs) yield rowAt(chunk, place);
+      for (let position = positionIn(chunk, offset); position < chunk.rows; position += 1) {
+        const timeMs = chunk.values[position * COLUMNS + TIME]!;
+        if (fromMs <= timeMs && timeMs < toMs) yield rowAt(chunk, position);
       }
     }
   }
 
   /**
-   * The first offset among the first `max` rows that is due, or was delivered; Infinity: none. It makes no rows, since
-   * a node does this for many partitions in one turn.
+   * The first of the first `max` jobs that is due or has been delivered, or Infinity. It allocates no rows, because a
+   * node calls it for many partitions in one event-loop tick.
    */
   firstLate(nowMs: number, max: number): number {
     let left = max;
@@ -179,12 +180,12 @@ export class Rows {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** As it is now. */
-  copy(): Rows {
-    const copy = new Rows();
+  /** A copy-on-write clone. */
+  copy(): JobTable {
+    const copy = new JobTable();
     copy.#chunks = [...this.#chunks];
     copy.#size = this.#size;
-    // From now on nobody owns them.
+    // With a new token, neither table owns the shared chunks.
     this.#owner = {};
     return copy;
   }
@@ -192,9 +193,9 @@ export class Rows {
   *encode(writer: ByteWriter): Pieces<void> {
     writer.varint(this.#size);
     let [before, count] = [0, 0];
-    for (const { offset, grant, timeMs, deliveries, losses, share, copy } of this.from()) {
-      for (const number of [offset - before, grant, timeMs, deliveries, losses, share]) writer.varint(number);
-      // No group has the number 0.
+    for (const { offset, grant, timeMs, deliveries, losses, keyHash, copy } of this.from()) {
+      for (const number of [offset - before, grant, timeMs, deliveries, losses, keyHash]) writer.varint(number);
+      // No Raft group has the id 0.
       writer.varint(copy?.group ?? 0);
       if (copy !== undefined) writer.varint(copy.offset);
       before = offset;
@@ -203,15 +204,15 @@ export class Rows {
     }
   }
 
-  static *decode(reader: ByteReader): Pieces<Rows> {
-    const rows = new Rows();
+  static *decode(reader: ByteReader): Pieces<JobTable> {
+    const rows = new JobTable();
     let offset = 0;
     for (let left = reader.varint(); left > 0; left -= 1) {
       offset += reader.varint();
       const [grant, timeMs, deliveries] = [reader.varint(), reader.varint(), reader.varint()];
-      const [losses, share, group] = [reader.varint(), reader.varint(), reader.varint()];
+      const [losses, keyHash, group] = [reader.varint(), reader.varint(), reader.varint()];
       const copy = group === 0 ? undefined : { group, offset: reader.varint() };
-      rows.set({ offset, grant, timeMs, deliveries, losses, share, copy });
+      rows.set({ offset, grant, timeMs, deliveries, losses, keyHash, copy });
       if (left % PIECE_ROWS === 0) yield;
     }
     return rows;
@@ -248,13 +249,13 @@ export class Rows {
 }
 
 function emptyChunk(owner: object): Chunk {
-  // One more, which ends each search.
+  // The extra row is the sentinel.
   const values = new Float64Array((ROWS_MAX + 1) * COLUMNS).fill(-1);
   return { owner, values, rows: 0, earliestMs: Number.POSITIVE_INFINITY };
 }
 
-/** Where the row of an offset is, or would be. */
-function placeIn({ values, rows }: Chunk, offset: number): number {
+/** The position in the chunk where the row of an offset is, or would be inserted. */
+function positionIn({ values, rows }: Chunk, offset: number): number {
   let [low, high] = [0, rows];
   while (low < high) {
     const middle = (low + high) >>> 1;
@@ -264,9 +265,9 @@ function placeIn({ values, rows }: Chunk, offset: number): number {
   return low;
 }
 
-/** By index: a view of the columns, or a spread, takes many times as long. */
-function rowAt({ values }: Chunk, place: number): Row {
-  const start = place * COLUMNS;
+/** Reads by index, because a subarray or a spread is many times slower. */
+function rowAt({ values }: Chunk, position: number): JobRow {
+  const start = position * COLUMNS;
   const group = values[start + GROUP]!;
   return {
     offset: values[start]!,
@@ -274,7 +275,7 @@ function rowAt({ values }: Chunk, place: number): Row {
     timeMs: values[start + TIME]!,
     deliveries: values[start + DELIVERIES]!,
     losses: values[start + 4]!,
-    share: values[start + 5]!,
+    keyHash: values[start + 5]!,
     copy: group === 0 ? undefined : { group, offset: values[start + GROUP + 1]! },
   };
 }

@@ -7,7 +7,7 @@ const HIGH_BITS = (1 << 21) - 1;
 const HASH: KeyHash = { a: 0, b: 0 };
 
 /** 0: there is no key. */
-export function shareOf(key: Uint8Array | undefined): number {
+export function keyHashOf(key: Uint8Array | undefined): number {
   if (key === undefined) return 0;
   hashKey(SECRET, key, HASH);
   return (HASH.b & HIGH_BITS) * 2 ** 32 + (HASH.a >>> 0);
