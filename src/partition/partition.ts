@@ -345,17 +345,17 @@ export class Partition implements Replica {
   /**
    * Appends a checked batch. Resolves when it is committed and applied here, or with a refusal.
    * @param batch Owned by the partition from now on: base offset and leader epoch are written into it.
-   * @param demands The version that the stream of the records must have, whether they belong where they are, and
-   *   whether they have their offsets already.
+   * @param demands The version that the stream of the records must have, whether they belong where they are,
+   *   whether they have their offsets already, and whether their producer is to be fenced instead.
    */
   append(
     batch: Uint8Array,
     header: BatchHeader,
     producer: ProducerTuple | undefined,
-    demands: Pick<QueuedBatch, 'ifVersion' | 'isAnywhere' | 'isCopy'> = {},
+    demands: Pick<QueuedBatch, 'ifVersion' | 'isAnywhere' | 'isCopy' | 'isFence'> = {},
   ): Promise<AppendOutcome> {
-    const { ifVersion, isAnywhere, isCopy } = demands;
-    const append = { batch, header, producer, ifVersion, isAnywhere, isCopy };
+    const { ifVersion, isAnywhere, isCopy, isFence } = demands;
+    const append = { batch, header, producer, ifVersion, isAnywhere, isCopy, isFence };
     const propose = (): Promise<AppendOutcome> =>
       new Promise((settle) => this.#queue.push({ kind: 'batch', ...append, settle }));
     const isFreeing = this.#log.isFull && this.#streams.followed !== undefined && endsStreams(batch);

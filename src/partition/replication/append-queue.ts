@@ -24,9 +24,10 @@ import type { Clock, TimerHandle, Timers } from '../../base/env.ts';
 import { LogError, patchBatch, readBatchHeader, withoutFirst } from '../../protocol/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { KnownRecords } from '../state/batch-window.ts';
+import { encodeControl } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { CommitWaiter, PendingEntries } from '../state/pending-entries.ts';
-import { type ProducerVerdict, sequencesOf } from '../state/producer-table.ts';
+import { nextEpochOf, type ProducerVerdict, sequencesOf } from '../state/producer-table.ts';
 import { refusalOf } from '../streams/append-check.ts';
 import type { LogStreams } from '../streams/log-streams.ts';
 import { misplacedIn, type StreamPlace } from '../streams/stream-place.ts';
@@ -173,6 +174,10 @@ export class AppendQueue {
     if (append.kind === 'control') return append;
     if (append.producer === undefined) return this.#allowedByStreams(append);
     const { header, producer } = append;
+    if (append.isFence === true && state.producers.mayFence(producer)) {
+      const payload = encodeControl({ kind: 'fence' });
+      return { kind: 'control', payload, producer: nextEpochOf(producer), isFreeing: false, settle: append.settle };
+    }
     const count = sequencesOf(producer, header.recordCount);
     const verdict = state.producers.check(producer, count);
     switch (verdict.kind) {
@@ -334,7 +339,7 @@ function encodeAppend(append: QueuedAppend, end: LogEnd): LogEntry {
     baseOffset: end.nextOffset,
     recordCount: isBatch ? append.header.recordCount : 0,
     appendTimeMs: end.appendTimeMs,
-    producer: isBatch ? append.producer : undefined,
+    producer: append.producer,
     payload: isBatch ? append.batch : append.payload,
   };
   return encodeEntry(entry, end.chain);

@@ -54,6 +54,8 @@ export interface QueuedBatch {
   readonly isAnywhere?: boolean | undefined;
   /** It is copied: the append is void unless its base offset is the next one. */
   readonly isCopy?: boolean | undefined;
+  /** Unless the log has the batch already, an entry that fences the producer's epoch is appended in its place. */
+  readonly isFence?: boolean | undefined;
   readonly settle: (outcome: AppendOutcome) => void;
 }
 
@@ -63,6 +65,8 @@ export type QueuedAppend =
   | {
       readonly kind: 'control';
       readonly payload: Uint8Array;
+      /** The epoch that a fence entry starts. */
+      readonly producer?: ProducerTuple;
       /** It frees disk space, so it is accepted even while producers are refused on a full disk. */
       readonly isFreeing: boolean;
       readonly settle: (outcome: AppendOutcome) => void;
