@@ -2,7 +2,8 @@
  * Copies topics of one cluster into another one, for ever. A lock in the target elects one of several mirrors, and its
  * token is the epoch of all appends (partition-copy.ts says why a mirror may die at any moment).
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setMaxListeners } from 'node:events';
+import { sleep } from '../../src/base/sleep.ts';
 import type { Client, Lock } from '../../src/client/index.ts';
 import { isCovered, LogError } from '../../src/protocol/index.ts';
 import type { SavedQueue } from '../backup/format.ts';
@@ -21,10 +22,13 @@ import {
   topicRow,
   writeState,
 } from './state.ts';
+import type { Intervals, MirrorEnv } from './timing.ts';
 import { type Progress, TopicCopy } from './topic-copy.ts';
 import { WaitingCopy } from './waiting-copy.ts';
 
 export interface MirrorParts {
+  readonly env: MirrorEnv;
+  readonly intervals: Intervals;
   readonly source: Client;
   readonly target: Client;
   /** The address of the source, for people. */
@@ -32,26 +36,18 @@ export interface MirrorParts {
   /** Names of topics; one that ends with `*` is a beginning. */
   readonly topics: readonly string[];
   readonly discarded: ReadonlySet<string>;
-  /** Silence after which another mirror takes over. */
-  readonly sessionMs?: number;
   log(line: string): void;
   /** @param lag For each topic: the time in seconds since the copy had all that its source has. */
   onBegun(lag: () => ReadonlyMap<string, number>): void;
 }
 
-/** Between two looks at a topic; with more than a hundred topics, as many ms as there are. */
-const LOOK_MS_MIN = 100;
-/** Between two looks at groups, queues, records that wait, and new topics. */
-const STATE_MS = 10_000;
 const RETRY_MS_MAX = 10_000;
-const SESSION_MS = 10_000;
-/** The lock is free, or somebody has it. */
-const WAITS_MS = 3_000;
 /** A read has 2 MiB and one batch at most, which are in memory until they are appended. */
 const READS_MAX = 10;
 
 export async function runMirror(parts: MirrorParts, signal: AbortSignal): Promise<void> {
-  const { target, log, sessionMs = SESSION_MS } = parts;
+  const { env, target, log } = parts;
+  const { sessionMs, lockNoticeMs } = parts.intervals;
   let retryMs = 100;
   let problem: string | undefined;
   while (!signal.aborted) {
@@ -62,8 +58,10 @@ export async function runMirror(parts: MirrorParts, signal: AbortSignal): Promis
       if ((await target.admin.cluster()).clusterId === clusterId) {
         throw new UsageError('--from and --to are the same cluster');
       }
-      const waits = setTimeout(() => log('another mirror copies from this source: waiting until it ends'), WAITS_MS);
-      lock = await target.lock(`${STATE_TOPIC}.${clusterId}`, { signal, sessionMs }).finally(() => clearTimeout(waits));
+      const notice = env.timers.after(lockNoticeMs, () =>
+        log('another mirror copies from this source: waiting until it ends'),
+      );
+      lock = await target.lock(`${STATE_TOPIC}.${clusterId}`, { signal, sessionMs }).finally(() => notice.cancel());
       const state = (await readState(target, { hasBatches: false })).get(clusterId);
       const session = new Session(parts, clusterId, lock.token, state);
       parts.onBegun(() => session.lag());
@@ -75,7 +73,7 @@ export async function runMirror(parts: MirrorParts, signal: AbortSignal): Promis
       if (!LogError.is(error) || error.code === 'UNSUPPORTED') throw error;
       if (error.message !== problem) log(`retrying: ${error.message}`);
       problem = error.message;
-      await pause(retryMs, signal);
+      await sleep(env.timers, retryMs, signal);
       retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
     } finally {
       // If that fails, it is free when its session ends.
@@ -89,11 +87,6 @@ async function clusterIdOf({ admin }: Client): Promise<string> {
   if (clusterId === undefined)
     throw new LogError('NO_LEADER', 'The nodes of the source have not formed a cluster yet.');
   return clusterId;
-}
-
-/** Resolves early when the signal aborts. */
-async function pause(ms: number, signal: AbortSignal): Promise<void> {
-  await sleep(ms, undefined, { signal }).catch(() => undefined);
 }
 
 interface StateCopies {
@@ -126,6 +119,8 @@ class Session {
   /** @throws LogError when it cannot go on. */
   async run(signal: AbortSignal): Promise<void> {
     const either = AbortSignal.any([signal, this.#failed.signal]);
+    // The loop of each topic listens while it pauses.
+    setMaxListeners(0, either);
     await Promise.all([this.#failing(this.#followTopics(either)), this.#failing(this.#followState(either))]);
     await Promise.all(this.#works);
     for (const topic of this.#topics.values()) topic.end();
@@ -139,7 +134,7 @@ class Session {
 
   /** For each topic: the time in seconds since the copy had all that its source has. */
   lag(): ReadonlyMap<string, number> {
-    const nowMs = Date.now();
+    const nowMs = this.#parts.env.clock.nowMs();
     const lag = new Map<string, number>();
     for (const { name, progress } of this.#topics.values()) {
       if (progress !== undefined) lag.set(name, (nowMs - syncedAtMs(progress)) / 1_000);
@@ -148,7 +143,7 @@ class Session {
   }
 
   async #followTopics(signal: AbortSignal): Promise<void> {
-    const { log, topics } = this.#parts;
+    const { env, intervals, log, topics } = this.#parts;
     let problem: string | undefined;
     const report = (what: string | undefined): void => {
       if (what !== undefined && what !== problem) log(what);
@@ -163,19 +158,20 @@ class Session {
         if (!LogError.is(error)) throw error;
         report(`the topics of the source cannot be listed: ${error.message}`);
       }
-      await pause(STATE_MS, signal);
+      await sleep(env.timers, intervals.stateMs, signal);
     }
   }
 
   async #follow(topic: TopicCopy, signal: AbortSignal): Promise<void> {
+    const { env, intervals } = this.#parts;
     while (!signal.aborted) {
       await topic.look();
-      await pause(Math.max(LOOK_MS_MIN, this.#topics.size), signal);
+      await sleep(env.timers, Math.max(intervals.pollMs, this.#topics.size), signal);
     }
   }
 
   async #newTopics(): Promise<readonly TopicCopy[]> {
-    const { source, target, sourceName, topics, discarded, log } = this.#parts;
+    const { env, intervals, source, target, sourceName, topics, discarded, log } = this.#parts;
     const found: TopicCopy[] = [];
     for await (const { name, mirror } of source.admin.listTopics()) {
       // A copy is copied from its own source, so that there are no circles.
@@ -185,7 +181,7 @@ class Session {
       const onProblem = (what: string | undefined): void => log(what ?? `topic "${name}" is copied again`);
       const syncedAtMs = this.#state?.topics.get(name)?.progress.map((known) => known.syncedAtMs) ?? [];
       const own = { mark, discarded, slots: this.#slots, syncedAtMs, onProblem };
-      const topic = new TopicCopy({ source, target, name, ...own });
+      const topic = new TopicCopy({ env, intervals, source, target, name, ...own });
       this.#topics.set(name, topic);
       found.push(topic);
     }
@@ -193,12 +189,12 @@ class Session {
   }
 
   async #followState(signal: AbortSignal): Promise<void> {
-    const { log } = this.#parts;
+    const { env, intervals, log } = this.#parts;
     let copies: StateCopies | undefined;
     const ids = new Map<string, number>();
     let problem: string | undefined;
     while (!signal.aborted) {
-      await pause(copies === undefined ? 1_000 : STATE_MS, signal);
+      await sleep(env.timers, copies === undefined ? intervals.firstStateMs : intervals.stateMs, signal);
       if (signal.aborted || ![...this.#topics.values()].some(({ progress }) => progress !== undefined)) continue;
       try {
         const found = await this.#copies();
@@ -219,10 +215,11 @@ class Session {
   }
 
   async #openState(): Promise<StateCopies> {
-    const { target } = this.#parts;
+    const { env, target } = this.#parts;
     await ensureState(target);
     const state = (await readState(target, { hasBatches: false })).get(this.#clusterId);
-    const [waiting, schedules] = [new WaitingCopy(this.#clusterId, state), new SchedulesCopy(this.#clusterId, state)];
+    const waiting = new WaitingCopy(env.clock, this.#clusterId, state);
+    const schedules = new SchedulesCopy(this.#clusterId, state);
     const queues = new Map([...(state?.topics ?? [])].map(([name, topic]) => [name, topic.queues]));
     return { positions: new PositionsCopy(), waiting, schedules, queues };
   }
@@ -244,7 +241,7 @@ class Session {
     copies: ReadonlyMap<string, number>,
     signal: AbortSignal,
   ): Promise<void> {
-    const { source, target } = this.#parts;
+    const { env, source, target } = this.#parts;
     const copied = [...this.#topics.values()].flatMap(({ name, progress, removesSettled }) => {
       return progress === undefined || !copies.has(name)
         ? []
@@ -260,7 +257,7 @@ class Session {
       await waiting.follow(source, target, name, syncedAtMs(progress));
       known.set(name, queues.found.get(name) ?? []);
       const of = { queues: known.get(name)!, deadJobs: queues.deadJobs.get(name) ?? [] };
-      const state: TopicState = { atMs: Date.now(), progress, ...of, removesSettled };
+      const state: TopicState = { atMs: env.clock.nowMs(), progress, ...of, removesSettled };
       await writeState(target, [topicRow(this.#clusterId, name, state)]);
     }
     const problem = groups.problem ?? queues.problem;

@@ -18,8 +18,10 @@ import { BatchLoader } from '../backup/loader.ts';
 import { isRefusal } from '../backup/refusal.ts';
 import { type BatchRead, isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
 import type { Slots } from './slots.ts';
+import type { MirrorEnv } from './timing.ts';
 
 export interface PartitionCopyParts {
+  readonly env: MirrorEnv;
   readonly source: Client;
   readonly target: Client;
   readonly topic: string;
@@ -110,7 +112,7 @@ export class PartitionCopy {
     const last = found.at(-1);
     const copied =
       last === undefined
-        ? fillGap(before, nextOffset, filler.record, Date.now())
+        ? fillGap(before, nextOffset, filler.record, this.#parts.env.clock.nowMs())
         : fillGaps(each(found), before, filler.record);
     let next = before;
     for await (const batch of copied) {

@@ -6,7 +6,7 @@
  *      refused.
  *   3. The records that wait are sent, or wait in the target. Then the state of the topic is deleted.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
+import { sleep } from '../../src/base/sleep.ts';
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import type { SavedQueue } from '../backup/format.ts';
 import { waitAgain } from '../backup/later.ts';
@@ -15,6 +15,7 @@ import { isRefusal } from '../backup/refusal.ts';
 import { settingsOf } from '../backup/topic-settings.ts';
 import { restoreSchedules } from './schedules.ts';
 import { endedRows, type MirrorState, readState, topicRow, writeState } from './state.ts';
+import type { MirrorEnv } from './timing.ts';
 
 const LEARN_MS = 5_000;
 const RETRY_MS = 50;
@@ -45,6 +46,7 @@ export function isPromotable({ name, mirror }: TopicInfo, state: MirrorState | u
 }
 
 export async function promote(
+  env: MirrorEnv,
   client: Client,
   topics: readonly TopicInfo[],
   warn: (line: string) => void,
@@ -57,7 +59,7 @@ export async function promote(
   const sources = new Set(topics.map(({ mirror }) => mirror!.clusterId));
   for (const source of sources) await restoreSchedules(client, after.get(source));
   const promoted: Promoted[] = [];
-  for (const one of released) promoted.push(await complete(client, one, stateOf(one.topic, after)));
+  for (const one of released) promoted.push(await complete(env, client, one, stateOf(one.topic, after)));
   return promoted;
 }
 
@@ -114,6 +116,7 @@ async function noteBegun(client: Client, { name, mirror }: TopicInfo, state: Mir
 }
 
 async function complete(
+  env: MirrorEnv,
   client: Client,
   { topic, tails, queues }: Released,
   state: MirrorState | undefined,
@@ -125,7 +128,7 @@ async function complete(
   await noteBegun(client, topic, state);
   let waiting = 0;
   for (const one of state?.waiting.get(name) ?? []) {
-    waiting += await onceWritable(() => waitAgain(client.topic(name), one, one.batch));
+    waiting += await onceWritable(env, () => waitAgain(client.topic(name), one, one.batch));
     await writeState(client, endedRows(clusterId, name, one.id, one.bytes));
   }
   if (last !== undefined) await writeState(client, [topicRow(clusterId, name, undefined)]);
@@ -137,12 +140,12 @@ async function complete(
 }
 
 /** The other nodes learn of the promotion a moment later. */
-async function onceWritable<T>(write: () => Promise<T>): Promise<T> {
-  for (const untilMs = Date.now() + LEARN_MS; ; await sleep(RETRY_MS)) {
+async function onceWritable<T>(env: MirrorEnv, write: () => Promise<T>): Promise<T> {
+  for (const untilMs = env.clock.monotonicMs() + LEARN_MS; ; await sleep(env.timers, RETRY_MS)) {
     try {
       return await write();
     } catch (error) {
-      if (!isRefusal(error, 'FORBIDDEN') || Date.now() > untilMs) throw error;
+      if (!isRefusal(error, 'FORBIDDEN') || env.clock.monotonicMs() > untilMs) throw error;
     }
   }
 }

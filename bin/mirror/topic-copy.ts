@@ -6,8 +6,11 @@ import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
 import { adopt } from './adoption.ts';
 import { PartitionCopy } from './partition-copy.ts';
 import type { Slots } from './slots.ts';
+import type { Intervals, MirrorEnv } from './timing.ts';
 
 export interface TopicCopyParts {
+  readonly env: MirrorEnv;
+  readonly intervals: Intervals;
   readonly source: Client;
   readonly target: Client;
   readonly name: string;
@@ -48,12 +51,6 @@ interface Followed {
   problem: string | undefined;
 }
 
-/** After a failure. */
-const PARTITION_RETRY_MS = 1_000;
-const RETRY_MS = 5_000;
-/** A person has to do something. */
-const DECISION_MS = 60_000;
-
 export class TopicCopy {
   readonly #parts: TopicCopyParts;
   readonly #partitions: Followed[] = [];
@@ -90,7 +87,8 @@ export class TopicCopy {
 
   /** Looks what the source has, and begins to copy it. @throws LogError PRODUCER_FENCED if another mirror took over */
   async look(): Promise<void> {
-    if (performance.now() < this.#lookAtMs) return;
+    const { env, intervals } = this.#parts;
+    if (env.clock.monotonicMs() < this.#lookAtMs) return;
     try {
       await this.#look();
       this.#report(this.#partitions.find(({ problem }) => problem !== undefined)?.problem);
@@ -100,7 +98,8 @@ export class TopicCopy {
       // What is gone has no lag.
       if (code === 'FORBIDDEN' || code === 'TOPIC_NOT_FOUND') this.#copy = undefined;
       this.#report(code === 'TOPIC_NOT_FOUND' ? `topic "${this.name}" is gone in the source; the copy stays` : message);
-      this.#lookAtMs = performance.now() + (code === 'INVALID' ? DECISION_MS : RETRY_MS);
+      this.#lookAtMs =
+        env.clock.monotonicMs() + (code === 'INVALID' ? intervals.decisionRetryMs : intervals.topicRetryMs);
     }
   }
 
@@ -120,8 +119,8 @@ export class TopicCopy {
   }
 
   async #look(): Promise<void> {
-    const { source, target, name, mark, discarded } = this.#parts;
-    const atMs = Date.now();
+    const { env, source, target, name, mark, discarded } = this.#parts;
+    const atMs = env.clock.nowMs();
     const topic = await source.admin.describeTopic(name);
     if (this.#copy === undefined || topic.id !== this.#topicId) {
       const filler = fillerName(mark.clusterId);
@@ -140,7 +139,7 @@ export class TopicCopy {
       followed.earliest = Math.max(followed.earliest, earliest);
       followed.tail = Math.max(followed.tail, tail);
       followed.goal ??= { tail: followed.tail, atMs };
-      if (!followed.isBusy && performance.now() >= followed.retryAtMs) void this.#follow(followed);
+      if (!followed.isBusy && env.clock.monotonicMs() >= followed.retryAtMs) void this.#follow(followed);
     }
   }
 
@@ -150,16 +149,17 @@ export class TopicCopy {
   }
 
   #begin(partition: number, { streams }: TopicInfo, atMs: number): Followed {
-    const { source, target, name: topic, mark, slots, syncedAtMs: known } = this.#parts;
+    const { env, source, target, name: topic, mark, slots, syncedAtMs: known } = this.#parts;
     const name = fillerName(mark.clusterId);
     const filler = { name, record: streams === true ? erasedAs(name) : emptyAs(name) };
-    const copy = new PartitionCopy({ source, target, topic, partition, epoch: mark.epoch, filler, slots });
+    const copy = new PartitionCopy({ env, source, target, topic, partition, epoch: mark.epoch, filler, slots });
     const syncedAtMs = known[partition] ?? atMs;
     const none = { earliest: 0, tail: 0, goal: undefined, problem: undefined };
     return { copy, isBusy: false, retryAtMs: 0, syncedAtMs, ...none };
   }
 
   async #follow(followed: Followed): Promise<void> {
+    const { env, intervals } = this.#parts;
     followed.isBusy = true;
     const { copy, goal, earliest } = followed;
     try {
@@ -172,7 +172,7 @@ export class TopicCopy {
     } catch (error) {
       // Any other error is a broken invariant.
       if (!LogError.is(error)) throw error;
-      followed.retryAtMs = performance.now() + PARTITION_RETRY_MS;
+      followed.retryAtMs = env.clock.monotonicMs() + intervals.partitionRetryMs;
       // It was promoted, or deleted: the next look finds out.
       if (error.code === 'FORBIDDEN' || error.code === 'TOPIC_NOT_FOUND') this.#copy = undefined;
       else if (!this.#isEnded) followed.problem = error.message;

@@ -2,6 +2,7 @@
  * Copies the records that wait for a topic into the state of the mirror, where they sleep until a promotion. What the
  * source has sent is left out once the copy has it: so some of them may come twice, and none is missing.
  */
+import type { Clock } from '../../src/base/env.ts';
 import type { Client } from '../../src/client/index.ts';
 import { isRefusal } from '../backup/refusal.ts';
 import { endedRows, type MirrorState, type WaitingBatch, waitingRows, writeState } from './state.ts';
@@ -18,10 +19,12 @@ interface Waiting {
 }
 
 export class WaitingCopy {
+  readonly #clock: Clock;
   readonly #clusterId: string;
   readonly #known = new Map<string, Map<string, Waiting>>();
 
-  constructor(clusterId: string, state: MirrorState | undefined) {
+  constructor(clock: Clock, clusterId: string, state: MirrorState | undefined) {
+    this.#clock = clock;
     this.#clusterId = clusterId;
     for (const [topic, rows] of state?.waiting ?? []) {
       this.#known.set(topic, new Map(rows.map(({ id, dueMs, bytes }) => [id, { dueMs, bytes }])));
@@ -44,7 +47,7 @@ export class WaitingCopy {
     const ended: string[] = [];
     for (const [id, waiting] of known) {
       if (listed.has(id) || !(isAll || waiting.dueMs < lastMs)) continue;
-      waiting.endedAtMs ??= Date.now();
+      waiting.endedAtMs ??= this.#clock.nowMs();
       if (syncedAtMs > waiting.endedAtMs) ended.push(id);
     }
     await writeState(

@@ -162,7 +162,7 @@ const MODULES: readonly Module[] = [
     name: 'bin',
     at: 'bin/',
     modules: [
-      ...['server', 'client', 'storage', 'protocol', 'long-timers'],
+      ...['server', 'client', 'storage', 'protocol', 'env', 'sleep', 'long-timers'],
       ...['config', 'config-keys', 'config-text', 'json', 'control-characters', 'pem', 'text-file', 'times'],
     ],
     packages: ['node:*', 'yargs'],

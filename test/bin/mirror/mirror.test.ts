@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { SavedQueue } from '../../../bin/backup/format.ts';
 import { runMirror } from '../../../bin/mirror/mirror.ts';
 import { readState } from '../../../bin/mirror/state.ts';
+import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
 import { type Client, createClient, type LogRecord, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { Command, logdrive, logdriveOk } from '../../support/command.ts';
@@ -36,6 +37,48 @@ class Mirror implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#command.process.kill('SIGTERM');
     expect((await this.#command.finished()).code).toBe(0);
+  }
+}
+
+const QUICK: Intervals = {
+  ...INTERVALS,
+  firstStateMs: 200,
+  stateMs: 2_000,
+  topicRetryMs: 200,
+  decisionRetryMs: 200,
+  sessionMs: 1_000,
+};
+
+/** A mirror with short intervals. The end of the scope kills it: requests in flight are lost, and the lock stays. */
+class QuickMirror implements AsyncDisposable {
+  log = '';
+  readonly #clients = [eu!, us!].map(({ url }) => createClient(nodePlatform, url!));
+  readonly #stop = new AbortController();
+  readonly #run: Promise<void>;
+
+  constructor(topic: string) {
+    this.#run = runMirror(
+      {
+        env: nodePlatform,
+        intervals: QUICK,
+        source: this.#clients[0]!,
+        target: this.#clients[1]!,
+        sourceName: 'eu',
+        topics: [topic],
+        discarded: new Set(),
+        log: (line) => {
+          this.log += `${line}\n`;
+        },
+        onBegun: () => undefined,
+      },
+      this.#stop.signal,
+    );
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#clients.map((client) => client.close()));
+    this.#stop.abort();
+    await this.#run;
   }
 }
 
@@ -95,22 +138,10 @@ test('is equal to its source, however often the mirror is killed, and with a sec
     return offset;
   };
   for (let at = 0; at < 5; at += 1) {
-    const clients = [eu!, us!].map(({ url }) => createClient(nodePlatform, url!));
-    const stop = new AbortController();
     const before = await tail();
-    const run = runMirror(
-      {
-        ...{ source: clients[0]!, target: clients[1]!, sourceName: 'eu', topics: ['killed'], discarded: new Set() },
-        ...{ sessionMs: 1_000, log: () => undefined, onBegun: () => undefined },
-      },
-      stop.signal,
-    );
+    await using _mirror = new QuickMirror('killed');
     await eventually(async () => (await tail()) > before, { what: 'the next records' });
     await sleep(at * 7);
-    // Nothing that is under way ends in order, and the lock stays.
-    await Promise.all(clients.map((client) => client.close()));
-    stop.abort();
-    await run;
   }
   isOver = true;
   await writing;
@@ -210,7 +241,7 @@ test('can be promoted: with queues, groups and records for later, and without th
   const soon = await orders.appendLater({ value: 'cancelled' }, { afterMs: HOUR_MS });
   await orders.appendLater([{ value: 'a' }, { value: 'b' }], { afterMs: 2 * HOUR_MS });
   await source!.schedule('report', { everyMs: 1_000 * HOUR_MS }, { topic: 'orders', value: 'run' });
-  await using mirror = new Mirror('orders');
+  await using mirror = new QuickMirror('orders');
   await copied('orders');
   const status = async (): Promise<string> =>
     (await logdriveOk(['mirror', 'status', '--to', us!.url!, '-t', 'orders', '--output', 'json'])).stdout.toString();
@@ -257,7 +288,7 @@ test('is made anew after a trial, with what a group and later records had, also 
   for (let at = 0; at < 5; at += 1) await trial.append({ value: `v${at}` });
   await admin.savePositions('idle', [{ topic: 'trial', partition: 0, next: 3 }]);
   await trial.appendLater({ value: 'later' }, { afterMs: 100 * HOUR_MS });
-  await using _mirror = new Mirror('trial');
+  await using _mirror = new QuickMirror('trial');
   await copied('trial');
   const positionOf = async (): Promise<number | undefined> => {
     const { partitions } = await target!.admin.describeGroup('idle');
@@ -271,12 +302,11 @@ test('is made anew after a trial, with what a group and later records had, also 
   await eventually(isReported, { what: 'a report', timeoutMs: 30_000 });
   expect(await promote('trial')).toContain('1 record for later');
   await target!.admin.deleteTopic('trial');
-  // It may have found the promoted topic, and then it waits for a minute.
-  await eventually(async () => (await endsOf(target!, 'trial', 0))?.[1] === 5, { what: 'a copy', timeoutMs: 100_000 });
+  await eventually(async () => (await endsOf(target!, 'trial', 0))?.[1] === 5, { what: 'a copy', timeoutMs: 30_000 });
   await eventually(isReported, { what: 'the next report', timeoutMs: 30_000 });
   expect(await positionOf()).toBe(3);
   expect(await promote('trial')).toContain('1 record for later');
-}, 200_000);
+}, 90_000);
 
 test('is never the copy of itself', async () => {
   await source!.admin.createTopic({ name: 'own' });

@@ -1,0 +1,35 @@
+/** The clock, timers and intervals of a mirror. Tests replace them. */
+import type { Env } from '../../src/base/env.ts';
+
+/** A pending timer must keep the process alive, as those of the client's platform do. */
+export type MirrorEnv = Pick<Env, 'clock' | 'timers'>;
+
+export interface Intervals {
+  /** Between two polls of a topic. With more topics than this, it is one millisecond per topic. */
+  readonly pollMs: number;
+  /** From the start of a session until groups, queues and delayed records are first copied. */
+  readonly firstStateMs: number;
+  /** Between two copies of groups, queues and delayed records, and between two searches for new topics. */
+  readonly stateMs: number;
+  /** Before a partition that failed is copied again. */
+  readonly partitionRetryMs: number;
+  /** Before a topic that failed is polled again. */
+  readonly topicRetryMs: number;
+  /** Before a topic that needs a decision by an operator is polled again. */
+  readonly decisionRetryMs: number;
+  /** Session timeout of the lock, after which another mirror takes over. */
+  readonly sessionMs: number;
+  /** How long a mirror waits for the lock before it logs that another one has it. */
+  readonly lockNoticeMs: number;
+}
+
+export const INTERVALS: Intervals = {
+  pollMs: 100,
+  firstStateMs: 1_000,
+  stateMs: 10_000,
+  partitionRetryMs: 1_000,
+  topicRetryMs: 5_000,
+  decisionRetryMs: 60_000,
+  sessionMs: 10_000,
+  lockNoticeMs: 3_000,
+};
