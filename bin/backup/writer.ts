@@ -30,11 +30,16 @@ export class BackupWriter {
       throw new BackupError(path, 0, `${what}: save some of the topics at a time, with --topic`);
     }
     const file = await open(partialOf(path), 'wx', 0o600);
-    const header = encodeFileHeader(plan);
-    await file.write(header, 0, header.length, 0);
-    const writer = new BackupWriter(path, file, new BackupCheck(path), 0, header.length);
-    await writer.write({ kind: 'plan', plan });
-    return writer;
+    try {
+      const header = encodeFileHeader(plan);
+      await file.write(header, 0, header.length, 0);
+      const writer = new BackupWriter(path, file, new BackupCheck(path), 0, header.length);
+      await writer.write({ kind: 'plan', plan });
+      return writer;
+    } catch (error) {
+      await file.close();
+      throw error;
+    }
   }
 
   /** Continues a partial file after its last valid block. */

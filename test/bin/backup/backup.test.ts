@@ -69,7 +69,12 @@ const END: Block = {
 async function written(blocks: readonly Block[]): Promise<string> {
   const path = newPath();
   const writer = await BackupWriter.create(path, PLAN);
-  for (const block of blocks) await writer.write(block);
+  try {
+    for (const block of blocks) await writer.write(block);
+  } catch (error) {
+    await writer.abandon();
+    throw error;
+  }
   await writer.finish();
   return path;
 }
