@@ -3,6 +3,7 @@
  * clusters.
  */
 import type { Scenario } from '../scenario.ts';
+import { badClients } from './bad-clients.ts';
 import { codec } from './codec.ts';
 import { consume } from './consume.ts';
 import { durableStreams } from './durable-streams.ts';
@@ -56,6 +57,7 @@ export const SCENARIOS: readonly Scenario[] = [
   turns,
   memory,
   idle,
+  badClients,
   durableStreams,
   peers,
   takeover,

@@ -1,11 +1,20 @@
-import { expect, test } from 'vitest';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { checkResult } from '../../bench/result.ts';
+import { bench, inDir } from '../bench/runner.ts';
 import { MEASURED } from '../support/measured.ts';
-import { disturb } from './support/disturbance.ts';
 
-/** On a busy machine a calm phase may be short of the pauses that come in the next one. */
+/** On a busy machine, the calm phase may miss the pauses that hit the next phase. */
 const BUSY_MS = 2_000;
 
 test('appends go on beside 200 clients that behave badly', { ...MEASURED, timeout: 180_000 }, async () => {
-  const { calmP99Ms, disturbedP99Ms } = await disturb(200, 3_000);
-  expect(disturbedP99Ms).toBeLessThan(Math.max(BUSY_MS, 5 * calmP99Ms));
+  const dir = await mkdtemp(join(tmpdir(), 'logdrive-test-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  const sizes = ['--clients', '200', '--seconds', '3', '--repeats', '1'];
+  const { code, stdout, stderr } = await bench(['bad-clients', '--json', ...sizes, ...inDir(dir)]);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  const [calm, disturbed] = checkResult(JSON.parse(stdout), 'stdout').figures;
+  expect(disturbed!.median).toBeLessThan(Math.max(BUSY_MS, 5 * calm!.median));
 });
