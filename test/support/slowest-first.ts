@@ -11,6 +11,7 @@ const SLOWEST: readonly string[] = [
   'test/sim/more-seeds.long.test.ts',
   'test/server/durable-streams-suite.long.test.ts',
   'test/sim/seeds.test.ts',
+  'test/sim/first-seeds.test.ts',
   'test/storage/crash-states.test.ts',
   'test/storage/damage.test.ts',
   'test/broker/full-disk.test.ts',

@@ -1,0 +1,41 @@
+/**
+ * Which tests run. The npm scripts set TEST_SUITE: `fast` is `npm test`, `slow` is the rest, and `all` is both. Without
+ * it, as with `npx vitest run FILE`, every test of the given files runs.
+ */
+import { readFileSync } from 'node:fs';
+import type { RunnerTask, RunnerTestFile } from 'vitest';
+
+const SUITES = ['fast', 'slow', 'all'] as const;
+export type Suite = (typeof SUITES)[number];
+
+export const SUITE: Suite | undefined = SUITES.find((suite) => suite === process.env.TEST_SUITE);
+if (SUITE === undefined && process.env.TEST_SUITE !== undefined) {
+  throw new Error(`TEST_SUITE must be one of ${SUITES.join(', ')}, not '${process.env.TEST_SUITE}'`);
+}
+
+/** Tests in these folders are slow without a tag. */
+export const SLOW_FOLDERS: readonly string[] = ['test/contract', 'test/processes', 'test/releases'];
+/** Exceptions to SLOW_FOLDERS: `npm test` kills real nodes while clients write. */
+const FAST_FILES: readonly string[] = ['test/processes/faults.test.ts'];
+
+/** Whether all tests of a file are slow. `path` is relative to the repository. */
+export function isSlowFile(path: string): boolean {
+  if (SLOW_FOLDERS.some((folder) => path.startsWith(`${folder}/`)) && !FAST_FILES.includes(path)) return true;
+  return /^\/\/ @module-tag slow$/m.test(readFileSync(path, 'utf8'));
+}
+
+/**
+ * Removes the tests that do not belong to the suite. The tag filter of vitest would report them as skipped, and here a
+ * skip means that the machine lacks a tool. The worker and the reporters each have a copy of the file's tests.
+ */
+export function removeOtherTests(file: RunnerTestFile): void {
+  if (SUITE === 'fast' || (SUITE === 'slow' && !isSlowFile(file.name))) file.tasks = selected(file.tasks);
+}
+
+function selected(tasks: readonly RunnerTask[]): RunnerTask[] {
+  return tasks.filter((task) => {
+    if (task.type === 'test') return SUITE === (task.tags?.includes('slow') ? 'slow' : 'fast');
+    task.tasks = selected(task.tasks);
+    return task.tasks.length > 0;
+  });
+}
