@@ -179,7 +179,7 @@ describe('ProcessGroup', () => {
     expect(() => child.start()).toThrow(/cannot start a server/);
   });
 
-  test('includes child processes in its resources', async () => {
+  test('includes child processes in its resources', { tags: 'slow' }, async () => {
     const cleanup = new Cleanup();
     const child = server(cleanup, NEVER_READY);
     const isReady = () => async (): Promise<boolean> => child.log.includes('pids');

@@ -275,7 +275,9 @@ describe('draining', () => {
     expect(partitions.map(({ leader }) => leader)).not.toContain('n2');
   });
 
-  test('is for good: no other node hands leaderships back to a node that is about to go', async () => {
+  test('is for good: no other node hands leaderships back to a node that is about to go', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t', { partitions: 3 });
     await cluster.time.advance(5_000);

@@ -136,7 +136,9 @@ describe('the records of a deleted stream', () => {
     for (const id of THREE) expect(await holding(cluster.node(id).disk, SECRET)).toEqual([]);
   });
 
-  test('count as there while a node that has them is away, and do not come back with it', async () => {
+  test('count as there while a node that has them is away, and do not come back with it', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await made();
     for (let turn = 0; turn < 20; turn += 1)
       await append(cluster, turn % 2 === 0 ? 'ann' : 'bob', [`${SECRET} ${turn}`]);

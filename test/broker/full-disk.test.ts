@@ -103,7 +103,9 @@ describe('free space below the rung', () => {
     await expectWhole(filling);
   });
 
-  test('on a majority acknowledges nothing, serves reads, and recovers without an operator', async () => {
+  test('on a majority acknowledges nothing, serves reads, and recovers without an operator', {
+    tags: 'slow',
+  }, async () => {
     const filling = await start();
     const [roomy, ...full] = IDS as [string, string, string];
     for (const id of full) filling.disks.get(id)!.freeBytes = MiB;
@@ -117,7 +119,7 @@ describe('free space below the rung', () => {
     await expectWhole(filling);
   });
 
-  test('on every node refuses appends and nothing else, and ends by itself', async () => {
+  test('on every node refuses appends and nothing else, and ends by itself', { tags: 'slow' }, async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) disk.freeBytes = MiB;
@@ -163,7 +165,7 @@ describe('free space below the rung', () => {
     expect(await state()).toMatchObject([{ held: 0, leaving: 0, firstOpen: 5 }]);
   });
 
-  test('on every node does not leave a partition without a leader when its leader dies', async () => {
+  test('on every node does not leave a partition without a leader when its leader dies', { tags: 'slow' }, async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) disk.freeBytes = MiB;
@@ -212,7 +214,7 @@ describe('disks without a free byte', () => {
     ['a trim', 'trim', { topic: 't', partition: 0, before: 2 }],
     ['a shorter retention', 'setRetention', { topic: 't', ...shorter }],
     ['the deletion of a topic', 'deleteTopic', { topic: 't' }],
-  ] as const)('take %s on every node, behind the appends that wait', async (_, operation, fields) => {
+  ] as const)('take %s on every node, behind the appends that wait', { tags: 'slow' }, async (_, operation, fields) => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) takeLastByte(disk);
@@ -232,7 +234,7 @@ describe('disks without a free byte', () => {
         disk.freeBytes = MiB;
       },
     ],
-  ])('%s on a majority take a trim behind the appends that wait', async (_, fill) => {
+  ])('%s on a majority take a trim behind the appends that wait', { tags: 'slow' }, async (_, fill) => {
     const filling = await start();
     const { cluster, disks } = filling;
     const leader = (await leaderOf(filling, 'n1'))!;
@@ -256,7 +258,7 @@ describe('disks without a free byte', () => {
         disk.freeBytes = MiB;
       },
     ],
-  ])('%s take the end of a stream, and no other record of it', async (_, fill) => {
+  ])('%s take the end of a stream, and no other record of it', { tags: 'slow' }, async (_, fill) => {
     const { cluster, disks } = await start();
     const broker = cluster.broker('n1');
     await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
@@ -308,7 +310,7 @@ const CALLS: readonly (readonly [string, (call: SpaceCall, path: string) => bool
   ['a snapshot', (call, path) => call !== 'rename' && path.includes('/snapshot-')],
 ];
 
-test('a full node knows the leaders of its idle groups all the time', async () => {
+test('a full node knows the leaders of its idle groups all the time', { tags: 'slow' }, async () => {
   const filling = await start({ electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks: 50 });
   const { cluster } = filling;
   const leader = (await leaderOf(filling, 'n1'))!;
@@ -430,7 +432,9 @@ describe('a file system that becomes read-only', () => {
     },
   );
 
-  test('does not keep the node from stopping, nor what was acknowledged from being there at the next start', async () => {
+  test('does not keep the node from stopping, nor what was acknowledged from being there at the next start', {
+    tags: 'slow',
+  }, async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) disk.isReadOnly = true;

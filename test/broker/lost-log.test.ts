@@ -129,7 +129,9 @@ describe('while it rejoins, a replica', () => {
     return cluster;
   }
 
-  test('does not vote: without a majority of the others there is no leader, and no end of the log is guessed', async () => {
+  test('does not vote: without a majority of the others there is no leader, and no end of the log is guessed', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await rejoiningAlone();
     await cluster.start('n1');
     await cluster.start('n2');
@@ -146,7 +148,7 @@ describe('while it rejoins, a replica', () => {
     expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
   });
 
-  test('stays marked over restarts, and what was set aside is kept until it is back', async () => {
+  test('stays marked over restarts, and what was set aside is kept until it is back', { tags: 'slow' }, async () => {
     const cluster = await rejoiningAlone();
     await cluster.start('n2');
     await cluster.time.advance(1_000);
@@ -182,6 +184,7 @@ describe('while it rejoins, a replica', () => {
 
 test.each([{ lostBy: ['n1', 'n2'] }, { lostBy: ['n1', 'n2', 'n3'] }])(
   'lost by $lostBy the group waits, invents nothing, and what was lost lies untouched',
+  { tags: 'slow' },
   async ({ lostBy }) => {
     const cluster = await filled();
     for (const id of THREE) await cluster.crash(id);

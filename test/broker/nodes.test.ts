@@ -209,7 +209,7 @@ describe('a node that is added', () => {
     await settledAs(cluster, 'n1', [...THREE, 'n4']);
   });
 
-  test('of another cluster is refused, and told why', async () => {
+  test('of another cluster is refused, and told why', { tags: 'slow' }, async () => {
     const cluster = await born();
     cluster.addMachine('n4');
     const { ids } = cluster.network;

@@ -39,7 +39,7 @@ describe('with one of three nodes down', () => {
     expect(states(cluster)).toEqual(['member', 'member', 'member']);
   });
 
-  test('a node that an operator drained stays drained', async () => {
+  test('a node that an operator drained stays drained', { tags: 'slow' }, async () => {
     const cluster = await without('n3');
     await cluster.wait(cluster.broker('n2').run('drainNode', { node: 'n3', drained: true }));
     await cluster.createTopic('t', { partitions: 3, replicas: 1 });

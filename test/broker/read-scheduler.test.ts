@@ -48,7 +48,7 @@ describe('reads of one turn', () => {
     expect(served.indexOf('modest')).toBeLessThan(5);
   });
 
-  test('wait while connections are accepted, of which a turn brings one', async () => {
+  test('wait while connections are accepted, of which a turn brings one', { tags: 'slow' }, async () => {
     const [CONNECTIONS, ACCEPT_MS] = [500, 0.2];
     let accepted = 0;
     let acceptedAtMs = 0;

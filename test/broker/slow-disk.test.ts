@@ -87,7 +87,7 @@ describe('a disk that takes long', () => {
     },
   );
 
-  test('a slow follower has no visible effect', async () => {
+  test('a slow follower has no visible effect', { tags: 'slow' }, async () => {
     const { cluster, flushMs } = await slowCluster();
     const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
     flushMs.set(IDS.find((id) => id !== leader)!, 2_000);
@@ -96,7 +96,9 @@ describe('a disk that takes long', () => {
     expect(await leaderAsSeenBy(cluster, leader)).toBe(leader);
   });
 
-  test('two of three that take longer than an election timeout: a vote that is late is waited for, and appends go on', async () => {
+  test('two of three that take longer than an election timeout: a vote that is late is waited for, and appends go on', {
+    tags: 'slow',
+  }, async () => {
     const { cluster, flushMs } = await slowCluster();
     for (const id of IDS.slice(0, 2)) flushMs.set(id, 1_000);
     const took = await appendFor(cluster, 'n3', 30_000);
@@ -107,7 +109,9 @@ describe('a disk that takes long', () => {
     expect(await appendFor(cluster, 'n3', 5_000)).toContainEqual(expect.toSatisfy((ms) => ms <= 20));
   });
 
-  test('on every node costs time: nothing is acknowledged early, and no leader is replaced in vain', async () => {
+  test('on every node costs time: nothing is acknowledged early, and no leader is replaced in vain', {
+    tags: 'slow',
+  }, async () => {
     const { cluster, flushMs } = await slowCluster();
     for (const id of IDS) flushMs.set(id, 1_000);
     const took = await appendFor(cluster, 'n1', 20_000);

@@ -42,7 +42,7 @@ afterEach(() => {
   active = undefined;
 });
 
-test('a worker continues the trace in which a record was appended', async () => {
+test('a worker continues the trace in which a record was appended', { tags: 'slow' }, async () => {
   await using broker = await testBroker();
   const client = broker.client();
   await client.admin.createTopic({ name: 'mails' });

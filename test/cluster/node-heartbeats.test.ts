@@ -282,7 +282,7 @@ describe('a cluster of idle groups', () => {
     expect(await traffic(cluster, 1_000)).toBeLessThan(25 * 6 + 50);
   });
 
-  test('accepts appends after it was quiescent', async () => {
+  test('accepts appends after it was quiescent', { tags: 'slow' }, async () => {
     const cluster = await restingCluster(3);
     const request = { topic: { name: 't' }, producer: undefined, redirect: false, timeoutMs: 5_000 };
     for (const partition of [0, 1, 2]) {

@@ -231,7 +231,7 @@ describe('a lease', () => {
     expect((await cluster.wait(read(cluster, leader, { level: 'lease' }))).tail).toBe(1);
   });
 
-  test('expires on a leader that is cut off before another node can lead', async () => {
+  test('expires on a leader that is cut off before another node can lead', { tags: 'slow' }, async () => {
     const cluster = await started(undefined, LEASES);
     await append(cluster, 'n1', 'a');
     const old = await leaderOf(cluster);

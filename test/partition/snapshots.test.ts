@@ -161,7 +161,9 @@ describe('a snapshot of many producers', () => {
     producer: { id: idOf(n), epoch: 0, sequence },
   });
 
-  test('is encoded over as many turns as its rows take, and holds nothing of what is applied meanwhile', async () => {
+  test('is encoded over as many turns as its rows take, and holds nothing of what is applied meanwhile', {
+    tags: 'slow',
+  }, async () => {
     const { log, state, snapshots, turns, write, apply } = await bench();
     const producers = 3 * ROWS_PER_PIECE + 1;
     const list = await write(...Array.from({ length: producers }, (_, n) => ofProducer(n, 0)));

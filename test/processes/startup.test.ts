@@ -115,13 +115,15 @@ describe('a node refuses to start', () => {
     expect(await readFile(node.dataDir, 'utf8')).toBe('a file');
   });
 
-  test.skipIf(isRoot)('on a directory without write permission (root has it)', async () => {
-    const { cluster, node } = await oneNode();
-    await using _ = cluster;
-    await mkdir(node.dataDir, { mode: 0o500 });
-    expect(await refusal(node)).toContain(node.dataDir);
-    await chmod(node.dataDir, 0o700);
-  });
+  if (!isRoot) {
+    test('on a directory without write permission (root has it)', async () => {
+      const { cluster, node } = await oneNode();
+      await using _ = cluster;
+      await mkdir(node.dataDir, { mode: 0o500 });
+      expect(await refusal(node)).toContain(node.dataDir);
+      await chmod(node.dataDir, 0o700);
+    });
+  }
 
   test('on a public address without the option for it', async () => {
     const finished = await logdrive(['serve', '--listen', '0.0.0.0:0']);

@@ -248,25 +248,29 @@ describe('encodeFrame', () => {
     expect(decodeFrame(encodeFrame(0, request)[0]!, 'client')!.message).toEqual(request);
   });
 
-  test.each([undefined, 'topics'] as const)('carries the description of a large cluster: %s', (legacy) => {
-    const topic = (id: number): TopicInfo => ({
-      name: `topic-with-a-name-of-some-length-${id}`,
-      id,
-      partitions: [
-        { partition: 0, leader: 'n1', term: 9, replicas: ['n1', 'n2', 'n3'], earliest: 1e9, tail: 2e9, state: 'ok' },
-      ],
-      retention: { maxBytes: 1e12, maxAgeMs: 6e8, maxRecords: undefined },
-    });
-    const topics = Array.from({ length: 10_000 }, (_, id) => topic(id + 1));
-    const response: ResponseMessage = {
-      kind: 'response',
-      requestId: 1,
-      body: { kind: 'result', result: { topics }, legacy },
-    };
-    const bytes = encodeFrame(0, response)[0]!;
-    expect(bytes.length).toBeGreaterThan(FRAME_HEADER_BYTES_MAX);
-    expect(decodeFrame(bytes, 'server')!.message).toEqual(response);
-  });
+  test.each([undefined, 'topics'] as const)(
+    'carries the description of a large cluster: %s',
+    { tags: 'slow' },
+    (legacy) => {
+      const topic = (id: number): TopicInfo => ({
+        name: `topic-with-a-name-of-some-length-${id}`,
+        id,
+        partitions: [
+          { partition: 0, leader: 'n1', term: 9, replicas: ['n1', 'n2', 'n3'], earliest: 1e9, tail: 2e9, state: 'ok' },
+        ],
+        retention: { maxBytes: 1e12, maxAgeMs: 6e8, maxRecords: undefined },
+      });
+      const topics = Array.from({ length: 10_000 }, (_, id) => topic(id + 1));
+      const response: ResponseMessage = {
+        kind: 'response',
+        requestId: 1,
+        body: { kind: 'result', result: { topics }, legacy },
+      };
+      const bytes = encodeFrame(0, response)[0]!;
+      expect(bytes.length).toBeGreaterThan(FRAME_HEADER_BYTES_MAX);
+      expect(decodeFrame(bytes, 'server')!.message).toEqual(response);
+    },
+  );
 });
 
 /** The shortest header a kind decodes: whatever it cannot do without. */

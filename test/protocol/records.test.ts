@@ -58,7 +58,7 @@ describe('decodeRecords', () => {
     expect(decodeRecords(batch)).toEqual(expected);
   });
 
-  test('gives back any records that were encoded', () => {
+  test('gives back any records that were encoded', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.array(arbitraryRecord, { minLength: 1, maxLength: 20 }), (records) => {
         const batch = encodeRecordBatch(records, { nowMs: 0, crc32c });
@@ -200,7 +200,7 @@ describe('RecordBatchBuilder', () => {
     expect(decodeRecords(builder.build(crc32c))[0]!.value).toEqual(Uint8Array.of(1, 2, 3));
   });
 
-  test('grows over many records and stays one valid batch', () => {
+  test('grows over many records and stays one valid batch', { tags: 'slow' }, () => {
     const builder = new RecordBatchBuilder({ bytesMax: 4_194_304, recordsMax: 100_000 });
     for (let i = 0; i < 20_000; i++) expect(builder.tryAdd({ value, key: text.encode(`k${i}`) }, i)).toBe(true);
     const batch = builder.build(crc32c);

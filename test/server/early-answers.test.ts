@@ -62,22 +62,26 @@ describe('a refusal while the body arrives', () => {
     },
   ];
 
-  test.each(cases)('reaches a client that reads it only when all is sent: $what', async ({ headers, status }) => {
-    const { socket } = post(headers);
-    socket.pause();
-    socket.write('Transfer-Encoding: chunked\r\n\r\nb\r\nno record\n\n\r\n');
-    for (let sent = 0; sent < 20; sent++) {
-      if (!socket.write(chunkOf(MiB))) await drained(socket);
-    }
-    socket.write('0\r\n\r\n');
-    const chunks: Buffer[] = [];
-    socket.on('data', (chunk: Buffer) => chunks.push(chunk));
-    socket.resume();
-    await until('the end', () => socket.readableEnded || socket.destroyed);
-    expect(Buffer.concat(chunks).toString()).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
-  });
+  test.each(cases)(
+    'reaches a client that reads it only when all is sent: $what',
+    { tags: 'slow' },
+    async ({ headers, status }) => {
+      const { socket } = post(headers);
+      socket.pause();
+      socket.write('Transfer-Encoding: chunked\r\n\r\nb\r\nno record\n\n\r\n');
+      for (let sent = 0; sent < 20; sent++) {
+        if (!socket.write(chunkOf(MiB))) await drained(socket);
+      }
+      socket.write('0\r\n\r\n');
+      const chunks: Buffer[] = [];
+      socket.on('data', (chunk: Buffer) => chunks.push(chunk));
+      socket.resume();
+      await until('the end', () => socket.readableEnded || socket.destroyed);
+      expect(Buffer.concat(chunks).toString()).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
+    },
+  );
 
-  test('ends the connection once the rest has come, and nothing behind it is worked on', async () => {
+  test('ends the connection once the rest has come, and nothing behind it is worked on', { tags: 'slow' }, async () => {
     const sender = post(FOREIGN);
     sender.socket.write('Content-Length: 10\r\n\r\nhello');
     await until('the answer', () => sender.text.includes('"outcome":"none"'));

@@ -97,7 +97,7 @@ describe('a broker in this process', () => {
     expect(() => embedded.client()).toThrow(expect.objectContaining({ code: 'CLOSED' }));
   });
 
-  test('forgets a client that was closed: a program may open one for every job', async () => {
+  test('forgets a client that was closed: a program may open one for every job', { tags: 'slow' }, async () => {
     setFlagsFromString('--expose-gc');
     const collectGarbage = runInNewContext('gc') as () => void;
     const embedded = await broker();

@@ -16,7 +16,7 @@ beforeEach(async () => {
 afterEach(closeAll);
 
 describe('a consumer group', () => {
-  test('is joined, read, saved and left', async () => {
+  test('is joined, read, saved and left', { tags: 'slow' }, async () => {
     await call('POST /v1/topics/orders/records?partition=1', { records: [{ value: 'a' }, { value: 'b' }] });
     const member = 'POST /v1/groups/billing/consumers/c1';
     const joined = await call(member, { topics: ['orders'], sessionMs: 9_000 });
@@ -74,7 +74,7 @@ describe('a consumer group', () => {
     expect((await save(6, 5)).status).toBe(204);
   });
 
-  test('forgets a consumer that hangs up while it waits', async () => {
+  test('forgets a consumer that hangs up while it waits', { tags: 'slow' }, async () => {
     const member = 'POST /v1/groups/billing/consumers/c1';
     const fields = { topics: ['orders'], sessionMs: 3_000 };
     await call(member, fields);

@@ -168,26 +168,30 @@ describe('what is not there, or not allowed', () => {
       name: 'appends',
       request: 'POST /v1/topics/orders/records HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\na',
     },
-  ])('a client that sends thousands of $name, and hears no answer yet, is cut off', async ({ request }) => {
-    const warnings = warningsOf();
-    listener.broker.beforeAppend = () => new Promise(() => undefined);
-    const socket: Socket = connect(listener.port, '127.0.0.1');
-    let isClosed = false;
-    socket.resume();
-    socket.on('error', () => undefined);
-    socket.on('close', () => {
-      isClosed = true;
-    });
-    const waiting = 'GET /v1/topics/orders/records?waitMs=30000 HTTP/1.1\r\nHost: x\r\n\r\n';
-    socket.write(waiting + request.repeat(1_000));
-    await until('it reads', () => listener.broker.calls.length === 1);
-    expect((await call('GET', '/livez')).status).toBe(200);
-    expect(isClosed).toBe(false);
-    socket.write(request.repeat(100));
-    await until('it is cut off', () => isClosed);
-    expect((await call('GET', '/livez')).status).toBe(200);
-    expect(warnings).toEqual([]);
-  });
+  ])(
+    'a client that sends thousands of $name, and hears no answer yet, is cut off',
+    { tags: 'slow' },
+    async ({ request }) => {
+      const warnings = warningsOf();
+      listener.broker.beforeAppend = () => new Promise(() => undefined);
+      const socket: Socket = connect(listener.port, '127.0.0.1');
+      let isClosed = false;
+      socket.resume();
+      socket.on('error', () => undefined);
+      socket.on('close', () => {
+        isClosed = true;
+      });
+      const waiting = 'GET /v1/topics/orders/records?waitMs=30000 HTTP/1.1\r\nHost: x\r\n\r\n';
+      socket.write(waiting + request.repeat(1_000));
+      await until('it reads', () => listener.broker.calls.length === 1);
+      expect((await call('GET', '/livez')).status).toBe(200);
+      expect(isClosed).toBe(false);
+      socket.write(request.repeat(100));
+      await until('it is cut off', () => isClosed);
+      expect((await call('GET', '/livez')).status).toBe(200);
+      expect(warnings).toEqual([]);
+    },
+  );
 
   test('an offer to go on in HTTP/2 is ignored, and the requests answered, as Java clients expect', async () => {
     const socket: Socket = connect(listener.port, '127.0.0.1');

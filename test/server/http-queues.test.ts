@@ -61,7 +61,7 @@ describe('a worker', () => {
     expect(await openJobs()).toEqual([0, 0, 0]);
   });
 
-  test('that has no job and wants none is answered as any other', async () => {
+  test('that has no job and wants none is answered as any other', { tags: 'slow' }, async () => {
     await append(0, 'a0');
     const answer = await take('w1', { max: 0, held: [] });
     expect(answer).toMatchObject({ status: 200, json: { jobs: [], notHeld: [], holdMs: 1_500 } });
@@ -173,7 +173,7 @@ test.skipIf(!hasTools)('the example in docs/http.md works as it stands', { tags:
 
 const job = { partition: 0, offset: 0, grant: 1 };
 
-test('requests that do not fit are refused', async () => {
+test('requests that do not fit are refused', { tags: 'slow' }, async () => {
   const refused: readonly [code: string, body: object][] = [
     ['INVALID', {}],
     ['INVALID', { worker: 7 }],
@@ -192,7 +192,7 @@ test('requests that do not fit are refused', async () => {
   }
 });
 
-test('an unknown queue or topic is refused', async () => {
+test('an unknown queue or topic is refused', { tags: 'slow' }, async () => {
   const unknown = await call('POST /v1/topics/orders/queues/none/take', { worker: 'w1' });
   expect([unknown.status, unknown.json.code]).toEqual([404, 'QUEUE_NOT_FOUND']);
   const missing = await call('POST /v1/topics/none/queues/mails/take', { worker: 'w1' });

@@ -77,7 +77,7 @@ describe('peer frames', () => {
 });
 
 describe('raft messages in a frame', () => {
-  test('come out as they went in', () => {
+  test('come out as they went in', { tags: 'slow' }, () => {
     const messages = fc.array(fc.tuple(fc.nat(), fc.uint8Array({ maxLength: 50 })), { minLength: 1, maxLength: 20 });
     fc.assert(
       fc.property(messages, (list) => {

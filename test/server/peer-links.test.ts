@@ -61,7 +61,7 @@ describe('two nodes', () => {
     expect([...first.world.metrics.values.keys()].filter((name) => name.includes('n2'))).toEqual([]);
   });
 
-  test('that dial each other at the same moment get one link, and keep it', async () => {
+  test('that dial each other at the same moment get one link, and keep it', { tags: 'slow' }, async () => {
     const world = handWorld();
     const former = await node('n1', {});
     const { port } = former.links;

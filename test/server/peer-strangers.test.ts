@@ -191,7 +191,7 @@ describe('what strangers send to the peer port', () => {
     expect(third.frames).toMatchObject([{ kind: 'accept' }]);
   });
 
-  test('a peer that knocks and lets go again and again is not dialed more often for it', async () => {
+  test('a peer that knocks and lets go again and again is not dialed more often for it', { tags: 'slow' }, async () => {
     let dialed = 0;
     const busy = createServer((socket) => {
       dialed += 1;

@@ -1,4 +1,5 @@
 /** What /livez, /readyz, /startupz and /metrics answer to clients with and without rights. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import type { Rights } from '../../src/protocol/index.ts';
@@ -30,9 +31,7 @@ async function get(path: string, headers: Record<string, string> = {}): Promise<
   return [response.status, await response.text()];
 }
 
-test('the probes answer every client, and give reasons to those with the right `monitor`', {
-  tags: 'slow',
-}, async () => {
+test('the probes answer every client, and give reasons to those with the right `monitor`', async () => {
   const [shop, prometheus] = [await addUser('shop', { append: ['*'] }), await addUser('prometheus', { monitor: true })];
   for (const headers of [STRANGER, { authorization: shop }, { authorization: 'Bearer wrong' }]) {
     for (const path of ['/livez', '/readyz', '/startupz', '/readyz/catalog', '/readyz?verbose']) {

@@ -53,7 +53,7 @@ describe('a live subscription', MEASURED, () => {
     await until('the record', () => valuesOf(client, 1).length === 1);
   }
 
-  test('ends with its connection when the token is deleted', async () => {
+  test('ends with its connection when the token is deleted', { tags: 'slow' }, async () => {
     const token = await addUser(rights);
     const client = await connected(token);
     await reading(client);
@@ -92,7 +92,7 @@ describe('a live subscription', MEASURED, () => {
   });
 });
 
-test('a read and a request for work that wait end with the right', MEASURED, async () => {
+test('a read and a request for work that wait end with the right', { tags: 'slow', ...MEASURED }, async () => {
   const client = await connected(await addUser({ append: ['orders'], read: ['orders'], work: ['orders'] }));
   const take = { worker: 'ab'.repeat(16), held: [], settle: [], recordsMax: 1, isLeaving: false };
   client.send({
@@ -110,7 +110,7 @@ test('a read and a request for work that wait end with the right', MEASURED, asy
   expect(Object.fromEntries(failures)).toEqual({ 1: ['FORBIDDEN', 'none'], 2: ['FORBIDDEN', 'unknown'] });
 });
 
-test('an open HTTP connection is refused with its next request', async () => {
+test('an open HTTP connection is refused with its next request', { tags: 'slow' }, async () => {
   const token = await addUser({ read: ['orders'] });
   const request = (): Promise<Response> =>
     fetch(`${node.httpUrl}/v1/topics/orders`, { headers: { authorization: `Bearer ${token}` } });

@@ -62,7 +62,7 @@ describe('a failed flush', () => {
     expect(() => log.append(nextEntries(log, [SMALL]))).toThrow();
   });
 
-  test('of any kind, during all kinds of work, is fatal and loses nothing acknowledged', async () => {
+  test('of any kind, during all kinds of work, is fatal and loses nothing acknowledged', { tags: 'slow' }, async () => {
     for (const kind of ['flush', 'syncDirectory', 'writeDurable', 'rename', 'setBytes'] as const) {
       for (let nth = 1; nth <= 6; nth++) {
         let seen = 0;

@@ -104,7 +104,7 @@ describe('reading', () => {
     expect(await readAll(log)).toHaveLength(10_000);
   });
 
-  test('from any index, in any order, with any limit returns what was appended', async () => {
+  test('from any index, in any order, with any limit returns what was appended', { tags: 'slow' }, async () => {
     const random = seededRandom(4);
     const specs = Array.from({ length: 400 }, (_, i) => ({ payloadBytes: Math.floor(random() ** 3 * 3000), seed: i }));
     const { log, directory } = await logOf(specs);

@@ -57,7 +57,7 @@ function turn(): Promise<void> {
 }
 
 describe('preallocated space', () => {
-  test('is filled in whole pages, behind every frame that may be in flight', async () => {
+  test('is filled in whole pages, behind every frame that may be in flight', { tags: 'slow' }, async () => {
     const random = seededRandom(7);
     const { room, fills, run } = roomOf();
     let dataEnd = 4 * KIB;
@@ -157,7 +157,7 @@ describe('a log of small frames', () => {
     expect(await readAll(opened.log, MIB)).not.toEqual([]);
   });
 
-  test('loses nothing when the disk has no space for zeros', async () => {
+  test('loses nothing when the disk has no space for zeros', { tags: 'slow' }, async () => {
     let isFull = false;
     const disk = new ModelDisk({
       onCall: ({ kind, path }) => (isFull && kind === 'write' && path.endsWith('.segment') ? 'ENOSPC' : undefined),

@@ -277,26 +277,30 @@ test.each<{ name: string; group: number; isMarked: boolean; work: Work }>([
       await directory.setAside(1);
     },
   },
-])('a log that is $name takes nothing back, whichever call found no room', async ({ group, isMarked, work }) => {
-  for (let n = 1, calls = n; calls >= n; n += 1) {
-    const disk = (await usedDisk(isMarked)).afterCrash(0);
-    const directory = await open(disk);
-    const enter = disk.enter.bind(disk);
-    calls = 0;
-    disk.enter = (kind, path, begin) => {
-      const isRefused = CHANGES.includes(kind) && ++calls === n;
-      return isRefused ? Promise.reject(new StorageError('FULL', `${kind} ${path}`)) : enter(kind, path, begin);
-    };
-    await again(() => work(directory));
-    const log = await again(() => directory.openLog(group, logOptions()));
-    disk.enter = enter;
-    const marker = await directory.marker(group);
-    await log.saveHardState({ term: 9, votedFor: 'n2' });
-    for (let seed = 0; seed < 6; seed += 1) {
-      const after = await open(disk.afterCrash(seed));
-      const found = await after.openLog(group, logOptions());
-      const left = [await after.marker(group), found.hardState.term, found.lastIndex];
-      expect(left, `change ${n}`).toEqual([marker, 9, log.lastIndex]);
+])(
+  'a log that is $name takes nothing back, whichever call found no room',
+  { tags: 'slow' },
+  async ({ group, isMarked, work }) => {
+    for (let n = 1, calls = n; calls >= n; n += 1) {
+      const disk = (await usedDisk(isMarked)).afterCrash(0);
+      const directory = await open(disk);
+      const enter = disk.enter.bind(disk);
+      calls = 0;
+      disk.enter = (kind, path, begin) => {
+        const isRefused = CHANGES.includes(kind) && ++calls === n;
+        return isRefused ? Promise.reject(new StorageError('FULL', `${kind} ${path}`)) : enter(kind, path, begin);
+      };
+      await again(() => work(directory));
+      const log = await again(() => directory.openLog(group, logOptions()));
+      disk.enter = enter;
+      const marker = await directory.marker(group);
+      await log.saveHardState({ term: 9, votedFor: 'n2' });
+      for (let seed = 0; seed < 6; seed += 1) {
+        const after = await open(disk.afterCrash(seed));
+        const found = await after.openLog(group, logOptions());
+        const left = [await after.marker(group), found.hardState.term, found.lastIndex];
+        expect(left, `change ${n}`).toEqual([marker, 9, log.lastIndex]);
+      }
     }
-  }
-});
+  },
+);

@@ -64,7 +64,7 @@ test('an embedded broker without a socket keeps the positions of a group over a 
   const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-embedded-'));
   try {
     const run = async (value: string): Promise<readonly string[]> => {
-      await using broker = await createBroker({ dataDir, listen: false });
+      await using broker = await createBroker({ dataDir, listen: false, log: { level: 'error' } });
       await broker.ready();
       const client = broker.client();
       await client.admin.ensureTopic({ name: 'orders' });

@@ -82,7 +82,7 @@ test('another process is asked about those of a dead one, until it can say', { t
   await outbox.stop();
 });
 
-test('a check that hangs does not hold up the others', async () => {
+test('a check that hangs does not hold up the others', { tags: 'slow' }, async () => {
   const { client } = await started();
   const outbox = client.outbox('checkout', {
     checkAfterMs: 1,

@@ -73,7 +73,7 @@ test('an embedded broker without a socket keeps its queues over a restart', asyn
   const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-embedded-'));
   try {
     const run = async (value: string): Promise<readonly string[]> => {
-      await using broker = await createBroker({ dataDir, listen: false });
+      await using broker = await createBroker({ dataDir, listen: false, log: { level: 'error' } });
       await broker.ready();
       const client = broker.client();
       await withQueue(client);

@@ -96,7 +96,7 @@ test('a new session above the limit ends the oldest one', async () => {
   for (const session of [sessions[1]!, sessions.at(-1)!]) expect((await login(session)).caller.name).toBe('shop');
 });
 
-test('the owner of a data directory has sessions on its node alone', async () => {
+test('the owner of a data directory has sessions on its node alone', { tags: 'slow' }, async () => {
   const link = await cluster.wait(cluster.broker('n1').run('createSession', { expiresInMs: 60_000 }));
   expect(await refusal(login(link.token, 'n2'))).toBe('UNAUTHENTICATED');
   const first = await login(link.token);

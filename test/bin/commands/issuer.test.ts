@@ -1,4 +1,5 @@
 /** `logdrive issuer`, and `logdrive/tokens` with the key that it writes. */
+// @module-tag slow
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -34,7 +35,7 @@ async function refusalOf(...words: readonly string[]): Promise<string> {
 
 const list = async (): Promise<readonly object[]> => JSON.parse(await resultOf('ls'));
 
-test('add makes a key for an application, which signs tokens with it', { tags: 'slow' }, async () => {
+test('add makes a key for an application, which signs tokens with it', async () => {
   const file = join(dir, 'web.json');
   await resultOf('add', 'web', '--read', 'prices.*', '--read', 'news', '--key-out', file);
   expect(statSync(file).mode & 0o777).toBe(0o600);
@@ -69,7 +70,7 @@ test('add makes a key for an application, which signs tokens with it', { tags: '
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(key);
 });
 
-test('add takes public keys as people have them, and only their public part', { tags: 'slow' }, async () => {
+test('add takes public keys as people have them, and only their public part', async () => {
   const [es, rs] = [new TestSigner('ES256', 'es'), new TestSigner('RS256', 'rs')];
   const pem = (signer: TestSigner): string => String(signer.privateKey.export({ format: 'pem', type: 'pkcs8' }));
   const files = {

@@ -83,7 +83,7 @@ describe('consumers of a group', () => {
     expect(second.subscription.partitions).toEqual([0, 1, 2, 3, 4, 5]);
   });
 
-  test('go on from the saved positions after a restart', async () => {
+  test('go on from the saved positions after a restart', { tags: 'slow' }, async () => {
     const topic = await topicWith(3, 100);
     const first = consume(topic);
     await until(() => first.seen.length === 100, 'all are handled');
@@ -115,7 +115,7 @@ describe('consumers of a group', () => {
     expect(second.seen.filter((value) => saved.has(value))).toEqual([]);
   });
 
-  test('end when their signal aborts, with the record in hand handled and saved', async () => {
+  test('end when their signal aborts, with the record in hand handled and saved', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 20);
     const stop = new AbortController();
     const first = consume(topic, { signal: stop.signal }, async (value) => {
@@ -128,7 +128,7 @@ describe('consumers of a group', () => {
     expect([partitions[0]!.next, consumers]).toEqual([10, []]);
   });
 
-  test('do not count a record as handled when the handler throws', async () => {
+  test('do not count a record as handled when the handler throws', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 5);
     const failed = consume(topic, {}, async (value) => {
       if (value === '3') throw new Error('no');
@@ -139,7 +139,7 @@ describe('consumers of a group', () => {
     expect(next.seen).toEqual(['3', '4']);
   });
 
-  test('say when their group expires', async () => {
+  test('say when their group expires', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 0);
     const first = consume(topic, { expiresAfterMs: 60_000 });
     const expiry = async (): Promise<unknown> =>
@@ -161,7 +161,7 @@ describe('consumers of a group', () => {
     expect(all(first)).toEqual(numbers(45).filter((value) => Number(value) >= 5));
   });
 
-  test('learn which partitions they gain and lose', async () => {
+  test('learn which partitions they gain and lose', { tags: 'slow' }, async () => {
     const topic = await topicWith(2, 0);
     const events: string[] = [];
     const signals: AbortSignal[] = [];
@@ -274,7 +274,7 @@ describe('a consumer', () => {
     expect(Object.fromEntries(firsts)).toEqual({ 0: 3, 1: 4 });
   });
 
-  test('ends with the error of its callback, and leaves the group', async () => {
+  test('ends with the error of its callback, and leaves the group', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 1);
     const fail = (): never => {
       throw new Error('no database');
@@ -289,7 +289,7 @@ describe('a consumer', () => {
     await until(() => next.seen.length === 1, 'another one gets the partition');
   });
 
-  test('can go back, and continues there after a restart', async () => {
+  test('can go back, and continues there after a restart', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 10);
     const first = consume(topic);
     await until(() => first.seen.length === 10, 'all are handled');
@@ -303,7 +303,7 @@ describe('a consumer', () => {
     expect(second.seen[0]).toBe('2');
   });
 
-  test('is replaced by a new process with its instance, and does not come back', async () => {
+  test('is replaced by a new process with its instance, and does not come back', { tags: 'slow' }, async () => {
     const topic = await topicWith(2, 10);
     const first = consume(topic, { instance: 'worker-1' });
     await until(() => first.seen.length === 10, 'all are handled');
@@ -314,7 +314,7 @@ describe('a consumer', () => {
     expect(second.subscription.partitions).toEqual([0, 1]);
   });
 
-  test('keeps its partitions over a restart with an instance', async () => {
+  test('keeps its partitions over a restart with an instance', { tags: 'slow' }, async () => {
     const topic = await topicWith(4, 0);
     const other = consume(topic, { instance: 'a' });
     const first = consume(topic, { instance: 'b' });
@@ -327,7 +327,7 @@ describe('a consumer', () => {
     expect(other.subscription.partitions).toHaveLength(2);
   });
 
-  test('fails with TRIMMED when its position is gone, unless it may skip', async () => {
+  test('fails with TRIMMED when its position is gone, unless it may skip', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 10);
     const client = connect();
     await client.admin.savePositions(`${topic}-group`, [{ topic, partition: 0, next: 3 }]);

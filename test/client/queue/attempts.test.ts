@@ -71,7 +71,7 @@ function slowBesideFailing(slowly: () => Promise<void>) {
 describe('the next attempt begins after the running steps', () => {
   const ONCE = ['parcel', 'mail', 'parcel ordered', 'mail'];
 
-  test('when the handler throws', async () => {
+  test('when the handler throws', { tags: 'slow' }, async () => {
     const { work, slowly, isDone, failures } = await scene();
     const { runs, steps } = slowBesideFailing(slowly);
     work(steps);
@@ -79,7 +79,7 @@ describe('the next attempt begins after the running steps', () => {
     expect([runs, failures]).toEqual([ONCE, ['no mail']]);
   });
 
-  test('when the handler calls retry()', async () => {
+  test('when the handler calls retry()', { tags: 'slow' }, async () => {
     const { work, slowly, isDone } = await scene();
     const { runs, steps } = slowBesideFailing(slowly);
     work((job) => steps(job).catch(() => job.retry()));
@@ -87,7 +87,7 @@ describe('the next attempt begins after the running steps', () => {
     expect(runs).toEqual(ONCE);
   });
 
-  test('when a loop calls retry()', async () => {
+  test('when a loop calls retry()', { tags: 'slow' }, async () => {
     const { queue, slowly } = await scene();
     const { runs, steps } = slowBesideFailing(slowly);
     for await (const job of queue.jobs()) {
@@ -125,21 +125,25 @@ describe('the next attempt begins after the running steps', () => {
 });
 
 describe('waitFor()', () => {
-  test.each(['any', 'race'] as const)('in Promise.%s() continues with either answer', async (kind) => {
-    const { work, queue, id, waitsFor, isDone, failures } = await scene();
-    const mails: unknown[] = [];
-    work(async (job) => {
-      const answers = [job.waitFor('approved'), job.waitFor('canceled')];
-      const verdict = await (kind === 'any' ? Promise.any(answers) : Promise.race(answers));
-      await job.step('mail', () => mails.push(verdict));
-    });
-    await waitsFor('"approved", "canceled"');
-    await queue.answer(id, 'canceled', 'no');
-    await isDone();
-    expect([mails, failures]).toEqual([['no'], []]);
-  });
+  test.each(['any', 'race'] as const)(
+    'in Promise.%s() continues with either answer',
+    { tags: 'slow' },
+    async (kind) => {
+      const { work, queue, id, waitsFor, isDone, failures } = await scene();
+      const mails: unknown[] = [];
+      work(async (job) => {
+        const answers = [job.waitFor('approved'), job.waitFor('canceled')];
+        const verdict = await (kind === 'any' ? Promise.any(answers) : Promise.race(answers));
+        await job.step('mail', () => mails.push(verdict));
+      });
+      await waitsFor('"approved", "canceled"');
+      await queue.answer(id, 'canceled', 'no');
+      await isDone();
+      expect([mails, failures]).toEqual([['no'], []]);
+    },
+  );
 
-  test('in Promise.all() continues with both answers', async () => {
+  test('in Promise.all() continues with both answers', { tags: 'slow' }, async () => {
     const { work, queue, id, waitsFor, isDone, failures } = await scene();
     const results: unknown[] = [];
     work(async (job) => results.push(await Promise.all([job.waitFor('ann'), job.waitFor('bob')])));
@@ -166,7 +170,9 @@ describe('waitFor()', () => {
     await isDone();
   });
 
-  test('in Promise.any() continues through then(), inside a step, and with other work after it', async () => {
+  test('in Promise.any() continues through then(), inside a step, and with other work after it', {
+    tags: 'slow',
+  }, async () => {
     const { work, queue, id, slowly, isDone } = await scene();
     const verdicts: string[] = [];
     await queue.answer(id, 'canceled', true);
@@ -179,7 +185,7 @@ describe('waitFor()', () => {
     expect(verdicts).toEqual(['canceled']);
   });
 
-  test('holds the job back even if the handler catches its error', async () => {
+  test('holds the job back even if the handler catches its error', { tags: 'slow' }, async () => {
     const { work, waitsFor, failures } = await scene();
     const codes: unknown[] = [];
     const caught = ({ code }: { code: string }): unknown => codes.push(code);
@@ -192,7 +198,7 @@ describe('waitFor()', () => {
     expect([codes, failures]).toEqual([['NOT_HELD', 'NOT_HELD', 'INVALID'], []]);
   });
 
-  test('beside a step that fails later is a failure, so that the step is tried again', async () => {
+  test('beside a step that fails later is a failure, so that the step is tried again', { tags: 'slow' }, async () => {
     const { work, slowly, waitsFor, failures } = await scene();
     let asked = 0;
     work((job) => {
@@ -207,7 +213,9 @@ describe('waitFor()', () => {
     expect([asked, failures]).toEqual([2, ['no mail']]);
   });
 
-  test('beside a step that fails before the lookup ends is a failure, also if the handler catches it', async () => {
+  test('beside a step that fails before the lookup ends is a failure, also if the handler catches it', {
+    tags: 'slow',
+  }, async () => {
     const { work, waitsFor, failures } = await scene();
     let asked = 0;
     work(async (job) => {
@@ -222,7 +230,9 @@ describe('waitFor()', () => {
     expect([asked, failures]).toEqual([2, ['no mail']]);
   });
 
-  test('waits after a caught failure that came before it, or beside a call with an answer', async () => {
+  test('waits after a caught failure that came before it, or beside a call with an answer', {
+    tags: 'slow',
+  }, async () => {
     const { work, queue, id, waitsFor, failures } = await scene();
     await queue.answer(id, 'ann', 1);
     work(async (job) => {
@@ -234,7 +244,7 @@ describe('waitFor()', () => {
     expect(failures).toEqual([]);
   });
 
-  test('in a loop ends the attempt', async () => {
+  test('in a loop ends the attempt', { tags: 'slow' }, async () => {
     const { queue, jobs } = await scene();
     for await (const job of queue.jobs()) {
       await expect(job.waitFor('approval')).rejects.toMatchObject({ code: 'NOT_HELD' });
@@ -243,7 +253,7 @@ describe('waitFor()', () => {
     expect(await jobs('postponed')).toMatchObject([{ error: 'waits for "approval"' }]);
   });
 
-  test('in a loop does not wait if drain() interrupts the step that asks', async () => {
+  test('in a loop does not wait if drain() interrupts the step that asks', { tags: 'slow' }, async () => {
     const { broker, client, jobs } = await scene();
     const worker = broker.client();
     for await (const job of worker.topic('orders', utf8).queue('ship').jobs()) {
@@ -303,7 +313,9 @@ describe('waitFor()', () => {
   });
 });
 
-test('a Map that cannot be stored whole is stored as 0.3.0 stored it, since the step has had its effect', async () => {
+test('a Map that cannot be stored whole is stored as 0.3.0 stored it, since the step has had its effect', {
+  tags: 'slow',
+}, async () => {
   const { work, isDone, failures } = await scene();
   const results: unknown[] = [];
   work(async (job) => {

@@ -81,7 +81,7 @@ describe('docs/work-queues.md', () => {
     await eventually(async () => (await letters.tail()).offset === 1, { what: 'the dead letter' });
   });
 
-  test('shows a loop of your own', async () => {
+  test('shows a loop of your own', { tags: 'slow' }, async () => {
     const end = new AbortController();
     const acked = async (): Promise<boolean> => {
       const { partitions } = await broker.client().admin.describeQueue('orders', 'mails');
@@ -93,7 +93,7 @@ describe('docs/work-queues.md', () => {
     await running;
   });
 
-  test('shows how to have the effect of a record once', async () => {
+  test('shows how to have the effect of a record once', { tags: 'slow' }, async () => {
     const tables: Record<string, unknown[]> = { handled: [], mails: [] };
     const insert = (table: string, row: unknown): void => void tables[table]!.push(row);
     const insertIfAbsent = (table: string, row: unknown): boolean => {
@@ -106,7 +106,7 @@ describe('docs/work-queues.md', () => {
     await eventually(() => tables.mails!.length === 6, { what: 'all mails' });
   });
 
-  test('shows a webhook', async () => {
+  test('shows a webhook', { tags: 'slow' }, async () => {
     const dialled = new Set<string>();
     const network = {
       resolve: async () => ['1.1.1.1'],
@@ -121,7 +121,7 @@ describe('docs/work-queues.md', () => {
     await eventually(() => dialled.has('crm.example'), { what: 'a request' });
   });
 
-  test('has no other examples', () => {
+  test('has no other examples', { tags: 'slow' }, () => {
     expect(EXAMPLES).toHaveLength(6);
   });
 });

@@ -49,7 +49,7 @@ async function countsOf(admin: Client['admin'], topic: string): Promise<object> 
   return { held, waiting };
 }
 
-test('after a break, it hands back the job that nobody settles', async () => {
+test('after a break, it hands back the job that nobody settles', { tags: 'slow' }, async () => {
   const elapse = watchTimers();
   const { client, queue } = await queueOf('break');
   for await (const _ of queue.jobs()) break;
@@ -57,7 +57,7 @@ test('after a break, it hands back the job that nobody settles', async () => {
   expect(await countsOf(connect().admin, 'break')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('after a break, it waits for jobs that run in the background', async () => {
+test('after a break, it waits for jobs that run in the background', { tags: 'slow' }, async () => {
   const elapse = watchTimers();
   const { client, queue } = await queueOf('background');
   await client.topic('background', utf8).append({ value: 'pen' });
@@ -78,7 +78,7 @@ test('awaited inside the loop, it ends after timeoutMs', { tags: 'slow' }, async
   expect(await countsOf(connect().admin, 'inside')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('it waits for a job that the loop is working on', async () => {
+test('it waits for a job that the loop is working on', { tags: 'slow' }, async () => {
   const elapse = watchTimers();
   const { client, queue } = await queueOf('working');
   let drained: Promise<void> | undefined;

@@ -34,7 +34,9 @@ async function streamsOf(topic: string): Promise<string[]> {
   return names;
 }
 
-test('a job that fails goes on at the step that failed, with the results of those before it', async () => {
+test('a job that fails goes on at the step that failed, with the results of those before it', {
+  tags: 'slow',
+}, async () => {
   const topic = await queueWith(['book']);
   const runs: string[] = [];
   const keys = new Set<string>();
@@ -63,7 +65,7 @@ test('a job that fails goes on at the step that failed, with the results of thos
   await eventually(async () => (await streamsOf(topic)).length === 0, { what: 'the steps of the job are deleted' });
 });
 
-test('steps run side by side, and a name that is used twice is refused', async () => {
+test('steps run side by side, and a name that is used twice is refused', { tags: 'slow' }, async () => {
   const topic = await queueWith(['book']);
   const [results] = await work(topic, 1, async (job) => {
     const names = Array.from({ length: 20 }, (_, at) => `part ${at}`);
@@ -74,7 +76,7 @@ test('steps run side by side, and a name that is used twice is refused', async (
   expect(results).toContain('step "part 3" before');
 });
 
-test('a worker that another one has replaced can add no result, and begins no step', async () => {
+test('a worker that another one has replaced can add no result, and begins no step', { tags: 'slow' }, async () => {
   const topic = await queueWith(['book']);
   const first = connect();
   let isReplaced = false;
@@ -131,7 +133,7 @@ test('a result that cannot be kept ends the job at once, and a redrive goes on a
   expect(runs).toEqual(['charge', 'report', 'report']);
 });
 
-test('a queue without steps says what is missing', async () => {
+test('a queue without steps says what is missing', { tags: 'slow' }, async () => {
   const topic = await queueWith(['book'], { steps: false });
   const [error] = await work(topic, 1, (job) => job.step('charge', () => 1).catch((caught: unknown) => caught));
   expect(error).toMatchObject({ code: 'TOPIC_NOT_FOUND' });

@@ -146,7 +146,7 @@ describe('workers', () => {
     await worker.drain();
   });
 
-  test('reject what was appended without being records, and go on', async () => {
+  test('reject what was appended without being records, and go on', { tags: 'slow' }, async () => {
     const topic = await queueWith(1, {}, 1);
     const client = connect();
     const malformed = encodeRecordBatch([{ value: Buffer.from('b') }, { value: Buffer.from('c') }], {
@@ -176,7 +176,7 @@ describe('workers', () => {
     expect(seen).toEqual(['0', 'last']);
   });
 
-  test('return what they did not begin', async () => {
+  test('return what they did not begin', { tags: 'slow' }, async () => {
     const topic = await queueWith(30, {}, 1);
     const begun: string[] = [];
     const slow = connect()
@@ -259,7 +259,7 @@ test('a worker ends when no node answers', { tags: 'slow' }, async () => {
   await expect(worker.drain()).rejects.toMatchObject({ retriable: true });
 });
 
-test('a handler need not wait for its settlement, also when the client is closed', async () => {
+test('a handler need not wait for its settlement, also when the client is closed', { tags: 'slow' }, async () => {
   const topic = await queueWith(2, {}, 1);
   const unhandled: unknown[] = [];
   const note = (error: unknown): void => void unhandled.push(error);
@@ -301,7 +301,7 @@ test('a worker goes on whatever its handler throws', async () => {
   expect(partitions.map(({ held, lag }) => [held, lag])).toEqual([[0, 0]]);
 });
 
-test('jobs by hand', async () => {
+test('jobs by hand', { tags: 'slow' }, async () => {
   const topic = await queueWith(10, {}, 1);
   const seen: string[] = [];
   for await (const job of connect().topic(topic, utf8).queue('send').jobs({ inHand: 3 })) {
@@ -340,7 +340,7 @@ test('a job that is in hand when the loop ends can still be settled, and no othe
   await worker.drain();
 });
 
-test('a settlement that the loop does not wait for is sent before the worker leaves', async () => {
+test('a settlement that the loop does not wait for is sent before the worker leaves', { tags: 'slow' }, async () => {
   const topic = await queueWith(1, {}, 1);
   for await (const job of connect().topic(topic, utf8).queue('send').jobs()) {
     void job.ack();

@@ -132,7 +132,7 @@ describe('a handler', () => {
     expect(calls).toBe(1);
   });
 
-  test('of a second schedule() replaces the first until it is stopped', async () => {
+  test('of a second schedule() replaces the first until it is stopped', { tags: 'slow' }, async () => {
     const calls: string[] = [];
     await client.schedule('s', HOURLY, () => calls.push('first'));
     const second = await client.schedule('s', HOURLY, () => calls.push('second'));
@@ -207,7 +207,9 @@ describe('a record', () => {
   });
 });
 
-test('a record above limits.recordBytesMax is appended if it fits a batch, as in version 0.3.0', async () => {
+test('a record above limits.recordBytesMax is appended if it fits a batch, as in version 0.3.0', {
+  tags: 'slow',
+}, async () => {
   await client.schedule('s', HOURLY, { ...RECORD, value: new Uint8Array(1_100_000) });
   await broker.advance(HOUR_MS);
   expect([await tails(), failures]).toEqual([[1], []]);

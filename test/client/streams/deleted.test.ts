@@ -96,28 +96,32 @@ test.each([{ 'stream-ttl': '90' }, { 'stream-expires-at': 'soon' }])(
   },
 );
 
-test.each(['sse', 'long-poll'])('a stream with a short life stays while a reader waits by %s', async (live) => {
-  expect(await send('PUT', 'short', { 'stream-ttl': '8' }, 'here')).toBe(201);
-  const end = async (): Promise<string | null> =>
-    (await fetch(`${url}/stream/short`, { method: 'HEAD' })).headers.get('stream-next-offset');
-  const offset = await end();
-  await broker.advance(2_000);
-  const reading = new AbortController();
-  fetch(`${url}/stream/short?live=${live}&offset=${offset}`, { signal: reading.signal }).catch(() => undefined);
-  await eventually(async () => (await end()) !== offset, { what: 'the reader has prolonged the life of the stream' });
-  for (let seconds = 0; seconds < 16; seconds += 1) {
-    await broker.advance(1_000);
-    // What the node does over HTTP takes real time.
-    expect(await send('HEAD', 'short')).toBe(200);
-  }
-  reading.abort();
-  // The node notices in real time that the reader is gone.
-  const isOver = async (): Promise<boolean> => {
-    await broker.advance(4 * MINUTE);
-    return (await send('HEAD', 'short')) === 404;
-  };
-  await eventually(isOver, { what: 'the stream to end without its reader' });
-});
+test.each(['sse', 'long-poll'])(
+  'a stream with a short life stays while a reader waits by %s',
+  { tags: 'slow' },
+  async (live) => {
+    expect(await send('PUT', 'short', { 'stream-ttl': '8' }, 'here')).toBe(201);
+    const end = async (): Promise<string | null> =>
+      (await fetch(`${url}/stream/short`, { method: 'HEAD' })).headers.get('stream-next-offset');
+    const offset = await end();
+    await broker.advance(2_000);
+    const reading = new AbortController();
+    fetch(`${url}/stream/short?live=${live}&offset=${offset}`, { signal: reading.signal }).catch(() => undefined);
+    await eventually(async () => (await end()) !== offset, { what: 'the reader has prolonged the life of the stream' });
+    for (let seconds = 0; seconds < 16; seconds += 1) {
+      await broker.advance(1_000);
+      // What the node does over HTTP takes real time.
+      expect(await send('HEAD', 'short')).toBe(200);
+    }
+    reading.abort();
+    // The node notices in real time that the reader is gone.
+    const isOver = async (): Promise<boolean> => {
+      await broker.advance(4 * MINUTE);
+      return (await send('HEAD', 'short')) === 404;
+    };
+    await eventually(isOver, { what: 'the stream to end without its reader' });
+  },
+);
 
 test.each([false, true])('a path is free again after a trim of the topic; closed before: %s', async (isClosed) => {
   await send('PUT', 'report', isClosed ? { 'stream-closed': 'true' } : {}, 'old');
@@ -128,7 +132,9 @@ test.each([false, true])('a path is free again after a trim of the topic; closed
   expect(await (await fetch(`${url}/stream/report`)).text()).toBe('new and more');
 });
 
-test('a reader that is behind gets the end of the deleted stream, and nothing of the next one', async () => {
+test('a reader that is behind gets the end of the deleted stream, and nothing of the next one', {
+  tags: 'slow',
+}, async () => {
   const stream = client.topic('streams', utf8).stream('chat');
   // More than a reader that waits for its consumer has in memory.
   const PARTS = 40;

@@ -162,7 +162,7 @@ describe('a consumer group', () => {
     expect(consumers.map(({ assignment }) => grants(assignment!.partitions))).toEqual(before.map(grants));
   });
 
-  test('lets a new process take the place of a static consumer at once', async () => {
+  test('lets a new process take the place of a static consumer at once', { tags: 'slow' }, async () => {
     const cluster = await withTopic();
     const old = new Consumer(cluster, 'c1', { instance: 'worker-1' });
     const other = new Consumer(cluster, 'c2', { instance: 'worker-2' });
@@ -176,7 +176,9 @@ describe('a consumer group', () => {
     expect(other.seen).toBe(seen);
   });
 
-  test('takes a process that joins for the newest of its instance, whatever the clocks say', async () => {
+  test('takes a process that joins for the newest of its instance, whatever the clocks say', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await withTopic();
     const [ahead, returning] = [{ startedAtMs: 4e12 }, { startedAtMs: 1e12 }];
     const old = new Consumer(cluster, 'c1', { instance: 'worker-1', ...ahead });
@@ -188,7 +190,9 @@ describe('a consumer group', () => {
     expect(back.error).toMatchObject({ code: 'CONSUMER_FENCED', details: { owner: 'c2' } });
   });
 
-  test('lets a process join whose first request was lost, unless a later one has joined', async () => {
+  test('lets a process join whose first request was lost, unless a later one has joined', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await withTopic();
     const old = new Consumer(cluster, 'c1', { instance: 'worker-1' });
     await cluster.until(() => isDivided([old], 6), 'it has all');
@@ -201,7 +205,9 @@ describe('a consumer group', () => {
     expect(older.error).toMatchObject({ code: 'CONSUMER_FENCED', details: { owner: 'c2' } });
   });
 
-  test('gets partitions that are added, and forgets a topic that is deleted and made again', async () => {
+  test('gets partitions that are added, and forgets a topic that is deleted and made again', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await withTopic(2);
     const consumer = new Consumer(cluster, 'c1');
     await cluster.until(() => isDivided([consumer], 2), 'it has all');
@@ -268,7 +274,7 @@ describe('saved positions', () => {
     });
   });
 
-  test('cannot be moved from outside while a consumer reads the partition', async () => {
+  test('cannot be moved from outside while a consumer reads the partition', { tags: 'slow' }, async () => {
     const cluster = await withTopic(1);
     const consumer = new Consumer(cluster, 'c1');
     await cluster.until(() => isDivided([consumer], 1), 'it has all');

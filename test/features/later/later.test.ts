@@ -24,7 +24,7 @@ test('records come when they are due, in that order', { tags: 'slow' }, async ()
   expect(await valuesIn(cluster)).toEqual(['now', 'a', 'b', 'c1', 'c2']);
 });
 
-test('a cancelled record never comes, and one that came cannot be cancelled', async () => {
+test('a cancelled record never comes, and one that came cannot be cancelled', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const [first, second] = [

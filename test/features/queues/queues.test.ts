@@ -21,7 +21,7 @@ describe('a work queue', () => {
     expect(info).toMatchObject({ workers: 2, partitions: [{ partition: 0, held: 15, waiting: 0, lag: 0 }] });
   });
 
-  test('shows how much is open, and how old it is', async () => {
+  test('shows how much is open, and how old it is', { tags: 'slow' }, async () => {
     const cluster = await withQueue(25);
     await cluster.wait(take(cluster, A));
     await cluster.time.advance(3_000);
@@ -46,7 +46,7 @@ describe('a work queue', () => {
     expect((await cluster.wait(take(cluster, B))).values[0]).toBe('m15');
   });
 
-  test('waits for new records', async () => {
+  test('waits for new records', { tags: 'slow' }, async () => {
     const cluster = await withQueue(0);
     const waiting = take(cluster, A, { waitMs: 1_000 });
     await cluster.time.advance(100);
@@ -62,7 +62,9 @@ describe('a work queue', () => {
     expect((await cluster.wait(take(cluster, A, { held: again.taken }))).values).toEqual([]);
   });
 
-  test('gives the jobs of a silent worker to another one, and refuses its late settlement', async () => {
+  test('gives the jobs of a silent worker to another one, and refuses its late settlement', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await withQueue(3);
     const first = await cluster.wait(take(cluster, A));
     const second = await cluster.wait(take(cluster, B, { waitMs: 5_000 }));

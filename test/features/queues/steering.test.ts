@@ -27,7 +27,7 @@ const takeNow = (cluster: SimCluster, worker: string, options: Parameters<typeof
   cluster.wait(take(cluster, worker, options));
 
 describe('an attempt', () => {
-  test('is a job that a lost worker had a handler for, not one that it had taken ahead', async () => {
+  test('is a job that a lost worker had a handler for, not one that it had taken ahead', { tags: 'slow' }, async () => {
     const cluster = await withQueue(4, { maxDeliveries: 8 });
     await list(cluster, 'dead');
     expect((await takeNow(cluster, A, { max: 4, ahead: 3 })).taken).toMatchObject([{ first: 0, last: 3 }]);
@@ -124,7 +124,9 @@ describe('people', () => {
     expect(second.next).toBeUndefined();
   });
 
-  test('see the last error of a job that is postponed, or given up because fewer deliveries are permitted', async () => {
+  test('see the last error of a job that is postponed, or given up because fewer deliveries are permitted', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await withQueue(1, { backoffMs: [1_000] });
     await list(cluster, 'dead');
     const end = async (how: Omit<JobSettlement, 'first' | 'last' | 'grant'>): Promise<void> => {
@@ -142,7 +144,7 @@ describe('people', () => {
     expect((await list(cluster, 'dead')).jobs).toMatchObject([{ error: 'given up after 2 deliveries: no answer' }]);
   });
 
-  test('cancel a job in any state: its worker gets to know, and no other has it', async () => {
+  test('cancel a job in any state: its worker gets to know, and no other has it', { tags: 'slow' }, async () => {
     const cluster = await withQueue(4);
     const { taken } = await takeNow(cluster, A, { max: 1 });
     const [running] = (await list(cluster, 'running')).jobs;

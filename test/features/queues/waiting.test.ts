@@ -96,7 +96,7 @@ describe('a waiting job', () => {
     expect(await scene.take()).toMatchObject([{ deliveries: 1 }]);
   });
 
-  test('is woken by an answer that came long before its attempt ended', async () => {
+  test('is woken by an answer that came long before its attempt ended', { tags: 'slow' }, async () => {
     const scene = await Scene.create();
     await scene.run('setQueue', { holdMs: 60_000 });
     const taken = await scene.take();
@@ -117,7 +117,7 @@ describe('a waiting job', () => {
     expect(await scene.stateAfter(0)).toBe('waiting');
   });
 
-  test('keeps its delay while a node is down, and is woken by its answer alone', async () => {
+  test('keeps its delay while a node is down, and is woken by its answer alone', { tags: 'slow' }, async () => {
     const scene = await Scene.create();
     scene.on = await leaderOf(scene.cluster);
     await scene.cluster.crash(scene.on === 'n3' ? 'n2' : 'n3');
@@ -140,7 +140,7 @@ describe('a waiting job', () => {
 test.each<[string, How]>([
   ['postponement', { how: 'return', delayMs: 60_000 }],
   ['retry delay', { how: 'retry', delayMs: 60_000, reason: 'no connection' }],
-])('an answer does not end a %s that follows a wait for it', async (_, how) => {
+])('an answer does not end a %s that follows a wait for it', { tags: 'slow' }, async (_, how) => {
   const scene = await Scene.create();
   await scene.attempt(pollingFor('approved'));
   await scene.cluster.time.advance(DELAY_MS);

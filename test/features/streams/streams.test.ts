@@ -234,6 +234,7 @@ describe('a stream', () => {
 
   test.each([0, 100])(
     'is as it was after a restart, when its name was used again behind a trim; %i records before',
+    { tags: 'slow' },
     async (others) => {
       const chats = await Chats.made(['n1']);
       const { cluster } = chats;

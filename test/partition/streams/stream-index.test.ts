@@ -285,7 +285,7 @@ describe('a list of streams', () => {
   });
 });
 
-test('on a full disk the places stay in memory, until there is space for their files', async () => {
+test('on a full disk the places stay in memory, until there is space for their files', { tags: 'slow' }, async () => {
   const disk = new MemoryDisk({ capacityBytes: 24 * 65_536 });
   await disk.makeDirectory('/log');
   const batches = Array.from({ length: 16 }, (_, at) =>

@@ -48,7 +48,7 @@ test('the leader refuses an age filter that a node of 0.3.0 has forwarded', asyn
   }
 });
 
-test('an age filter selects dead jobs by the time since they died', async () => {
+test('an age filter selects dead jobs by the time since they died', { tags: 'slow' }, async () => {
   const cluster = await withQueue(3);
   await failNext(cluster, 'reject', 'old');
   await failNext(cluster, 'reject', 'old');

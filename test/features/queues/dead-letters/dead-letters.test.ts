@@ -38,7 +38,9 @@ describe('a rejected record', () => {
     expect(headersOf(letters[1]!).map(([key]) => key)).toEqual(['h', 'logdrive-dead']);
   });
 
-  test('arrives also when its queue is deleted at once, and the name is free after that', async () => {
+  test('arrives also when its queue is deleted at once, and the name is free after that', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await started(THREE);
     await createQueue(cluster, 1, { deadLetters: 'letters' });
     await appendTo(cluster, 'mails', valuesFrom(0, 3));
@@ -104,7 +106,7 @@ describe('a dead letter that is sent back', () => {
     expect((await refused({ queue: 'none' })).message).toBe('Queue "none" has no dead letters.');
   });
 
-  test('comes once, also when the leader ends on the way', async () => {
+  test('comes once, also when the leader ends on the way', { tags: 'slow' }, async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails', valuesFrom(0, 40));
@@ -145,7 +147,9 @@ describe('a dead letter that is sent back', () => {
     expect(await dead()).toEqual([]);
   });
 
-  test('is a job again under its id, and can be rejected again, also if its topic has lost the record', async () => {
+  test('is a job again under its id, and can be rejected again, also if its topic has lost the record', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails', valuesFrom(0, 3));

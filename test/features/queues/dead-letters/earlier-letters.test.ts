@@ -128,7 +128,9 @@ async function rejectNext(cluster: SimCluster): Promise<void> {
   await cluster.time.advance(2_000);
 }
 
-test('a scan of the dead-letter topic does not bring back a job that the new queue has delivered itself', async () => {
+test('a scan of the dead-letter topic does not bring back a job that the new queue has delivered itself', {
+  tags: 'slow',
+}, async () => {
   const cluster = await withLateQueue();
   await recreate(cluster, 'earliest');
   expect(await work(cluster)).toEqual(['m0', 'm1']);

@@ -75,7 +75,9 @@ describe('rejected records wait', () => {
     expect((await recordsOf(cluster, 'lost')).map(textOf)).toEqual(['m0', 'm1', 'm2', 'm3']);
   });
 
-  test('until a topic that was deleted is created again, with those that were on their way', async () => {
+  test('until a topic that was deleted is created again, with those that were on their way', {
+    tags: 'slow',
+  }, async () => {
     await cluster.crash('n2');
     await rejectAll(cluster);
     await cluster.time.advance(2_000);

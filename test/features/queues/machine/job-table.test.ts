@@ -15,7 +15,7 @@ function rowOf(offset: number, timeMs: number): JobRow {
 }
 
 describe('rows', () => {
-  test('are what a map would be, in any order of changes, and a copy stays as it was', () => {
+  test('are what a map would be, in any order of changes, and a copy stays as it was', { tags: 'slow' }, () => {
     const random = new Prng(7);
     const [rows, expected] = [new JobTable(), new Map<number, number>()];
     for (let round = 0; round < 6; round += 1) {
@@ -46,7 +46,7 @@ describe('rows', () => {
   });
 });
 
-test('a trim removes rows that have no dead letter, in one moment', () => {
+test('a trim removes rows that have no dead letter, in one moment', { tags: 'slow' }, () => {
   const random = new Prng(11);
   for (const fraction of [0, 0.5, 1]) {
     const rows = new JobTable();
