@@ -1,6 +1,6 @@
 /**
- * Divides partitions among the consumers of a group: evenly, each topic too, and so that as few as possible move. A
- * pure function that only the leader of the coordinator calls, so its rules may change between releases.
+ * A sticky assignor: it balances partitions over the consumers of a group, overall and per topic, and moves as few as
+ * possible. Only the coordinator's leader calls this pure function, so its rules may change between releases.
  */
 import { type Group, type PartitionKey, rowOf } from './machine/index.ts';
 
@@ -8,30 +8,27 @@ export interface AssignedRow extends PartitionKey {
   readonly consumer: string;
 }
 
-/** Topics that are read by the same consumers. They are divided together, so that many small topics are spread, too. */
+/** Topics with the same consumers. They are assigned together, so that many small topics are spread too. */
 interface Pool {
   readonly consumers: readonly string[];
   readonly topicIds: number[];
 }
 
-/**
- * @param partitionsOf Number of partitions of a topic; 0: it does not exist.
- * @returns which consumer is to have which partition.
- */
+/** @param partitionsOf The number of partitions of a topic, or 0 if it does not exist. */
 export function assign(group: Group, partitionsOf: (topicId: number) => number): readonly AssignedRow[] {
-  /** Partitions that each consumer got. */
+  /** How many partitions each consumer has been assigned so far. */
   const loads = new Map([...group.consumers.keys()].map((id) => [id, 0]));
   return poolsOf(group).flatMap(({ consumers, topicIds }) => {
     const partitions = topicIds.flatMap((topicId) =>
       Array.from({ length: partitionsOf(topicId) }, (_, partition) => ({ topicId, partition })),
     );
-    const assigned = divide(group, consumers, partitions, loads);
+    const assigned = assignPool(group, consumers, partitions, loads);
     for (const { consumer } of assigned) loads.set(consumer, loads.get(consumer)! + 1);
     return assigned;
   });
 }
 
-/** Those with the fewest consumers come first: the others then make up for them. */
+/** Pools with the fewest consumers come first, so that the later ones can even out the load. */
 function poolsOf({ consumers }: Group): readonly Pool[] {
   const readers = new Map<number, string[]>();
   for (const { id, topics } of consumers.values()) {
@@ -51,33 +48,33 @@ function poolsOf({ consumers }: Group): readonly Pool[] {
   return [...pools.values()].sort((a, b) => a.consumers.length - b.consumers.length);
 }
 
-function divide(
+function assignPool(
   group: Group,
   consumers: readonly string[],
   partitions: readonly PartitionKey[],
   loads: ReadonlyMap<string, number>,
 ): readonly AssignedRow[] {
-  /** Partitions that each consumer has, in the order in which it keeps them: as many of each topic as possible. */
-  const held = new Map(consumers.map((id) => [id, [] as { readonly key: PartitionKey; readonly rank: number }[]]));
+  /** Each consumer's current partitions, ranked so that it keeps a similar number of each topic. */
+  const owned = new Map(consumers.map((id) => [id, [] as { readonly key: PartitionKey; readonly rank: number }[]]));
   const ranks = new Map<string, number>();
   const free: PartitionKey[] = [];
   for (const key of partitions) {
     const row = rowOf(group, key);
     const id = row?.wanted ?? row?.owner;
-    const own = id === undefined ? undefined : held.get(id);
+    const own = id === undefined ? undefined : owned.get(id);
     if (own === undefined) {
       free.push(key);
       continue;
     }
-    const place = `${id} ${key.topicId}`;
-    const rank = ranks.get(place) ?? 0;
-    ranks.set(place, rank + 1);
+    const rankKey = `${id} ${key.topicId}`;
+    const rank = ranks.get(rankKey) ?? 0;
+    ranks.set(rankKey, rank + 1);
     own.push({ key, rank });
   }
-  const quotas = quotasOf(consumers, partitions.length, loads, (id) => held.get(id)!.length);
+  const quotas = quotasOf(consumers, partitions.length, loads, (id) => owned.get(id)!.length);
   const assigned: AssignedRow[] = [];
   let takers: { readonly id: string; left: number }[] = [];
-  for (const [id, own] of held) {
+  for (const [id, own] of owned) {
     const quota = quotas.get(id)!;
     own.sort((a, b) => a.rank - b.rank);
     for (const { key } of own.slice(0, quota)) assigned.push({ ...key, consumer: id });
@@ -85,7 +82,7 @@ function divide(
     if (own.length < quota) takers.push({ id, left: quota - own.length });
   }
   free.sort((a, b) => a.topicId - b.topicId || a.partition - b.partition);
-  // In turn, so that each gets some of every topic.
+  // Round robin gives each consumer some partitions of every topic.
   for (let at = 0; at < free.length; ) {
     for (const taker of takers) {
       assigned.push({ ...free[at]!, consumer: taker.id });
@@ -102,17 +99,17 @@ function quotasOf(
   consumers: readonly string[],
   count: number,
   loads: ReadonlyMap<string, number>,
-  heldBy: (id: string) => number,
+  ownedBy: (id: string) => number,
 ): ReadonlyMap<string, number> {
   const filled = [...consumers].sort((a, b) => loads.get(a)! - loads.get(b)!);
   let sum = filled.reduce((total, id) => total + loads.get(id)!, count);
-  // Those that have more than the others will have get nothing.
+  // A consumer whose load is already above the final average gets nothing.
   while (loads.get(filled.at(-1)!)! * filled.length > sum) sum -= loads.get(filled.pop()!)!;
   const level = Math.floor(sum / filled.length);
   const quotas = new Map(consumers.map((id) => [id, 0]));
   for (const id of filled) quotas.set(id, level - loads.get(id)!);
-  // One more for some: those that have it already.
-  const surplus = (id: string): number => heldBy(id) - quotas.get(id)!;
+  // The remainder goes to the consumers that already own the most, which avoids moves.
+  const surplus = (id: string): number => ownedBy(id) - quotas.get(id)!;
   const claims = filled.map((id) => ({ id, surplus: surplus(id) })).sort((a, b) => b.surplus - a.surplus);
   for (const { id } of claims.slice(0, sum % filled.length)) quotas.set(id, quotas.get(id)! + 1);
   return quotas;

@@ -1,20 +1,22 @@
 /**
- * The leader's side of one partition of the coordinator: answers requests about its groups and locks, and passes those
- * of consumers on to the leader's side of their group. No answer is given before its command is applied.
+ * The leader of one partition of the coordinator. It answers requests about its groups and locks, and passes those of
+ * consumers to the GroupLeader of their group. No answer is sent before its command is applied.
  *
- * Nor is one given by a node that was replaced before the request arrived. A consumer trusts an answer for the length
- * of its session from the time of its request, and the next leader counts from the beginning of its term.
+ * A node that was deposed before a request arrived never answers it. That matters because a consumer trusts an answer
+ * for one session timeout after its request, while the next leader counts from the start of its term.
  */
+
+import { Background } from '../../base/background.ts';
 import type { Env } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { overTurns, type Pieces } from '../../base/pieces.ts';
 import { expectAppended } from '../../broker/leader-requests.ts';
+import type { Leader } from '../../broker/leaders.ts';
 import type { RemovalClock } from '../../broker/removal-clock.ts';
 import { RunningTime } from '../../broker/running-time.ts';
 import type { InternalLog } from '../../node/index.ts';
 import { COORDINATOR_NOTE_BYTES_MAX, COORDINATOR_ROWS_MAX, LogError } from '../../protocol/index.ts';
-import { Background } from './background.ts';
-import { GroupLeader } from './group-leader.ts';
+import { CHANGE_FAILED, GroupLeader } from './group-leader.ts';
 import type { KnownTopics } from './known-topics.ts';
 import {
   type Coordinator,
@@ -28,15 +30,15 @@ import {
 import { notFound, refusalOf } from './refusals.ts';
 import type { CoordinatorRequest, DescribedGroup, ListedGroup } from './requests.ts';
 
-/** As many are listed in one piece of work. */
+/** How many positions are summarized between two yields. */
 const POSITIONS_AT_ONCE = 2_000;
-/** Groups that one command deletes. */
+/** How many groups one command deletes. */
 const EXPIRED_AT_ONCE = 100;
-/** Between two looks for groups that nobody uses. */
+/** The pause between two scans for expired groups. */
 const EXPIRY_PAUSE_MS = 500;
-/** Groups that are looked at in one turn of the event loop. */
+/** How many groups are scanned in one event-loop tick. */
 const GROUPS_AT_ONCE = 5_000;
-/** Topics of groups that are looked up in one turn of the event loop. */
+/** How many topics of groups are checked in one event-loop tick. */
 const TOPICS_AT_ONCE = 5_000;
 
 export interface CoordinatorLeaderParts {
@@ -50,29 +52,29 @@ export interface CoordinatorLeaderParts {
   nextTurn(): Promise<void>;
 }
 
-export class CoordinatorLeader {
+export class CoordinatorLeader implements Leader {
   readonly #parts: CoordinatorLeaderParts;
-  /** Those with consumers. */
+  /** The groups that have consumers. */
   readonly #groups = new Map<string, GroupLeader>();
   readonly #forgetting: Background;
   readonly #expiring: Background;
   readonly #time: RunningTime;
   #expireAtMs = 0;
-  /** The version of the topics in which deleted ones were last looked for. */
+  /** The version of the topics at the last scan for deleted ones. */
   #seenTopics: number | undefined;
-  /** Counts requests and confirmations, in the order in which they begin. */
-  #moment = 0;
-  /** The last confirmation: this node led when it began. */
+  /** Orders requests and leadership checks by their start. */
+  #logicalTime = 0;
+  /** The latest logical time at which this node is known to have led. */
   #confirmed = 0;
-  /** The last question to a majority. */
+  /** The latest leadership check with a majority. */
   #round = { begun: 0, isLeading: Promise.resolve(false) };
   #isEnded = false;
 
   constructor(parts: CoordinatorLeaderParts) {
     const { env, machine } = parts;
     this.#parts = parts;
-    this.#forgetting = new Background(env.logger);
-    this.#expiring = new Background(env.logger);
+    this.#forgetting = new Background(env.logger, CHANGE_FAILED);
+    this.#expiring = new Background(env.logger, CHANGE_FAILED);
     this.#time = new RunningTime(env.clock);
     for (const { name, consumers } of machine.groups()) if (consumers.size > 0) this.#leaderOf(name);
   }
@@ -81,29 +83,29 @@ export class CoordinatorLeader {
     return this.#parts.machine;
   }
 
-  /** Another node leads, or this one stops. Requests that wait are sent to the next leader. */
+  /** Ends the long polls, which are then retried on the next leader. */
   end(): void {
     this.#isEnded = true;
     for (const group of this.#groups.values()) group.end();
   }
 
-  /** @throws LogError NOT_LEADER also when the answer could be that of a former leader. */
+  /** @throws LogError NOT_LEADER also if this node cannot confirm that it still led when the request arrived. */
   async answer(request: CoordinatorRequest): Promise<unknown> {
-    this.#moment += 1;
-    const arrived = this.#moment;
+    this.#logicalTime += 1;
+    const arrived = this.#logicalTime;
     const [answer] = await Promise.allSettled([this.#answer(request)]);
-    // A change that may have happened must not be sent again unasked.
+    // NOT_LEADER causes a retry, so it must not replace an error with an unknown outcome.
     const isUnknown = answer.status === 'rejected' && (answer.reason as Partial<LogError>).outcome === 'unknown';
     if (!isUnknown) await this.#expectLedAt(arrived);
     if (answer.status === 'rejected') throw answer.reason;
     return answer.value;
   }
 
-  async #expectLedAt(moment: number): Promise<void> {
-    if (!this.#isEnded && this.#confirmed > moment) return;
-    if (this.#round.begun <= moment) {
-      this.#moment += 1;
-      this.#round = { begun: this.#moment, isLeading: this.#parts.log.isLeading() };
+  async #expectLedAt(logicalTime: number): Promise<void> {
+    if (!this.#isEnded && this.#confirmed > logicalTime) return;
+    if (this.#round.begun <= logicalTime) {
+      this.#logicalTime += 1;
+      this.#round = { begun: this.#logicalTime, isLeading: this.#parts.log.isLeading() };
     }
     const { begun, isLeading } = this.#round;
     if (this.#isEnded || !(await isLeading)) throw new LogError('NOT_LEADER');
@@ -140,7 +142,7 @@ export class CoordinatorLeader {
 
   async #save({ group: name, consumer, rows }: Extract<CoordinatorRequest, { kind: 'save' }>): Promise<object> {
     const group = this.machine.group(name);
-    if (group?.consumers.has(consumer) === true) this.#groups.get(name)?.heard(consumer);
+    if (group?.consumers.has(consumer) === true) this.#groups.get(name)?.heartbeat(consumer);
     const before = rows.map((row) => group && rowOf(group, row));
     const noteBytes = rows.reduce((sum, { note }) => sum + Buffer.byteLength(note), 0);
     const replaced = before.reduce((sum, row) => sum + Buffer.byteLength(row?.position?.note ?? ''), 0);
@@ -160,7 +162,12 @@ export class CoordinatorLeader {
     if (known !== undefined) return known;
     const { env, metrics, topics, machine, nextTurn } = this.#parts;
     const group = new GroupLeader({
-      ...{ name, env, metrics, topics, machine, nextTurn },
+      name,
+      env,
+      metrics,
+      topics,
+      machine,
+      nextTurn,
       nowMs: () => this.#time.nowMs,
       propose: (command) => this.#propose(command),
       expectSpace: (rows) => this.#expectSpace(rows),
@@ -226,8 +233,8 @@ export class CoordinatorLeader {
   }
 
   async #propose(command: CoordinatorCommand): Promise<CoordinatorOutcome> {
-    this.#moment += 1;
-    const begun = this.#moment;
+    this.#logicalTime += 1;
+    const begun = this.#logicalTime;
     const { result } = expectAppended(await this.#parts.log.propose(encodeCommand(command)));
     // A majority has accepted an entry of this leader.
     this.#confirmed = Math.max(this.#confirmed, begun);
@@ -239,9 +246,9 @@ export class CoordinatorLeader {
   }
 }
 
-function expectSpace(limit: number, held: number, added: number, what: string): void {
-  if (added <= 0 || held + added <= limit) return;
-  const holds = `This part of the coordinator holds ${held} ${what}, and at most ${limit} fit`;
+function expectSpace(limit: number, used: number, added: number, what: string): void {
+  if (added <= 0 || used + added <= limit) return;
+  const holds = `This part of the coordinator holds ${used} ${what}, and at most ${limit} fit`;
   throw new LogError('INVALID', `${holds}: there is no space for ${added} more. Delete unused groups.`);
 }
 

@@ -1,11 +1,12 @@
 /**
- * The leader's side of one consumer group or lock: which consumers are alive, which requests wait, and which consumer
- * is to have which partition. All of it is memory that the next leader builds anew; what must last is a command in the
- * log.
+ * The leader's view of one consumer group or lock: which consumers are alive, which long polls wait, and which consumer
+ * should have which partition. The next leader rebuilds all of it; anything durable is a command in the log.
  *
- * Silence is measured in time in which this process ran, from the last request of a consumer. A new leader begins every
- * measure anew. So a session can last longer than agreed, never shorter.
+ * A session timeout is measured in the running time of this process, from the consumer's last request. A new leader
+ * restarts every timeout, so a session can last longer than agreed, but never shorter.
  */
+
+import { Background } from '../../base/background.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { overTurns, type Pieces } from '../../base/pieces.ts';
@@ -14,7 +15,6 @@ import { isSilent, TICK_MS } from '../../broker/running-time.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
 import { AddedPartitions } from './added-partitions.ts';
 import { type AssignedRow, assign } from './assignment.ts';
-import { Background } from './background.ts';
 import type { KnownTopics } from './known-topics.ts';
 import {
   type Coordinator,
@@ -37,36 +37,38 @@ export interface GroupLeaderParts {
   readonly metrics: Metrics;
   readonly topics: KnownTopics;
   readonly machine: Coordinator;
-  /** Time in which this process ran, as of the last tick. */
+  /** The running time of this process, as of the last tick. */
   nowMs(): number;
-  /** See oneATurn(): a new leader divides the partitions of all groups. */
+  /** Yields to the event loop, because a new leader rebalances all groups. See oneATurn(). */
   nextTurn(): Promise<void>;
   /** Resolves when the command is applied. */
   propose(command: CoordinatorCommand): Promise<CoordinatorOutcome>;
-  /** @throws LogError INVALID when the coordinator has no space for so many consumers and partitions. */
+  /** @throws LogError INVALID if the coordinator has no space for this many consumers and partitions. */
   expectSpace(rows: number): void;
 }
 
 interface Session {
   /** When the last request arrived. */
   heardMs: number;
-  /** Its last request, while that waits. */
-  waiting: { readonly untilMs: number; readonly isOver: () => boolean; readonly end: () => void } | undefined;
+  /** The consumer's last request, while it waits for a change. */
+  poll: { readonly untilMs: number; readonly isOver: () => boolean; readonly end: () => void } | undefined;
 }
 
-/** What an assignment was made for. */
+/** The inputs of the last assignment. */
 interface Assigned {
   readonly epoch: number;
-  /** The version of the topics. Undefined: there is more to divide than then. */
+  /** The version of the topics. Undefined if more partitions have become assignable since. */
   readonly topics: number | undefined;
-  /** Of each topic that the group reads. */
+  /** The number of assigned partitions of each topic that the group reads. */
   readonly partitions: ReadonlyMap<number, number>;
 }
 
-/** A new assignment concerns up to a thousand consumers. */
+/** How many long polls end in one event-loop tick. A rebalance can affect a thousand consumers. */
 const ANSWERS_PER_TURN = 20;
-/** Changes that arrive within this time are one new assignment. */
-const COLLECT_MS = 100;
+/** Membership changes within this time cause a single rebalance. */
+const DEBOUNCE_MS = 100;
+
+export const CHANGE_FAILED = 'changing a consumer group failed; retrying';
 
 export class GroupLeader {
   readonly #parts: GroupLeaderParts;
@@ -76,96 +78,96 @@ export class GroupLeader {
   /** Consumers whose first command is not applied yet. */
   #joining = 0;
   #assigned: Assigned | undefined;
-  /** Runs while changes are collected. */
-  #collecting: TimerHandle | undefined;
-  /** Since when partitions are to be released, by place and grant. Undefined: none is. */
-  #leaving: ReadonlyMap<string, number> | undefined = new Map();
+  /** Runs while membership changes are collected. */
+  #debounce: TimerHandle | undefined;
+  /** When the revocation of each partition began, by partition and grant. Undefined if there is none. */
+  #revoking: ReadonlyMap<string, number> | undefined = new Map();
   #isEnded = false;
-  /** Waiting requests are looked through, and are to be once more. */
-  #isEnding = false;
-  #areEndsDue = false;
+  /** Whether the long polls are being checked, and whether they must be checked again. */
+  #isEndingPolls = false;
+  #mustCheckPolls = false;
 
   constructor(parts: GroupLeaderParts) {
     this.#parts = parts;
-    this.#background = new Background(parts.env.logger);
+    this.#background = new Background(parts.env.logger, CHANGE_FAILED);
     this.#added = new AddedPartitions(parts.topics, () => parts.nowMs());
   }
 
-  /** This node leads no more: requests that wait come back. */
+  /** Ends the long polls, because this node has lost the leadership. */
   end(): void {
     this.#isEnded = true;
-    this.#collecting?.cancel();
-    this.#endWaits();
+    this.#debounce?.cancel();
+    this.#endPolls();
   }
 
   async sync(request: SyncRequest): Promise<SyncAnswer> {
     const { consumer: id, seen, released } = request;
     const known = this.#consumer(id);
     if (known === undefined && seen > 0) throw fenced(request, this.#group);
-    const isJoining = known === undefined || isOther(known, request);
-    // Before it counts as a sign of life of the consumer that has the id.
+    const isJoining = known === undefined || hasChanged(known, request);
+    // This comes first, so that a forbidden request is no heartbeat for the consumer that has the id.
     if (isJoining && request.keepsTopics === true) this.#expectTopicsKept(request);
-    this.heard(id);
+    this.heartbeat(id);
     if (isJoining) await this.#join(request);
     const rows = released.filter((row) => {
       const { owner, grant } = (this.#group && rowOf(this.#group, row)) ?? {};
       return owner === id && grant === row.grant;
     });
     if (rows.length > 0) await this.#parts.propose({ kind: 'release', group: request.group, consumer: id, rows });
-    await this.#change(request);
+    await this.#longPoll(request);
     const group = this.#group;
     const consumer = group?.consumers.get(id);
     if (group === undefined || consumer === undefined) throw fenced(request, group);
-    // Without partitions so far, a consumer that joins is to tell "none yet" from "none for you".
+    // A joining consumer must be able to tell "not assigned yet" from "no partitions for you".
     const isPending = !request.isLock && seen === 0 && this.#assigned?.epoch !== group.epoch;
     const ahead = [...group.consumers.keys()].indexOf(id);
     return { seen: isPending ? 0 : consumer.changed, rows: ownRows(group, id), ahead };
   }
 
   async remove(consumers: readonly string[]): Promise<void> {
-    // One that is joining has a session already.
+    // A joining consumer already has a session.
     if (!consumers.some((id) => this.#sessions.has(id) || this.#consumer(id) !== undefined)) return;
     const { kind } = await this.#parts.propose({ kind: 'remove', group: this.#parts.name, consumers });
     if (kind === 'done') this.#parts.metrics.add('logdrive_group_changes_total', consumers.length);
   }
 
-  /** A consumer gave a sign of life. */
-  heard(id: string): void {
+  /** Renews the session of a consumer. */
+  heartbeat(id: string): void {
     this.#session(id).heardMs = this.#parts.nowMs();
   }
 
   /** A command that concerns the group was applied. */
   changed(): void {
-    this.#endWaits();
-    if (this.#isEnded || this.#collecting !== undefined || this.#group?.epoch === this.#assigned?.epoch) return;
-    this.#collecting = this.#parts.env.timers.after(COLLECT_MS, () => {
-      this.#collecting = undefined;
+    this.#endPolls();
+    if (this.#isEnded || this.#debounce !== undefined || this.#group?.epoch === this.#assigned?.epoch) return;
+    this.#debounce = this.#parts.env.timers.after(DEBOUNCE_MS, () => {
+      this.#debounce = undefined;
       this.tick();
     });
   }
 
-  #endWaits(): void {
-    this.#areEndsDue = true;
-    if (this.#isEnding) return;
-    this.#isEnding = true;
-    void overTurns(this.#endingWaits(), this.#parts.env.timers);
+  #endPolls(): void {
+    this.#mustCheckPolls = true;
+    if (this.#isEndingPolls) return;
+    this.#isEndingPolls = true;
+    void overTurns(this.#endingPolls(), this.#parts.env.timers);
   }
 
-  /** Each request that ends makes its answer in the same turn. */
-  *#endingWaits(): Pieces<void> {
+  /** Yields regularly, because each poll that ends builds its answer in the same event-loop tick. */
+  *#endingPolls(): Pieces<void> {
     let ended = 0;
-    while (this.#areEndsDue) {
-      this.#areEndsDue = false;
+    while (this.#mustCheckPolls) {
+      this.#mustCheckPolls = false;
       const nextMs = this.#parts.nowMs() + TICK_MS;
-      for (const { waiting } of this.#sessions.values()) {
-        if (waiting === undefined) continue;
-        if (!this.#isEnded && waiting.untilMs >= nextMs && !waiting.isOver()) continue;
-        waiting.end();
+      for (const { poll } of this.#sessions.values()) {
+        if (poll === undefined) continue;
+        if (!this.#isEnded && poll.untilMs >= nextMs && !poll.isOver()) continue;
+        poll.end();
         ended += 1;
         if (ended % ANSWERS_PER_TURN === 0) yield;
       }
     }
-    this.#isEnding = false;
+    this.#isEndingPolls = false;
   }
 
   /** @returns whether the group has consumers. */
@@ -173,7 +175,7 @@ export class GroupLeader {
     const group = this.#group;
     const isUsed = this.#joining > 0 || (group !== undefined && group.consumers.size > 0);
     if (!isUsed || group === undefined) return isUsed;
-    this.#endWaits();
+    this.#endPolls();
     const nowMs = this.#parts.nowMs();
     if (this.#joining === 0) {
       for (const id of this.#sessions.keys()) if (!group.consumers.has(id)) this.#sessions.delete(id);
@@ -181,11 +183,11 @@ export class GroupLeader {
     const silent = [...group.consumers.values()].filter(({ id, sessionMs }) =>
       isSilent(this.#session(id).heardMs, sessionMs, nowMs),
     );
-    const late = this.#late(group);
-    if (silent.length > 0 || late.length > 0 || this.#mustAssign(group) || this.#added.isWaiting) {
+    const overdue = this.#overdue(group);
+    if (silent.length > 0 || overdue.length > 0 || this.#mustAssign(group) || this.#added.isWaiting) {
       this.#background.run(async () => {
-        if (silent.length > 0) await this.#lose(silent.map(({ id }) => id));
-        if (late.length > 0) await this.#revoke(late);
+        if (silent.length > 0) await this.#evict(silent.map(({ id }) => id));
+        if (overdue.length > 0) await this.#revoke(overdue);
         await this.#addPartitions();
         await this.#assign();
       });
@@ -229,59 +231,61 @@ export class GroupLeader {
     if (isNew) metrics.add('logdrive_group_changes_total');
   }
 
-  /** Resolves when there is something new for the consumer, with its next request, or in the last tick of its time. A
-   *  timer for each of a thousand idle consumers would wake this node and theirs a thousand times. */
-  async #change({ consumer: id, isLock, seen, waitMs }: SyncRequest): Promise<void> {
+  /**
+   * Resolves on a change for the consumer, on its next request, or at the last tick before its time is up. A timer per
+   * consumer would wake the nodes a thousand times for a thousand idle consumers.
+   */
+  async #longPoll({ consumer: id, isLock, seen, waitMs }: SyncRequest): Promise<void> {
     const isOver = (): boolean => {
       const group = this.#group;
       const consumer = group?.consumers.get(id);
       if (group === undefined || consumer === undefined) return true;
-      // The owner of a lock, which names its token, waits for the loss of it.
+      // The owner of a lock sends its token, and waits until it loses the lock.
       if (isLock) return (rowOf(group, LOCK)?.owner === id) === (seen === 0);
-      // One that joins gets its partitions with the first answer.
+      // A joining consumer gets its partitions with the first answer.
       return seen === 0 ? this.#assigned?.epoch === group.epoch : consumer.changed > seen;
     };
     const session = this.#session(id);
-    // So that nothing that a consumer sends waits behind its earlier request.
-    session.waiting?.end();
+    // A new request ends the earlier poll, so that nothing waits behind it.
+    session.poll?.end();
     if (this.#isEnded || waitMs === 0 || isOver()) return;
     await new Promise<void>((resolve) => {
       const end = (): void => {
-        session.waiting = undefined;
+        session.poll = undefined;
         resolve();
       };
-      session.waiting = { untilMs: this.#parts.nowMs() + waitMs, isOver, end };
+      session.poll = { untilMs: this.#parts.nowMs() + waitMs, isOver, end };
     });
   }
 
-  async #lose(consumers: readonly string[]): Promise<void> {
+  async #evict(consumers: readonly string[]): Promise<void> {
     const { name, env } = this.#parts;
     env.logger.warn({ consumerGroup: name, consumers }, 'consumers were silent for too long');
     await this.remove(consumers);
   }
 
   /** Partitions that their owners did not release in time. */
-  #late(group: Group): readonly GroupPartition[] {
-    if (this.#leaving === undefined) return [];
+  #overdue(group: Group): readonly GroupPartition[] {
+    if (this.#revoking === undefined) return [];
     const nowMs = this.#parts.nowMs();
-    const leaving = new Map<string, number>();
-    const late: GroupPartition[] = [];
+    const revoking = new Map<string, number>();
+    const overdue: GroupPartition[] = [];
     for (const row of rowsOf(group)) {
       const { topicId, partition, owner, wanted, grant } = row;
       if (owner === undefined || owner === wanted) continue;
       const key = `${topicId}/${partition}/${grant}`;
-      const sinceMs = this.#leaving.get(key) ?? nowMs;
-      leaving.set(key, sinceMs);
-      if (nowMs - sinceMs >= group.consumers.get(owner)!.revokeMs) late.push(row);
+      const sinceMs = this.#revoking.get(key) ?? nowMs;
+      revoking.set(key, sinceMs);
+      if (nowMs - sinceMs >= group.consumers.get(owner)!.revokeMs) overdue.push(row);
     }
-    this.#leaving = leaving.size === 0 ? undefined : leaving;
-    return late;
+    this.#revoking = revoking.size === 0 ? undefined : revoking;
+    return overdue;
   }
 
-  async #revoke(late: readonly GroupPartition[]): Promise<void> {
+  async #revoke(overdue: readonly GroupPartition[]): Promise<void> {
     const { name, env, propose } = this.#parts;
-    for (const consumer of new Set(late.map(({ owner }) => owner!))) {
-      const rows = late.filter(({ owner }) => owner === consumer);
+    for (const consumer of new Set(overdue.map(({ owner }) => owner!))) {
+      const rows = overdue.filter(({ owner }) => owner === consumer);
       const fields = { consumerGroup: name, consumer, partitions: rows.length };
       env.logger.warn(fields, 'a consumer did not release partitions in time');
       await propose({ kind: 'release', group: name, consumer, rows });
@@ -290,7 +294,7 @@ export class GroupLeader {
 
   #mustAssign(group: Group): boolean {
     const { isLock, epoch } = group;
-    if (isLock || this.#collecting !== undefined) return false;
+    if (isLock || this.#debounce !== undefined) return false;
     if (this.#assigned?.epoch !== epoch) return true;
     const { topics } = this.#parts;
     const { version } = topics;
@@ -309,7 +313,7 @@ export class GroupLeader {
     const { name, topics, propose } = this.#parts;
     const added = addedTo(group, (topicId) => topics.partitionsOf(topicId));
     if (added.length > 0) await propose({ kind: 'save', group: name, consumer: '', rows: added });
-    if ((await this.#added.look(group)) && this.#assigned) this.#assigned = { ...this.#assigned, topics: undefined };
+    if ((await this.#added.check(group)) && this.#assigned) this.#assigned = { ...this.#assigned, topics: undefined };
   }
 
   async #assign(): Promise<void> {
@@ -325,13 +329,13 @@ export class GroupLeader {
     const partitions = new Map([...ids].map((id) => [id, this.#added.countOf(group, id)]));
     for (const [id, count] of partitions) if (count === 0 && !topics.isDeleted(id)) return;
     const rows = assign(group, (topicId) => partitions.get(topicId) ?? 0);
-    if (!isWanted(group, rows)) {
+    if (!isCurrentAssignment(group, rows)) {
       const { kind } = await propose({ kind: 'assign', group: name, epoch, rows });
       if (kind !== 'done') return;
-      this.#leaving ??= new Map();
+      this.#revoking ??= new Map();
     }
     this.#assigned = { epoch, topics: version, partitions };
-    this.#endWaits();
+    this.#endPolls();
   }
 
   get #group(): Group | undefined {
@@ -342,11 +346,11 @@ export class GroupLeader {
     return this.#group?.consumers.get(id);
   }
 
-  /** Begins with the first request, or for a new leader with its first tick. */
+  /** A session begins with the first request, or at the first tick of a new leader. */
   #session(id: string): Session {
     let session = this.#sessions.get(id);
     if (session === undefined) {
-      session = { heardMs: this.#parts.nowMs(), waiting: undefined };
+      session = { heardMs: this.#parts.nowMs(), poll: undefined };
       this.#sessions.set(id, session);
     }
     return session;
@@ -357,7 +361,7 @@ function isReplacedBy({ id, instance }: GroupConsumer, request: SyncRequest): bo
   return id === request.consumer || (instance !== '' && instance === request.instance);
 }
 
-function isOther(known: GroupConsumer, { topicIds, instance, sessionMs, revokeMs }: SyncRequest): boolean {
+function hasChanged(known: GroupConsumer, { topicIds, instance, sessionMs, revokeMs }: SyncRequest): boolean {
   if (known.instance !== instance || known.sessionMs !== sessionMs || known.revokeMs !== revokeMs) return true;
   return known.topics.length !== topicIds.length || known.topics.some((id, at) => id !== topicIds[at]);
 }
@@ -375,7 +379,7 @@ function addedTo({ topics }: Group, partitionsOf: (topicId: number) => number): 
   });
 }
 
-function isWanted(group: Group, rows: readonly AssignedRow[]): boolean {
+function isCurrentAssignment(group: Group, rows: readonly AssignedRow[]): boolean {
   let wanted = 0;
   for (const row of rowsOf(group)) if (row.wanted !== undefined) wanted += 1;
   return wanted === rows.length && rows.every((row) => rowOf(group, row)?.wanted === row.consumer);

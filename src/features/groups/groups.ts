@@ -1,25 +1,23 @@
 /**
- * Consumer groups, saved positions and locks, on any node: checks the request, finds the partition of the coordinator
- * that the name belongs to, and asks its leader. Topics have names towards clients and ids towards the coordinator.
+ * Consumer groups, saved positions and locks. Any node validates a request and forwards it to the leader of the
+ * coordinator partition that owns the name. Clients use topic names, and the coordinator uses topic ids.
  */
 
 import { oneATurn } from '../../base/pieces.ts';
+import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
-import { askAll, LeaderRequests, REQUEST_MS, type SendOptions } from '../../broker/leader-requests.ts';
-import type { OnTopics } from '../../broker/on-topics.ts';
-import type { RemovalClock } from '../../broker/removal-clock.ts';
-import { TICK_MS } from '../../broker/running-time.ts';
-import { decodeCall, encodeCall } from '../../cluster/index.ts';
+import { askAll, REQUEST_MS, type SendOptions } from '../../broker/leader-requests.ts';
+import { LocalLeaders } from '../../broker/leaders.ts';
+import type { CallServer } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
 import {
   crc32cPortable,
   type FieldsOf,
-  type GROUP_OPERATIONS,
+  GROUP_OPERATIONS,
   type GroupInfo,
   type GroupPartitionInfo,
   type GroupSummary,
-  type Handlers,
   LogError,
   nameProblem,
   POSITION_NOTE_BYTES_MAX,
@@ -31,8 +29,9 @@ import {
   SESSION_MS_MIN,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
+import { GROUP_CALLS, type GroupCalls } from './calls.ts';
 import { CoordinatorLeader } from './coordinator-leader.ts';
-import { type KnownTopics, knownTopics } from './known-topics.ts';
+import { knownTopics } from './known-topics.ts';
 import { Coordinator, GROUP_EXPIRY_LEVEL, type GroupPartition, type PartitionKey } from './machine/index.ts';
 import { notFound } from './refusals.ts';
 import {
@@ -44,10 +43,6 @@ import {
   type SyncRequest,
 } from './requests.ts';
 
-export interface GroupsParts extends OnTopics {
-  readonly removalClock: RemovalClock;
-}
-
 /** How far a group is behind in a topic. */
 export interface GroupLag {
   readonly group: string;
@@ -55,68 +50,60 @@ export interface GroupLag {
   readonly records: number;
 }
 
-/** Offsets of a partition. */
-interface Stored {
+/** The range of offsets that a partition stores. */
+interface OffsetBounds {
   readonly earliest: number;
   readonly tail: number;
 }
 
-type PartitionPlace = Pick<GroupPartitionInfo, 'topic' | 'partition'>;
+type TopicPartition = Pick<GroupPartitionInfo, 'topic' | 'partition'>;
 
-/** Partitions of groups that are looked at in one turn of the event loop. */
+/** How many partitions of groups are visited in one event-loop tick. */
 const ROWS_AT_ONCE = 5_000;
-/** A consumer that waits sends at least so many requests in a session. */
+/** A long poll is short enough for a consumer to send this many heartbeats per session timeout. */
 const REQUESTS_PER_SESSION = 3;
 
-/** A name belongs to partition CRC-32C(name) mod 16, for good. */
-export const COORDINATOR_TOPIC: Omit<InternalTopic, 'lead'> = {
+/** A name always belongs to partition CRC-32C(name) mod 16, so the number of partitions must never change. */
+const COORDINATOR_TOPIC: Omit<InternalTopic, 'lead'> = {
   name: '.coordinator',
   partitions: 16,
   level: 2,
   createMachine: () => new Coordinator(),
 };
 
-export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
-  readonly #parts: GroupsParts;
-  readonly #requests: LeaderRequests;
-  readonly #known: KnownTopics;
-  /** By partition of the coordinator: those that this node leads. */
-  readonly #leaders = new Map<number, CoordinatorLeader>();
+export class Groups implements Feature {
+  readonly operations: OperationHandlers;
+  readonly calls: CallServer;
+  readonly internalTopic: InternalTopic;
+  readonly #context: Context;
+  /** The partitions of the coordinator that this node leads, by partition number. */
+  readonly #leaders: LocalLeaders<CoordinatorLeader, GroupCalls>;
   readonly #nextTurn: () => Promise<void>;
-  #dueMs = 0;
 
-  constructor(parts: GroupsParts) {
-    this.#parts = parts;
-    this.#nextTurn = oneATurn(parts.env.timers);
-    this.#requests = new LeaderRequests(parts, (_, body) => this.onRequest(body));
-    this.#known = knownTopics(parts.host, parts.topics);
-  }
-
-  /** See InternalTopic.lead. */
-  lead(...[partition, machine, log]: Parameters<InternalTopic['lead']>): () => void {
-    const { env, metrics, removalClock } = this.#parts;
-    const parts = { env, metrics, removalClock, topics: this.#known, nextTurn: this.#nextTurn };
-    const leader = new CoordinatorLeader({ ...parts, machine: machine as Coordinator, log });
-    this.#leaders.set(partition, leader);
-    return () => {
-      leader.end();
-      if (this.#leaders.get(partition) === leader) this.#leaders.delete(partition);
+  constructor(context: Context) {
+    const { env, metrics, removalClock } = context;
+    this.#context = context;
+    this.#nextTurn = oneATurn(env.timers);
+    this.#leaders = new LocalLeaders<CoordinatorLeader, GroupCalls>(
+      context,
+      GROUP_CALLS,
+      ({ partition }) => partition,
+      {
+        coordinator: async (leader, { request }) => ({ answer: await leader.answer(checkedRequest(request)) }),
+      },
+    );
+    this.operations = handlersOf(GROUP_OPERATIONS, this);
+    this.calls = this.#leaders.calls;
+    const parts = { env, metrics, removalClock, topics: knownTopics(context), nextTurn: this.#nextTurn };
+    this.internalTopic = {
+      ...COORDINATOR_TOPIC,
+      lead: (partition, machine, log) =>
+        this.#leaders.begin(partition, new CoordinatorLeader({ ...parts, machine: machine as Coordinator, log })),
     };
   }
 
   tick(): void {
-    const nowMs = this.#parts.env.clock.monotonicMs();
-    if (nowMs < this.#dueMs) return;
-    this.#dueMs = nowMs + TICK_MS;
     for (const leader of this.#leaders.values()) leader.tick();
-  }
-
-  /** From any node, for a partition of the coordinator that this one leads. */
-  async onRequest(body: Uint8Array): Promise<readonly Uint8Array[]> {
-    const { partition, request } = decodeCall(body, 'coordinator').head;
-    const leader = this.#leaders.get(partition);
-    if (leader === undefined) throw new LogError('NOT_LEADER');
-    return encodeCall({ answer: await leader.answer(checkedRequest(request)) });
   }
 
   /** @param keepsTopics See SyncRequest. */
@@ -127,7 +114,7 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
   ): Promise<ResultOf<'syncConsumer'>> {
     const { group, consumer, instance = '', seen = 0, released = [], revokeMs = REVOKE_MS_DEFAULT } = fields;
     const { startedAtMs, startedAgoMs } = fields;
-    const { routes, host, env } = this.#parts;
+    const { routes, host, env } = this.#context;
     checkName('group', group);
     checkName('consumer', consumer);
     if (instance !== '') checkName('consumer', instance);
@@ -147,7 +134,7 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
       topicIds: [...topicIds].sort((a, b) => a - b),
       keepsTopics,
       seen,
-      // Of a topic that was deleted meanwhile nothing is left to release.
+      // A deleted topic has no partitions left to release.
       released: released.flatMap(({ topic, partition, grant }) => {
         const topicId = host.catalog.topic(topic)?.id;
         return topicId === undefined ? [] : [{ topicId, partition, grant }];
@@ -157,14 +144,14 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
       waitMs: waitOf(fields.waitMs, sessionMs),
     };
     const answer = (await this.#ask(request, signal)) as SyncAnswer;
-    // All members by name, here and below: what the coordinator leaves out is there as well, and null over HTTP.
+    // Every field is listed, here and below, so that one that the coordinator omits becomes null over HTTP.
     const partitions = answer.rows.flatMap(({ topicId, partition, grant, isLeaving, position }) => {
       const topic = host.catalog.topicById(topicId)?.name;
       if (topic === undefined) return [];
       const saved = position && { next: position.next, term: position.term, note: position.note };
       return [{ topic, topicId, partition, grant, isLeaving, position: saved }];
     });
-    return { seen: answer.seen, sessionMs, partitions: partitions.sort(byPlace) };
+    return { seen: answer.seen, sessionMs, partitions: partitions.sort(byTopicPartition) };
   }
 
   async removeConsumer({ group, consumer }: FieldsOf<'removeConsumer'>): Promise<object> {
@@ -179,7 +166,7 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
         const what = `A note has at most ${POSITION_NOTE_BYTES_MAX} bytes; that of partition ${partition} has more.`;
         throw new LogError('TOO_LARGE', what, { details: { topic, partition, limitBytes: POSITION_NOTE_BYTES_MAX } });
       }
-      const topicId = this.#parts.routes.partition({ name: topic }, partition).topic.id;
+      const topicId = this.#context.routes.partition({ name: topic }, partition).topic.id;
       return { topicId, partition, next, term, note, grant, ifWas };
     });
     await this.#ask({ kind: 'save', group, consumer, rows });
@@ -191,13 +178,13 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
     const { isLock, expiresAfterMs, consumers, rows } = described;
     const known = await this.#statusOf(rows.filter(({ next }) => next !== undefined));
     const partitions = rows.flatMap((row): GroupPartitionInfo[] => {
-      const place = this.#place(row);
-      if (place === undefined) return [];
+      const found = this.#findPartition(row);
+      if (found === undefined) return [];
       const { partition, owner, next, term, note, savedAtMs } = row;
-      const lag = lagOf(next, known.get(place.groupId));
-      return [{ topic: place.topic.name, partition, owner, next, term, note, savedAtMs, lag }];
+      const lag = lagOf(next, known.get(found.groupId));
+      return [{ topic: found.topic.name, partition, owner, next, term, note, savedAtMs, lag }];
     });
-    const { catalog } = this.#parts.host;
+    const { catalog } = this.#context.host;
     return {
       group,
       kind: isLock ? 'lock' : 'group',
@@ -208,11 +195,11 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
         topics: topicIds.flatMap((topicId) => catalog.topicById(topicId)?.name ?? []),
         sessionMs,
       })),
-      partitions: partitions.sort(byPlace),
+      partitions: partitions.sort(byTopicPartition),
     };
   }
 
-  /** The ids of the topics that a group reads or has positions in: of all its consumers, or of one and its instance. */
+  /** The ids of the topics that a group reads or has positions in, or that one consumer and its instance read. */
   async topicsOf(group: string, consumer?: string, instance: string = ''): Promise<ReadonlySet<number>> {
     try {
       const { consumers, rows } = (await this.#ask({ kind: 'describe', group })) as DescribedGroup;
@@ -228,11 +215,11 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
   }
 
   async listGroups({ partial = false }: FieldsOf<'listGroups'> = {}): Promise<ResultOf<'listGroups'>> {
-    const { routes, host, env } = this.#parts;
+    const { routes, host, env } = this.#context;
     routes.expectMember();
     const { partitions = [] } = host.catalog.topic(COORDINATOR_TOPIC.name) ?? {};
-    const { answers, missing } = await askAll(partitions, env, partial, (placed, deadlineMs, options) =>
-      this.#send(placed, { kind: 'list' }, deadlineMs, options),
+    const { answers, missing } = await askAll(partitions, env, partial, (target, deadlineMs, options) =>
+      this.#send(target, { kind: 'list' }, deadlineMs, options),
     );
     const groups = (answers as ListedGroup[][]).flat().map((listed): GroupSummary => {
       const { name, isLock, consumers, positions, savedAtMs } = listed;
@@ -243,7 +230,7 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
 
   async setGroup(fields: FieldsOf<'setGroup'>): Promise<object> {
     const { group, expiresAfterMs = 0 } = fields;
-    const { host, topics } = this.#parts;
+    const { host, topics } = this.#context;
     if (!('expiresAfterMs' in fields)) throw new LogError('INVALID', 'expiresAfterMs is missing. null: never.');
     if (host.catalog.level < GROUP_EXPIRY_LEVEL)
       await topics.change({ kind: 'raise-level', level: GROUP_EXPIRY_LEVEL });
@@ -269,7 +256,7 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
       instance: '',
       startedAtMs: 0,
       topicIds: [],
-      // An owner that lost the lock shall know, not wait in line again.
+      // An owner that has lost the lock must be told so, instead of being queued again.
       seen: fields.token ?? 0,
       released: [],
       sessionMs,
@@ -285,22 +272,22 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
     return {};
   }
 
-  /** Of the groups whose coordinator is on this node. */
+  /** The lag of the groups that this node coordinates. */
   async lags(): Promise<readonly GroupLag[]> {
-    const places = new Map<number, CatalogPartition>();
+    const wanted = new Map<number, CatalogPartition>();
     await this.#eachTopic((_, { partitions }, rows) => {
       for (const { partition, position } of rows) {
-        const place = partitions[partition];
-        if (position !== undefined && place !== undefined) places.set(place.groupId, place);
+        const found = partitions[partition];
+        if (position !== undefined && found !== undefined) wanted.set(found.groupId, found);
       }
     });
-    const known = await this.#parts.topics.requestStatus(places.values());
+    const known = await this.#context.topics.requestStatus(wanted.values());
     const lags: GroupLag[] = [];
     await this.#eachTopic((group, { name: topic, partitions }, rows) => {
       let records: number | undefined;
       for (const { partition, position } of rows) {
-        const place = partitions[partition];
-        const lag = lagOf(position?.next, place && known.get(place.groupId));
+        const found = partitions[partition];
+        const lag = lagOf(position?.next, found && known.get(found.groupId));
         if (lag !== undefined) records = (records ?? 0) + lag;
       }
       if (records !== undefined) lags.push({ group, topic, records });
@@ -308,13 +295,13 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
     return lags;
   }
 
-  /** Over several turns of the event loop, since hundreds of groups may read hundreds of partitions each. */
+  /** Yields to the event loop, because hundreds of groups may read hundreds of partitions each. */
   async #eachTopic(visit: (group: string, topic: CatalogTopic, rows: Iterable<GroupPartition>) => void): Promise<void> {
     let left = ROWS_AT_ONCE;
     for (const { machine } of [...this.#leaders.values()]) {
       for (const { name, topics } of machine.groups()) {
         for (const [topicId, rows] of topics) {
-          const topic = this.#parts.host.catalog.topicById(topicId);
+          const topic = this.#context.host.catalog.topicById(topicId);
           if (topic !== undefined) visit(name, topic, rows.values());
           left -= rows.size;
           if (left > 0) continue;
@@ -325,38 +312,41 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
     }
   }
 
-  /** By Raft group; those whose leader does not answer are left out. */
-  async #statusOf(rows: readonly PartitionKey[]): Promise<ReadonlyMap<number, Stored>> {
-    const places = new Map(
+  /** The offsets of the partitions, by Raft group. Those whose leader does not answer are omitted. */
+  async #statusOf(rows: readonly PartitionKey[]): Promise<ReadonlyMap<number, OffsetBounds>> {
+    const wanted = new Map(
       rows.flatMap((row) => {
-        const place = this.#place(row);
-        return place === undefined ? [] : [[place.groupId, place]];
+        const found = this.#findPartition(row);
+        return found === undefined ? [] : [[found.groupId, found]];
       }),
     );
-    return places.size === 0 ? new Map() : await this.#parts.topics.requestStatus(places.values());
+    return wanted.size === 0 ? new Map() : await this.#context.topics.requestStatus(wanted.values());
   }
 
-  /** Undefined: the topic was deleted, or this node does not know it yet. */
-  #place({ topicId, partition }: PartitionKey): (CatalogPartition & { readonly topic: CatalogTopic }) | undefined {
-    const topic = this.#parts.host.catalog.topicById(topicId);
-    const placed = topic?.partitions[partition];
-    return topic && placed && { ...placed, topic };
+  /** @returns undefined if the topic was deleted, or this node does not know it yet. */
+  #findPartition({
+    topicId,
+    partition,
+  }: PartitionKey): (CatalogPartition & { readonly topic: CatalogTopic }) | undefined {
+    const topic = this.#context.host.catalog.topicById(topicId);
+    const target = topic?.partitions[partition];
+    return topic && target && { ...target, topic };
   }
 
   async #ask(request: Exclude<CoordinatorRequest, { kind: 'list' }>, signal?: AbortSignal): Promise<unknown> {
-    const { host, routes, topics } = this.#parts;
+    const { host, routes, topics } = this.#context;
     routes.expectMember();
-    const isMaking = request.kind === 'sync' || request.kind === 'save';
-    const topic = isMaking
+    const mayCreate = request.kind === 'sync' || request.kind === 'save';
+    const topic = mayCreate
       ? await topics.ensureInternal(COORDINATOR_TOPIC)
       : host.catalog.topic(COORDINATOR_TOPIC.name);
     if (topic === undefined) {
-      // No group was ever made.
+      // No group has ever been created.
       if (request.kind === 'remove') return {};
       throw notFound(request.group);
     }
     const waitMs = request.kind === 'sync' ? request.waitMs : 0;
-    const deadlineMs = this.#parts.env.clock.monotonicMs() + REQUEST_MS + waitMs;
+    const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS + waitMs;
     const answer = this.#send(partitionOf(topic, request.group), request, deadlineMs);
     return await (signal === undefined ? answer : unlessAborted(answer, signal));
   }
@@ -367,8 +357,9 @@ export class Groups implements Handlers<typeof GROUP_OPERATIONS> {
     deadlineMs: number,
     options: SendOptions = {},
   ): Promise<unknown> {
-    const name = request.kind === 'delete' ? 'delete-group' : 'coordinator';
-    const answer = this.#requests.send(groupId, name, { partition, request }, deadlineMs, options);
+    const isRepeatable = request.kind !== 'delete';
+    const call = { partition, request };
+    const answer = this.#leaders.ask(groupId, 'coordinator', call, deadlineMs, { ...options, isRepeatable });
     const isReading = request.kind === 'describe' || request.kind === 'list';
     return (await (isReading ? withoutEffect(answer) : answer)).head.answer;
   }
@@ -378,17 +369,17 @@ function partitionOf({ partitions }: CatalogTopic, name: string): CatalogPartiti
   return partitions[crc32cPortable(Buffer.from(name)) % partitions.length]!;
 }
 
-/** Records that are there to read: retention may have removed some behind the position. */
-function lagOf(next: number | undefined, stored: Stored | undefined): number | undefined {
-  if (next === undefined || stored === undefined) return undefined;
-  return Math.max(0, stored.tail - Math.max(next, stored.earliest));
+/** Counts only readable records, because retention may have removed some after the position. */
+function lagOf(next: number | undefined, bounds: OffsetBounds | undefined): number | undefined {
+  if (next === undefined || bounds === undefined) return undefined;
+  return Math.max(0, bounds.tail - Math.max(next, bounds.earliest));
 }
 
 function byText(a: string, b: string): number {
   return a < b ? -1 : Number(a > b);
 }
 
-function byPlace(a: PartitionPlace, b: PartitionPlace): number {
+function byTopicPartition(a: TopicPartition, b: TopicPartition): number {
   return byText(a.topic, b.topic) || a.partition - b.partition;
 }
 
@@ -406,7 +397,7 @@ function waitOf(waitMs = 0, sessionMs: number): number {
   return Math.min(waitMs, WAIT_MS_MAX, Math.floor(sessionMs / REQUESTS_PER_SESSION));
 }
 
-/** The client is gone, or the node stops and the client goes on with another one. */
+/** The signal aborts when the client disconnects, or when the node drains and the client must use another one. */
 async function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T> {
   let stop = (): void => undefined;
   const aborted = new Promise<never>((_, reject) => {

@@ -9,7 +9,7 @@ export function notFound(group: string): LogError {
   return new LogError('GROUP_NOT_FOUND', `There is no consumer group "${group}".`, { details: { group } });
 }
 
-/** Undefined: the command was carried out, or was void. */
+/** @returns undefined if the command was applied or ignored. */
 export function refusalOf(outcome: CoordinatorOutcome, group: string, topics: KnownTopics): LogError | undefined {
   const details = { group };
   switch (outcome.kind) {
@@ -31,17 +31,17 @@ export function refusalOf(outcome: CoordinatorOutcome, group: string, topics: Kn
       const { partition, topicId } = outcome.at;
       const topic = topics.nameOf(topicId);
       const where = `partition ${partition} of topic "${topic}"`;
-      const place = { ...details, topic, partition };
+      const context = { ...details, topic, partition };
       if (outcome.kind === 'fenced') {
         const { owner } = outcome;
         return new LogError('CONSUMER_FENCED', `The consumer of group "${group}" does not own ${where}.`, {
-          details: { ...place, ...(owner !== undefined && { owner }) },
+          details: { ...context, ...(owner !== undefined && { owner }) },
         });
       }
       const { next } = outcome;
       const now = next === undefined ? 'no position' : `position ${next}`;
       return new LogError('POSITION_MOVED', `Group "${group}" has ${now} in ${where}.`, {
-        details: { ...place, ...(next !== undefined && { offset: next }) },
+        details: { ...context, ...(next !== undefined && { offset: next }) },
       });
     }
     default:
@@ -49,13 +49,15 @@ export function refusalOf(outcome: CoordinatorOutcome, group: string, topics: Kn
   }
 }
 
-/** The consumer of the request is no longer in the group. */
+/** The error for a consumer that is no longer in its group. */
 export function fenced({ group: name, consumer, instance }: SyncRequest, group: Group | undefined): LogError {
   const consumers = [...(group?.consumers.values() ?? [])];
-  const heir = consumers.find((other) => instance !== '' && other.instance === instance);
+  const successor = consumers.find((other) => instance !== '' && other.instance === instance);
   const why =
-    heir === undefined ? 'it left, or its session ended' : `"${heir.id}" took over its instance "${instance}"`;
+    successor === undefined
+      ? 'it left, or its session ended'
+      : `"${successor.id}" took over its instance "${instance}"`;
   return new LogError('CONSUMER_FENCED', `Consumer "${consumer}" is no longer in group "${name}": ${why}.`, {
-    details: { group: name, ...(heir !== undefined && { owner: heir.id }) },
+    details: { group: name, ...(successor !== undefined && { owner: successor.id }) },
   });
 }

@@ -1,7 +1,4 @@
-/**
- * The requests from any node to the leader of a partition of the coordinator. Topics have ids here: a topic that was
- * deleted and made again is another one.
- */
+/** Requests to the leader of a coordinator partition. They use topic ids, because a recreated topic is a new one. */
 import { MalformedBytes } from '../../base/byte-fields.ts';
 import { type FieldChecks, having, isCount, isFlag, isText, listOf, optional } from '../../cluster/index.ts';
 import type { GroupPosition } from '../../protocol/index.ts';
@@ -12,15 +9,15 @@ export interface SyncRequest {
   readonly group: string;
   readonly isLock: boolean;
   readonly consumer: string;
-  /** Empty: none. */
+  /** Empty if the consumer has no instance name. */
   readonly instance: string;
   readonly startedAtMs: number;
-  /** It joins for the first time, so it replaces those with its instance, whatever their clocks say. */
+  /** Set on a first join, which replaces any consumer with the same instance regardless of their clocks. */
   readonly isNewest?: boolean | undefined;
   readonly topicIds: readonly number[];
   /** Refused with FORBIDDEN if a consumer would no longer read a topic that it reads now. */
   readonly keepsTopics?: boolean | undefined;
-  /** Of the last answer; 0: the consumer joins. */
+  /** The `seen` of the last answer, or 0 to join. */
   readonly seen: number;
   readonly released: readonly (PartitionKey & { readonly grant: number })[];
   readonly sessionMs: number;
@@ -35,7 +32,7 @@ export interface SyncAnswer {
     readonly isLeaving: boolean;
     readonly position?: GroupPosition | undefined;
   })[];
-  /** Of a lock: owners that have to release it first. */
+  /** For a lock, how many owners are ahead in line. */
   readonly ahead: number;
 }
 
@@ -45,12 +42,12 @@ export type CoordinatorRequest =
   | {
       readonly kind: 'save';
       readonly group: string;
-      /** Empty: none. */
+      /** Empty for a save from outside the group. */
       readonly consumer: string;
       readonly rows: readonly PositionSave[];
     }
   | { readonly kind: 'describe'; readonly group: string }
-  /** 0: it does not expire. */
+  /** An `expiresAfterMs` of 0 turns expiry off. */
   | { readonly kind: 'set'; readonly group: string; readonly expiresAfterMs: number }
   | { readonly kind: 'delete'; readonly group: string }
   | { readonly kind: 'list' };

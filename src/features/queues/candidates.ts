@@ -1,72 +1,72 @@
 /**
- * Which records a queue could give out next: those that wait for another delivery, once they are due, and new ones in
- * the order of the log. It is memory of the leader, and only a hint: applying a take gives what is really free.
+ * The records that a queue could dispatch next: retries that are due, and new records in log order. This is the
+ * leader's memory and only a hint, because applying a `take` command checks what is really free.
  */
 import { type Due, DueQueue } from '../../base/due-queue.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { isFree, type OffsetRange, type OpenRecord, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
 
 export interface CandidatesParts {
-  /** See oneATurn(): many queues may read at the same time. */
+  /** Yields to the event loop, because many queues may read at the same time. See oneATurn(). */
   nextTurn(): Promise<void>;
   queue(): Queue | undefined;
-  /** Something can be given out. These records are no work: markers, and what was deleted. */
-  found(noWork: readonly OffsetRange[]): void;
+  /** Reports that there may be new candidates. `nonJobs` are markers and deleted records, which must be skipped. */
+  found(nonJobs: readonly OffsetRange[]): void;
 }
 
-/** Postponed jobs are looked up so long before their time: a million of them may be due next month. */
+/** Postponed jobs are loaded only this long before they are due, because a million may be due next month. */
 const WINDOW_MS = 10_000;
-/** Jobs that are looked up, or become free, in one piece of work. */
+/** How many jobs are loaded or promoted between two yields. */
 const JOBS_AT_ONCE = 2_000;
 
 export class Candidates {
   readonly #parts: CandidatesParts;
-  /** Free now, since a worker returned or lost them. */
+  /** Jobs that a worker has returned or lost. */
   readonly #returned = new Fifo<number>();
-  /** Free now, since their time has come. */
+  /** Jobs whose delay has ended. */
   readonly #due = new Fifo<number>();
-  #isTurnOfDue = false;
-  /** They wait for their time. `order` is their offset. */
-  readonly #later = new DueQueue<Due>();
-  /** Postponed jobs that are due before are in the lists above. */
+  #favorsDue = false;
+  /** Jobs that are not due yet. `order` is their offset. */
+  readonly #delayed = new DueQueue<Due>();
+  /** The lists above contain all postponed jobs that are due before this time. */
   #knownUntilMs = 0;
-  /** Those below `offset` are there already if they are due before `untilMs`. */
+  /** Progress of the current load: the jobs below `offset` that are due before `untilMs` are in the lists. */
   #lookup: { readonly offset: number; readonly untilMs: number } | undefined;
-  /** New records below it are on their way to a worker, or were given. */
+  /** The new records below this offset have been chosen or dispatched. */
   #cursor = 0;
 
   constructor(parts: CandidatesParts) {
     this.#parts = parts;
     for (const [order, { worker, dueMs }] of parts.queue()?.open ?? []) {
-      if (worker === undefined) this.#later.push({ dueMs, order });
+      if (worker === undefined) this.#delayed.push({ dueMs, order });
     }
   }
 
-  /** A record that waits for another delivery, or was not given after all. */
+  /** Adds a job that needs another delivery, or that was chosen but not leased. */
   add(offset: number, dueMs = 0): void {
     const { offset: seen = 0, untilMs = 0 } = this.#lookup ?? {};
     const knownUntilMs = offset < seen ? untilMs : this.#knownUntilMs;
     if (dueMs >= knownUntilMs && this.#parts.queue()?.postponed.has(offset) === true) return;
     if (dueMs === 0) this.#returned.push(offset);
-    else this.#later.push({ dueMs, order: offset });
+    else this.#delayed.push({ dueMs, order: offset });
   }
 
-  /** When the next record that waits is due, in ms since the epoch. */
+  /** When the next retry is due, in ms since the epoch. */
   get nextDueMs(): number | undefined {
-    return this.freeCount > 0 ? 0 : this.#later.first?.dueMs;
+    return this.freeCount > 0 ? 0 : this.#delayed.first?.dueMs;
   }
 
-  /** Looks for more. Resolves when something may have been found; undefined: there is nothing to wait for. */
-  look(): Promise<void> | undefined {
+  /** Reads ahead in the log. @returns a promise if the caller should wait for more candidates. */
+  readAhead(): Promise<void> | undefined {
     return undefined;
   }
 
-  /** Whether there is something to give out. */
+  /** Whether a job can be dispatched. */
   has(tail: number, nowMs: number, isFull: boolean): boolean {
     return this.isDue(nowMs) || (!isFull && this.#from() < tail);
   }
 
-  /** How many there are, without those that wait for their time. */
+  /** The number of candidates, without the jobs that are not due yet. */
   count(tail: number, nowMs: number): number {
     return this.countDue(nowMs) + Math.max(0, tail - this.#from());
   }
@@ -76,9 +76,9 @@ export class Candidates {
     return nextDueMs !== undefined && nextDueMs <= nowMs;
   }
 
-  /** About: a part of many that are due at once. */
+  /** The number of due retries. It is too low if many have become due at once. */
   protected countDue(nowMs: number): number {
-    this.#ripen(nowMs);
+    this.#promoteDue(nowMs);
     return this.freeCount;
   }
 
@@ -98,37 +98,37 @@ export class Candidates {
     return this.#due.shift();
   }
 
-  /** Whether others of its key have to be settled first. */
-  protected isHeldBack(_offset: number): boolean {
+  /** Whether other jobs of its key must be settled first. */
+  protected isKeyBlocked(_offset: number): boolean {
     return false;
   }
 
-  /** In turn, so that what comes back does not wait for a hundred thousand that are due. */
+  /** Alternates between the two lists, so that a returned job does not wait behind a large backlog of due ones. */
   #takeFree(): number | undefined {
-    this.#isTurnOfDue = !this.#isTurnOfDue;
-    if (this.#isTurnOfDue) return this.takeDue() ?? this.#takeReturned();
+    this.#favorsDue = !this.#favorsDue;
+    if (this.#favorsDue) return this.takeDue() ?? this.#takeReturned();
     return this.#takeReturned() ?? this.takeDue();
   }
 
   #takeReturned(): number | undefined {
     for (let offset = this.#returned.shift(); offset !== undefined; offset = this.#returned.shift()) {
-      if (!this.isHeldBack(offset)) return offset;
+      if (!this.isKeyBlocked(offset)) return offset;
       this.addDue(offset);
     }
     return undefined;
   }
 
-  /** Whether more of them take too much memory. */
-  protected get isCrowded(): boolean {
+  /** Whether promoting more due jobs would use too much memory. */
+  protected get isAtCapacity(): boolean {
     return false;
   }
 
   /**
-   * A record that was given out before, and waits.
-   * @param isWanted If not, the caller has made sure that it comes again, or never.
-   * @returns undefined: there is none among those that were looked at.
+   * Takes the next job that needs another delivery.
+   * @param isWanted If it returns false, the caller is responsible for the job.
+   * @returns undefined if none was found within JOBS_AT_ONCE entries.
    */
-  takeWaiting(nowMs: number, isWanted: (offset: number, record: OpenRecord) => boolean): number | undefined {
+  takeRetry(nowMs: number, isWanted: (offset: number, record: OpenRecord) => boolean): number | undefined {
     for (let left = JOBS_AT_ONCE; left > 0; left -= 1) {
       const offset = this.#takeFree();
       if (offset === undefined) return undefined;
@@ -142,7 +142,7 @@ export class Candidates {
     return undefined;
   }
 
-  /** New records, at most `max`. */
+  /** Takes up to `max` new records. */
   takeNew(max: number, tail: number): readonly WantedRange[] {
     const ranges: { first: number; last: number; keyHash: 0; after: -1 }[] = [];
     const { ahead } = this.#parts.queue() ?? {};
@@ -157,25 +157,25 @@ export class Candidates {
     return ranges;
   }
 
-  /** What became of records that were taken from here. */
-  chosen(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
+  /** Reports which of the taken records were leased. The others become candidates again. */
+  finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
     for (const offset of offsetsOf(ranges)) if (!isDispatched(offset)) this.add(offset);
   }
 
-  /** To be called before records are settled. @returns what to call after that. */
+  /** To be called before records are settled. @returns a function to call afterward. */
   settling(_ranges: readonly OffsetRange[]): () => void {
     return () => undefined;
   }
 
-  /** This node leads no more. */
+  /** Stops background work. */
   end(): void {}
 
-  /** To be called at first, and every TICK_MS. @param _isTrimmed Records were removed before they were settled. */
+  /** To be called at the start and every TICK_MS. @param _isTrimmed Retention has removed unsettled records. */
   tick(_isTrimmed: boolean, nowMs: number): void {
     if (this.#lookup === undefined && nowMs + WINDOW_MS / 2 >= this.#knownUntilMs) void this.#lookUp(nowMs + WINDOW_MS);
   }
 
-  /** Finds the postponed jobs that are due soon. A million of them may be due at once. */
+  /** Loads the postponed jobs that are due soon. It yields, because a million may be due at once. */
   async #lookUp(untilMs: number): Promise<void> {
     let next: number | undefined = this.#lookUpSome(0, untilMs);
     while (next !== undefined) {
@@ -188,13 +188,13 @@ export class Candidates {
     this.#knownUntilMs = untilMs;
   }
 
-  /** @returns the offset with which to go on. */
+  /** @returns the offset at which to continue, or undefined at the end. */
   #lookUpSome(from: number, untilMs: number): number | undefined {
     let left = JOBS_AT_ONCE;
     for (const { offset, timeMs } of this.#parts.queue()?.postponed.within(this.#knownUntilMs, untilMs, from) ?? []) {
       if (left === 0) return offset;
       left -= 1;
-      this.#later.push({ dueMs: timeMs, order: offset });
+      this.#delayed.push({ dueMs: timeMs, order: offset });
     }
     return undefined;
   }
@@ -203,12 +203,12 @@ export class Candidates {
     return Math.max(this.#cursor, this.#parts.queue()?.next ?? 0);
   }
 
-  /** Records whose time has come are free now. */
-  #ripen(nowMs: number): void {
-    for (let left = JOBS_AT_ONCE; left > 0 && !this.isCrowded; left -= 1) {
-      const { first } = this.#later;
+  /** Moves the jobs whose delay has ended to the list of due jobs. */
+  #promoteDue(nowMs: number): void {
+    for (let left = JOBS_AT_ONCE; left > 0 && !this.isAtCapacity; left -= 1) {
+      const { first } = this.#delayed;
       if (first === undefined || first.dueMs > nowMs) return;
-      this.#later.pop();
+      this.#delayed.pop();
       this.addDue(first.order);
     }
   }

@@ -1,6 +1,7 @@
-/** The jobs of a queue in one partition, as people see them. */
-import type { FoundJob } from '../../cluster/index.ts';
+/** The jobs of a queue in one partition, as operators see them. */
+
 import { type JobState, TIME_MS_MAX, waitingReasonOf } from '../../protocol/index.ts';
+import type { PartitionJob } from './calls.ts';
 import type { Queue } from './machine/index.ts';
 
 export interface JobsView {
@@ -10,11 +11,11 @@ export interface JobsView {
   nameOf(worker: string): string | undefined;
 }
 
-/** Jobs in a state from an offset on, in order, at most `max`. */
-export function jobsOf(view: JobsView, state: JobState, from: number, max: number): readonly FoundJob[] {
+/** Lists up to `max` jobs in a state, in order from an offset on. */
+export function jobsOf(view: JobsView, state: JobState, from: number, max: number): readonly PartitionJob[] {
   const { queue, nowMs, tail } = view;
   const open = [...queue.open.keys()].filter((offset) => offset >= from && stateOf(view, offset) === state);
-  const isDue = state === 'waiting';
+  const isWaiting = state === 'waiting';
   const others: Readonly<Record<JobState, () => Iterable<{ readonly offset: number }>>> = {
     running: () => [],
     dead: () => queue.dead.from(from),
@@ -24,7 +25,7 @@ export function jobsOf(view: JobsView, state: JobState, from: number, max: numbe
   const offsets = [
     ...open,
     ...firstOf(others[state](), max),
-    ...(isDue ? firstOf(neverGiven(queue, from, tail), max) : []),
+    ...(isWaiting ? firstOf(neverDispatched(queue, from, tail), max) : []),
   ];
   const sorted = offsets.sort((a, b) => a - b).slice(0, max);
   return sorted.map((offset) => describe(view, offset, state));
@@ -39,31 +40,34 @@ function firstOf(rows: Iterable<{ readonly offset: number }>, max: number): read
   return offsets;
 }
 
-function* neverGiven(queue: Queue, from: number, tail: number): Generator<{ readonly offset: number }> {
+function* neverDispatched(queue: Queue, from: number, tail: number): Generator<{ readonly offset: number }> {
   const { next, ahead } = queue;
   for (let offset = ahead.nextOutside(Math.max(from, next)); offset < tail; offset = ahead.nextOutside(offset + 1)) {
     yield { offset };
   }
 }
 
-/** Undefined: it is settled, or there is no such record yet. */
+/** @returns undefined if the job is settled or its record does not exist yet. */
 export function stateOf({ queue, nowMs, tail }: JobsView, offset: number): JobState | undefined {
   const record = queue.find(offset);
-  // Also while it is on its way to the dead letters.
+  // A rejected job counts as dead even before its dead letter is written.
   if (queue.dead.has(offset) || record?.reason !== undefined) return 'dead';
   if (record === undefined) return queue.isDispatched(offset) || offset >= tail ? undefined : 'waiting';
   if (record.worker !== undefined) return 'running';
   return record.dueMs > nowMs ? 'postponed' : 'waiting';
 }
 
-export function describe({ queue, nameOf }: JobsView, offset: number, state: JobState): FoundJob {
+export function describe({ queue, nameOf }: JobsView, offset: number, state: JobState): PartitionJob {
   const [record, row, note] = [queue.find(offset), queue.dead.get(offset), queue.notes.get(offset)];
   const { deliveries = 0, copy } = row ?? record ?? {};
   const worker = record?.worker === undefined ? undefined : nameOf(record.worker);
   const awaited = queue.waits.get(offset);
   const isUntilAnswered = awaited !== undefined && record?.dueMs === TIME_MS_MAX;
   return {
-    ...{ offset, state, deliveries, copy },
+    offset,
+    state,
+    deliveries,
+    copy,
     dueMs: state === 'postponed' && !isUntilAnswered ? record?.dueMs : undefined,
     deadSinceMs: row?.timeMs,
     error: note?.error || record?.reason || (awaited && waitingReasonOf(awaited)),

@@ -1,10 +1,10 @@
 /**
- * Which records a queue could give out next when keys take turns. It reads the log ahead of what is given out, and so
- * knows the records of each key. All of it is memory of the leader: a new one reads the log again, from the first
- * record that was not given, and gives out what it has found so far.
+ * The records that a queue could dispatch next when it serves keys round robin. It reads ahead in the log and indexes
+ * the records by key. All of this is the leader's memory: a new leader reads the log again from the first undispatched
+ * record, and dispatches what it has found so far.
  *
- * With an order, the next record of a key follows when the one before it is settled. With a limit, it follows while
- * fewer than that many of its key are with workers. Applying a take checks both again.
+ * With ordering, the next record of a key is dispatched when the previous one is settled. With a concurrency limit, it
+ * is dispatched while fewer records of its key are leased. Applying a `take` command checks both again.
  */
 import { Fifo } from '../../base/fifo.ts';
 import type { TopicLog } from '../../node/index.ts';
@@ -24,31 +24,31 @@ import { type OffsetRange, offsetsOf, type Queue, type WantedRange } from './mac
 
 export interface KeyRules {
   readonly isOrdered: boolean;
-  /** Records of a key that workers may have at a time; 0: any number. */
+  /** How many records of a key may be leased at a time. 0 means no limit. */
   readonly perKey: number;
-  /** Records of a key that are given out in a second. */
+  /** How many records of a key may be dispatched per second. */
   readonly ratePerKey?: number | undefined;
 }
 
-interface Turn {
+interface KeyState {
   readonly keyHash: number;
-  /** Records that were never given, in the order of the log, from `at` on. */
+  /** The key's undispatched records in log order, starting at index `at`. */
   offsets: number[];
   at: number;
-  /** The newest one that was given out, or is on its way to a worker. -1: none that matters. */
+  /** The key's newest chosen or dispatched record, or -1 if none can block the next. */
   last: number;
-  /** How many are on their way to a worker. */
+  /** How many of the key's records are chosen but not leased yet. */
   chosen: number;
-  /** They wait for another delivery, and for no time. Undefined: there never were any. */
+  /** The key's retries that are due. Allocated on first use. */
   retries: Fifo<number> | undefined;
-  /** By the rate, none goes before. */
-  restsUntilMs: number;
+  /** The per-key rate allows no dispatch before this time. */
+  throttledUntilMs: number;
 }
 
 interface FoundRecord {
   readonly offset: number;
   readonly keyHash: number;
-  /** Of a record without a value. */
+  /** The headers of a record without a value, which may be a marker. Otherwise empty. */
   readonly headers: readonly DecodedHeader[];
 }
 
@@ -59,48 +59,48 @@ export interface KeyedParts extends CandidatesParts {
 
 const NO_HEADERS: readonly DecodedHeader[] = [];
 const READ_BYTES = 256 * 1024;
-/** Records that are learned, and keys that are looked at, in one piece of work. */
+/** How many records are indexed, and how many keys visited, between two yields. */
 const RECORDS_AT_ONCE = 2_000;
-const TURNS_AT_ONCE = 5_000;
-/** Records that are known in advance. A key counts as many of them as it takes memory. */
-const KNOWN_MAX = 4_000_000;
+const KEYS_AT_ONCE = 5_000;
+/** The limit of the index, in records. A key uses as much memory as RECORDS_PER_KEY records. */
+const INDEXED_MAX = 4_000_000;
 const RECORDS_PER_KEY = 32;
-/** Keys whose records are due for another delivery. */
+/** The limit for keys with due retries. */
 const RETRYING_MAX = 100_000;
 
 export class KeyedCandidates extends Candidates {
   readonly #parts: KeyedParts;
-  readonly #turns = new Map<number, Turn>();
-  /** Those with a new record that could be given out, the next one first. */
-  readonly #free = new Set<Turn>();
-  /** The same, with one that was given out before. */
-  readonly #retrying = new Set<Turn>();
-  /** How many of those all keys have. */
+  readonly #keys = new Map<number, KeyState>();
+  /** Keys that may have a new record to dispatch, in round-robin order. */
+  readonly #ready = new Set<KeyState>();
+  /** Keys with a due retry, in round-robin order. */
+  readonly #retrying = new Set<KeyState>();
+  /** The number of due retries of all keys. */
   #retries = 0;
-  /** Those that may have nothing left. */
-  readonly #touched = new Set<Turn>();
-  /** The log was trimmed: what held keys back may be gone. */
+  /** Keys to recheck at the next tick, because they may have become idle. */
+  readonly #touched = new Set<KeyState>();
+  /** The log was trimmed, so records that blocked keys may be gone. */
   #isSweepDue = false;
   #isSweeping = false;
-  /** Which key has a record that was not given. */
-  readonly #places = new Places();
-  /** Records that are on their way to a worker. */
-  readonly #chosen = new Map<number, Turn>();
-  /** How many records were never given. */
-  #known = 0;
-  /** Those below it are known, or were given. */
-  #seen = 0;
+  /** The key of each undispatched record. */
+  readonly #keysByOffset = new KeysByOffset();
+  /** Records that are chosen but not leased yet. */
+  readonly #chosen = new Map<number, KeyState>();
+  /** The number of undispatched records in the index. */
+  #indexed = 0;
+  /** The records below this offset are indexed or dispatched. */
+  #readOffset = 0;
   #reading: Promise<void> | undefined;
   #isEnded = false;
-  /** Too many gaps lie between given records, and nothing in the oldest gaps can go now. */
-  #isHeldBack = false;
-  /** Keys that have used up their rate, the first one to go on first. */
-  #resting: Turn[] = [];
+  /** There are too many gaps between dispatched records, and no record in the oldest gaps can be dispatched now. */
+  #isBlockedByGaps = false;
+  /** Keys that have used up their rate, in the order in which they may continue. */
+  #throttled: KeyState[] = [];
   #nowMs = 0;
-  /** Records that were given out before a rule needed their keys, and then the shares of those. */
+  /** Records that were dispatched before a rule needed their keys, and the key hashes that have been read for them. */
   readonly #unkeyed = new Set<number>();
-  readonly #learned = new Map<number, number>();
-  /** Postponed jobs from this offset on are not known yet. Undefined: all are, or no rule needs them. */
+  readonly #loadedKeys = new Map<number, number>();
+  /** The postponed jobs from this offset on are not indexed yet. Undefined if all are, or no rule needs them. */
   #postponedFrom: number | undefined;
 
   constructor(parts: KeyedParts) {
@@ -109,92 +109,92 @@ export class KeyedCandidates extends Candidates {
     this.#postponedFrom = parts.rules.isOrdered ? 0 : undefined;
     for (const [offset, { keyHash }] of parts.queue()?.open ?? []) {
       if (parts.rules.isOrdered && keyHash === 0) this.#unkeyed.add(offset);
-      const turn = this.#turn(keyHash);
-      turn.last = Math.max(turn.last, offset);
+      const key = this.#keyState(keyHash);
+      key.last = Math.max(key.last, offset);
     }
   }
 
-  override look(): Promise<void> | undefined {
-    const isFull = this.#known + this.#turns.size * RECORDS_PER_KEY >= KNOWN_MAX;
+  override readAhead(): Promise<void> | undefined {
+    const isFull = this.#indexed + this.#keys.size * RECORDS_PER_KEY >= INDEXED_MAX;
     if (this.#reading === undefined && !this.#isEnded && !isFull && this.#from() < this.#parts.reads.tail) {
       this.#reading = this.#read().then((isRead) => {
         this.#reading = undefined;
-        // Otherwise the next request tries again.
-        if (isRead) this.look();
+        // After a failed read, the next request tries again.
+        if (isRead) this.readAhead();
       });
     }
     return this.#hasNew ? undefined : this.#reading;
   }
 
-  /** There may be keys without records among the free ones. */
+  /** An estimate, because some ready keys may have no records left. */
   get #hasNew(): boolean {
-    return this.#known > 0 && this.#free.size > 0;
+    return this.#indexed > 0 && this.#ready.size > 0;
   }
 
   override get nextDueMs(): number | undefined {
-    const times = [super.nextDueMs, this.#resting[0]?.restsUntilMs].filter((time) => time !== undefined);
+    const times = [super.nextDueMs, this.#throttled[0]?.throttledUntilMs].filter((time) => time !== undefined);
     return times.length === 0 ? undefined : Math.min(...times);
   }
 
   override has(_tail: number, nowMs: number, isFull: boolean): boolean {
-    this.#goOn(nowMs);
-    return this.isDue(nowMs) || (!isFull && !this.#isHeldBack && this.#hasNew);
+    this.#unthrottle(nowMs);
+    return this.isDue(nowMs) || (!isFull && !this.#isBlockedByGaps && this.#hasNew);
   }
 
   override count(_tail: number, nowMs: number): number {
-    this.#goOn(nowMs);
-    return this.countDue(nowMs) + Math.min(this.#known, this.#free.size * this.#each);
+    this.#unthrottle(nowMs);
+    return this.countDue(nowMs) + Math.min(this.#indexed, this.#ready.size * this.#concurrency);
   }
 
-  /** Records of a key that may go at the same time. */
-  get #each(): number {
+  /** How many records of a key may be leased at the same time. */
+  get #concurrency(): number {
     const { isOrdered, perKey } = this.#parts.rules;
     return isOrdered ? 1 : perKey || Number.MAX_SAFE_INTEGER;
   }
 
   override add(offset: number, dueMs = 0): void {
     super.add(offset, dueMs);
-    // No worker has it: another one of its key may go.
+    // The job is no longer leased, so another one of its key may be dispatched.
     this.#release(this.#keyHashOf(offset));
   }
 
-  override takeWaiting(...args: Parameters<Candidates['takeWaiting']>): number | undefined {
-    const offset = super.takeWaiting(...args);
-    if (offset !== undefined) this.#choose(offset, this.#turn(this.#keyHashOf(offset)));
+  override takeRetry(...args: Parameters<Candidates['takeRetry']>): number | undefined {
+    const offset = super.takeRetry(...args);
+    if (offset !== undefined) this.#choose(offset, this.#keyState(this.#keyHashOf(offset)));
     return offset;
   }
 
-  protected override isHeldBack(offset: number): boolean {
-    return !this.#hasPlace(this.#turn(this.#keyHashOf(offset)));
+  protected override isKeyBlocked(offset: number): boolean {
+    return !this.#hasCapacity(this.#keyState(this.#keyHashOf(offset)));
   }
 
   protected override addDue(offset: number): void {
-    const turn = this.#turn(this.#keyHashOf(offset));
-    turn.retries ??= new Fifo();
-    turn.retries.push(offset);
+    const key = this.#keyState(this.#keyHashOf(offset));
+    key.retries ??= new Fifo();
+    key.retries.push(offset);
     this.#retries += 1;
-    this.#retrying.add(turn);
+    this.#retrying.add(key);
   }
 
-  /** Keys take turns here too. */
+  /** Retries are served round robin too. */
   protected override takeDue(): number | undefined {
-    for (const turn of this.#retrying) {
-      this.#retrying.delete(turn);
-      // It goes on when there is a place: see #release.
-      const offset = this.#hasPlace(turn) ? turn.retries?.shift() : undefined;
+    for (const key of this.#retrying) {
+      this.#retrying.delete(key);
+      // #release() adds a blocked key again when it has capacity.
+      const offset = this.#hasCapacity(key) ? key.retries?.shift() : undefined;
       if (offset === undefined) continue;
       this.#retries -= 1;
-      if (hasRetries(turn)) this.#retrying.add(turn);
+      if (hasRetries(key)) this.#retrying.add(key);
       return offset;
     }
     return undefined;
   }
 
   protected override get dueCount(): number {
-    return Math.min(this.#retries, this.#retrying.size * this.#each);
+    return Math.min(this.#retries, this.#retrying.size * this.#concurrency);
   }
 
-  protected override get isCrowded(): boolean {
+  protected override get isAtCapacity(): boolean {
     return this.#retrying.size >= RETRYING_MAX;
   }
 
@@ -203,67 +203,67 @@ export class KeyedCandidates extends Candidates {
     if (queue === undefined || max <= 0) return [];
     const isLimited = queue.ahead.runCount >= QUEUE_AHEAD_MAX;
     const chosen: WantedRange[] = [];
-    for (const turn of isLimited ? this.#oldest(queue, max) : this.#next()) {
-      const offset = this.#firstOf(turn, queue);
-      if (offset === undefined || !this.#mayGo(turn, queue)) continue;
-      chosen.push({ first: offset, last: offset, ...this.#claim(turn) });
-      turn.at += 1;
-      turn.last = offset;
-      this.#known -= 1;
-      this.#choose(offset, turn);
-      this.#free.add(turn);
+    for (const key of isLimited ? this.#oldest(queue, max) : this.#next()) {
+      const offset = this.#firstOf(key, queue);
+      if (offset === undefined || !this.#mayDispatch(key, queue)) continue;
+      chosen.push({ first: offset, last: offset, ...this.#claim(key) });
+      key.at += 1;
+      key.last = offset;
+      this.#indexed -= 1;
+      this.#choose(offset, key);
+      this.#ready.add(key);
       if (chosen.length === max) break;
     }
-    this.#isHeldBack = isLimited && chosen.length === 0;
+    this.#isBlockedByGaps = isLimited && chosen.length === 0;
     return chosen;
   }
 
-  /** Keys in turn: one that is free again after its turn goes to the end of the line. */
-  *#next(): Generator<Turn> {
+  /** The ready keys, round robin. A key that is still ready after its turn goes to the end. */
+  *#next(): Generator<KeyState> {
     let visits = 0;
-    for (const turn of this.#free) {
-      if (visits === TURNS_AT_ONCE) return;
+    for (const key of this.#ready) {
+      if (visits === KEYS_AT_ONCE) return;
       visits += 1;
-      this.#free.delete(turn);
-      this.#touched.add(turn);
-      yield turn;
+      this.#ready.delete(key);
+      this.#touched.add(key);
+      yield key;
     }
   }
 
-  /** The keys of the oldest records that were not given. */
-  *#oldest(queue: Queue, count: number): Generator<Turn> {
+  /** The keys of the oldest undispatched records. */
+  *#oldest(queue: Queue, count: number): Generator<KeyState> {
     let [at, left] = [queue.next, count];
     for (const { first, last } of queue.ahead.runs) {
       for (; at < first; at += 1, left -= 1) {
         if (left === 0) return;
-        const turn = this.#places.get(at);
-        if (turn !== undefined && this.#firstOf(turn, queue) === at) yield turn;
+        const key = this.#keysByOffset.get(at);
+        if (key !== undefined && this.#firstOf(key, queue) === at) yield key;
       }
       at = last + 1;
     }
   }
 
-  override chosen(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
-    // The last one first, so that they stand in order again.
+  override finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
+    // Records are put back in reverse, which restores their order.
     for (const { first: offset, after } of ranges.toReversed()) {
-      const turn = this.#chosen.get(offset);
-      if (turn === undefined) {
+      const key = this.#chosen.get(offset);
+      if (key === undefined) {
         if (!isDispatched(offset)) this.add(offset);
         continue;
       }
       this.#chosen.delete(offset);
-      turn.chosen -= 1;
-      this.#touched.add(turn);
+      key.chosen -= 1;
+      this.#touched.add(key);
       if (isDispatched(offset)) continue;
       if (this.#parts.queue()?.isDispatched(offset) !== false) {
-        // It was given out before.
+        // This is a retry.
         this.add(offset);
         continue;
       }
-      turn.offsets.splice(turn.at, 0, offset);
-      turn.last = after;
-      this.#known += 1;
-      this.#free.add(turn);
+      key.offsets.splice(key.at, 0, offset);
+      key.last = after;
+      this.#indexed += 1;
+      this.#ready.add(key);
     }
   }
 
@@ -280,69 +280,69 @@ export class KeyedCandidates extends Candidates {
 
   override tick(isTrimmed: boolean, nowMs: number): void {
     super.tick(isTrimmed, nowMs);
-    this.#goOn(nowMs);
+    this.#unthrottle(nowMs);
     const queue = this.#parts.queue();
     if (queue === undefined) return;
     const touched = [...this.#touched];
     this.#touched.clear();
-    for (const turn of touched) this.#tidy(turn, queue);
+    for (const key of touched) this.#recheck(key, queue);
     this.#isSweepDue ||= isTrimmed;
     if (this.#isSweepDue && !this.#isSweeping) void this.#sweep();
-    this.#places.forgetBelow(queue.next);
+    this.#keysByOffset.forgetBelow(queue.next);
   }
 
   async #sweep(): Promise<void> {
     this.#isSweepDue = false;
     this.#isSweeping = true;
     let visits = 0;
-    for (const turn of this.#turns.values()) {
-      if (visits % TURNS_AT_ONCE === 0) await this.#parts.nextTurn();
+    for (const key of this.#keys.values()) {
+      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTurn();
       visits += 1;
       const queue = this.#parts.queue();
       if (queue === undefined || this.#isEnded) break;
-      this.#tidy(turn, queue);
+      this.#recheck(key, queue);
     }
     this.#isSweeping = false;
   }
 
-  #tidy(turn: Turn, queue: Queue): void {
-    // What holds it back brings it here again when that is over: see #release.
-    if (!this.#hasPlace(turn)) return;
-    const mayGo = this.#mayGo(turn, queue);
-    if (mayGo || hasRetries(turn)) this.#reopen(turn);
-    const isIdle = turn.chosen === 0 && !hasRetries(turn) && this.#firstOf(turn, queue) === undefined;
-    if (!isIdle || !mayGo) return;
-    this.#turns.delete(turn.keyHash);
-    this.#free.delete(turn);
+  #recheck(key: KeyState, queue: Queue): void {
+    // #release() schedules another check when the key has capacity again.
+    if (!this.#hasCapacity(key)) return;
+    const mayDispatch = this.#mayDispatch(key, queue);
+    if (mayDispatch || hasRetries(key)) this.#markReady(key);
+    const isIdle = key.chosen === 0 && !hasRetries(key) && this.#firstOf(key, queue) === undefined;
+    if (!isIdle || !mayDispatch) return;
+    this.#keys.delete(key.keyHash);
+    this.#ready.delete(key);
   }
 
   #from(): number {
-    return Math.max(this.#seen, this.#parts.queue()?.next ?? 0, this.#parts.reads.earliest);
+    return Math.max(this.#readOffset, this.#parts.queue()?.next ?? 0, this.#parts.reads.earliest);
   }
 
   /** @returns whether there may be more. */
   async #read(): Promise<boolean> {
-    while (this.#postponedFrom !== undefined) await this.#learnPostponed(this.#postponedFrom);
-    if (this.#unkeyed.size > 0) await this.#learnKeys();
+    while (this.#postponedFrom !== undefined) await this.#indexPostponed(this.#postponedFrom);
+    if (this.#unkeyed.size > 0) await this.#loadMissingKeys();
     const from = this.#from();
     const outcome = await this.#parts.reads.read(from, READ_BYTES);
     if (outcome.kind !== 'batches') return outcome.kind === 'trimmed';
-    const noWork: OffsetRange[] = [];
+    const nonJobs: OffsetRange[] = [];
     let next = from;
-    // Offsets without a record were erased.
-    const goTo = (offset: number): void => {
-      if (offset > next) noWork.push({ first: next, last: offset - 1 });
+    // Offsets without a record have been erased.
+    const advanceTo = (offset: number): void => {
+      if (offset > next) nonJobs.push({ first: next, last: offset - 1 });
       next = Math.max(next, offset + 1);
     };
-    for (const batch of outcome.batches) await this.#learn(batch, from, noWork, goTo);
-    goTo(outcome.nextOffset);
-    this.#seen = outcome.nextOffset;
-    this.#parts.found(noWork);
+    for (const batch of outcome.batches) await this.#indexBatch(batch, from, nonJobs, advanceTo);
+    advanceTo(outcome.nextOffset);
+    this.#readOffset = outcome.nextOffset;
+    this.#parts.found(nonJobs);
     return true;
   }
 
-  /** The next record of their keys waits for them. */
-  async #learnPostponed(from: number): Promise<void> {
+  /** Indexes postponed jobs, which block the next record of their keys. */
+  async #indexPostponed(from: number): Promise<void> {
     await this.#parts.nextTurn();
     this.#postponedFrom = undefined;
     let visits = 0;
@@ -353,48 +353,53 @@ export class KeyedCandidates extends Candidates {
       }
       visits += 1;
       if (keyHash === 0) this.#unkeyed.add(offset);
-      const turn = this.#turn(keyHash);
-      turn.last = Math.max(turn.last, offset);
+      const key = this.#keyState(keyHash);
+      key.last = Math.max(key.last, offset);
     }
   }
 
-  /** A new rule also holds for the records that workers have already. */
-  async #learnKeys(): Promise<void> {
+  /** Reads the keys of records that were dispatched before the queue was ordered, so that the order covers them too. */
+  async #loadMissingKeys(): Promise<void> {
     for (const wanted of this.#unkeyed) {
       const outcome = this.#isEnded ? undefined : await this.#parts.reads.read(wanted, READ_BYTES);
       for (const batch of outcome?.kind === 'batches' ? outcome.batches : []) {
         await this.#parts.nextTurn();
         for (const { offset, keyHash } of this.#recordsOf(batch)) {
           if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
-          this.#learned.set(offset, keyHash);
-          const turn = this.#turn(keyHash);
-          turn.last = Math.max(turn.last, offset);
+          this.#loadedKeys.set(offset, keyHash);
+          const key = this.#keyState(keyHash);
+          key.last = Math.max(key.last, offset);
         }
       }
     }
-    // Those that are left were erased.
+    // The remaining records have been erased.
     this.#unkeyed.clear();
   }
 
-  async #learn(batch: Uint8Array, from: number, noWork: OffsetRange[], goTo: (offset: number) => void): Promise<void> {
+  async #indexBatch(
+    batch: Uint8Array,
+    from: number,
+    nonJobs: OffsetRange[],
+    advanceTo: (offset: number) => void,
+  ): Promise<void> {
     await this.#parts.nextTurn();
     for (const [at, { offset, keyHash, headers }] of this.#recordsOf(batch).entries()) {
       if (at % RECORDS_AT_ONCE === RECORDS_AT_ONCE - 1) await this.#parts.nextTurn();
-      goTo(offset);
+      advanceTo(offset);
       if (offset < from || this.#parts.queue()?.isDispatched(offset) !== false) continue;
-      const turn = this.#turn(keyHash);
+      const key = this.#keyState(keyHash);
       const marker = offset >= this.#parts.reads.markersFrom ? markerIn(headers) : undefined;
       if (marker === undefined) {
-        this.#put(turn, offset);
+        this.#index(key, offset);
         continue;
       }
-      noWork.push({ first: offset, last: offset });
+      nonJobs.push({ first: offset, last: offset });
       const end = marker === 'delete' ? offset : firstLeftBy({ headers });
-      const waiting = turn.offsets.slice(turn.at);
-      turn.offsets = waiting.filter((other) => other >= end);
-      turn.at = 0;
-      this.#known -= waiting.length - turn.offsets.length;
-      for (const other of waiting) if (other < end) noWork.push({ first: other, last: other });
+      const waiting = key.offsets.slice(key.at);
+      key.offsets = waiting.filter((other) => other >= end);
+      key.at = 0;
+      this.#indexed -= waiting.length - key.offsets.length;
+      for (const other of waiting) if (other < end) nonJobs.push({ first: other, last: other });
     }
   }
 
@@ -419,122 +424,122 @@ export class KeyedCandidates extends Candidates {
     });
   }
 
-  #put(turn: Turn, offset: number): void {
-    turn.offsets.push(offset);
-    this.#places.set(offset, turn);
-    this.#known += 1;
-    this.#free.add(turn);
+  #index(key: KeyState, offset: number): void {
+    key.offsets.push(offset);
+    this.#keysByOffset.set(offset, key);
+    this.#indexed += 1;
+    this.#ready.add(key);
   }
 
-  #turn(keyHash: number): Turn {
-    let turn = this.#turns.get(keyHash);
-    if (turn === undefined) {
-      turn = { keyHash, offsets: [], at: 0, last: -1, chosen: 0, retries: undefined, restsUntilMs: 0 };
-      this.#turns.set(keyHash, turn);
+  #keyState(keyHash: number): KeyState {
+    let key = this.#keys.get(keyHash);
+    if (key === undefined) {
+      key = { keyHash, offsets: [], at: 0, last: -1, chosen: 0, retries: undefined, throttledUntilMs: 0 };
+      this.#keys.set(keyHash, key);
     }
-    return turn;
+    return key;
   }
 
-  /** Of a record that is open; 0: it has none, or there is no rule that needs it. */
+  /** The key hash of an open record. It is 0 if the record has no key, or no rule has needed it. */
   #keyHashOf(offset: number): number {
-    return this.#learned.get(offset) ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
+    return this.#loadedKeys.get(offset) ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
   }
 
-  #claim({ keyHash, last }: Turn): Pick<WantedRange, 'keyHash' | 'after'> {
+  #claim({ keyHash, last }: KeyState): Pick<WantedRange, 'keyHash' | 'after'> {
     return { keyHash, after: keyHash !== 0 && this.#parts.rules.isOrdered ? last : -1 };
   }
 
-  /** The first record that was not given. */
-  #firstOf(turn: Turn, queue: Queue): number | undefined {
-    while (turn.at < turn.offsets.length && queue.isDispatched(turn.offsets[turn.at]!)) {
-      turn.at += 1;
-      this.#known -= 1;
+  /** The key's first undispatched record. */
+  #firstOf(key: KeyState, queue: Queue): number | undefined {
+    while (key.at < key.offsets.length && queue.isDispatched(key.offsets[key.at]!)) {
+      key.at += 1;
+      this.#indexed -= 1;
     }
-    // Moves the rest now and then, not each time.
-    if (turn.at > 32 && turn.at * 2 > turn.offsets.length) {
-      turn.offsets = turn.offsets.slice(turn.at);
-      turn.at = 0;
+    // Compacting only occasionally keeps the cost amortized.
+    if (key.at > 32 && key.at * 2 > key.offsets.length) {
+      key.offsets = key.offsets.slice(key.at);
+      key.at = 0;
     }
-    return turn.offsets[turn.at];
+    return key.offsets[key.at];
   }
 
-  #mayGo(turn: Turn, queue: Queue): boolean {
-    if (turn.keyHash === 0) return true;
-    const isNext = !this.#parts.rules.isOrdered || turn.last < 0 || queue.isDecided(turn.last);
-    return isNext && this.#hasPlace(turn);
+  #mayDispatch(key: KeyState, queue: Queue): boolean {
+    if (key.keyHash === 0) return true;
+    const isNext = !this.#parts.rules.isOrdered || key.last < 0 || queue.isDecided(key.last);
+    return isNext && this.#hasCapacity(key);
   }
 
-  #hasPlace({ keyHash, chosen, restsUntilMs }: Turn): boolean {
+  #hasCapacity({ keyHash, chosen, throttledUntilMs }: KeyState): boolean {
     const { perKey } = this.#parts.rules;
-    if (restsUntilMs > this.#nowMs) return false;
+    if (throttledUntilMs > this.#nowMs) return false;
     return keyHash === 0 || perKey === 0 || (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) + chosen < perKey;
   }
 
-  /** A record of the key goes to a worker. */
-  #choose(offset: number, turn: Turn): void {
-    // It may be chosen twice: one that was woken before its time is in two lists.
-    if (!this.#chosen.has(offset)) turn.chosen += 1;
-    this.#chosen.set(offset, turn);
+  /** Marks a record of the key as chosen for a worker. */
+  #choose(offset: number, key: KeyState): void {
+    // A job that was woken early is in two lists, and may be chosen twice.
+    if (!this.#chosen.has(offset)) key.chosen += 1;
+    this.#chosen.set(offset, key);
     const { ratePerKey } = this.#parts.rules;
-    if (ratePerKey === undefined || turn.keyHash === 0) return;
-    turn.restsUntilMs = this.#nowMs + 1_000 / ratePerKey;
-    this.#resting.push(turn);
+    if (ratePerKey === undefined || key.keyHash === 0) return;
+    key.throttledUntilMs = this.#nowMs + 1_000 / ratePerKey;
+    this.#throttled.push(key);
   }
 
-  #goOn(nowMs: number): void {
+  #unthrottle(nowMs: number): void {
     this.#nowMs = nowMs;
-    const restMs = 1_000 / (this.#parts.rules.ratePerKey ?? 1);
-    // All rest for the same time, so they are in order. The clock may have gone back.
-    const end = this.#resting.findIndex(({ restsUntilMs: ms }) => nowMs < ms && ms <= nowMs + restMs);
-    for (const turn of this.#resting.splice(0, end < 0 ? this.#resting.length : end)) {
-      turn.restsUntilMs = 0;
-      this.#touched.add(turn);
-      this.#reopen(turn);
+    const intervalMs = 1_000 / (this.#parts.rules.ratePerKey ?? 1);
+    // All keys are throttled for the same interval, so the list is sorted. The clock may have gone backward.
+    const end = this.#throttled.findIndex(({ throttledUntilMs: ms }) => nowMs < ms && ms <= nowMs + intervalMs);
+    for (const key of this.#throttled.splice(0, end < 0 ? this.#throttled.length : end)) {
+      key.throttledUntilMs = 0;
+      this.#touched.add(key);
+      this.#markReady(key);
     }
   }
 
-  /** A record of the key was settled, or lost its worker. */
+  /** Called when a record of the key was settled or lost its lease. */
   #release(keyHash: number): void {
-    const turn = this.#turns.get(keyHash);
-    if (turn === undefined) return;
-    this.#touched.add(turn);
-    this.#reopen(turn);
+    const key = this.#keys.get(keyHash);
+    if (key === undefined) return;
+    this.#touched.add(key);
+    this.#markReady(key);
   }
 
-  #reopen(turn: Turn): void {
-    this.#isHeldBack = false;
-    if (hasRetries(turn)) this.#retrying.add(turn);
-    if (turn.at < turn.offsets.length) this.#free.add(turn);
+  #markReady(key: KeyState): void {
+    this.#isBlockedByGaps = false;
+    if (hasRetries(key)) this.#retrying.add(key);
+    if (key.at < key.offsets.length) this.#ready.add(key);
   }
 }
 
-function hasRetries({ retries }: Turn): boolean {
+function hasRetries({ retries }: KeyState): boolean {
   return retries !== undefined && retries.length > 0;
 }
 
-/** Offsets of one array. */
-const PLACES = 4_096;
+/** The number of offsets in one chunk of KeysByOffset. */
+const CHUNK_OFFSETS = 4_096;
 
-class Places {
-  readonly #chunks = new Map<number, (Turn | undefined)[]>();
+class KeysByOffset {
+  readonly #chunks = new Map<number, (KeyState | undefined)[]>();
 
-  get(offset: number): Turn | undefined {
-    return this.#chunks.get(Math.floor(offset / PLACES))?.[offset % PLACES];
+  get(offset: number): KeyState | undefined {
+    return this.#chunks.get(Math.floor(offset / CHUNK_OFFSETS))?.[offset % CHUNK_OFFSETS];
   }
 
-  set(offset: number, turn: Turn): void {
-    const number = Math.floor(offset / PLACES);
+  set(offset: number, key: KeyState): void {
+    const number = Math.floor(offset / CHUNK_OFFSETS);
     let chunk = this.#chunks.get(number);
     if (chunk === undefined) {
-      chunk = new Array<Turn | undefined>(PLACES).fill(undefined);
+      chunk = new Array<KeyState | undefined>(CHUNK_OFFSETS).fill(undefined);
       this.#chunks.set(number, chunk);
     }
-    chunk[offset % PLACES] = turn;
+    chunk[offset % CHUNK_OFFSETS] = key;
   }
 
   forgetBelow(offset: number): void {
     for (const number of this.#chunks.keys()) {
-      if ((number + 1) * PLACES > offset) return;
+      if ((number + 1) * CHUNK_OFFSETS > offset) return;
       this.#chunks.delete(number);
     }
   }

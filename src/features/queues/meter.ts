@@ -1,10 +1,10 @@
-/** How often something happens in a second: over the last 5 to 10 seconds. */
+/** Measures the rate of an event over the last 5 to 10 seconds. */
 const SPAN_MS = 5_000;
 
 export class Meter {
   #sinceMs: number;
   #count = 0;
-  /** Of the span before. */
+  /** The count and the length of the previous span. */
   #before = { count: 0, ms: 0 };
 
   constructor(nowMs: number) {
@@ -15,7 +15,7 @@ export class Meter {
     this.#count += count;
   }
 
-  /** To be called more often than once in SPAN_MS. */
+  /** Must be called more often than every SPAN_MS. */
   tick(nowMs: number): void {
     const ms = nowMs - this.#sinceMs;
     if (ms < SPAN_MS) return;

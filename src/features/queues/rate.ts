@@ -1,33 +1,34 @@
 /**
- * The rate of a queue over all its partitions. The leader of the first partition gives out time slots, one for each
- * job; the others fetch those of a block at a time. A slot that is not used in its block is lost, so that an idle queue
- * collects none.
+ * The rate limit of a queue across its partitions. The leader of the first partition allocates one time slot per job,
+ * and each partition requests a block of slots at a time. Unused slots expire with their block, so an idle queue cannot
+ * save up for a burst.
  */
 import type { Clock, Timers } from '../../base/env.ts';
+import { sleep } from '../../base/sleep.ts';
 
 const BLOCK_MS = 100;
-/** A changed rate counts after that: at a low one, slots are given out for many seconds ahead. */
-const LOOK_MS = 250;
+/** How often a waiting partition checks whether the rate has changed. At a low rate, a slot can be seconds away. */
+const RECHECK_MS = 250;
 
 export interface Slots {
-  /** Jobs that may be given out in a block of BLOCK_MS. */
+  /** How many jobs may be dispatched in a block of BLOCK_MS. */
   readonly count: number;
-  /** The block begins after that time. */
+  /** The delay until the block begins. */
   readonly waitMs: number;
 }
 
-export class SlotGiver {
+export class SlotAllocator {
   /** When the next slot is free. */
   #nextMs: number;
   #ratePerSecond = 0;
 
-  /** An earlier giver may have given out those of a block. */
+  /** Skips one block, which an earlier leader may have allocated. */
   constructor(nowMs: number) {
     this.#nextMs = nowMs + BLOCK_MS;
   }
 
-  give(ratePerSecond: number, nowMs: number): Slots {
-    // Nobody uses slots of another rate any more.
+  allocate(ratePerSecond: number, nowMs: number): Slots {
+    // Slots that were allocated at another rate are discarded by their holders.
     if (ratePerSecond !== this.#ratePerSecond) this.#nextMs = Math.min(this.#nextMs, nowMs + BLOCK_MS);
     this.#ratePerSecond = ratePerSecond;
     const stepMs = 1_000 / ratePerSecond;
@@ -41,10 +42,10 @@ export class SlotGiver {
 export interface RateLimitParts {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Undefined: there is no limit. */
+  /** Jobs per second, or undefined if there is no limit. */
   rate(): number | undefined;
   ask(): Promise<Slots>;
-  /** More may be given out. */
+  /** Called when new slots can be used. */
   onSlots(): void;
 }
 
@@ -58,7 +59,7 @@ export class RateLimit {
     this.#parts = parts;
   }
 
-  /** How many jobs may be given out now. None: it asks for slots, and reports them. */
+  /** How many jobs may be dispatched now. If none may, it requests slots and calls onSlots() later. */
   get allowed(): number {
     const { clock, rate } = this.#parts;
     if (rate() === undefined) return Number.POSITIVE_INFINITY;
@@ -78,7 +79,7 @@ export class RateLimit {
     const { count, waitMs } = await ask();
     const beginMs = clock.monotonicMs() + waitMs;
     for (let leftMs = waitMs; leftMs > 0 && rate() === asked; leftMs = beginMs - clock.monotonicMs()) {
-      await new Promise<void>((resolve) => timers.after(Math.ceil(Math.min(leftMs, LOOK_MS)), resolve));
+      await sleep(timers, Math.ceil(Math.min(leftMs, RECHECK_MS)));
     }
     this.#count = rate() === asked ? count : 0;
     this.#untilMs = clock.monotonicMs() + BLOCK_MS;

@@ -1,4 +1,4 @@
-/** The settings of a work queue: as a request gives them, checked, and compared with those that it has. */
+/** Reads the settings of a work queue from a request, validates them, and compares them with the current ones. */
 import type { CatalogQueue, CatalogTopic } from '../../machines/index.ts';
 import {
   BACKOFF_MS_DEFAULT,
@@ -12,7 +12,7 @@ import {
   SESSION_MS_MIN,
 } from '../../protocol/index.ts';
 
-/** A field that is absent changes nothing; null over HTTP, which arrives as undefined, removes a limit. */
+/** The settings in a request. An absent one is unchanged. An undefined one (null over HTTP) removes a limit. */
 const NAMES = [
   'from',
   'holdMs',
@@ -30,7 +30,7 @@ const NAMES = [
 
 type GivenSettings = Omit<FieldsOf<'createQueue'>, 'firstOffsets'> | FieldsOf<'setQueue'>;
 
-/** As a new queue gets them. @throws LogError INVALID */
+/** The settings of a new queue, with defaults. @throws LogError INVALID */
 export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {
   const { topic, queue: name } = fields;
   const delivery = { holdMs: HOLD_MS_DEFAULT, maxDeliveries: DELIVERIES_DEFAULT, backoffMs: BACKOFF_MS_DEFAULT };
@@ -50,7 +50,7 @@ export function changedSettings<Settings extends QueueSettings>(before: Settings
   return settings;
 }
 
-/** Each setting that was given and is another one, with both values. */
+/** Describes each given setting that differs from the queue's, with both values. */
 export function differencesOf(queue: QueueSettings, fields: GivenSettings): readonly string[] {
   return Object.entries(givenIn(fields)).flatMap(([name, given]) => {
     const [is, wanted] = [queue[name as keyof QueueSettings], given].map((value) => JSON.stringify(value) ?? 'none');
@@ -58,9 +58,13 @@ export function differencesOf(queue: QueueSettings, fields: GivenSettings): read
   });
 }
 
+export function queueIn(topic: CatalogTopic | undefined, name: string): CatalogQueue | undefined {
+  return topic?.queues?.find((queue) => queue.name === name);
+}
+
 /** @throws LogError QUEUE_NOT_FOUND */
 export function expectQueue(topic: CatalogTopic, name: string): CatalogQueue {
-  const queue = topic.queues?.find((other) => other.name === name);
+  const queue = queueIn(topic, name);
   if (queue !== undefined) return queue;
   throw new LogError('QUEUE_NOT_FOUND', `Topic "${topic.name}" has no queue "${name}".`, {
     details: { topic: topic.name },

@@ -10,6 +10,7 @@ import type { AnswerOf } from '../../cluster/index.ts';
 import { type Catalog, type CatalogCommand, type CatalogTopic, queueInOrder } from '../../machines/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { LogError } from '../../protocol/index.ts';
+import { queueIn } from './settings.ts';
 
 type QueueChange = Extract<CatalogCommand, { kind: 'set-queue' | 'delete-queue' }>;
 
@@ -19,7 +20,7 @@ export function isQueueChange(command: CatalogCommand): command is QueueChange {
 
 /** Identifies the topic and the settings of its queue, or that it has none of this name. */
 export function queueVersionOf(topic: CatalogTopic, name: string): string {
-  const queue = topic.queues?.find((other) => other.name === name);
+  const queue = queueIn(topic, name);
   return JSON.stringify([topic.id, queue && queueInOrder(queue)]);
 }
 

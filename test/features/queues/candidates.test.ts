@@ -31,7 +31,7 @@ test('finds many jobs that are due at once, in small pieces, and each once', asy
   while (candidates.has(0, 6_000, false)) {
     candidates.count(0, 6_000);
     for (;;) {
-      const offset = candidates.takeWaiting(6_000, () => true);
+      const offset = candidates.takeRetry(6_000, () => true);
       if (offset === undefined) break;
       taken.push(offset);
     }

@@ -26,7 +26,7 @@ async function candidatesOf(
     queue: () => queue,
     found: () => undefined,
   });
-  await candidates.look();
+  await candidates.readAhead();
   return candidates;
 }
 
@@ -57,7 +57,7 @@ describe('a key whose job is postponed', () => {
     const candidates = await candidatesOf(queue, ['a', 'a']);
     const chosen = candidates.takeNew(2);
     queue.take('worker', chosen, 0, 1);
-    candidates.chosen(chosen, () => true);
+    candidates.finishDispatch(chosen, () => true);
     queue.settle(chosen, 1, { kind: 'retry', dueMs: 5_000 });
     candidates.add(0, 5_000);
     expect(candidates.takeNew(2)).toEqual([]);
@@ -88,12 +88,12 @@ test('a job that is due twice takes one place of its key', async () => {
   const candidates = await candidatesOf(queue, ['a', 'a', 'a'], { isOrdered: false, perKey: 2 });
   const chosen = candidates.takeNew(1);
   queue.take('worker', chosen, 2, 1);
-  candidates.chosen(chosen, () => true);
+  candidates.finishDispatch(chosen, () => true);
   queue.settle(chosen, 1, { kind: 'retry', dueMs: 5_000 });
   for (let time = 0; time < 2; time += 1) candidates.add(0, 5_000);
   expect(candidates.count(3, 5_000)).toBeGreaterThan(0);
-  expect([0, 1].map(() => candidates.takeWaiting(5_000, () => true))).toEqual([0, 0]);
-  candidates.chosen([...chosen, ...chosen], () => true);
+  expect([0, 1].map(() => candidates.takeRetry(5_000, () => true))).toEqual([0, 0]);
+  candidates.finishDispatch([...chosen, ...chosen], () => true);
   expect(candidates.takeNew(3)).toHaveLength(2);
 });
 
@@ -103,7 +103,7 @@ test('there is nothing to give out while the last job of a key runs', async () =
   expect(candidates.has(1, 0, false)).toBe(true);
   const chosen = candidates.takeNew(1);
   queue.take('worker', chosen, 1, 1);
-  candidates.chosen(chosen, () => true);
+  candidates.finishDispatch(chosen, () => true);
   candidates.tick(false, 0);
   expect([candidates.has(1, 0, false), candidates.count(1, 0)]).toEqual([false, 0]);
 });

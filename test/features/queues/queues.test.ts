@@ -1,6 +1,6 @@
 /** Work queues through the operations of the broker, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { Cutter } from '../../../src/features/queues/cutter.ts';
+import { RangeReader } from '../../../src/features/queues/range-reader.ts';
 import { IN_HAND_MAX, QUEUE_OPEN_MAX, QUEUES_PER_TOPIC_MAX } from '../../../src/protocol/index.ts';
 import { append, failure, THREE, valuesOn } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -254,7 +254,9 @@ describe('a work queue', () => {
   test('lets a worker wait whose own jobs cannot be read', async () => {
     const cluster = await withQueue(1);
     await cluster.wait(take(cluster, A));
-    const unreadable = vi.spyOn(Cutter.prototype, 'cut').mockResolvedValue({ batches: [], ranges: [], erased: [] });
+    const unreadable = vi
+      .spyOn(RangeReader.prototype, 'read')
+      .mockResolvedValue({ batches: [], ranges: [], erased: [] });
     try {
       const sentMs = cluster.time.nowMs;
       expect((await cluster.wait(take(cluster, A, { waitMs: 500 }))).taken).toEqual([]);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { RateLimit, SlotGiver } from '../../../src/features/queues/rate.ts';
+import { RateLimit, SlotAllocator } from '../../../src/features/queues/rate.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
 interface Jobs {
@@ -14,7 +14,7 @@ interface Jobs {
 async function jobsOf(rateIn: (second: number) => number, seconds: number, leaders = 3): Promise<Jobs> {
   const time = new SimTime();
   const { clock, timers } = simEnv(time, 1, []);
-  const giver = new SlotGiver(clock.monotonicMs());
+  const giver = new SlotAllocator(clock.monotonicMs());
   const bySecond = Array.from({ length: seconds }, () => 0);
   const byLeader = Array.from({ length: leaders }, () => 0);
   const beganMs = clock.monotonicMs();
@@ -33,7 +33,7 @@ async function jobsOf(rateIn: (second: number) => number, seconds: number, leade
       ...{ clock, timers, rate, onSlots: giveOut },
       ask: async () => {
         if (leader > 0) await new Promise<void>((resolve) => timers.after(1, resolve));
-        return giver.give(rate(), clock.monotonicMs());
+        return giver.allocate(rate(), clock.monotonicMs());
       },
     });
     giveOut();

@@ -1,8 +1,8 @@
 /** Jobs that wait for an answer, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { AnswerWatcher } from '../../../src/features/queues/answer-watcher.ts';
 import { awaitedIn } from '../../../src/features/queues/awaited-names.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
-import { WaitingJobs } from '../../../src/features/queues/waiting-jobs.ts';
 import {
   type JobList,
   type JobSettlement,
@@ -181,7 +181,7 @@ describe('the sweep', () => {
       woken.push(offset);
       queue.reopen([{ first: offset, last: offset }], queue, 2);
     };
-    const waiting = new WaitingJobs({ env, queue: () => queue, hasAnswer, wake });
+    const waiting = new AnswerWatcher({ env, queue: () => queue, hasAnswer, wake });
     const tick = async (times: number, ms = 250): Promise<void> => {
       for (let time = 0; time < times; time += 1) {
         nowMs += ms;

@@ -14,6 +14,10 @@ export function offsetsOf(ranges: readonly OffsetRange[]): number[] {
   return ranges.flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, at) => first + at));
 }
 
+export function countOf(ranges: readonly OffsetRange[]): number {
+  return ranges.reduce((sum, range) => sum + lengthOf(range), 0);
+}
+
 /** @param offsets Sorted in ascending order. */
 export function rangesOf(offsets: readonly number[]): readonly OffsetRange[] {
   const ranges: { first: number; last: number }[] = [];

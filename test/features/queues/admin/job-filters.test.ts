@@ -1,7 +1,7 @@
 /** The filters of dropJobs and redriveQueue in each job state, on simulated nodes. */
 import { afterEach, expect, test } from 'vitest';
+import { changeJobs } from '../../../../src/features/queues/job-changes.ts';
 import { Queue } from '../../../../src/features/queues/machine/queue.ts';
-import { steerJobs } from '../../../../src/features/queues/steering.ts';
 import type { JobInfo, JobList } from '../../../../src/protocol/index.ts';
 import { crashAll } from '../../../broker/support/endings.ts';
 import type { SimCluster } from '../../../broker/support/sim-cluster.ts';
@@ -43,7 +43,7 @@ test('the leader refuses an age filter that a node of 0.3.0 has forwarded', asyn
     nextTurn: async () => {},
   };
   for (const which of [{ state: 'waiting' }, { offset: 1 }] as const) {
-    const steered = steerJobs(parts, { ...which, newerThanMs: 1_000, from: 0, max: 10 });
+    const steered = changeJobs(parts, { ...which, newerThanMs: 1_000, from: 0, max: 10 });
     await expect(steered).rejects.toMatchObject({ code: 'INVALID' });
   }
 });
@@ -87,6 +87,6 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
       },
       nextTurn: async () => {},
     };
-    expect(await steerJobs(parts, { ...which, reason: 'address', from: 0, max: 1 })).toMatchObject({ records: 0 });
+    expect(await changeJobs(parts, { ...which, reason: 'address', from: 0, max: 1 })).toMatchObject({ records: 0 });
   },
 );

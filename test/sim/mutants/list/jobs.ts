@@ -1,8 +1,7 @@
 /** Mistakes in steps, schedules and the administration of queues. Version 0.3.0 had each of them. */
 import type { Mutant } from '../mutant.ts';
 
-const QUEUES = 'src/features/queues/queues.ts';
-const STEERING = 'src/features/queues/steering.ts';
+const JOB_CHANGES = 'src/features/queues/job-changes.ts';
 const SCHEDULE_STATE = 'src/client/schedule/state.ts';
 
 export const JOB_MUTANTS: readonly Mutant[] = [
@@ -11,15 +10,21 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'An age filter takes every job that is not dead for zero seconds old.',
     edits: [
       { file: 'src/features/queues/job-operations.ts', from: "hasAgeFilter(fields) ? 'dead' : state", to: 'state' },
-      { file: STEERING, from: "state === undefined || state === 'dead') return;", to: 'true) return;' },
-      { file: STEERING, from: 'if (job.deadSinceMs === undefined) return false;', to: '' },
-      { file: STEERING, from: 'view().nowMs - job.deadSinceMs', to: 'view().nowMs - (job.deadSinceMs ?? Infinity)' },
+      { file: JOB_CHANGES, from: "state === undefined || state === 'dead') return;", to: 'true) return;' },
+      { file: JOB_CHANGES, from: 'if (job.deadSinceMs === undefined) return false;', to: '' },
+      { file: JOB_CHANGES, from: 'view().nowMs - job.deadSinceMs', to: 'view().nowMs - (job.deadSinceMs ?? Infinity)' },
     ],
   },
   {
     id: 'queue-set-unconditionally',
     mistake: 'A change of a queue overwrites the settings that another call has changed meanwhile.',
-    edits: [{ file: QUEUES, from: 'topic, queue }, deadlineMs, version);', to: 'topic, queue }, deadlineMs);' }],
+    edits: [
+      {
+        file: 'src/features/queues/operations.ts',
+        from: 'topic, queue }, deadlineMs, version);',
+        to: 'topic, queue }, deadlineMs);',
+      },
+    ],
   },
   {
     id: 'expiry-from-stale-use',
@@ -30,7 +35,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
         from: 'if (isChanged || isUsed) this.use();',
         to: 'this.#mustNote = isUsed;',
       },
-      { file: QUEUES, from: 'expirySetAtMs > sinceMs', to: 'false' },
+      { file: 'src/features/queues/across-partitions.ts', from: 'expirySetAtMs > sinceMs', to: 'false' },
     ],
   },
   {
@@ -53,7 +58,11 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     id: 'answer-ends-any-delay',
     mistake: 'An answer wakes a job that is postponed for another reason.',
     edits: [
-      { file: QUEUES, from: "if (steer.state === 'postponed') return await leader.answered(offsets[0]!);", to: '' },
+      {
+        file: 'src/features/queues/partition-leader.ts',
+        from: "if (state === 'postponed') return await leader.answered(offsets[0]!);",
+        to: '',
+      },
     ],
   },
   {
@@ -61,7 +70,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'A job that waits for an answer runs again each hour.',
     edits: [
       {
-        file: 'src/features/queues/queue-leader.ts',
+        file: 'src/features/queues/settlements.ts',
         from: 'isUntilAnswered === true ? TIME_MS_MAX : dueMs',
         to: 'dueMs',
       },
@@ -73,7 +82,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/streams/idle-streams.ts',
-        from: 'await this.#jobStreams.isNeeded(topic, stream)',
+        from: 'await holder.isNeeded(topic, stream)',
         to: 'false',
       },
     ],

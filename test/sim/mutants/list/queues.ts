@@ -19,8 +19,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: LEADER,
-        from: 'await Promise.all([settled, giving, returned])',
-        to: '(settled.catch(() => undefined), [[], ...(await Promise.all([giving, returned]))])',
+        from: 'await Promise.all([settled, dispatching, released])',
+        to: '(settled.catch(() => undefined), [[], ...(await Promise.all([dispatching, released]))])',
       },
     ],
   },
@@ -41,8 +41,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: KEYED,
-        from: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const turn = this.#turn(keyHash);\n      turn.last = Math.max(turn.last, offset);',
-        to: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const turn = this.#turn(keyHash);\n      void [turn, offset];',
+        from: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const key = this.#keyState(keyHash);\n      key.last = Math.max(key.last, offset);',
+        to: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const key = this.#keyState(keyHash);\n      void [key, offset];',
       },
     ],
   },

@@ -2,21 +2,21 @@
  * Wakes the jobs of a queue that wait for an answer, on the leader of their partition. A job is woken only after the
  * leader has seen an answer to a name that the job waits for, so nothing else makes its handler run.
  *
- * No answer is missed. The leader looks after a wait is committed, and the node that stores an answer makes it look
- * after that is committed: whichever comes second sees the other. If a node fails before it looks, a sweep over all
- * waiting jobs does. Each leader begins one when it takes over, and then one per hour.
+ * No answer is missed. The leader checks after a wait is committed, and the node that stores an answer makes it check
+ * after that is committed: whichever comes second sees the other. If a node fails before the check, a sweep over all
+ * waiting jobs finds the answer. Each leader sweeps when it takes over, and then once per hour.
  */
 import type { Env } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 import { awaitedIn } from './awaited-names.ts';
 import type { Queue } from './machine/index.ts';
 
-export interface WaitingJobsParts {
+export interface AnswerWatcherParts {
   readonly env: Pick<Env, 'clock' | 'logger'>;
   queue(): Queue | undefined;
   /** A linearizable read of the answer's stream. */
   hasAnswer(offset: number, name: string): Promise<boolean>;
-  /** Ends the job's delay. It proposes that before it returns its promise. */
+  /** Ends the job's delay. The command is proposed synchronously. */
   wake(offset: number): Promise<void>;
 }
 
@@ -24,8 +24,8 @@ const SWEEP_MS = 3_600_000;
 /** Limit for the jobs that are checked at the same time, and for the retries and the sweep's jobs per tick. */
 const CHECKS_MAX = 50;
 
-export class WaitingJobs {
-  readonly #parts: WaitingJobsParts;
+export class AnswerWatcher {
+  readonly #parts: AnswerWatcherParts;
   /** Offsets to check as soon as possible. */
   readonly #due = new Set<number>();
   /** Offsets to check again, the oldest failure first. */
@@ -41,11 +41,11 @@ export class WaitingJobs {
   readonly #used = new Set<string>();
   #isEnded = false;
 
-  constructor(parts: WaitingJobsParts) {
+  constructor(parts: AnswerWatcherParts) {
     this.#parts = parts;
   }
 
-  /** The job has begun to wait. Its answer may have come since the worker looked. */
+  /** The job has begun to wait. Its answer may have arrived since the worker checked. */
   began(offset: number): void {
     this.#due.add(offset);
     this.#checkDue();
@@ -92,7 +92,6 @@ export class WaitingJobs {
     try {
       await this.#check(offset, this.#used);
     } catch (error) {
-      // Any other error is a broken invariant.
       if (!LogError.is(error)) throw error;
       // After a lasting error, such as a deleted steps topic, the next sweep is soon enough.
       if (error.retriable || error.outcome === 'unknown') this.#failed.add(offset);
@@ -116,7 +115,7 @@ export class WaitingJobs {
     return false;
   }
 
-  /** Below feature level 10, only the note for people says what a job waits for. */
+  /** Below feature level 10, only the job's note says what it waits for. */
   #awaitedBy(offset: number): readonly string[] {
     const queue = this.#parts.queue();
     if (queue?.postponed.has(offset) !== true) return [];

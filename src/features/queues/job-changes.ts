@@ -1,13 +1,14 @@
 /** Selects the jobs that an operator drops or redrives, on the leader of their partition. */
-import type { FoundJob, SteeredJobs } from '../../cluster/index.ts';
+
 import { type JobState, LogError } from '../../protocol/index.ts';
+import type { JobChange, PartitionJob } from './calls.ts';
 import { describe, type JobsView, jobsOf, stateOf } from './jobs.ts';
 import { type DeadLetterRef, ERROR_CHARS_MAX } from './machine/index.ts';
 
-export interface SteeringParts {
+export interface JobChangeParts {
   view(): JobsView;
   monotonicMs(): number;
-  /** See oneATurn(): none of a million jobs may be wanted. */
+  /** Yields to the event loop, because a scan may pass a million jobs without a match. See oneATurn(). */
   nextTurn(): Promise<void>;
   /** @returns how many jobs were changed. */
   change(offsets: readonly number[]): Promise<number>;
@@ -15,40 +16,40 @@ export interface SteeringParts {
   reasonIn(copy: DeadLetterRef): Promise<string | undefined>;
 }
 
-export interface Steered {
+export interface ChangedJobs {
   readonly records: number;
   readonly next?: number | undefined;
-  /** Of the job that was named, before. Undefined: it is settled. */
+  /** The earlier state of the job at `offset`. Undefined if it is settled. */
   readonly state?: JobState | undefined;
 }
 
-/** How long one request changes jobs. */
-const STEER_MS = 3_000;
-/** Jobs of one entry. */
+/** How long one request may spend changing jobs. */
+const CHANGE_MS = 3_000;
+/** How many jobs one entry changes. */
 const JOBS_AT_ONCE = 2_000;
 
-export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Promise<Steered> {
+export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Promise<ChangedJobs> {
   const { view, monotonicMs, nextTurn } = parts;
   const { offset, state, max } = wanted;
   if (offset !== undefined) {
-    const is = stateOf(view(), offset);
-    checkAgeFilter(wanted, state ?? is);
-    const isWanted = is !== undefined && (state === undefined || state === is);
-    const isChanged = max > 0 && isWanted && (await fits(parts, wanted, describe(view(), offset, is)));
-    if (!isChanged) return { records: 0, state: is };
+    const current = stateOf(view(), offset);
+    checkAgeFilter(wanted, state ?? current);
+    const isWanted = current !== undefined && (state === undefined || state === current);
+    const isChanged = max > 0 && isWanted && (await matches(parts, wanted, describe(view(), offset, current)));
+    if (!isChanged) return { records: 0, state: current };
     // Only a search for a reason reads the dead letter.
-    const changed = wanted.reason === undefined ? parts.change([offset]) : changeIfStill(parts, is, [offset]);
-    return { records: await changed, state: is };
+    const changed = wanted.reason === undefined ? parts.change([offset]) : changeIfStill(parts, current, [offset]);
+    return { records: await changed, state: current };
   }
   checkAgeFilter(wanted, state);
-  const untilMs = monotonicMs() + STEER_MS;
+  const untilMs = monotonicMs() + CHANGE_MS;
   let [records, from] = [0, wanted.from];
   for (;;) {
     const jobs = jobsOf(view(), state!, from, JOBS_AT_ONCE);
     const chosen: number[] = [];
     for (const job of jobs) {
       if (records + chosen.length === max || monotonicMs() >= untilMs) break;
-      if (await fits(parts, wanted, job)) chosen.push(job.offset);
+      if (await matches(parts, wanted, job)) chosen.push(job.offset);
       from = job.offset + 1;
     }
     records += await changeIfStill(parts, state!, chosen);
@@ -60,13 +61,13 @@ export async function steerJobs(parts: SteeringParts, wanted: SteeredJobs): Prom
 }
 
 /** A job may have changed its state while dead letters were read. @returns how many jobs were changed. */
-async function changeIfStill(parts: SteeringParts, state: JobState, offsets: readonly number[]): Promise<number> {
+async function changeIfStill(parts: JobChangeParts, state: JobState, offsets: readonly number[]): Promise<number> {
   const view = parts.view();
   const unchanged = offsets.filter((offset) => stateOf(view, offset) === state);
   return unchanged.length === 0 ? 0 : await parts.change(unchanged);
 }
 
-type AgeFilter = Pick<SteeredJobs, 'olderThanMs' | 'newerThanMs'>;
+type AgeFilter = Pick<JobChange, 'olderThanMs' | 'newerThanMs'>;
 
 export function hasAgeFilter({ olderThanMs, newerThanMs }: AgeFilter): boolean {
   return olderThanMs !== undefined || newerThanMs !== undefined;
@@ -79,7 +80,7 @@ export function checkAgeFilter(filter: AgeFilter, state: string | undefined): vo
   throw new LogError('INVALID', `${what} Nothing was changed. Select them by id, reason or count.`);
 }
 
-async function fits({ view, reasonIn }: SteeringParts, wanted: SteeredJobs, job: FoundJob): Promise<boolean> {
+async function matches({ view, reasonIn }: JobChangeParts, wanted: JobChange, job: PartitionJob): Promise<boolean> {
   const { copy, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = wanted;
   if (hasAgeFilter(wanted)) {
     // The time of death is recorded when the dead letter has been written.
@@ -92,7 +93,7 @@ async function fits({ view, reasonIn }: SteeringParts, wanted: SteeredJobs, job:
   }
   if (reason === undefined || job.error?.includes(reason) === true) return true;
   // The queue keeps the start of recent errors only. The dead letter has the whole text.
-  const mayBeCut = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
-  if (job.copy === undefined || (job.error !== undefined && !mayBeCut)) return false;
+  const mayBeTruncated = job.state === 'dead' && (job.error?.length ?? 0) >= ERROR_CHARS_MAX - 1;
+  if (job.copy === undefined || (job.error !== undefined && !mayBeTruncated)) return false;
   return (await reasonIn(job.copy))?.includes(reason) === true;
 }

@@ -1,6 +1,6 @@
 /** Records are copied out of the log for the workers. */
 import { expect, test } from 'vitest';
-import { Cutter } from '../../../src/features/queues/cutter.ts';
+import { RangeReader } from '../../../src/features/queues/range-reader.ts';
 import type { TopicLog } from '../../../src/node/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { decodeRecords, encodeRecordBatch, patchBatch } from '../../../src/protocol/index.ts';
@@ -22,12 +22,12 @@ test('a log of single records is read once, however few of them a worker takes a
       return Promise.resolve({ kind: 'batches', batches: batches.slice(from) });
     },
   };
-  const cutter = new Cutter(log as unknown as TopicLog['reads'], () => undefined);
+  const reader = new RangeReader(log as unknown as TopicLog['reads'], () => undefined);
   const values = [];
   for (let first = 0; first < RECORDS; first += 10) {
-    const cut = await cutter.cut([{ first, last: first + 9 }], 1_000_000);
+    const read = await reader.read([{ first, last: first + 9 }], 1_000_000);
     values.push(
-      ...cut.batches.flatMap((batch) => decodeRecords(batch).map(({ value }) => Buffer.from(value).toString())),
+      ...read.batches.flatMap((batch) => decodeRecords(batch).map(({ value }) => Buffer.from(value).toString())),
     );
   }
   expect(values).toEqual(batches.map((_, at) => `v${at}`));

@@ -1,36 +1,36 @@
-/** Copies the records of some offsets out of a partition's log, as batches. */
+/** Reads the records at given offset ranges from a partition's log, as record batches. */
 
 import type { TopicLog } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { IndexedBatch, readBatchHeader } from '../../protocol/index.ts';
 import type { OffsetRange } from './machine/index.ts';
 
-export interface Cut {
+export interface RangeRead {
   readonly batches: readonly Uint8Array[];
-  /** The offsets that are in them: those that fit. */
+  /** The offsets in `batches`: as many of the requested ones as fit. */
   readonly ranges: readonly OffsetRange[];
   /** Offsets whose records were erased. */
   readonly erased: readonly OffsetRange[];
 }
 
-/** Jobs of a batch are given out one after the other, so it is needed again soon. */
-const BATCHES_KEPT = 8;
+/** The jobs of a batch are dispatched one after the other, so recent batches are cached. */
+const BATCHES_CACHED = 8;
 
 /**
- * Of a record that the log has lost: its dead letter, as a batch, or undefined if that is gone too. Undefined at once:
- * it was never a dead letter.
+ * Reads a trimmed record from its dead letter, as a batch. Resolves with undefined if the dead letter is gone too.
+ * Returns undefined instead of a promise if the job has no dead letter.
  */
 export type ReadCopy = (offset: number) => Promise<Uint8Array | undefined> | undefined;
 
-export class Cutter {
+export class RangeReader {
   readonly #reads: TopicLog['reads'];
   readonly #readCopy: ReadCopy;
-  /** The last used one comes last. */
+  /** The cached batches, newest last. */
   #recent: IndexedBatch[] = [];
-  /** The other batches of the last read, in order: a batch can be a single record, and a read has thousands of them. */
+  /** The remaining batches of the last read, in order. With single-record batches there are thousands. */
   #next: readonly Uint8Array[] = [];
   #nextAt = 0;
-  /** Of the log, when those were read. */
+  /** The log's count of rewrites when the cached batches were read. */
   #rewrites = 0;
 
   constructor(reads: TopicLog['reads'], readCopy: ReadCopy) {
@@ -39,29 +39,29 @@ export class Cutter {
   }
 
   /**
-   * @param ranges In order.
-   * @param bytesMax Of all batches together, unless the first one is larger.
+   * @param ranges Sorted by offset.
+   * @param bytesMax The limit for all batches together. The first batch is returned even if it is larger.
    */
-  async cut(ranges: readonly OffsetRange[], bytesMax: number): Promise<Cut> {
+  async read(ranges: readonly OffsetRange[], bytesMax: number): Promise<RangeRead> {
     const batches: Uint8Array[] = [];
     const found: OffsetRange[] = [];
     const erased: OffsetRange[] = [];
     let bytes = 0;
     let left = ranges;
     while (left.length > 0 && bytes < bytesMax) {
-      const { first: lost, last: lostLast } = left[0]!;
-      if (lost < this.#reads.earliest) {
-        const reading = this.#readCopy(lost);
+      const { first: head, last: headLast } = left[0]!;
+      if (head < this.#reads.earliest) {
+        const reading = this.#readCopy(head);
         if (reading === undefined) break;
         const copy = await reading;
         if (copy !== undefined) batches.push(copy);
         bytes += copy?.length ?? 0;
-        (copy === undefined ? erased : found).push({ first: lost, last: lost });
-        left = lost === lostLast ? left.slice(1) : [{ first: lost + 1, last: lostLast }, ...left.slice(1)];
+        (copy === undefined ? erased : found).push({ first: head, last: head });
+        left = head === headLast ? left.slice(1) : [{ first: head + 1, last: headLast }, ...left.slice(1)];
         continue;
       }
-      const batch = this.#known(left[0]!.first) ?? (await this.#read(left[0]!.first, bytesMax - bytes));
-      // Trimmed meanwhile, closed, or damaged: what is missing is given out again, or was lost and is reported there.
+      const batch = this.#cached(left[0]!.first) ?? (await this.#readLog(left[0]!.first, bytesMax - bytes));
+      // The log was trimmed, closed or damaged. The missing jobs are dispatched again, or reported as trimmed.
       if (batch === undefined) break;
       const { first: begin, last: end } = batch;
       const inside: OffsetRange[] = [];
@@ -69,16 +69,16 @@ export class Cutter {
       for (; at < left.length && left[at]!.first <= end; at += 1) {
         const { first, last } = left[at]!;
         const range = { first, last: Math.min(last, end) };
-        // In place of a batch that was erased, a read returns the next one.
+        // A read at an erased batch returns the next batch.
         if (batch.isWhole && first >= begin) inside.push(range);
         else split(range, (offset) => offset >= begin && batch.has(offset), inside, erased);
         if (last > end) break;
       }
       if (inside.length > 0) {
-        const piece = batch.records(inside, crc32c);
-        if (batches.length > 0 && bytes + piece.length > bytesMax) break;
-        batches.push(piece);
-        bytes += piece.length;
+        const part = batch.records(inside, crc32c);
+        if (batches.length > 0 && bytes + part.length > bytesMax) break;
+        batches.push(part);
+        bytes += part.length;
         found.push(...inside);
       }
       const rest = left[at];
@@ -90,7 +90,7 @@ export class Cutter {
     return { batches, ranges: found, erased };
   }
 
-  #known(offset: number): IndexedBatch | undefined {
+  #cached(offset: number): IndexedBatch | undefined {
     const { rewrites } = this.#reads;
     if (rewrites !== this.#rewrites) {
       this.#recent = [];
@@ -98,31 +98,31 @@ export class Cutter {
     }
     this.#rewrites = rewrites;
     const at = this.#recent.findLastIndex(({ first, last }) => first <= offset && offset <= last);
-    return this.#recent[at] ?? this.#ofLastRead(offset);
+    return this.#recent[at] ?? this.#fromLastRead(offset);
   }
 
-  #ofLastRead(offset: number): IndexedBatch | undefined {
+  #fromLastRead(offset: number): IndexedBatch | undefined {
     for (; this.#nextAt < this.#next.length; this.#nextAt += 1) {
       const batch = this.#next[this.#nextAt]!;
       const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
       if (offset < baseOffset) return undefined;
-      if (offset <= baseOffset + lastOffsetDelta) return this.#keep(batch);
+      if (offset <= baseOffset + lastOffsetDelta) return this.#cache(batch);
     }
     return undefined;
   }
 
-  async #read(offset: number, bytesMax: number): Promise<IndexedBatch | undefined> {
+  async #readLog(offset: number, bytesMax: number): Promise<IndexedBatch | undefined> {
     const outcome = await this.#reads.read(offset, bytesMax);
     if (outcome.kind !== 'batches' || outcome.batches.length === 0) return undefined;
     this.#next = outcome.batches;
     this.#nextAt = 1;
-    return this.#keep(outcome.batches[0]!);
+    return this.#cache(outcome.batches[0]!);
   }
 
-  #keep(batch: Uint8Array): IndexedBatch {
-    const kept = new IndexedBatch(batch);
-    this.#recent = [...this.#recent, kept].slice(-BATCHES_KEPT);
-    return kept;
+  #cache(batch: Uint8Array): IndexedBatch {
+    const indexed = new IndexedBatch(batch);
+    this.#recent = [...this.#recent, indexed].slice(-BATCHES_CACHED);
+    return indexed;
   }
 }
 

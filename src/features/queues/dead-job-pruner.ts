@@ -1,17 +1,12 @@
-/** A job stays dead as long as its dead letter is there: the retention of that topic, and its deletion, end both. */
-import type { Env } from '../../base/env.ts';
+/** Removes dead jobs whose dead letters are gone, through retention or the deletion of the dead-letter topic. */
+import { Background } from '../../base/background.ts';
 import { expectAppended } from '../../broker/leader-requests.ts';
-import type { Topics } from '../../broker/topics.ts';
-import type { Host, TopicLog } from '../../node/index.ts';
-import { LogError, NUMBER_MAX } from '../../protocol/index.ts';
+import type { TopicLog } from '../../node/index.ts';
+import { NUMBER_MAX } from '../../protocol/index.ts';
+import type { QueueContext } from './context.ts';
 import { type DeadLetterRef, encodeQueueCommand, type Queues as QueueMachine, rangesOf } from './machine/index.ts';
 
-export interface LostLettersParts {
-  readonly env: Env;
-  readonly host: Host;
-  readonly topics: Pick<Topics, 'requestStatus'>;
-  nextTurn(): Promise<void>;
-}
+type PrunerContext = Pick<QueueContext, 'env' | 'host' | 'topics' | 'nextTurn'>;
 
 /** The jobs of a partition that this node leads. */
 interface Jobs {
@@ -19,35 +14,31 @@ interface Jobs {
   readonly log: TopicLog;
 }
 
+/** The pause between two rounds. */
 const PAUSE_MS = 60_000;
-/** Of one entry. */
+/** How many dead jobs are checked for one entry. */
 const LETTERS_AT_ONCE = 2_000;
 
-export class LostLetters {
-  readonly #parts: LostLettersParts;
+export class DeadJobPruner {
+  readonly #context: PrunerContext;
+  readonly #background: Background;
   #nextMs = 0;
-  #isBusy = false;
 
-  constructor(parts: LostLettersParts) {
-    this.#parts = parts;
+  constructor(context: PrunerContext) {
+    this.#context = context;
+    const message = 'jobs whose dead letters are gone cannot be forgotten; retrying';
+    this.#background = new Background(context.env.logger, message);
   }
 
-  /** To be called every TICK_MS, with feature level 7. */
+  /** To be called every TICK_MS, from feature level 7 on. */
   tick(led: Iterable<Jobs>): void {
-    const { clock, logger } = this.#parts.env;
-    const nowMs = clock.monotonicMs();
-    if (this.#isBusy || nowMs < this.#nextMs) return;
-    this.#isBusy = true;
-    this.#forgetAll([...led])
-      .catch((error: unknown) => {
-        // The next round finds them again. Any other error is a broken invariant.
-        if (!LogError.is(error)) throw error;
-        logger.debug({ err: error }, 'jobs whose dead letters are gone cannot be forgotten; retrying');
-      })
-      .finally(() => {
-        this.#isBusy = false;
+    const { clock } = this.#context.env;
+    if (clock.monotonicMs() < this.#nextMs) return;
+    this.#background.run(() =>
+      this.#forgetAll([...led]).finally(() => {
         this.#nextMs = clock.monotonicMs() + PAUSE_MS;
-      });
+      }),
+    );
   }
 
   async #forgetAll(led: readonly Jobs[]): Promise<void> {
@@ -66,8 +57,8 @@ export class LostLetters {
 
   async #forget({ machine, log }: Jobs, queue: string, earliestIn: (group: number) => Promise<number>): Promise<void> {
     for (let from = 0; ; ) {
-      // Also before the first ones: hundreds of partitions may have a few each.
-      await this.#parts.nextTurn();
+      // Yields before the first page too, because hundreds of partitions may have a few dead jobs each.
+      await this.#context.nextTurn();
       const letters: { readonly offset: number; readonly copy: DeadLetterRef | undefined }[] = [];
       for (const row of machine.get(queue)?.dead.from(from) ?? []) {
         if (letters.push(row) === LETTERS_AT_ONCE) break;
@@ -84,12 +75,12 @@ export class LostLetters {
     }
   }
 
-  /** The first letter that a partition still has; 0 if its leader does not answer. */
+  /** The earliest offset of a dead-letter partition, or 0 if its leader does not answer. */
   async #earliestIn(group: number): Promise<number> {
-    const { host, topics } = this.#parts;
+    const { host, topics } = this.#context;
     const { catalog } = host;
     if (catalog.isDeleted(group)) return NUMBER_MAX;
-    const placed = catalog.topicOfGroup(group)?.partitions.find(({ groupId }) => groupId === group);
-    return placed === undefined ? 0 : ((await topics.requestStatus([placed])).get(group)?.earliest ?? 0);
+    const partition = catalog.topicOfGroup(group)?.partitions.find(({ groupId }) => groupId === group);
+    return partition === undefined ? 0 : ((await topics.requestStatus([partition])).get(group)?.earliest ?? 0);
   }
 }

@@ -1,26 +1,26 @@
 /**
- * Commands that arrive while two entries are on their way to a majority wait, and then share the next one. With many
- * workers an entry has the commands of many requests, and the cluster replicates and flushes that much less often. A
- * single worker never waits. With one entry at a time, workers and leader would wait for each other in turn.
+ * Group commit for queue commands. While two entries are in flight, further commands wait and then share the next
+ * entry, so that with many workers the cluster replicates and flushes much less often. A single worker never waits.
+ * With only one entry in flight, the workers and the leader would take turns idling.
  */
 import type { Timers } from '../../base/env.ts';
 import type { TopicLog } from '../../node/index.ts';
 
 const ENTRIES_MAX = 2;
 
-/** The commands of one turn of the event loop, which the partition joins. */
+/** The commands of one event-loop tick, which the partition combines into one entry. */
 interface Entry {
   commands: number;
 }
 
-export function joinedLog(log: TopicLog, timers: Pick<Timers, 'soon'>): TopicLog {
+export function batchingLog(log: TopicLog, timers: Pick<Timers, 'soon'>): TopicLog {
   let waiting: (() => void)[] = [];
-  let underWay = 0;
+  let inFlight = 0;
   let open: Entry | undefined;
   const begin = (): Entry => {
     const entry = { commands: 0 };
     open = entry;
-    underWay += 1;
+    inFlight += 1;
     timers.soon(() => {
       open = undefined;
     });
@@ -30,7 +30,7 @@ export function joinedLog(log: TopicLog, timers: Pick<Timers, 'soon'>): TopicLog
     reads: log.reads,
     isLeading: () => log.isLeading(),
     async propose(command) {
-      while (open === undefined && underWay >= ENTRIES_MAX) {
+      while (open === undefined && inFlight >= ENTRIES_MAX) {
         await new Promise<void>((resolve) => waiting.push(resolve));
       }
       const entry = open ?? begin();
@@ -40,10 +40,10 @@ export function joinedLog(log: TopicLog, timers: Pick<Timers, 'soon'>): TopicLog
       } finally {
         entry.commands -= 1;
         if (entry.commands === 0) {
-          underWay -= 1;
+          inFlight -= 1;
           const next = waiting;
           waiting = [];
-          for (const goOn of next) goOn();
+          for (const resume of next) resume();
         }
       }
     },

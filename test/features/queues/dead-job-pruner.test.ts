@@ -1,6 +1,6 @@
 /** The search for dead jobs whose dead letters are gone. */
 import { expect, test } from 'vitest';
-import { LostLetters, type LostLettersParts } from '../../../src/features/queues/lost-letters.ts';
+import { DeadJobPruner } from '../../../src/features/queues/dead-job-pruner.ts';
 import { JobTable } from '../../../src/features/queues/machine/job-table.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
@@ -18,8 +18,8 @@ test('looks at the dead jobs of each partition in a turn of its own, also if the
     return { dead };
   };
   const led = Array.from({ length: 100 }, () => ({ machine: { all: () => [{ name: 'mails', dead }], get } }));
-  const letters = new LostLetters({ env: simEnv(time, 1, []), nextTurn } as LostLettersParts);
-  letters.tick(led as unknown as Parameters<LostLetters['tick']>[0]);
+  const pruner = new DeadJobPruner({ env: simEnv(time, 1, []), nextTurn } as never);
+  pruner.tick(led as unknown as Parameters<DeadJobPruner['tick']>[0]);
   await time.advance(1_000);
   expect(turns.size).toBe(100);
 });

@@ -1,8 +1,8 @@
 /** Attempts, postponed jobs, and what people see and steer, on simulated nodes. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LeaderRequests } from '../../../src/broker/leader-requests.ts';
+import { changeJobs } from '../../../src/features/queues/job-changes.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
-import { steerJobs } from '../../../src/features/queues/steering.ts';
 import {
   type JobList,
   type JobSettlement,
@@ -187,8 +187,8 @@ describe('people', () => {
       },
     };
     const all = { state: 'waiting', from: 0, max: 10_000 } as const;
-    expect(await steerJobs(parts, all)).toEqual({ records: 5_000 });
-    expect(await steerJobs(parts, { ...all, reason: 'other' })).toEqual({ records: 0 });
+    expect(await changeJobs(parts, all)).toEqual({ records: 5_000 });
+    expect(await changeJobs(parts, { ...all, reason: 'other' })).toEqual({ records: 0 });
     expect(turns).toBe(4);
   });
 

@@ -1,0 +1,2 @@
+/** What the API uses of the groups feature. */
+export { type GroupLag, Groups } from './groups.ts';

@@ -1,0 +1,58 @@
+/** The two decisions for which the leader of a queue's partition needs the state of the other partitions. */
+import { askAll } from '../../broker/leader-requests.ts';
+import type { AnswerOf } from '../../cluster/index.ts';
+import type { CatalogPartition } from '../../machines/index.ts';
+import type { QueueCalls } from './calls.ts';
+import type { QueueContext } from './context.ts';
+import type { QueuePartition } from './queue-log.ts';
+import { queueIn } from './settings.ts';
+import { queueVersionOf } from './versions.ts';
+
+/** Deletes an expired queue, unless any partition has used it after `sinceMs`. */
+export async function deleteIfUnused(
+  context: QueueContext,
+  { topicId, name: queue }: QueuePartition,
+  sinceMs: number,
+): Promise<void> {
+  const { env, host, topics } = context;
+  const topic = host.catalog.topicById(topicId);
+  const { expirySetAtMs = 0 } = queueIn(topic, queue) ?? {};
+  if (topic === undefined || expirySetAtMs > sinceMs) return;
+  const answers = await describeAll(context, topic.partitions, queue);
+  const isUnused = answers.every(({ workers, usedAtMs = 0 }) => workers.length === 0 && usedAtMs <= sinceMs);
+  if (!isUnused) return;
+  // The period may have been changed or removed while the partitions were asked.
+  const command = { kind: 'delete-queue', topic: topic.name, name: queue } as const;
+  if ((await topics.change(command, undefined, queueVersionOf(topic, queue))) !== 'done') return;
+  env.logger.info({ topic: topic.name, queue }, 'nobody has worked on the queue for its time: it is deleted');
+}
+
+/**
+ * When partitions are added, keys move to them. To keep the order of a key, the jobs of an added partition wait until
+ * the earlier partitions have settled everything that they had when the first of these jobs arrived.
+ * @returns a function that tells whether they have.
+ */
+export function orderBarrier(
+  context: QueueContext,
+  { topicId, partition, name, log }: QueuePartition,
+): () => Promise<boolean> {
+  let tails: readonly number[] | undefined;
+  return async () => {
+    if (log.reads.tail === log.reads.earliest) return false;
+    const earlier = context.host.catalog.topicById(topicId)?.partitions.filter((other) => other.partition < partition);
+    const answers = await describeAll(context, earlier ?? [], name);
+    tails ??= answers.map(({ tail = 0 }) => tail);
+    return answers.every(({ firstOpen }, at) => firstOpen >= tails![at]!);
+  };
+}
+
+async function describeAll(
+  { env, ask }: QueueContext,
+  partitions: readonly CatalogPartition[],
+  queue: string,
+): Promise<readonly AnswerOf<'describe-queue', QueueCalls>[]> {
+  const { answers } = await askAll(partitions, env, false, async ({ groupId }, deadlineMs) => {
+    return (await ask(groupId, 'describe-queue', { groupId, queue }, deadlineMs)).head;
+  });
+  return answers;
+}

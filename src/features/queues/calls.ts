@@ -1,0 +1,114 @@
+/** The calls to the leader of a partition about its queues. On the wire, all of them are forms of the method `take`. */
+import { type CallTable, defineCalls, type FieldCheck } from '../../cluster/index.ts';
+import type { JobInfo, JobRange, JobState, TakeBody, TakenRange } from '../../protocol/index.ts';
+import type { DeadLetterRef } from './machine/index.ts';
+
+export type TakeRequest = Omit<TakeBody, 'kind' | 'topic' | 'partition' | 'queue'>;
+
+/** A job as the leader of its partition describes it, without the fields that come from the catalog. */
+export interface PartitionJob extends Omit<JobInfo, 'job' | 'partition' | 'deadLetter'> {
+  readonly copy?: DeadLetterRef | undefined;
+}
+
+/** Selects jobs of one partition, and says whether to reopen or to drop them. */
+export interface JobChange {
+  /** The queue that gets the reopened jobs, or empty for their own. Undefined drops them. */
+  readonly to?: string | undefined;
+  /** With `offset`, this may be undefined to accept any state. */
+  readonly state?: JobState | undefined;
+  readonly offset?: number | undefined;
+  /** Only jobs whose dead letter is in this Raft group, and at this offset if one is given. */
+  readonly copy?: { readonly group: number; readonly offset?: number | undefined } | undefined;
+  /** Only jobs whose error contains this string. */
+  readonly reason?: string | undefined;
+  readonly olderThanMs?: number | undefined;
+  readonly newerThanMs?: number | undefined;
+  /** The offset at which the scan starts. */
+  readonly from: number;
+  readonly max: number;
+}
+
+interface Types {
+  readonly take: TakeRequest;
+  readonly takenRange: TakenRange;
+  readonly jobRange: JobRange;
+  readonly jobPage: { readonly state: JobState; readonly from: number; readonly max: number };
+  readonly partitionJob: PartitionJob;
+  readonly jobChange: JobChange;
+}
+
+const ROWS = {
+  // Removes the state of a deleted queue. `deletedBy` is a catalog index by which the queue had been deleted.
+  'close-queue': {
+    method: 'take',
+    form: 'deletedBy',
+    fields: { groupId: 'count', queue: 'text', deletedBy: 'count' },
+    answer: {},
+    isRepeatable: true,
+  },
+  // Asks the leader of the first partition for time slots of the queue's rate limit.
+  'queue-slots': {
+    method: 'take',
+    form: 'isSlots',
+    fields: { groupId: 'count', queue: 'text', isSlots: 'flag' },
+    answer: { count: 'count', waitMs: 'number' },
+    isRepeatable: false,
+  },
+  'list-jobs': {
+    method: 'take',
+    form: 'list',
+    fields: { groupId: 'count', queue: 'text', list: 'jobPage' },
+    answer: { jobs: 'partitionJob[]' },
+    isRepeatable: true,
+  },
+  'change-jobs': {
+    method: 'take',
+    form: 'steer',
+    fields: { groupId: 'count', queue: 'text', steer: 'jobChange' },
+    answer: {
+      records: 'count',
+      next: 'count?', // the offset at which to continue; absent if the scan is complete
+      state: 'text?', // the earlier state of the job at `offset`; absent if it is settled
+    },
+    isRepeatable: false,
+  },
+  // The head of the answer is followed by record batches.
+  take: {
+    form: 'take',
+    fields: { groupId: 'count', queue: 'text', take: 'take' },
+    answer: { taken: 'takenRange[]', notHeld: 'jobRange[]', holdMs: 'count' },
+    isRepeatable: false,
+  },
+  'describe-queue': {
+    method: 'take',
+    fields: { groupId: 'count', queue: 'text' },
+    answer: {
+      held: 'count',
+      waiting: 'count',
+      leaving: 'count',
+      lag: 'count',
+      firstOpen: 'count',
+      blocked: 'text?',
+      stopped: 'text?',
+      workers: 'text[]',
+      dead: 'count?',
+      oldestSeconds: 'number?',
+      donePerSecond: 'number?',
+      tail: 'count?',
+      usedAtMs: 'count?',
+    },
+    isRepeatable: false,
+  },
+} as const;
+
+const isObject: FieldCheck = (value) => typeof value === 'object' && value !== null;
+
+export type QueueCalls = CallTable<typeof ROWS, Types>;
+export const QUEUE_CALLS: QueueCalls = defineCalls<typeof ROWS, Types>(ROWS, {
+  take: isObject,
+  takenRange: isObject,
+  jobRange: isObject,
+  jobPage: isObject,
+  partitionJob: isObject,
+  jobChange: isObject,
+});

@@ -1,0 +1,22 @@
+import type { Context } from '../../broker/feature.ts';
+import type { LeaderRequests } from '../../broker/leader-requests.ts';
+import type { RunningTime } from '../../broker/running-time.ts';
+import type { Streams } from '../streams/index.ts';
+import type { QueueCalls } from './calls.ts';
+import type { Relays } from './dead-letters/relays.ts';
+import type { JobsLevel } from './jobs-level.ts';
+import type { Slots } from './rate.ts';
+
+/** The dependencies that the parts of this feature share. */
+export interface QueueContext extends Context {
+  readonly relays: Relays;
+  readonly streams: Streams;
+  readonly jobsLevel: JobsLevel;
+  readonly time: RunningTime;
+  /** Sends a call to the leader of a partition. */
+  readonly ask: LeaderRequests<QueueCalls>['send'];
+  /** Requests time slots for the rate limit of a queue. */
+  requestSlots(topicId: number, queue: string): Promise<Slots>;
+  /** Yields to the event loop. See oneATurn(). */
+  nextTurn(): Promise<void>;
+}

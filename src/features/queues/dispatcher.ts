@@ -1,0 +1,360 @@
+/**
+ * Chooses the jobs of a queue's partition for its workers, leases them, and reads their records. Requests that find no
+ * job wait here as long polls.
+ */
+import type { TimerHandle } from '../../base/env.ts';
+import type { CatalogQueue } from '../../machines/index.ts';
+import { crc32c } from '../../partition/index.ts';
+import {
+  DELIVERIES_DEFAULT,
+  encodeRecordBatch,
+  patchBatch,
+  QUEUE_AHEAD_MAX,
+  QUEUE_OPEN_MAX,
+  type TakenRange,
+} from '../../protocol/index.ts';
+import { orderBarrier } from './across-partitions.ts';
+import { Candidates } from './candidates.ts';
+import type { QueueContext } from './context.ts';
+import { recordIn } from './dead-letters/letters.ts';
+import { KeyedCandidates } from './keyed-candidates.ts';
+import {
+  countOf,
+  type DeadLetterRef,
+  type OffsetRange,
+  type OpenRecord,
+  offsetsOf,
+  type Queue,
+  type WantedRange,
+} from './machine/index.ts';
+import { PoisonJobs } from './poison-jobs.ts';
+import type { QueueLog, QueuePartition } from './queue-log.ts';
+import { RangeReader } from './range-reader.ts';
+import { RateLimit } from './rate.ts';
+import type { Worker } from './worker.ts';
+
+/** How much a worker can take. */
+export interface Capacity {
+  readonly recordsMax: number;
+  readonly bytesMax: number;
+  /** How many of `recordsMax` are prefetched, without a free handler. */
+  readonly prefetch: number;
+}
+
+export interface Dispatched {
+  readonly taken: readonly TakenRange[];
+  readonly batches: readonly Uint8Array[];
+}
+
+export const NOTHING: Dispatched = { taken: [], batches: [] };
+
+export class Dispatcher {
+  readonly candidates: Candidates;
+  readonly #context: QueueContext;
+  readonly #queue: QueuePartition;
+  readonly #log: QueueLog;
+  readonly #reader: RangeReader;
+  readonly #poisonJobs: PoisonJobs;
+  readonly #rate: RateLimit;
+  /** Whether new jobs get the spare handler when the number of free handlers is odd. It alternates. */
+  #favorsNew = false;
+  /** The long polls, oldest first: the function that wakes each one, and the id of its worker. */
+  readonly #polls = new Map<() => void, string>();
+  #watch: { cancel(): void } | undefined;
+  #dueTimer: TimerHandle | undefined;
+  /** Set while the jobs of an added partition wait for those of the earlier partitions. See orderBarrier(). */
+  #barrier: (() => Promise<boolean>) | undefined;
+  #isCheckingBarrier = false;
+  readonly #onLogClosed: () => void;
+
+  constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, onLogClosed: () => void) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#log = log;
+    this.#onLogClosed = onLogClosed;
+    const { env, time, nextTurn } = context;
+    const { rules, topicId, partition, name } = queue;
+    const { reads } = queue.log;
+    const state = (): Queue | undefined => log.state;
+    const parts = { nextTurn, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
+    this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...parts, rules, reads });
+    const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
+    this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
+    this.#reader = new RangeReader(reads, (offset) => {
+      const copy = log.state?.find(offset)?.copy;
+      return copy && this.#readFromDeadLetter(copy, offset);
+    });
+    this.#rate = new RateLimit({
+      clock: env.clock,
+      timers: env.timers,
+      rate: () => log.settings?.ratePerSecond,
+      ask: () => context.requestSlots(topicId, name),
+      onSlots: () => this.wake(),
+    });
+    this.candidates.tick(false, env.clock.nowMs());
+    const isAdded = partition >= (log.settings?.partitions ?? 0);
+    if (rules?.isOrdered === true && isAdded && log.state?.isDispatched(reads.earliest) === false) {
+      this.#barrier = orderBarrier(context, queue);
+    }
+  }
+
+  /** Why jobs are not dispatched as usual, for operators. */
+  get blockedReason(): string | undefined {
+    if (this.#log.settings?.paused === true) return 'the queue is paused';
+    if (this.#barrier !== undefined) {
+      return 'jobs of this new partition wait until those before them in other partitions are settled';
+    }
+    if (this.#isFull()) return `${QUEUE_OPEN_MAX} records are open: only these are given out`;
+    if ((this.#log.state?.ahead.runCount ?? 0) < QUEUE_AHEAD_MAX) return undefined;
+    return `records were given out in ${QUEUE_AHEAD_MAX} places ahead of others: the oldest go first`;
+  }
+
+  /** Ends the long polls. The log must have been ended first. */
+  end(): void {
+    this.candidates.end();
+    this.#watch?.cancel();
+    this.#dueTimer?.cancel();
+    for (const wake of this.#polls.keys()) wake();
+  }
+
+  /** @param isTrimmed Whether retention has removed unsettled records since the last tick. */
+  tick(isTrimmed: boolean): void {
+    this.candidates.tick(isTrimmed, this.#context.env.clock.nowMs());
+    if (this.#barrier !== undefined && !this.#isCheckingBarrier)
+      this.#log.inBackground(this.#checkBarrier(this.#barrier));
+  }
+
+  forgetWorker(id: string): void {
+    this.#poisonJobs.forget(id);
+  }
+
+  /** Leases jobs to the worker. It tracks the dispatch, so that the jobs can be released if it leaves meanwhile. */
+  dispatch(worker: Worker, capacity: Capacity, settings: CatalogQueue): Promise<Dispatched> {
+    const dispatched = this.#dispatch(worker, capacity, settings);
+    worker.dispatches.add(dispatched);
+    return dispatched.finally(() => worker.dispatches.delete(dispatched));
+  }
+
+  /** Reads jobs that the worker already leases, in order to send them again. */
+  async resend(jobs: readonly TakenRange[], bytesMax: number): Promise<Dispatched> {
+    if (jobs.length === 0) return NOTHING;
+    const { batches, ranges, erased } = await this.#reader.read(jobs, bytesMax);
+    if (erased.length > 0) {
+      // These records were erased during the lease. The others are read again without them.
+      await this.skip(erased);
+      const isErased = (offset: number): boolean => offsetsOf(erased).includes(offset);
+      const single = jobs.flatMap((range) =>
+        offsetsOf([range]).map((offset) => ({ ...range, first: offset, last: offset })),
+      );
+      return this.resend(
+        single.filter(({ first }) => !isErased(first)),
+        bytesMax,
+      );
+    }
+    const last = ranges.at(-1)?.last ?? -1;
+    const taken = jobs
+      .filter(({ first }) => first <= last)
+      .map((range) => ({ ...range, last: Math.min(range.last, last) }));
+    return { batches, taken };
+  }
+
+  /** Settles jobs in any state without a worker, and unblocks their keys. */
+  async skip(ranges: readonly OffsetRange[]): Promise<void> {
+    const settled = this.candidates.settling(ranges);
+    await this.#log.propose({ kind: 'skip', queue: this.#queue.name, ranges });
+    settled();
+  }
+
+  /**
+   * Waits until there may be jobs for the worker, but at least for `pauseMs`.
+   * @returns false if the request must return instead.
+   */
+  poll(worker: Worker, leftMs: number, pauseMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    if (this.#log.isEnded || signal?.aborted === true) return Promise.resolve(false);
+    return new Promise((resolve) => {
+      let pause: TimerHandle | undefined;
+      const finish = (mayHaveJobs: boolean): void => {
+        timer.cancel();
+        pause?.cancel();
+        signal?.removeEventListener('abort', end);
+        this.#polls.delete(wake);
+        if (worker.endPoll === end) worker.endPoll = undefined;
+        resolve(mayHaveJobs);
+      };
+      const end = (): void => finish(false);
+      const wake = (): void => finish(!this.#log.isEnded);
+      const wait = (): void => {
+        if (this.#log.isEnded) {
+          finish(false);
+          return;
+        }
+        this.#polls.set(wake, worker.id);
+        this.wake();
+      };
+      const { timers } = this.#context.env;
+      const timer = timers.after(leftMs, end);
+      signal?.addEventListener('abort', end);
+      worker.endPoll = end;
+      if (pauseMs > 0) pause = timers.after(pauseMs, wait);
+      else wait();
+    });
+  }
+
+  /** Wakes one long poll per event-loop tick while there are jobs. Then waits for an append or the next due time. */
+  wake(): void {
+    if (this.#polls.size === 0 || this.#log.isEnded) return;
+    const { reads } = this.#queue.log;
+    const { timers, clock } = this.#context.env;
+    const nowMs = clock.nowMs();
+    this.candidates.readAhead();
+    const next = this.#nextToWake(nowMs);
+    if (next !== undefined && this.#allowed() > 0) {
+      this.#polls.delete(next);
+      next();
+      if (this.#polls.size > 0) timers.soon(() => this.wake());
+      return;
+    }
+    this.#watch?.cancel();
+    // A watch on a closed log fires at once, so watching again would spin.
+    this.#watch = reads.watch(reads.tail, (reason) => (reason === 'closed' ? this.#onLogClosed() : this.wake()));
+    this.#dueTimer?.cancel();
+    const { nextDueMs = 0 } = this.candidates;
+    // A job that is already due is waiting for the rate limit, and needs no timer.
+    if (nextDueMs > nowMs) this.#dueTimer = timers.after(nextDueMs - nowMs, () => this.wake());
+  }
+
+  #nextToWake(nowMs: number): (() => void) | undefined {
+    if (this.candidates.has(this.#queue.log.reads.tail, nowMs, this.#isFull())) return this.#polls.keys().next().value;
+    const { holdMs } = this.#log.settings ?? {};
+    if (this.#poisonJobs.isEmpty || holdMs === undefined) return undefined;
+    for (const [wake, id] of this.#polls) if (this.#poisonJobs.mayGoTo(id, holdMs)) return wake;
+    return undefined;
+  }
+
+  async #dispatch(worker: Worker, capacity: Capacity, settings: CatalogQueue): Promise<Dispatched> {
+    const { recordsMax, bytesMax, prefetch } = capacity;
+    const { name, rules, log } = this.#queue;
+    const reading = this.candidates.readAhead();
+    if (reading !== undefined) await reading;
+    // The available jobs are spread over the polling workers, so that a few jobs run on as many workers.
+    const count = this.candidates.count(log.reads.tail, this.#context.env.clock.nowMs());
+    const fairShare = Math.max(1, Math.ceil(count / (this.#polls.size + 1)));
+    const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
+    const freeHandlers = Math.max(0, Math.min(max, recordsMax - prefetch));
+    const chosen = this.#choose(worker.id, freeHandlers, max, settings);
+    if (chosen.length === 0) return NOTHING;
+    this.#rate.use(countOf(chosen));
+    let taken: readonly TakenRange[] = [];
+    try {
+      const found = await this.#reader.read(chosen, bytesMax);
+      if (found.erased.length > 0) await this.skip(found.erased);
+      if (found.ranges.length === 0) return NOTHING;
+      // The reader splits only ranges of several records, and those have no key hash.
+      const claims = new Map(chosen.map((range) => [range.first, range]));
+      const ranges = found.ranges.map((range) => ({ keyHash: 0, after: -1, ...claims.get(range.first), ...range }));
+      const command = { kind: 'take', queue: name, worker: worker.id, perKey: rules?.perKey ?? 0, ranges } as const;
+      const { outcome, index: grant } = await this.#log.propose(command);
+      if (outcome.kind !== 'dispatched') return NOTHING;
+      taken = outcome.ranges.map((range) => ({ ...range, grant }));
+      worker.addPrefetched(offsetsOf(taken).slice(freeHandlers), grant, this.#context.time.nowMs);
+      const isAll = countOf(taken) === countOf(found.ranges);
+      const { batches } = isAll ? found : await this.#reader.read(taken, Number.POSITIVE_INFINITY);
+      return { batches, taken };
+    } finally {
+      this.#finishDispatch(worker.id, chosen, taken);
+    }
+  }
+
+  /**
+   * Chooses up to `max` jobs, in log order. New jobs and retries each get half of the free handlers, so that neither
+   * starves the other after an outage. Only new jobs with more than one delivery left are prefetched.
+   */
+  #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue): readonly WantedRange[] {
+    if (max <= 0) return [];
+    this.#favorsNew = !this.#favorsNew;
+    const half = Math.floor((freeHandlers + (this.#favorsNew ? 0 : 1)) / 2);
+    const retries = this.#takeRetries(id, half, settings);
+    // The worker decides which job starts last, so nothing is prefetched beside a job that may be on its last delivery.
+    const mayPrefetch = settings.maxDeliveries !== 1 && retries.length === 0;
+    const left = (mayPrefetch ? max : freeHandlers) - retries.length;
+    const fresh = this.#isFull() ? [] : this.candidates.takeNew(left, this.#queue.log.reads.tail);
+    const more = this.#takeRetries(id, freeHandlers - retries.length - countOf(fresh), settings);
+    return [...retries, ...fresh, ...more].sort((a, b) => a.first - b.first);
+  }
+
+  /** Takes jobs that were dispatched or chosen before, and are free again. */
+  #takeRetries(id: string, max: number, { maxDeliveries, holdMs }: CatalogQueue): readonly WantedRange[] {
+    const nowMs = this.#context.env.clock.nowMs();
+    const isWanted = (offset: number, record: OpenRecord): boolean => {
+      if (record.deliveries < maxDeliveries) return !this.#poisonJobs.add(offset, record);
+      this.#rejectExhausted(offset, record);
+      return false;
+    };
+    const poisonJob = (): number | undefined => this.#poisonJobs.take(id, holdMs);
+    const jobs: WantedRange[] = [];
+    while (jobs.length < max) {
+      const offset = poisonJob() ?? this.candidates.takeRetry(nowMs, isWanted) ?? poisonJob();
+      if (offset === undefined) break;
+      jobs.push({ first: offset, last: offset, keyHash: this.#log.state?.find(offset)?.keyHash ?? 0, after: -1 });
+    }
+    return jobs;
+  }
+
+  /** Rejects a job that has used up its deliveries. */
+  #rejectExhausted(offset: number, { grant, deliveries }: OpenRecord): void {
+    const { error } = this.#log.state?.notes.get(offset) ?? {};
+    const reason = [`given up after ${deliveries} deliveries`, ...(error ? [error] : [])].join(': ');
+    const settlement = { kind: 'reject', reason } as const;
+    const ranges = [{ first: offset, last: offset }];
+    const rejected = this.#log.propose({ kind: 'settle', queue: this.#queue.name, grant, settlement, ranges });
+    // If that fails, the next dispatch finds the job again.
+    this.#log.inBackground(rejected.finally(() => this.candidates.add(offset)));
+  }
+
+  /** Puts back the chosen jobs that were not leased. */
+  #finishDispatch(id: string, chosen: readonly WantedRange[], taken: readonly OffsetRange[]): void {
+    const isDispatched = (offset: number): boolean =>
+      taken.some(({ first, last }) => first <= offset && offset <= last);
+    this.#poisonJobs.finishDispatch(id, chosen, isDispatched);
+    this.candidates.finishDispatch(chosen, isDispatched);
+    if (countOf(chosen) !== countOf(taken)) this.wake();
+  }
+
+  /** See CandidatesParts.found(). */
+  #found(nonJobs: readonly OffsetRange[]): void {
+    // If the command fails, the next leader finds these records again.
+    if (nonJobs.length > 0) {
+      this.#log.inBackground(this.#log.propose({ kind: 'skip', queue: this.#queue.name, ranges: nonJobs }));
+    }
+    this.wake();
+  }
+
+  async #checkBarrier(isPassed: () => Promise<boolean>): Promise<void> {
+    this.#isCheckingBarrier = true;
+    try {
+      if (await isPassed()) this.#barrier = undefined;
+    } finally {
+      this.#isCheckingBarrier = false;
+    }
+    this.wake();
+  }
+
+  /** Rebuilds the record of a redriven job from its dead letter. @returns undefined if that is gone too. */
+  async #readFromDeadLetter(copy: DeadLetterRef, offset: number): Promise<Uint8Array | undefined> {
+    const letter = await this.#context.relays.readRecord(copy);
+    const record = letter && recordIn(letter);
+    if (record === undefined) return undefined;
+    const batch = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c, isStored: true });
+    patchBatch(batch, offset, 0);
+    return batch;
+  }
+
+  #isFull(): boolean {
+    return (this.#log.state?.open.size ?? 0) >= QUEUE_OPEN_MAX;
+  }
+
+  /** How many jobs may be dispatched now. */
+  #allowed(): number {
+    return this.#barrier !== undefined || this.#log.settings?.paused === true ? 0 : this.#rate.allowed;
+  }
+}

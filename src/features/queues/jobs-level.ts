@@ -1,0 +1,49 @@
+/** Raises the cluster to feature level 7, which is needed to store postponed and dead jobs. */
+import { onLogError } from '../../base/background.ts';
+import type { Context } from '../../broker/feature.ts';
+import { LogError } from '../../protocol/index.ts';
+import { JOBS_LEVEL } from './machine/index.ts';
+
+/** Interval between background attempts while the cluster has nodes that are too old. */
+const RETRY_MS = 60_000;
+
+export class JobsLevel {
+  readonly #context: Pick<Context, 'env' | 'host' | 'topics'>;
+  #retryAtMs = 0;
+
+  constructor(context: Pick<Context, 'env' | 'host' | 'topics'>) {
+    this.#context = context;
+  }
+
+  get isReached(): boolean {
+    return this.#context.host.catalog.level >= JOBS_LEVEL;
+  }
+
+  /** @throws LogError UNSUPPORTED while a node is too old. */
+  async raise(): Promise<void> {
+    if (this.isReached) return;
+    await this.#context.topics.change({ kind: 'raise-level', level: JOBS_LEVEL });
+  }
+
+  /**
+   * Raises the level for the first queue of a cluster, so that its dead jobs are counted. A cluster that has queues
+   * from an earlier release keeps its level until an operation needs more, so that the upgrade can be rolled back.
+   */
+  async raiseForFirstQueue(): Promise<void> {
+    if (this.#context.host.catalog.topics().some(({ queues }) => queues !== undefined)) return;
+    try {
+      await this.raise();
+    } catch (error) {
+      // A node is too old. The queue also works at the lower level.
+      if (!LogError.is(error) || error.code !== 'UNSUPPORTED') throw error;
+    }
+  }
+
+  raiseInBackground(): void {
+    const { clock, logger } = this.#context.env;
+    const nowMs = clock.monotonicMs();
+    if (this.isReached || nowMs < this.#retryAtMs) return;
+    this.#retryAtMs = nowMs + RETRY_MS;
+    this.raise().catch(onLogError((error) => logger.debug({ err: error }, 'postponed jobs are not stored yet')));
+  }
+}

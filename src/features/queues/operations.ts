@@ -1,0 +1,229 @@
+/** The operations on queues, which any node serves. Those on jobs are implemented in job-operations.ts. */
+import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { limitReached } from '../../broker/limit-reached.ts';
+import {
+  areFirstOffsets,
+  CATALOG_GROUP,
+  type CatalogQueue,
+  type CatalogTopic,
+  COMMAND_TRAITS,
+  EXPIRY_START_LEVEL,
+} from '../../machines/index.ts';
+import {
+  type FieldsOf,
+  type Handlers,
+  type JobList,
+  LogError,
+  nameProblem,
+  type QUEUE_OPERATIONS,
+  QUEUES_PER_TOPIC_MAX,
+  type QueueInfo,
+  type QueueSettings,
+  type ResultOf,
+  topicNameProblem,
+} from '../../protocol/index.ts';
+import type { QueueContext } from './context.ts';
+import { JobOperations } from './job-operations.ts';
+import { changedSettings, differencesOf, expectQueue, newSettings, queueIn, settingsOf } from './settings.ts';
+import { queueVersionOf } from './versions.ts';
+
+/** Time limit of a change of settings, including the retries after conflicts with other changes. */
+const CHANGE_MS = 10_000;
+
+export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
+  readonly #context: QueueContext;
+  readonly #jobs: JobOperations;
+
+  constructor(context: QueueContext) {
+    this.#context = context;
+    this.#jobs = new JobOperations(context);
+  }
+
+  async createQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
+    const { topic: name, queue } = fields;
+    const problem = nameProblem('queue', queue);
+    if (problem !== undefined) throw new LogError('INVALID', problem);
+    const settings = newSettings(fields);
+    const deadlineMs = this.#context.env.clock.monotonicMs() + CHANGE_MS;
+    let created: QueueSettings | undefined;
+    do created = await this.#create(fields, settings, deadlineMs);
+    while (created === undefined);
+    if (created.deadLetters !== false) await this.#ensureDeadLetters(created.deadLetters);
+    // A service that creates its queue at startup must not fail because one partition has no leader.
+    return await this.describeQueue({ topic: name, queue, partial: true });
+  }
+
+  /** The result of createQueue() for an existing queue, for a caller without permission to create one. */
+  async findQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
+    const { topic, queue } = fields;
+    expectSame(expectQueue(this.#context.routes.topic({ name: topic }), queue), fields);
+    return await this.describeQueue({ topic, queue, partial: true });
+  }
+
+  async setQueue(fields: FieldsOf<'setQueue'>): Promise<QueueInfo> {
+    const { topic: name, queue } = fields;
+    const { env, routes, topics } = this.#context;
+    const deadlineMs = env.clock.monotonicMs() + CHANGE_MS;
+    for (;;) {
+      const topic = routes.topic({ name });
+      const { partitions: _, ...before } = expectQueue(topic, queue);
+      const settings = changedSettings(before, fields);
+      const { deadLetters, expiresAfterMs } = settings;
+      this.#checkDeadLetters(deadLetters);
+      // Below that level, the period starts again only in partitions whose leader sees the change.
+      const isNewPeriod = expiresAfterMs !== undefined && expiresAfterMs !== before.expiresAfterMs;
+      if (isNewPeriod && (await topics.tryRaiseLevel(EXPIRY_START_LEVEL))) settings.expirySetAtMs = env.clock.nowMs();
+      if (!(await this.#compareAndSet(topic, settings, deadlineMs))) continue;
+      if (deadLetters !== false) await this.#ensureDeadLetters(deadLetters);
+      return await this.describeQueue({ topic: name, queue, partial: true });
+    }
+  }
+
+  async deleteQueue({ topic, queue }: FieldsOf<'deleteQueue'>): Promise<object> {
+    const { routes, topics } = this.#context;
+    expectQueue(routes.topic({ name: topic }), queue);
+    await topics.change({ kind: 'delete-queue', topic, name: queue });
+    return { topic, queue };
+  }
+
+  /** A leader answers only after it has started the queue, so this also waits for a new queue to become ready. */
+  async describeQueue({ topic: name, queue, partial = false }: FieldsOf<'describeQueue'>): Promise<QueueInfo> {
+    const { routes, env, ask } = this.#context;
+    const topic = routes.topic({ name });
+    const settings = settingsOf(expectQueue(topic, queue));
+    const { answers, missing } = await askAll(
+      topic.partitions,
+      env,
+      partial,
+      async ({ groupId, partition }, deadlineMs, options) => {
+        const { head } = await ask(groupId, 'describe-queue', { groupId, queue }, deadlineMs, options);
+        return { partition, ...head };
+      },
+    );
+    const workers = new Set(answers.flatMap((answer) => answer.workers));
+    const partitions = answers.map(
+      ({ workers: _workers, tail: _tail, usedAtMs: _usedAtMs, ...partition }) => partition,
+    );
+    return { topic: name, ...settings, workers: workers.size, partitions, ...(missing.length > 0 && { missing }) };
+  }
+
+  listQueues({ topic: name }: FieldsOf<'listQueues'>): ResultOf<'listQueues'> {
+    const topic = this.#context.routes.topic({ name });
+    return { queues: (topic.queues ?? []).map(settingsOf) };
+  }
+
+  async resolveDeadLetters(fields: FieldsOf<'resolveDeadLetters'>): Promise<ResultOf<'resolveDeadLetters'>> {
+    const topic = this.#context.routes.topic({ name: fields.topic });
+    expectQueue(topic, fields.queue);
+    return { records: await this.#context.relays.decide(topic, fields) };
+  }
+
+  redriveQueue(fields: FieldsOf<'redriveQueue'>): Promise<ResultOf<'redriveQueue'>> {
+    return this.#jobs.redrive(fields);
+  }
+
+  listJobs(fields: FieldsOf<'listJobs'>): Promise<JobList> {
+    return this.#jobs.list(fields);
+  }
+
+  dropJobs(fields: FieldsOf<'dropJobs'>): Promise<ResultOf<'dropJobs'>> {
+    return this.#jobs.drop(fields);
+  }
+
+  answerJob(fields: FieldsOf<'answerJob'>): Promise<object> {
+    return this.#jobs.answer(fields);
+  }
+
+  /** @returns the settings of the new or existing queue, or undefined after a conflict with another caller. */
+  async #create(
+    fields: FieldsOf<'createQueue'>,
+    settings: QueueSettings,
+    deadlineMs: number,
+  ): Promise<QueueSettings | undefined> {
+    const { topic: name, queue, firstOffsets } = fields;
+    const topic = this.#context.routes.topic({ name });
+    if (topic.compaction !== undefined) {
+      throw new LogError('INVALID', `Topic "${name}" is compacted: records that wait for a worker could be removed.`);
+    }
+    if (firstOffsets !== undefined && !areFirstOffsets(firstOffsets, topic.partitions.length)) {
+      throw new LogError('INVALID', 'firstOffsets needs an offset for each partition.');
+    }
+    const existing = queueIn(topic, queue);
+    if (existing !== undefined) {
+      expectSame(existing, fields);
+      return existing;
+    }
+    this.#checkDeadLetters(settings.deadLetters);
+    await this.#closeDeleted(topic, queue);
+    await this.#context.jobsLevel.raiseForFirstQueue();
+    return (await this.#compareAndSet(topic, { ...settings, firstOffsets }, deadlineMs)) ? settings : undefined;
+  }
+
+  /**
+   * Replaces the settings of a queue if they are still those in `read`.
+   * @returns false if they are not. This node's catalog then has the newer state.
+   */
+  async #compareAndSet(
+    read: CatalogTopic,
+    queue: Omit<CatalogQueue, 'partitions'>,
+    deadlineMs: number,
+  ): Promise<boolean> {
+    const { name: topic } = read;
+    const version = queueVersionOf(read, queue.name);
+    const outcome = await this.#context.topics.change({ kind: 'set-queue', topic, queue }, deadlineMs, version);
+    if (outcome === 'changed') return false;
+    if (outcome === 'cycle') {
+      const what = `Dead letters of topic "${topic}" would come back to it from topic "${queue.deadLetters}".`;
+      throw new LogError('INVALID', what);
+    }
+    if (outcome === 'too-many') {
+      throw limitReached(`Topic "${topic}"`, QUEUES_PER_TOPIC_MAX, 'queues', 'delete one that is not used');
+    }
+    if (outcome !== 'done') throw new LogError('INVALID', `The catalog refused queue "${queue.name}": ${outcome}.`);
+    return true;
+  }
+
+  /** Leaders notice a deletion only at their next tick. A new queue must not inherit the state of a deleted one. */
+  async #closeDeleted({ partitions }: CatalogTopic, queue: string): Promise<void> {
+    const { env, host, ask } = this.#context;
+    // Below that level no queue has ever existed, and a leader of 0.1.0 would not know the call.
+    if (host.catalog.level < (COMMAND_TRAITS['set-queue'].level ?? 0)) return;
+    const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
+    const deletedBy = host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
+    await Promise.all(
+      partitions.map(({ groupId }) => ask(groupId, 'close-queue', { groupId, queue, deletedBy }, deadlineMs)),
+    );
+  }
+
+  #checkDeadLetters(deadLetters: string | false): void {
+    if (deadLetters === false) return;
+    const problem = topicNameProblem(deadLetters);
+    if (problem !== undefined) throw new LogError('INVALID', `${problem} Choose another topic for dead letters.`);
+    if (this.#context.host.catalog.topic(deadLetters)?.compaction === undefined) return;
+    const what = `Topic "${deadLetters}" is compacted: it would keep one dead letter of each key.`;
+    throw new LogError('INVALID', what);
+  }
+
+  /**
+   * Creates the dead-letter topic. This comes after the queue, so that a refused queue leaves no topic behind. The
+   * topic gets one partition, because dead letters are rare and each partition is another log on every replica.
+   */
+  async #ensureDeadLetters(name: string): Promise<void> {
+    const { host, topics } = this.#context;
+    if (host.catalog.topic(name) !== undefined) return;
+    try {
+      await topics.createTopic({ name, partitions: 1 });
+    } catch (error) {
+      // A concurrent call has created it.
+      if (!LogError.is(error) || error.code !== 'TOPIC_EXISTS') throw error;
+    }
+  }
+}
+
+/** @throws LogError QUEUE_EXISTS */
+function expectSame(queue: CatalogQueue, fields: FieldsOf<'createQueue'>): void {
+  const differences = differencesOf(queue, fields);
+  if (differences.length === 0) return;
+  const what = `Queue "${queue.name}" of topic "${fields.topic}" exists with other settings: ${differences.join('; ')}.`;
+  throw new LogError('QUEUE_EXISTS', what, { details: { topic: fields.topic } });
+}

@@ -1,0 +1,319 @@
+/**
+ * The queues of one partition, while this node leads it. It opens and closes queues to match the catalog, keeps a
+ * QueueLeader for each, and answers the calls about their jobs.
+ */
+import { onLogError } from '../../base/background.ts';
+import { expectAppended } from '../../broker/leader-requests.ts';
+import type { Leader } from '../../broker/leaders.ts';
+import type { AnswerOf, CallOf } from '../../cluster/index.ts';
+import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic } from '../../machines/index.ts';
+import type { TopicLog } from '../../node/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import { adoptLetters } from './adoption.ts';
+import { batchingLog } from './batching-log.ts';
+import type { JobChange, QueueCalls } from './calls.ts';
+import type { QueueContext } from './context.ts';
+import { EarlierLetters } from './dead-letters/earlier-letters.ts';
+import { readDeadLetter } from './dead-letters/letters.ts';
+import { type ChangedJobs, changeJobs, hasAgeFilter } from './job-changes.ts';
+import { type JobsView, jobsOf, stateOf } from './jobs.ts';
+import type { KeyRules } from './keyed-candidates.ts';
+import {
+  ARCHIVE_PREFIX,
+  encodeQueueCommand,
+  type OffsetRange,
+  type Queue,
+  type QueueCommand,
+  type Queues as QueueMachine,
+  REDRIVE,
+  rangesOf,
+} from './machine/index.ts';
+import { QueueLeader } from './queue-leader.ts';
+import { queueIn } from './settings.ts';
+
+export class PartitionLeader implements Leader {
+  readonly groupId: number;
+  readonly machine: QueueMachine;
+  readonly log: TopicLog;
+  readonly #context: QueueContext;
+  readonly #queues = new Map<string, QueueLeader>();
+  /** Queues whose dead-letter topic is being scanned. */
+  readonly #adopting = new Map<string, Promise<void>>();
+  /** Deleted queues whose state is being removed. */
+  readonly #closing = new Map<string, Promise<void>>();
+  readonly #earlier: EarlierLetters;
+  readonly #endRelay: () => void;
+  /** The catalog version that the queues match. Undefined makes the next tick reconcile them again. */
+  #reconciledVersion: number | undefined;
+  #isEnded = false;
+
+  constructor(context: QueueContext, groupId: number, machine: QueueMachine, log: TopicLog) {
+    const { env, relays } = context;
+    this.#context = context;
+    this.groupId = groupId;
+    this.machine = machine;
+    this.log = batchingLog(log, env.timers);
+    const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
+    this.#earlier = new EarlierLetters({ env, machine, log: this.log, scan });
+    this.#endRelay = relays.lead(groupId, machine, this.log);
+    this.#reconciledVersion = context.host.catalog.version;
+    this.#reconcile();
+  }
+
+  get queues(): ReadonlyMap<string, QueueLeader> {
+    return this.#queues;
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    this.#endRelay();
+    for (const queue of this.#queues.values()) void queue.end();
+  }
+
+  tick(): void {
+    const { host, jobsLevel } = this.#context;
+    if (this.#reconciledVersion !== host.catalog.version) {
+      this.#reconciledVersion = host.catalog.version;
+      this.#reconcile();
+    }
+    for (const [name, queue] of this.#queues) {
+      queue.tick();
+      if (jobsLevel.isReached && this.machine.get(name)?.hasAdopted === false) this.#adoptInBackground(name);
+    }
+  }
+
+  /** @throws LogError NOT_LEADER until the queue has started here, which makes the caller retry. */
+  expectQueue(name: string): QueueLeader {
+    const queue = this.#queues.get(name);
+    if (queue === undefined) throw new LogError('NOT_LEADER');
+    return queue;
+  }
+
+  async describe(name: string): Promise<AnswerOf<'describe-queue', QueueCalls>> {
+    const queue = this.expectQueue(name);
+    const stopped = this.#context.relays.troubleOf(this.groupId, name);
+    const { usedAtMs = 0 } = this.machine.get(name) ?? {};
+    const oldestSeconds = (await queue.oldestMs()) / 1_000;
+    const [{ donePerSecond }, workers, { tail }] = [queue, [...queue.workerIds], this.log.reads];
+    return { ...queue.info(), oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs };
+  }
+
+  async listJobs(
+    name: string,
+    { state, from, max }: CallOf<'list-jobs', QueueCalls>['list'],
+  ): Promise<AnswerOf<'list-jobs', QueueCalls>> {
+    const leader = this.expectQueue(name);
+    if (state === 'dead') await this.#adopt(name);
+    return { jobs: jobsOf(this.#viewOf(leader, name), state, from, max) };
+  }
+
+  async changeJobs(name: string, change: JobChange): Promise<ChangedJobs> {
+    const { env, relays, nextTurn } = this.#context;
+    const { state, offset, copy, to } = change;
+    const leader = this.expectQueue(name);
+    const view = (): JobsView => this.#viewOf(leader, name);
+    // The dead letters of earlier releases count as dead jobs too.
+    if (state === 'dead' || offset !== undefined) await this.#adopt(name);
+    const isDead = offset !== undefined && stateOf(view(), offset) === 'dead';
+    if (state === 'dead' || (state === undefined && isDead)) await this.#earlier.restore(name);
+    // The requested dead letter may belong to the in-flight batch.
+    if (copy !== undefined)
+      await leader.awaitDeadLetters(this.machine.get(name)?.targets.get(copy.group)?.inFlight ?? []);
+    if (hasAgeFilter(change) && change.from === 0) await leader.awaitDeadLetters(rejectedOf(this.machine.get(name)));
+    return await changeJobs(
+      {
+        view,
+        monotonicMs: () => env.clock.monotonicMs(),
+        nextTurn,
+        change: async (offsets) => {
+          if (to === undefined) {
+            await leader.drop(rangesOf(offsets));
+            return offsets.length;
+          }
+          // Only answerJob() reopens postponed jobs, one at a time.
+          if (state === 'postponed') return await leader.answered(offsets[0]!);
+          const jobs = await leader.reopen(rangesOf(offsets), to);
+          this.#queues.get(to || name)?.reopened(offsets);
+          return jobs;
+        },
+        reasonIn: async (deadLetter) => {
+          const letter = await relays.readRecord(deadLetter);
+          return letter && readDeadLetter(letter)?.reason;
+        },
+      },
+      change,
+    );
+  }
+
+  /** Removes what is left of a deleted queue, before a queue of the same name is created. */
+  async closeDeleted(name: string, deletedBy: number): Promise<object> {
+    const { host } = this.#context;
+    if ((host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0) < deletedBy) throw new LogError('NOT_LEADER');
+    // Another caller has created the queue meanwhile.
+    if (queueIn(host.catalog.topicOfGroup(this.groupId), name) !== undefined) return {};
+    this.#reconcile();
+    await this.#close(name);
+    return {};
+  }
+
+  #viewOf(leader: QueueLeader, name: string): JobsView {
+    const queue = this.machine.get(name);
+    if (queue === undefined) throw new LogError('NOT_LEADER');
+    const nameOf = (worker: string): string | undefined => leader.nameOf(worker);
+    return { queue, tail: this.log.reads.tail, nowMs: this.#context.env.clock.nowMs(), nameOf };
+  }
+
+  /** Starts, restarts and closes queues so that they match the catalog. */
+  #reconcile(): void {
+    const { host, relays } = this.#context;
+    const topic = host.catalog.topicOfGroup(this.groupId);
+    if (topic === undefined) return;
+    const wanted = new Set(topic.queues?.map(({ name }) => name));
+    relays.know(this.groupId, topic.queues ?? []);
+    for (const queue of this.machine.all()) {
+      if (wanted.has(queue.name) || queue.name === REDRIVE || queue.name.startsWith(ARCHIVE_PREFIX)) continue;
+      // The rejected jobs of a deleted queue still get their dead letters.
+      if (isSending(queue)) this.#reconciledVersion = undefined;
+      else this.#closeInBackground(queue.name);
+    }
+    for (const [name, queue] of this.#queues) {
+      const isOutdated = JSON.stringify(queue.rules) !== JSON.stringify(rulesOf(topic, name));
+      if (wanted.has(name) && !isOutdated) continue;
+      void queue.end().then(() => {
+        if (this.#queues.get(name) !== queue) return;
+        this.#queues.delete(name);
+        if (!this.#isEnded) this.#reconcile();
+      });
+    }
+    for (const queue of topic.queues ?? []) {
+      if (this.#queues.has(queue.name) || this.#adopting.has(queue.name)) continue;
+      if (this.#closing.has(queue.name)) this.#reconciledVersion = undefined;
+      else this.#open(topic, queue);
+    }
+  }
+
+  /** Creates the queue in the state machine unless it exists, and then starts it. */
+  #open(topic: CatalogTopic, queue: CatalogQueue): void {
+    const { name } = queue;
+    const { partition } = topic.partitions.find(({ groupId }) => groupId === this.groupId)!;
+    const start = (): void => this.#start(topic, partition, name);
+    const open = { kind: 'open', queue: name, next: firstOffsetOf(queue, partition, this.log) } as const;
+    if (this.machine.get(name) !== undefined) start();
+    else if (!this.#context.jobsLevel.isReached) this.#propose(open, start);
+    else if (queue.firstOffsets !== undefined) {
+      // The dead letters of a restored queue come from the backup, so it needs no new archive.
+      for (const command of this.#earlier.forgetDelivered(name, open.next)) this.#propose(command);
+      this.#propose(open, () => this.#adoptInBackground(name));
+    } else {
+      // These commands share one entry, so the queue never adopts the dead letters of an earlier queue of its name.
+      for (const command of this.#earlier.beforeOpen(name, open.next)) this.#propose(command);
+      this.#propose(open);
+      this.#propose({ kind: 'adopt', queue: name, isLast: true, dead: [] }, start);
+    }
+  }
+
+  #start({ id: topicId, name: topic }: CatalogTopic, partition: number, name: string): void {
+    if (this.#isEnded || this.#queues.has(name)) return;
+    const { machine, log } = this;
+    const rules = rulesOf(this.#context.host.catalog.topicById(topicId), name);
+    this.#queues.set(name, new QueueLeader(this.#context, { topicId, topic, partition, name, rules, machine, log }));
+  }
+
+  /** Concurrent calls share one `close` command, because a second one could hit the next queue of this name. */
+  #close(name: string): Promise<void> {
+    const running = this.#closing.get(name) ?? this.#closeNow(name).finally(() => this.#closing.delete(name));
+    this.#closing.set(name, running);
+    return running;
+  }
+
+  #closeInBackground(name: string): void {
+    this.#close(name).catch(
+      onLogError((error) => {
+        this.#reconciledVersion = undefined;
+        this.#context.env.logger.debug({ err: error, queue: name }, 'a deleted queue cannot be closed yet; retrying');
+      }),
+    );
+  }
+
+  async #closeNow(name: string): Promise<void> {
+    await this.#queues.get(name)?.end();
+    const queue = this.machine.get(name);
+    if (queue === undefined) return;
+    if (isSending(queue)) {
+      throw new LogError('NOT_YET', `Rejected records of a deleted queue "${name}" are being moved.`);
+    }
+    try {
+      if (this.#context.jobsLevel.isReached) await this.#earlier.archive(queue);
+    } catch (error) {
+      // Until it is closed, the queue holds back the retention that would free the disk.
+      if (!LogError.is(error) || error.code !== 'STORAGE_FULL') throw error;
+      const text = 'the disk is full: a later queue of this name may not find the dead letters of the deleted one';
+      this.#context.env.logger.warn({ queue: name }, text);
+    }
+    expectAppended(await this.log.propose(encodeQueueCommand({ kind: 'close', queue: name })));
+  }
+
+  /** Imports the dead letters of earlier releases and of a backup as dead jobs, unless that has been done. */
+  #adopt(name: string): Promise<void> {
+    if (this.machine.get(name)?.hasAdopted !== false) return Promise.resolve();
+    const running =
+      this.#adopting.get(name) ??
+      adoptLetters(this.#context, this, name, name).finally(() => this.#adopting.delete(name));
+    this.#adopting.set(name, running);
+    return running;
+  }
+
+  /** Also starts the queue afterward, if it is not running yet. A later tick repeats an import that fails. */
+  #adoptInBackground(name: string): void {
+    if (this.#adopting.has(name)) return;
+    const { logger } = this.#context.env;
+    const text = 'dead letters cannot be looked through; retrying';
+    this.#adopt(name)
+      .catch(onLogError((error) => logger.debug({ err: error, queue: name }, text)))
+      .then(() => {
+        if (!this.#isEnded && !this.#queues.has(name)) this.#reconcile();
+      });
+  }
+
+  #propose(command: QueueCommand, onApplied?: () => void): void {
+    this.log.propose(encodeQueueCommand(command)).then((outcome) => {
+      try {
+        expectAppended(outcome);
+        onApplied?.();
+      } catch (error) {
+        // The next tick proposes it again, or the next leader does.
+        this.#reconciledVersion = undefined;
+        this.#context.env.logger.debug({ err: error }, 'a change of a work queue failed; retrying');
+      }
+    });
+  }
+}
+
+/** A topic with streams always dispatches by key, because only that finds its markers, which are not jobs. */
+function rulesOf(topic: CatalogTopic | undefined, queue: string): KeyRules | undefined {
+  const { order, share, perKey = 0, ratePerKey } = queueIn(topic, queue) ?? {};
+  const isPlain = order === undefined && share === undefined && perKey === 0 && ratePerKey === undefined;
+  const isOrdered = order === 'key';
+  // Ordering implies one running job per key, and that limit also covers redriven jobs.
+  return isPlain && topic?.streams !== true ? undefined : { isOrdered, perKey: isOrdered ? 1 : perKey, ratePerKey };
+}
+
+/** Whether the queue has rejected jobs that are unsent or in flight. */
+function isSending({ unsent, targets }: Queue): boolean {
+  return unsent.size > 0 || [...targets.values()].some(({ inFlight }) => inFlight !== undefined);
+}
+
+/** The rejected jobs whose dead letters have not been written yet. */
+function rejectedOf(queue: Queue | undefined): readonly OffsetRange[] {
+  const rejected = [...(queue?.open ?? [])].filter(([, { reason }]) => reason !== undefined);
+  return rejected.map(([offset]) => ({ first: offset, last: offset }));
+}
+
+/** The offset at which a new queue starts in a partition. */
+function firstOffsetOf({ from, partitions, firstOffsets }: CatalogQueue, partition: number, log: TopicLog): number {
+  const { tail, earliest } = log.reads;
+  const restored = firstOffsets?.[partition];
+  if (restored !== undefined) return Math.min(Math.max(restored, earliest), tail);
+  // All records of a partition that was added later are newer than the queue.
+  return from === 'latest' && partition < partitions ? tail : earliest;
+}

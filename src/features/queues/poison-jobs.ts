@@ -1,0 +1,100 @@
+/**
+ * Isolates jobs that may have crashed their workers. A worker runs one of them at a time, beside its ordinary jobs, so
+ * that a real poison job does not use up the deliveries of the others. Once such a job has run for a whole lease
+ * period, the worker may get the next one.
+ */
+import type { OffsetRange, OpenRecord, Queue } from './machine/index.ts';
+
+/** A job is suspected after this many lost leases, or after one if its next delivery is the last. */
+const POISON_LOSSES = 2;
+
+interface Trial {
+  readonly offset: number;
+  readonly sinceMs: number;
+  /** Whether the lease has been applied. */
+  isDispatched: boolean;
+}
+
+interface WaitingJob {
+  readonly offset: number;
+  readonly record: OpenRecord;
+}
+
+export interface PoisonJobsParts {
+  /** How many deliveries a job gets before it is rejected. */
+  deliveriesMax(): number;
+  queue(): Queue | undefined;
+  /** The running time of this process. See RunningTime. */
+  nowMs(): number;
+}
+
+export class PoisonJobs {
+  readonly #parts: PoisonJobsParts;
+  /** The suspected jobs that wait for a worker. */
+  readonly #waiting: WaitingJob[] = [];
+  /** The last suspected job that each worker got. */
+  readonly #trials = new Map<string, Trial>();
+
+  constructor(parts: PoisonJobsParts) {
+    this.#parts = parts;
+    const { deliveriesMax, queue, nowMs } = parts;
+    // An earlier leader may have dispatched some.
+    for (const [offset, record] of queue()?.open ?? []) {
+      const { worker, deliveries } = record;
+      const wasSuspected = isSuspected({ ...record, deliveries: deliveries - 1 }, deliveriesMax());
+      if (worker !== undefined && wasSuspected)
+        this.#trials.set(worker, { offset, sinceMs: nowMs(), isDispatched: true });
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0;
+  }
+
+  /** @returns whether the job is suspected, in which case it waits here from now on. */
+  add(offset: number, record: OpenRecord): boolean {
+    if (!isSuspected(record, this.#parts.deliveriesMax())) return false;
+    this.#waiting.push({ offset, record });
+    return true;
+  }
+
+  /** Whether the worker runs no suspected job, or has run it for a whole lease period. */
+  mayGoTo(worker: string, leaseMs: number): boolean {
+    const trial = this.#trials.get(worker);
+    if (trial === undefined || this.#parts.nowMs() - trial.sinceMs >= leaseMs) return true;
+    return trial.isDispatched && this.#parts.queue()?.open.get(trial.offset)?.worker !== worker;
+  }
+
+  /** @returns the next suspected job for this worker, or undefined if it may have none. */
+  take(worker: string, leaseMs: number): number | undefined {
+    while (this.mayGoTo(worker, leaseMs)) {
+      const next = this.#waiting.shift();
+      if (next === undefined) return undefined;
+      const { offset, record } = next;
+      // The lost worker may have settled the job after all.
+      const now = this.#parts.queue()?.find(offset);
+      if (now?.grant !== record.grant || now.worker !== undefined || now.dueMs !== record.dueMs) continue;
+      this.#trials.set(worker, { offset, sinceMs: this.#parts.nowMs(), isDispatched: false });
+      return offset;
+    }
+    return undefined;
+  }
+
+  /** Reports which of the jobs chosen for this worker were leased. */
+  finishDispatch(worker: string, ranges: readonly OffsetRange[], isDispatched: (offset: number) => boolean): void {
+    const trial = this.#trials.get(worker);
+    if (trial === undefined || !ranges.some(({ first }) => first === trial.offset)) return;
+    if (isDispatched(trial.offset)) trial.isDispatched = true;
+    else this.#trials.delete(worker);
+  }
+
+  /** Forgets a worker that has left or was lost. */
+  forget(worker: string): void {
+    this.#trials.delete(worker);
+  }
+}
+
+/** Whether a job that has no worker may be a poison job. */
+function isSuspected({ losses, deliveries }: OpenRecord, deliveriesMax: number): boolean {
+  return losses >= POISON_LOSSES || (losses > 0 && deliveries === deliveriesMax - 1);
+}

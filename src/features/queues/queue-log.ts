@@ -1,0 +1,73 @@
+/** One queue in one partition, as its leader sees it: its settings, its state, and its pending proposals. */
+import { onLogError } from '../../base/background.ts';
+import type { Context } from '../../broker/feature.ts';
+import { expectAppended } from '../../broker/leader-requests.ts';
+import type { CatalogQueue } from '../../machines/index.ts';
+import type { TopicLog } from '../../node/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import type { KeyRules } from './keyed-candidates.ts';
+import { encodeQueueCommand, type Queue, type QueueCommand, type QueueOutcome, type Queues } from './machine/index.ts';
+import { queueIn } from './settings.ts';
+
+export interface QueuePartition {
+  readonly topicId: number;
+  readonly topic: string;
+  readonly partition: number;
+  readonly name: string;
+  /** Undefined if records are dispatched in log order, whatever their keys. */
+  readonly rules: KeyRules | undefined;
+  readonly machine: Queues;
+  readonly log: TopicLog;
+}
+
+export class QueueLog {
+  readonly #context: Pick<Context, 'env' | 'host'>;
+  readonly #queue: QueuePartition;
+  /** Proposals that have not been applied yet. */
+  readonly #pending = new Set<Promise<unknown>>();
+  #isEnded = false;
+
+  constructor(context: Pick<Context, 'env' | 'host'>, queue: QueuePartition) {
+    this.#context = context;
+    this.#queue = queue;
+  }
+
+  /** Undefined once the queue is closed. */
+  get state(): Queue | undefined {
+    return this.#queue.machine.get(this.#queue.name);
+  }
+
+  /** The current settings in the catalog. Undefined once the queue is deleted. */
+  get settings(): CatalogQueue | undefined {
+    return queueIn(this.#context.host.catalog.topicById(this.#queue.topicId), this.#queue.name);
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
+  /** Refuses further proposals, and resolves when the pending ones are applied or have failed. */
+  async end(): Promise<void> {
+    this.#isEnded = true;
+    await Promise.allSettled(this.#pending);
+  }
+
+  /** Resolves when the command is applied. */
+  async propose(command: QueueCommand): Promise<{ readonly outcome: QueueOutcome; readonly index: number }> {
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    const proposed = this.#queue.log.propose(encodeQueueCommand(command));
+    this.#pending.add(proposed);
+    try {
+      const { result, index } = expectAppended(await proposed);
+      return { outcome: result as QueueOutcome, index };
+    } finally {
+      this.#pending.delete(proposed);
+    }
+  }
+
+  /** Logs the failure of a change that no caller awaits. The state tells the next leader what is left to do. */
+  inBackground(change: Promise<unknown>): void {
+    const { logger } = this.#context.env;
+    change.catch(onLogError((error) => logger.debug({ err: error }, 'a change of a work queue failed')));
+  }
+}

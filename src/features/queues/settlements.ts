@@ -1,0 +1,92 @@
+/** Turns a worker's settlement into commands, by the queue's retry policy and the cluster's feature level. */
+import type { CatalogQueue } from '../../machines/index.ts';
+import { firstChars, type JobSettlement, REASON_CHARS_MAX, TIME_MS_MAX } from '../../protocol/index.ts';
+import { awaitedIn } from './awaited-names.ts';
+import {
+  ERROR_CHARS_MAX,
+  JOBS_LEVEL,
+  type OffsetRange,
+  offsetsOf,
+  type Queue,
+  type QueueCommand,
+  rangesOf,
+  type Settlement,
+  WAITS_LEVEL,
+} from './machine/index.ts';
+
+export type SettleCommand = Extract<QueueCommand, { kind: 'settle' }>;
+
+export interface SettleInputs {
+  readonly state: Queue | undefined;
+  readonly settings: CatalogQueue;
+  /** The worker's name. */
+  readonly worker: string;
+  /** The cluster's feature level. */
+  readonly level: number;
+  readonly nowMs: number;
+}
+
+/** The label `how` of logdrive_queue_settled_total. */
+export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
+  ack: 'ack',
+  retry: 'retry',
+  fail: 'retry',
+  reject: 'reject',
+  refuse: 'reject',
+  return: 'return',
+  postpone: 'postpone',
+  wait: 'postpone',
+  await: 'postpone',
+};
+
+/** A retry gets the backoff for its number of deliveries, and becomes a rejection after the last delivery. */
+export function settleCommands(jobs: JobSettlement, inputs: SettleInputs): readonly SettleCommand[] {
+  const { first, last, grant, how, delayMs } = jobs;
+  const { state, settings, worker, level, nowMs } = inputs;
+  const { name: queue, backoffMs, maxDeliveries } = settings;
+  const hasJobsLevel = level >= JOBS_LEVEL;
+  const reason = jobs.reason && firstChars(jobs.reason, REASON_CHARS_MAX);
+  const command = (settlement: Settlement, ranges: readonly OffsetRange[] = [{ first, last }]) =>
+    ({ kind: 'settle', queue, grant, settlement, ranges }) as const;
+  const rejection = (why: string): Settlement =>
+    hasJobsLevel ? { kind: 'refuse', reason: why, worker } : { kind: 'reject', reason: why };
+  // A return with a reason and no delay means that the job was interrupted. An at-most-once job must not start again.
+  if (how === 'return' && reason !== undefined && delayMs === undefined && maxDeliveries === 1) {
+    return [command(rejection(reason))];
+  }
+  if (how === 'return' && hasJobsLevel && delayMs !== undefined && delayMs > 0) {
+    return [command(postponement(jobs, Math.min(nowMs + delayMs, TIME_MS_MAX), inputs))];
+  }
+  if (how === 'ack' || how === 'return') return [command({ kind: how })];
+  if (how === 'reject') return [command(rejection(reason ?? 'rejected'))];
+  const byDeliveries = new Map<number, number[]>();
+  for (const offset of offsetsOf([{ first, last }])) {
+    const { deliveries = 1 } = state?.find(offset) ?? {};
+    const offsets = byDeliveries.get(deliveries);
+    if (offsets === undefined) byDeliveries.set(deliveries, [offset]);
+    else offsets.push(offset);
+  }
+  return Array.from(byDeliveries, ([deliveries, offsets]) => {
+    const ranges = rangesOf(offsets);
+    if (deliveries >= maxDeliveries) {
+      return command(rejection(reason ?? `given up after ${deliveries} deliveries`), ranges);
+    }
+    const waitMs = delayMs ?? backoffMs[Math.min(deliveries, backoffMs.length) - 1] ?? 0;
+    const dueMs = Math.min(nowMs + waitMs, TIME_MS_MAX);
+    const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
+    return command(hasJobsLevel ? { kind: 'fail', dueMs, error, worker } : { kind: 'retry', dueMs }, ranges);
+  });
+}
+
+function postponement(jobs: JobSettlement, dueMs: number, { state, worker, level }: SettleInputs): Settlement {
+  const { first, last, reason, isUntilAnswered } = jobs;
+  if (reason === undefined) {
+    // `postpone` keeps the job's note. If that is left from an earlier wait, an answer would end this delay.
+    const hasWaited = (offset: number): boolean => awaitedIn(state?.notes.get(offset)?.error).length > 0;
+    if (!offsetsOf([{ first, last }]).some(hasWaited)) return { kind: 'postpone', dueMs };
+  }
+  const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
+  const names = awaitedIn(reason && firstChars(reason, REASON_CHARS_MAX));
+  if (names.length === 0 || level < WAITS_LEVEL) return { kind: 'wait', dueMs, error, worker };
+  return { kind: 'await', dueMs: isUntilAnswered === true ? TIME_MS_MAX : dueMs, error, worker, names };
+}
