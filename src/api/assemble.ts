@@ -7,6 +7,8 @@ import { Admission } from '../broker/admission.ts';
 import type { Caller } from '../broker/api.ts';
 import type { Context, Feature } from '../broker/feature.ts';
 import { Fetch } from '../broker/fetch.ts';
+import { IncomingCalls } from '../broker/incoming-calls.ts';
+import { Invitations } from '../broker/invitations.ts';
 import { NodeOperations } from '../broker/nodes.ts';
 import { Produce } from '../broker/produce.ts';
 import { ReadScheduler } from '../broker/read-scheduler.ts';
@@ -18,26 +20,19 @@ import { Topics } from '../broker/topics.ts';
 import {
   type AnswerOf,
   Bootstrap,
+  CALLS,
   type CallOf,
   type CallServer,
   ClusterClock,
-  decodeCall,
-  encodeCall,
   Gossip,
   Leaders,
   NODE_GROUP,
   NodeHeartbeats,
   type PeerHandler,
-  type PeerMethod,
+  serveCalls,
 } from '../cluster/index.ts';
-import { Streams } from '../features/streams/streams.ts';
-import {
-  CATALOG_GROUP,
-  type Catalog,
-  type CatalogCommand,
-  type CatalogNode,
-  type CatalogOutcome,
-} from '../machines/index.ts';
+import { Streams } from '../features/streams/index.ts';
+import { CATALOG_GROUP, type Catalog, type CatalogCommand, type CatalogOutcome } from '../machines/index.ts';
 import {
   type BrokerDependencies,
   type BrokerOptions,
@@ -48,6 +43,7 @@ import {
   type InternalTopic,
   LeadershipTransfer,
   Maintenance,
+  type NodeContext,
   Readiness,
   ReadLevels,
   Reassignment,
@@ -69,17 +65,17 @@ import { IssuerTokens } from './access/issuer-tokens.ts';
 import { OwnerSessions } from './access/owner-sessions.ts';
 import { Quotas } from './access/quotas.ts';
 import type { BrokerApi } from './broker-api.ts';
+import type { ApiContext } from './context.ts';
 import { createLater } from './frame-later.ts';
 import { createGroups, createQueues, type GroupLag } from './frame-queues.ts';
 import { Guard } from './guard.ts';
 import { LatestCatalog } from './latest-catalog.ts';
+import { OperationLog } from './operation-log.ts';
+import { operationTable } from './operations.ts';
 import { Overviews } from './overview/overviews.ts';
 
-const NOTIFY_AGAIN_MS = 200;
-/** How long a node that drains waits until the calls of other nodes are answered. */
-const CALLS_MS = 5_000;
-
-function createFeatures(context: Context) {
+/** The list of features. They are ticked in this order. */
+function createFeatures(context: Context): Features {
   const streams = new Streams(context);
   return {
     queues: createQueues(context, streams),
@@ -89,9 +85,12 @@ function createFeatures(context: Context) {
   };
 }
 
+type Features = ApiContext['features'] & Readonly<Record<string, Feature>>;
+
 export class Broker {
   /** For this process itself; as() makes one for each connection. */
   readonly api: BrokerApi;
+  readonly features: Features;
   readonly #options: BrokerOptions;
   readonly #dependencies: BrokerDependencies;
   readonly #leaders = new Leaders();
@@ -99,12 +98,8 @@ export class Broker {
   readonly #replicaCreation: ReplicaCreation;
   readonly #entryRequests: EntryRequests;
   readonly #routes: Routes;
-  readonly #produce: Produce;
-  readonly #fetch: Fetch;
   readonly #topics: Topics;
-  readonly #features: ReturnType<typeof createFeatures>;
   readonly #featureList: readonly Feature[];
-  readonly #featureCalls: CallServer;
   #featuresDueMs = 0;
   readonly #maintenance: Maintenance;
   readonly #compaction: CompactionDriver;
@@ -113,22 +108,17 @@ export class Broker {
   readonly #rejoins: Rejoins;
   readonly #nodeOperations: NodeOperations;
   readonly #reassignment: Reassignment;
-  /** Connected nodes to which this one has yet to send the first entry of the cluster. */
-  readonly #toNotify = new Set<string>();
-  /** Nodes that received it since they connected. */
-  readonly #notified = new Set<string>();
+  readonly #invitations: Invitations;
   readonly #heartbeats: NodeHeartbeats;
   readonly #ticker: Ticker;
   readonly #diskHealth: DiskHealth;
   readonly #leadershipTransfer: LeadershipTransfer;
   readonly #readiness: Readiness;
   readonly #topicUsages: TopicUsages;
-  readonly #overviews: Overviews;
   readonly #audit: Audit;
   readonly #shedding: Shedding;
   readonly #authenticator: Authenticator;
-  /** Answers to calls of other nodes that may have an effect. */
-  readonly #calls = new Set<Promise<unknown>>();
+  readonly #incomingCalls: IncomingCalls;
   readonly #nodeCallers = new Map<string, Caller>();
   #isDraining = false;
   #isFounding = false;
@@ -172,8 +162,8 @@ export class Broker {
       options,
       dependencies,
       partitions: () => this.#host.open(),
-      isFullAt: (node) => (node === nodeId ? this.#diskHealth.isFull : this.#gossip.isFull(node)),
-      canLead: (node) => this.#leadershipTransfer.wouldTake(node),
+      isFullAt: (id) => (id === nodeId ? this.#diskHealth.isFull : this.#gossip.isFull(id)),
+      canLead: (id) => this.#leadershipTransfer.wouldTake(id),
       onChange: () => this.#gossip.hasNews(),
     });
     this.#host = new Host(
@@ -200,19 +190,19 @@ export class Broker {
     const host = this.#host;
     this.#topicUsages = new TopicUsages(host);
     const usages = this.#topicUsages;
-    this.#entryRequests = new EntryRequests({ nodeId, dependencies, host });
-    this.#rejoins = new Rejoins({ env, metrics, peers, host, leaders: this.#leaders });
     this.#routes = new Routes(nodeId, host, this.#leaders, peers, env.timers);
     const routes = this.#routes;
+    const node: NodeContext = { nodeId, env, metrics, peers, host, routes };
+    this.#entryRequests = new EntryRequests({ nodeId, dependencies, host });
+    this.#rejoins = new Rejoins({ ...node, leaders: this.#leaders });
     const admission = new Admission();
     const { memoryShare = () => 0 } = options;
     const shedding = new Shedding({ env, metrics, inflightShare: () => admission.share, memoryShare });
     this.#shedding = shedding;
-    const ofAppends = { admission, shedding, turns };
-    this.#produce = new Produce({ nodeId, batchBytesMax, env, metrics, peers, host, routes, ...ofAppends });
-    const levels = new ReadLevels({ nodeId, env, peers, host, routes, hasLeases: options.lease !== undefined });
+    const produce = new Produce({ ...node, batchBytesMax, admission, shedding, turns });
+    const levels = new ReadLevels({ ...node, hasLeases: options.lease !== undefined });
     const isFull = (): boolean => this.#diskHealth.isFull;
-    this.#fetch = new Fetch({ nodeId, env, peers, host, routes, levels, isFull, uses: usages, shedding, turns });
+    const fetch = new Fetch({ ...node, levels, isFull, uses: usages, shedding, turns });
     this.#replicaCreation = new ReplicaCreation({ env, directory, host, levels, isStopping: () => this.#isStopping });
     this.#gossip = new Gossip({
       nodeId,
@@ -229,25 +219,12 @@ export class Broker {
     const gossip = this.#gossip;
     const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
     const leaders = this.#leaders;
-    const expectKeysInPlace = (topic: string, deadlineMs: number): Promise<void> =>
-      this.#features.streams.expectKeysInPlace(topic, deadlineMs);
-    const onlyOfTopics = { leaders, gossip, turns, keepLeadership, expectKeysInPlace, features };
-    this.#topics = new Topics({ nodeId, env, peers, host, routes, ...onlyOfTopics });
-    const onTopics = { nodeId, env, metrics, peers, host, routes, topics: this.#topics };
+    const topics = new Topics({ ...node, leaders, gossip, turns, keepLeadership, features });
+    this.#topics = topics;
     const removalClock = new RemovalClock(removal.env.clock);
-    const context = {
-      ...onTopics,
-      options,
-      levels,
-      produce: this.#produce,
-      fetch: this.#fetch,
-      admission,
-      shedding,
-      removalClock,
-    };
-    this.#features = createFeatures(context);
-    this.#featureList = Object.values(this.#features);
-    this.#featureCalls = Object.assign({}, ...this.#featureList.map(({ calls }) => calls));
+    const context: Context = { ...node, options, levels, topics, produce, fetch, admission, shedding, removalClock };
+    this.features = createFeatures(context);
+    this.#featureList = Object.values(this.features);
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
     this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, mayLead, scrubber });
@@ -285,16 +262,12 @@ export class Broker {
       access: () => host.catalog.access,
       clusterId,
     });
-    this.#overviews = new Overviews({
-      nodeId,
+    const overviews = new Overviews({
+      ...node,
       version,
-      env,
-      peers,
-      host,
       leaders,
       usages,
-      groups: this.#features.groups,
-      queues: this.#features.queues,
+      features: this.features,
       readiness: this.#readiness,
       shedding,
       measure: given.measure,
@@ -303,40 +276,35 @@ export class Broker {
     });
     const { anonymous = 'no', ownerTokenHash } = options;
     const ownerSessions = new OwnerSessions(env);
-    const ofOwner = { ownerTokenHash, ownerSessions };
-    this.#authenticator = new Authenticator({ nodeId, env, host, issuerTokens, anonymous, ...ofOwner });
-    this.#audit = new Audit({ ...onTopics, produce: this.#produce });
-    this.api = new Guard(
-      {
-        nodeId,
-        version,
-        env,
-        metrics,
-        routes,
-        produce: this.#produce,
-        fetch: this.#fetch,
-        topics: this.#topics,
-        nodes: this.#nodeOperations,
-        groups: this.#features.groups,
-        queues: this.#features.queues,
-        streams: this.#features.streams,
-        laters: this.#features.later,
-        outboxes: this.#features.later.outboxes,
-        features: this.#featureList,
-        access: new Access({ env, host, topics: this.#topics, ownerSessions, overviews: this.#overviews }),
-        overviews: this.#overviews,
-        audit: this.#audit,
-        quotas: new Quotas({ clock: env.clock, access: () => host.catalog.access }),
-        authenticator: this.#authenticator,
-        failedLogins: new FailedLogins(env.clock),
-        latest: new LatestCatalog({ env, host, routes, levels }),
-        usages,
-        readiness: this.#readiness,
-        shedding,
-        isStopping: () => this.#isStopping,
-      },
-      this.#authenticator.owner(),
-    );
+    this.#authenticator = new Authenticator({ ...node, issuerTokens, anonymous, ownerTokenHash, ownerSessions });
+    this.#audit = new Audit(context);
+    const access = new Access({ ...context, ownerSessions, overviews });
+    const api: ApiContext = {
+      ...context,
+      features: this.features,
+      nodes: this.#nodeOperations,
+      access,
+      overviews,
+      audit: this.#audit,
+      operationLog: new OperationLog(node, this.#audit),
+      quotas: new Quotas({ clock: env.clock, access: () => host.catalog.access }),
+      authenticator: this.#authenticator,
+      failedLogins: new FailedLogins(env.clock),
+      latest: new LatestCatalog(context),
+      usages,
+      readiness: this.#readiness,
+      isStopping: () => this.#isStopping,
+    };
+    const handlers = this.#featureList.map(({ operations }) => operations);
+    this.api = new Guard(api, operationTable(api, handlers), this.#authenticator.owner());
+    this.#invitations = new Invitations(node, this.#bootstrap);
+    this.#incomingCalls = new IncomingCalls([
+      this.#replicationCalls(produce, fetch),
+      this.#bootstrap.serve(() => this.#join()),
+      topics.calls,
+      overviews.calls,
+      ...this.#featureList.map(({ calls }) => calls),
+    ]);
     this.#ticker = new Ticker(options, dependencies, {
       onTick: () => this.#tick(),
       onStall: (ticks) => host.stalled(ticks),
@@ -355,12 +323,12 @@ export class Broker {
 
   /** For the metrics of work queues: of the partitions that this node leads. */
   queueUses(): Promise<readonly QueueOverview[]> {
-    return this.#features.queues.uses();
+    return this.features.queues.uses();
   }
 
   /** For the metrics of consumer groups: those whose coordinator is on this node. */
   groupLags(): Promise<readonly GroupLag[]> {
-    return this.#features.groups.lags();
+    return this.features.groups.lags();
   }
 
   /** The logs on the disk are open, except those that may wait for long. */
@@ -378,8 +346,7 @@ export class Broker {
   async drain(): Promise<void> {
     this.#isDraining = true;
     await this.#leadershipTransfer.drain();
-    const late = new Promise<void>((resolve) => this.#dependencies.env.timers.after(CALLS_MS, resolve));
-    await Promise.race([Promise.allSettled(this.#calls), late]);
+    await this.#incomingCalls.drain(this.#dependencies.env.timers);
   }
 
   /** Stops ticking, flushes and closes every log. The data directory stays open: the caller of start() owns it. */
@@ -418,7 +385,7 @@ export class Broker {
     this.#diskHealth.tick();
     if (!this.#diskHealth.isFitToLead) this.#leadershipTransfer.leaveDisk(this.#diskHealth.flushes);
     if (this.#dependencies.directory.clusterId === undefined) this.#found();
-    else this.#notifyNodes();
+    else this.#invitations.tick();
     this.#maintenance.tick();
     this.#reassignment.tick();
     this.#topics.tick();
@@ -452,30 +419,6 @@ export class Broker {
       });
   }
 
-  /** Repeats until a node without a cluster has one: founding nodes receive the first entry, others the cluster's
-   *  id. */
-  #notifyNodes(): void {
-    const { founding, nodes } = this.#host.catalog;
-    if (founding === undefined) return;
-    for (const id of this.#toNotify) {
-      this.#toNotify.delete(id);
-      const peer = this.#dependencies.peers.list.find((candidate) => candidate.id === id);
-      const isThis = (node: CatalogNode): boolean => node.id === id && node.diskUuid === peer?.diskUuid;
-      if (peer?.diskUuid === undefined || peer.clusterId !== undefined || !nodes.some(isThis)) continue;
-      const { clusterId: join, nodes: founders } = founding.birth;
-      const isFounder = founders.some(isThis);
-      const sent = isFounder
-        ? this.#bootstrap.sendFirstEntry(id, founding)
-        : this.#bootstrap.welcome(id, { join, diskUuid: peer.diskUuid });
-      void sent.then((isNotified) => {
-        if (isNotified) this.#notified.add(id);
-        else this.#dependencies.env.timers.after(NOTIFY_AGAIN_MS, () => this.#toNotify.add(id));
-        // The node that was just notified can vote, so this one need not wait for an election timeout.
-        if (isNotified && this.#routes.leader(CATALOG_GROUP) === undefined) this.#host.get(CATALOG_GROUP)?.campaign();
-      });
-    }
-  }
-
   #applied(groupId: number): void {
     if (groupId !== CATALOG_GROUP) return;
     const { catalog } = this.#host;
@@ -485,9 +428,7 @@ export class Broker {
     this.#leaders.forgetIf((id) => this.#host.catalog.isDeleted(id));
     this.#reconcile();
     this.#nodeOperations.reconcile();
-    for (const { id, isUp, clusterId } of this.#dependencies.peers.list) {
-      if (isUp && clusterId === undefined && !this.#notified.has(id)) this.#toNotify.add(id);
-    }
+    this.#invitations.catalogChanged();
   }
 
   #statusChanged(groupId: number, term: number, leader: string | undefined): void {
@@ -515,12 +456,7 @@ export class Broker {
         this.#heartbeats.received(from);
         this.#host.receive(from, groupId, bytes);
       },
-      onCall: (from, method, body) => {
-        const answer = this.#onCall(from, method, body);
-        // Their nodes send these to another replica, or to the next leader. Those of consumers may wait for long.
-        if (method !== 'read' && this.#featureCalls[method]?.isAbandonedOnDrain !== true) this.#noteCall(answer);
-        return answer;
-      },
+      onCall: (from, method, body) => this.#incomingCalls.answer(from, method, body),
       onUp: (peer) => this.#peerUp(peer),
       onDown: (peer) => this.#peerDown(peer),
       identity: () => ({
@@ -541,8 +477,7 @@ export class Broker {
     this.#heartbeats.peerUp(peer);
     this.#maintenance.peerUp(peer);
     this.#host.peerUp(peer);
-    this.#notified.delete(peer);
-    this.#toNotify.add(peer);
+    this.#invitations.peerUp(peer);
     void this.#gossip.exchange(peer);
   }
 
@@ -564,51 +499,23 @@ export class Broker {
     return caller;
   }
 
-  #noteCall(answer: Promise<unknown>): void {
-    const forget = (): void => void this.#calls.delete(answer);
-    this.#calls.add(answer);
-    answer.then(forget, forget);
+  #replicationCalls(produce: Produce, fetch: Fetch): CallServer {
+    return {
+      append: { answer: (_, body) => produce.onForwarded(body) },
+      // The sender repeats a read on another replica.
+      read: { answer: (from, body) => fetch.onForwarded(this.#callerOf(from), body), isAbandonedOnDrain: true },
+      'read-index': { answer: (_, body) => fetch.onReadIndex(body) },
+      'fetch-entry': { answer: (_, body) => this.#entryRequests.onRequest(body) },
+      rejoin: { answer: (from, body) => this.#rejoins.onRequest(from, 'rejoin', body) },
+      'lost-acks': { answer: (from, body) => this.#rejoins.onRequest(from, 'lost-acks', body) },
+      ...serveCalls({ status: CALLS.status }, { status: (request, _, from) => this.#onStatus(from, request) }),
+    };
   }
 
-  async #onCall(from: string, method: PeerMethod, body: Uint8Array): Promise<readonly Uint8Array[]> {
-    switch (method) {
-      case 'append':
-        return this.#produce.onForwarded(body);
-      case 'read':
-        return this.#fetch.onForwarded(this.#callerOf(from), body);
-      case 'read-index':
-        return this.#fetch.onReadIndex(body);
-      case 'status':
-        return this.#onStatus(from, decodeCall(body, 'status').head);
-      case 'overview':
-        return this.#overviews.onRequest(body);
-      case 'fetch-entry':
-        return this.#entryRequests.onRequest(body);
-      case 'rejoin':
-      case 'lost-acks':
-        return this.#rejoins.onRequest(from, method, body);
-      case 'birth':
-        return this.#onBootstrap(body);
-      case 'catalog':
-      case 'transfer':
-      case 'trim':
-      case 'snapshot':
-        return this.#topics.onRequest(method, body);
-      default:
-        return this.#featureCalls[method]!.answer(from, body);
-    }
-  }
-
-  async #onBootstrap(body: Uint8Array): Promise<Uint8Array[]> {
-    const { answer, isNewMember } = await this.#bootstrap.onRequest(body);
-    if (isNewMember) await this.#join();
-    return encodeCall(answer);
-  }
-
-  #onStatus(from: string, call: CallOf<'status'>): Uint8Array[] {
+  #onStatus(from: string, call: CallOf<'status'>): AnswerOf<'status'> {
     this.#gossip.learnFrom(from, call);
     const groups = call.groups.flatMap((groupId) => this.#topics.statusOf(groupId) ?? []);
     const known = call.isNews === true ? this.#gossip.news() : this.#gossip.call();
-    return encodeCall({ ...known, groups } satisfies AnswerOf<'status'>);
+    return { ...known, groups };
   }
 }

@@ -1,4 +1,4 @@
-/** What other modules use of src/broker. */
+/** What other modules use of src/api. */
 
 export type {
   AppendRequest,
@@ -19,13 +19,12 @@ export { checkRecordSize } from '../broker/record-check.ts';
 export { ONLY_DUPLICATES } from '../broker/stream-producer.ts';
 export type { TopicUsage } from '../broker/topic-usage.ts';
 export { isUsedUp, type PeerDescription, type PeerHandler, type PeerMethod, type Peers } from '../cluster/index.ts';
-export { hidingMarker, isOver } from '../features/streams/ends.ts';
-export { noStream } from '../features/streams/streams.ts';
+export { hidingMarker, isOver, noStream } from '../features/streams/index.ts';
 export type { BrokerDependencies, BrokerOptions, FetchKeySet, HealthCheck, MeasureNode } from '../node/index.ts';
 export type { Credential, Principal } from './access/principal.ts';
 export { textWithoutSecrets } from './access/secrets.ts';
 export { hashOf, randomToken } from './access/tokens.ts';
 export { Broker } from './assemble.ts';
 export type { BrokerApi } from './broker-api.ts';
-export { callerFields } from './caller-broker.ts';
 export type { GroupLag } from './frame-queues.ts';
+export { callerFields } from './operation-log.ts';

@@ -3,17 +3,12 @@
  * final. But the copy may be behind: the client may have the topic, the partition or the right from another node. So
  * before such a refusal is sent, this node gets all that was decided until now, and tries again if that is news.
  */
-import type { Env } from '../base/env.ts';
+import type { Context } from '../broker/feature.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
-import { type Host, type ReadLevels, type Routes, waitApplied, withDeadline } from '../node/index.ts';
+import { waitApplied, withDeadline } from '../node/index.ts';
 import { type ErrorCode, LogError } from '../protocol/index.ts';
 
-export interface LatestCatalogParts {
-  readonly env: Env;
-  readonly host: Host;
-  readonly routes: Routes;
-  readonly levels: ReadLevels;
-}
+export type LatestCatalogParts = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
 
 /** Without a majority nobody knows of more: then the refusal is sent after this. */
 const CONFIRM_MS = 1_000;

@@ -1,25 +1,18 @@
 /** What a feature gives to the node that runs it, and what it gets from that node. */
-import type { Env } from '../base/env.ts';
-import type { Metrics } from '../base/metrics.ts';
-import type { CallServer, Peers } from '../cluster/index.ts';
-import type { BrokerOptions, Host, InternalTopic, ReadLevels, Routes, TopicMachine } from '../node/index.ts';
+import type { CallServer } from '../cluster/index.ts';
+import type { BrokerOptions, InternalTopic, NodeContext, ReadLevels, TopicMachine } from '../node/index.ts';
 import type { FieldsOf, OperationName, ResultOf } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
 import type { Fetch } from './fetch.ts';
 import type { Produce } from './produce.ts';
 import type { RemovalClock } from './removal-clock.ts';
 import type { Shedding } from './shedding.ts';
-import type { CatalogHooks, Topics } from './topics.ts';
+import type { CatalogHooks } from './topic-leader.ts';
+import type { Topics } from './topics.ts';
 
 /** The dependencies of every feature. A part that needs few of them takes `Pick<Context, ...>`. */
-export interface Context {
-  readonly nodeId: string;
+export interface Context extends NodeContext {
   readonly options: BrokerOptions;
-  readonly env: Env;
-  readonly metrics: Metrics;
-  readonly peers: Peers;
-  readonly host: Host;
-  readonly routes: Routes;
   readonly levels: ReadLevels;
   readonly topics: Topics;
   readonly produce: Produce;

@@ -4,16 +4,14 @@
  * level, node and applied offset.
  */
 
-import type { Env } from '../base/env.ts';
-import { type AnswerOf, ask, decodeCall, encodeCall, type Peers } from '../cluster/index.ts';
+import { type AnswerOf, ask, decodeCall, encodeCall } from '../cluster/index.ts';
 import {
-  type Host,
   NO_LEADER_RETRY_MS,
+  type NodeContext,
   notYet,
   overloaded,
   type ReadLevels,
   type Route,
-  type Routes,
   waitForStream,
   waitPast,
 } from '../node/index.ts';
@@ -41,12 +39,7 @@ import { LocalReader, RemoteReader, type Window, type WindowReads } from './read
 import type { Shedding } from './shedding.ts';
 import type { TopicUsages } from './topic-usage.ts';
 
-export interface FetchParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly peers: Peers;
-  readonly host: Host;
-  readonly routes: Routes;
+export interface FetchParts extends NodeContext {
   readonly levels: ReadLevels;
   readonly uses: TopicUsages;
   readonly shedding: Shedding;

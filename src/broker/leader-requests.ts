@@ -13,20 +13,14 @@ import {
   type Decoded,
   encodeCall,
   type PeerMethod,
-  type Peers,
   readAnswer,
 } from '../cluster/index.ts';
 import type { CatalogPartition } from '../machines/index.ts';
-import { type Routes, withDeadline } from '../node/index.ts';
+import { type NodeContext, withDeadline } from '../node/index.ts';
 import type { AppendOutcome } from '../partition/index.ts';
 import { LogError, type MissingPartition } from '../protocol/index.ts';
 
-export interface LeaderRequestsParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly peers: Pick<Peers, 'call'>;
-  readonly routes: Routes;
-}
+export type LeaderRequestsParts = Pick<NodeContext, 'nodeId' | 'env' | 'peers' | 'routes'>;
 
 const RETRY_MS = 50;
 /** For a request and its way to the leader, beside the time that it may wait. */

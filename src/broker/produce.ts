@@ -6,10 +6,8 @@
  * is safe because the tuple is judged against the log there. Without one it never sends twice.
  */
 
-import type { Env } from '../base/env.ts';
-import type { Metrics } from '../base/metrics.ts';
-import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall, type Peers } from '../cluster/index.ts';
-import { type Host, overloaded, type Route, type Routes, withDeadline } from '../node/index.ts';
+import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall } from '../cluster/index.ts';
+import { type NodeContext, overloaded, type Route, withDeadline } from '../node/index.ts';
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
 import {
   APPEND_TIMEOUT_MS,
@@ -30,14 +28,8 @@ import type { ReadScheduler } from './read-scheduler.ts';
 import { type BatchLimits, checkBatch } from './record-check.ts';
 import type { Shedding } from './shedding.ts';
 
-export interface ProduceParts {
-  readonly nodeId: string;
+export interface ProduceParts extends NodeContext {
   readonly batchBytesMax: number;
-  readonly env: Env;
-  readonly metrics: Metrics;
-  readonly peers: Peers;
-  readonly host: Host;
-  readonly routes: Routes;
   readonly admission: Admission;
   readonly shedding: Shedding;
   readonly turns: ReadScheduler;

@@ -4,17 +4,9 @@
  * this node's copy of the catalog.
  */
 
-import type { Env } from '../base/env.ts';
-import {
-  type AnswerOf,
-  ask,
-  type CallOf,
-  decodeCall,
-  encodeCall,
-  type Gossip,
-  type Leaders,
-  type Peers,
-} from '../cluster/index.ts';
+import { Background } from '../base/background.ts';
+import { sleep } from '../base/sleep.ts';
+import { type AnswerOf, ask, CALLS, type CallServer, type ClusterCalls, type Leaders } from '../cluster/index.ts';
 import {
   areFirstOffsets,
   CATALOG_GROUP,
@@ -22,14 +14,11 @@ import {
   type CatalogOutcome,
   type CatalogPartition,
   type CatalogTopic,
-  commandProblem,
-  isAccessCommand,
   isInternalName,
   levelNeededBy,
   replicasAfterMove,
 } from '../machines/index.ts';
-import { type Host, type InternalTopic, type Routes, waitApplied } from '../node/index.ts';
-import type { Partition } from '../partition/index.ts';
+import { type InternalTopic, waitApplied } from '../node/index.ts';
 import {
   type FieldsOf,
   type Handlers,
@@ -44,46 +33,16 @@ import {
   topicNameProblem,
 } from '../protocol/index.ts';
 import { canRaise, mustRaise } from './feature-level.ts';
-import { expectAppended, LeaderRequests } from './leader-requests.ts';
+import { LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 import { expectWriter } from './mirrored-topic.ts';
-import { Placement } from './placement.ts';
 import { withoutStreams } from './produce.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
-import { AccessChanges, mustChange } from './versions.ts';
+import { TopicLeader, type TopicLeaderParts } from './topic-leader.ts';
 
-/** Those that the leader of a group answers. */
-type LeaderMethod = 'catalog' | 'transfer' | 'trim' | 'snapshot';
-
-/** A command that the catalog's leader, this node, is about to append. */
-export interface CatalogChange {
-  /** The replica of the catalog on this node. */
-  readonly partition: Partition;
-  readonly command: CatalogCommand;
-  /** The version of what the command replaces, as the requesting node read it. */
-  readonly ifVersion: string | undefined;
-  append(): Promise<AnswerOf<'catalog'>>;
-}
-
-export interface CatalogHooks {
-  /** Lets a feature order or refuse its own catalog commands. Returns undefined for the commands of others. */
-  proposeChange?(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined;
-}
-
-export interface TopicsParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly peers: Peers;
-  readonly host: Host;
+export interface TopicsParts extends TopicLeaderParts {
   readonly leaders: Leaders;
-  readonly routes: Routes;
-  readonly gossip: Gossip;
   readonly turns: ReadScheduler;
-  /** This node leads the group because a caller asked for it: the leadership is not returned to the preferred node. */
-  keepLeadership(groupId: number): void;
-  features(): readonly CatalogHooks[];
-  /** See Streams. */
-  expectKeysInPlace(topic: string, deadlineMs: number): Promise<void>;
 }
 
 type StatusOf = AnswerOf<'status'>['groups'][number];
@@ -91,91 +50,47 @@ type StatusOf = AnswerOf<'status'>['groups'][number];
 const SCHEDULES = { name: SCHEDULES_TOPIC, partitions: 1, level: 8, streams: true } as const;
 const REPLICAS_DEFAULT = 3;
 /** For a whole operation: finding the leader, the change, and for a new topic its first elections. */
-const VERB_TIMEOUT_MS = 10_000;
+export const OPERATION_TIMEOUT_MS = 10_000;
 const RAISE_MS = 500;
 const RETRY_MS = 50;
 /** That are described in one turn of the event loop: each may have hundreds of partitions. */
 const TOPICS_AT_ONCE = 100;
 
-export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
+/** The streams feature handles `enableStreams`. */
+export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStreams'>> {
+  readonly calls: CallServer;
   readonly #parts: TopicsParts;
-  readonly #placement: Placement;
-  readonly #accessChanges = new AccessChanges();
-  readonly #requests: LeaderRequests;
-  /** The version of the catalog in which every internal topic had enough replicas. */
+  readonly #leader: TopicLeader;
+  readonly #requests: LeaderRequests<ClusterCalls>;
+  readonly #growing: Background;
+  /** The last version of the catalog in which every internal topic had enough replicas. */
   #checkedVersion: number | undefined;
-  #isGrowing = false;
-  /** The version of the catalog in which no topic was being switched. */
-  #switchedVersion: number | undefined;
-  #isSwitching = false;
 
   constructor(parts: TopicsParts) {
     this.#parts = parts;
-    const { nodeId, host, peers, gossip } = parts;
-    this.#requests = new LeaderRequests(parts, (method, body) => this.onRequest(method as LeaderMethod, body));
-    this.#placement = new Placement({
-      host,
-      isUp: (node) => node === nodeId || peers.isUp(node),
-      isWilling: (node) => (node === nodeId ? gossip.news().mayLead : gossip.isWilling(node)),
-    });
+    this.#leader = new TopicLeader(parts);
+    this.calls = this.#leader.calls;
+    this.#requests = new LeaderRequests(parts, this.calls, CALLS);
+    this.#growing = new Background(parts.env.logger, 'adding replicas failed; retrying');
   }
 
   tick(): void {
     const catalog = this.#parts.host.get(CATALOG_GROUP);
-    this.#placement.tick(catalog);
-    if (catalog?.isReadyLeader !== true) return;
-    if (!this.#isGrowing) this.#growInternal();
-    if (!this.#isSwitching && this.#parts.host.catalog.version !== this.#switchedVersion) void this.#finishSwitches();
+    this.#leader.placement.tick(catalog);
+    if (catalog?.isReadyLeader === true && !this.#growing.isBusy) this.#growInternal();
   }
 
-  /** Says in the catalog that topics have streams, once the logs of all their partitions do. */
-  async #finishSwitches(): Promise<void> {
-    const { host, env } = this.#parts;
-    const { version, switching } = host.catalog;
-    if (switching.length === 0) {
-      this.#switchedVersion = version;
-      return;
-    }
-    this.#isSwitching = true;
-    try {
-      for (const { name, partitions } of switching) {
-        const known = await this.requestStatus(partitions);
-        const hasBegun = partitions.every(({ groupId }) => known.get(groupId)?.streamsFrom !== undefined);
-        if (hasBegun) await this.change({ kind: 'streams-begun', name });
-      }
-    } catch (error) {
-      // The next tick finds them again. Any other error is a broken invariant.
-      if (!LogError.is(error)) throw error;
-      env.logger.debug({ err: error }, 'switching topics to streams failed; retrying');
-    } finally {
-      this.#isSwitching = false;
-    }
-  }
-
-  /** An internal topic that was made when there were too few nodes gets its replicas once there are more. Users do that
-   *  for their own topics, and cannot for these. */
+  /** Adds replicas to an internal topic that was created while the cluster had too few nodes. Users cannot do that. */
   #growInternal(): void {
     const { catalog } = this.#parts.host;
     if (catalog.version === this.#checkedVersion) return;
-    const { version } = catalog;
     const replicas = this.#internalReplicas();
     const short = catalog.topics().find(({ name, partitions, replicas: count = partitions[0]!.replicas.length }) => {
       return isInternalName(name) && count < replicas;
     });
-    if (short === undefined) {
-      this.#checkedVersion = version;
-      return;
-    }
-    this.#isGrowing = true;
-    this.change({ kind: 'set-replicas', name: short.name, replicas })
-      .catch((error: unknown) => {
-        // The next tick finds it again. Any other error is a broken invariant.
-        if (!LogError.is(error)) throw error;
-        this.#parts.env.logger.debug({ err: error, topic: short.name }, 'adding replicas failed; retrying');
-      })
-      .finally(() => {
-        this.#isGrowing = false;
-      });
+    if (short === undefined) this.#checkedVersion = catalog.version;
+    else
+      this.#growing.run(() => this.change({ kind: 'set-replicas', name: short.name, replicas }), { topic: short.name });
   }
 
   #internalReplicas(): number {
@@ -257,37 +172,17 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
     const replicas = Math.min(topic.replicas ?? replicasAfterMove(first!).length, nodes);
     const deadlineMs = this.#deadline();
     const outcome = await this.change({ kind: 'set-partitions', name, partitions, replicas }, deadlineMs);
-    if (outcome === 'not-found') throw notFound(name);
+    if (outcome === 'not-found') throw topicNotFound(name);
     if (outcome !== 'done')
       throw invalid(`The catalog refused ${partitions} partitions for topic "${name}": ${outcome}.`);
     await this.#allLed(name, count, deadlineMs);
     return { topic: name, partitions };
   }
 
-  /** Resolves once the topic has streams. Operations on them answer NOT_YET until a replica has made its index. */
-  async enableStreams({ topic }: FieldsOf<'enableStreams'>): Promise<object> {
-    const { routes, host, env } = this.#parts;
-    const { compaction, wasSwitched, streams } = routes.topic({ name: topic });
-    if (compaction !== undefined) {
-      throw invalid(`Topic "${topic}" is compacted, which keeps only the last record of each key: it has no streams.`);
-    }
-    const deadlineMs = this.#deadline();
-    if (streams !== true && wasSwitched !== true) await this.#parts.expectKeysInPlace(topic, deadlineMs);
-    const outcome = await this.change({ kind: 'begin-streams', name: topic }, deadlineMs);
-    if (outcome === 'not-found') throw notFound(topic);
-    if (outcome !== 'done') throw invalid(`Topic "${topic}" can have no streams.`);
-    while (host.catalog.topic(topic)?.streams !== true) {
-      if (this.#now() >= deadlineMs)
-        throw new LogError('TIMEOUT', `Topic "${topic}" gets streams once each of its partitions has a leader.`);
-      await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
-    }
-    return { topic, streams: true };
-  }
-
   async deleteTopic({ topic }: FieldsOf<'deleteTopic'>): Promise<object> {
     this.#parts.routes.expectMember();
     const outcome = await this.change({ kind: 'delete-topic', name: topic }, this.#deadline());
-    if (outcome === 'not-found') throw notFound(topic);
+    if (outcome === 'not-found') throw topicNotFound(topic);
     return { topic };
   }
 
@@ -300,14 +195,14 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
     const idle = streamIdleMs !== undefined && { streamIdleMs };
     const retention = { maxBytes, maxAgeMs, maxRecords, ...(settled === true && { settled }), ...idle };
     const outcome = await this.change({ kind: 'set-retention', name: topic, retention }, this.#deadline());
-    if (outcome === 'not-found') throw notFound(topic);
+    if (outcome === 'not-found') throw topicNotFound(topic);
     return { topic, retention };
   }
 
   async setMirror({ topic, mirror, again }: FieldsOf<'setMirror'>): Promise<object> {
     this.#parts.routes.expectMember();
     const outcome = await this.change({ kind: 'set-mirror', name: topic, mirror, again }, this.#deadline());
-    if (outcome === 'not-found') throw notFound(topic);
+    if (outcome === 'not-found') throw topicNotFound(topic);
     if (outcome === 'exists') throw new LogError('FORBIDDEN', `Topic "${topic}" was promoted: it is no copy any more.`);
     if (outcome !== 'done') throw new LogError('PRODUCER_FENCED', `Another mirror copies topic "${topic}" now.`);
     return { topic, mirror };
@@ -319,7 +214,7 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
     const { partitions } = routes.topic({ name: topic });
     const outcome = await this.change({ kind: 'set-replicas', name: topic, replicas }, this.#deadline());
     if (outcome === 'done') return { topic, replicas };
-    if (outcome === 'not-found') throw notFound(topic);
+    if (outcome === 'not-found') throw topicNotFound(topic);
     const most = host.catalog.nodes.filter(({ state }) => state === 'member').length;
     if (replicas > most) throw invalid(`The cluster has ${most} nodes: no topic can have ${replicas} replicas.`);
     const fewest = Math.max(...partitions.map((placed) => replicasAfterMove(placed).length));
@@ -402,7 +297,7 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
       await this.#requests.send(groupId, 'transfer', { groupId, to }, deadlineMs);
       if (wasLeader && routes.leader(groupId) === to) return { topic, partition, leader: to };
       if (this.#now() >= deadlineMs) throw new LogError('TIMEOUT', `Node "${to}" did not take over in time.`);
-      await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
+      await sleep(env.timers, RETRY_MS);
     }
   }
 
@@ -421,83 +316,6 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
     const { index, nextOffset } = head;
     const place = { topic, partition };
     return { ...place, index, nextOffset };
-  }
-
-  /** A question for the leader of a group, answered on the node that leads it. */
-  async onRequest(method: LeaderMethod, body: Uint8Array): Promise<readonly Uint8Array[]> {
-    const { head } = decodeCall(body, method);
-    const partition = this.#parts.host.get(head.groupId);
-    if (partition === undefined || !partition.isReadyLeader) throw new LogError('NOT_LEADER');
-    switch (method) {
-      case 'catalog':
-        return encodeCall(await this.#propose(partition, head as CallOf<'catalog'>));
-      case 'transfer':
-        return this.#transferHere(partition, (head as CallOf<'transfer'>).to);
-      case 'trim':
-        return this.#trimHere(partition, (head as CallOf<'trim'>).before);
-      case 'snapshot':
-        return this.#snapshotHere(partition);
-    }
-  }
-
-  #transferHere(partition: Partition, to: string): Uint8Array[] {
-    if (to === this.#parts.nodeId) this.#parts.keepLeadership(partition.groupId);
-    else partition.transferTo(to);
-    return encodeCall({});
-  }
-
-  async #trimHere(partition: Partition, before: number): Promise<readonly Uint8Array[]> {
-    const { earliest, tail } = partition.reads;
-    if (!Number.isSafeInteger(before) || before < 0) throw invalid(`Cannot trim before ${before}: no offset is that.`);
-    if (before > tail) {
-      throw new LogError('OUT_OF_RANGE', `Cannot trim before ${before}: the tail is ${tail}.`, {
-        details: { offset: before, earliest, tail },
-      });
-    }
-    // At or below the log start there is nothing to do, and saying so again must not fail.
-    if (before > earliest) expectAppended(await partition.proposeTrim(before));
-    return encodeCall({});
-  }
-
-  async #snapshotHere(partition: Partition): Promise<readonly Uint8Array[]> {
-    const outcome = await partition.snapshots.take();
-    // The caller looks for the leader again: this node stops, or the topic is being deleted.
-    if (outcome.kind === 'closed') throw new LogError('NOT_LEADER');
-    if (outcome.kind === 'full') throw new LogError('STORAGE_FULL');
-    if (outcome.kind === 'damaged') {
-      throw new LogError('STORAGE_CORRUPT', `No snapshot is taken of a damaged log: ${outcome.what}`);
-    }
-    const { snapshot } = outcome;
-    if (snapshot === undefined) throw invalid('The partition holds nothing to take a snapshot of.');
-    return encodeCall({ index: snapshot.index, nextOffset: snapshot.nextOffset } satisfies AnswerOf<'snapshot'>);
-  }
-
-  async #propose(catalog: Partition, { command, ifVersion }: CallOf<'catalog'>): Promise<AnswerOf<'catalog'>> {
-    const problem = commandProblem(command);
-    if (problem !== undefined)
-      throw new LogError('UNSUPPORTED', `A catalog command that is ${problem} to this version.`);
-    const level = levelNeededBy(command);
-    if (mustRaise(this.#parts, level)) {
-      const text = 'the feature level of the cluster rises: nodes of versions that do not support it are refused';
-      this.#parts.env.logger.warn({ featureLevel: level, command: command.kind }, text);
-      expectAppended(await catalog.proposeCommand({ kind: 'raise-level', level }));
-    }
-    const append = async (): Promise<AnswerOf<'catalog'>> => {
-      const appended = expectAppended(await this.#placement.propose(catalog, command));
-      return { outcome: appended.result as CatalogOutcome, index: appended.index };
-    };
-    for (const feature of this.#parts.features()) {
-      const proposed = feature.proposeChange?.({ partition: catalog, command, ifVersion, append });
-      if (proposed !== undefined) return await proposed;
-    }
-    if (!isAccessCommand(command)) return await append();
-    return await this.#accessChanges.inTurn(async () => {
-      if (ifVersion === undefined) return await append();
-      // It may have lost the leadership while it waited.
-      if (!catalog.isReadyLeader) throw new LogError('NOT_LEADER');
-      const isNews = mustChange(this.#parts.host.catalog.access, command, ifVersion);
-      return isNews ? await append() : { outcome: 'done', index: catalog.reads.appliedIndex };
-    });
   }
 
   /**
@@ -530,7 +348,7 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
       if (this.#now() >= deadlineMs)
         throw new LogError('TIMEOUT', 'The change was made, but this node has not received it yet.');
       // Its log is being begun anew, or the node stops.
-      await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
+      await sleep(env.timers, RETRY_MS);
     }
   }
 
@@ -602,7 +420,7 @@ export class Topics implements Handlers<typeof TOPIC_OPERATIONS> {
   }
 
   #deadline(): number {
-    return this.#now() + VERB_TIMEOUT_MS;
+    return this.#now() + OPERATION_TIMEOUT_MS;
   }
 }
 
@@ -610,7 +428,7 @@ function isCount(value: number, max: number): boolean {
   return Number.isSafeInteger(value) && value >= 1 && value <= max;
 }
 
-function notFound(name: string): LogError {
+export function topicNotFound(name: string): LogError {
   return new LogError('TOPIC_NOT_FOUND', `There is no topic "${name}".`, { details: { topic: name } });
 }
 

@@ -7,7 +7,7 @@
  * the same for every version of logdrive. If the leadership ends meanwhile, the entry keeps its place or is gone.
  */
 
-import { digestOf } from '../api/access/tokens.ts';
+import { createHash } from 'node:crypto';
 import type { AccessCommand, AccessState, StoredUser } from '../machines/index.ts';
 import { type IssuerSettings, LogError } from '../protocol/index.ts';
 
@@ -22,7 +22,7 @@ const VERSIONS = new WeakMap<Row, string>();
 export function versionOf(row: Row): string {
   let version = VERSIONS.get(row);
   if (version === undefined) {
-    version = digestOf(JSON.stringify(row)).toString('hex').slice(0, VERSION_CHARS);
+    version = createHash('sha256').update(JSON.stringify(row)).digest('hex').slice(0, VERSION_CHARS);
     VERSIONS.set(row, version);
   }
   return version;

@@ -14,8 +14,8 @@ import type { Env } from '../base/env.ts';
 import { type BootstrapCall, CATALOG_GROUP, type CatalogNode } from '../machines/index.ts';
 import { type DataDirectory, encodeFirstEntry } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
-import { decodeHead } from './call-codec.ts';
-import { type AnswerOf, ask, type CallOf, decodeCall } from './calls.ts';
+import { type CallServer, serveCalls } from './call-server.ts';
+import { type AnswerOf, ask, CALLS, type CallOf } from './calls.ts';
 import type { PeerDescription, Peers } from './peers.ts';
 
 export interface BootstrapParts {
@@ -130,12 +130,21 @@ export class Bootstrap {
     return true;
   }
 
-  /** A peer asks for consent, sends the first entry, or notifies this node that it was added. */
-  async onRequest(body: Uint8Array): Promise<{ readonly answer: object; readonly isNewMember: boolean }> {
-    const { head } = decodeHead(body);
-    if ('join' in head) return { answer: {}, isNewMember: await this.#onAdded(decodeCall(body, 'join').head) };
-    if ('founder' in head) return { answer: this.#agree(decodeCall(body, 'consent').head), isNewMember: false };
-    return { answer: {}, isNewMember: await this.#onFirstEntry(decodeCall(body, 'birth').head) };
+  /** @param onJoined Called when a call has made this node a member; the answer waits for it. */
+  serve(onJoined: () => Promise<void>): CallServer {
+    const answer = async (isNewMember: boolean): Promise<AnswerOf<'join'>> => {
+      if (isNewMember) await onJoined();
+      return {};
+    };
+    const { join, consent, birth } = CALLS;
+    return serveCalls(
+      { join, consent, birth },
+      {
+        join: async (request) => answer(await this.#onAdded(request)),
+        consent: (request) => this.#agree(request),
+        birth: async (request) => answer(await this.#onFirstEntry(request)),
+      },
+    );
   }
 
   #agree({ founder, nodeIds }: CallOf<'consent'>): AnswerOf<'consent'> {

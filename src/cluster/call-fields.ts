@@ -7,9 +7,8 @@ import { MalformedBytes } from '../base/byte-fields.ts';
 import type { Due } from '../features/later/machine/index.ts';
 import type { Adopted, DeadLetterRef } from '../features/queues/machine/index.ts';
 import type { BootstrapCommand, CatalogCommand, CatalogNode, CatalogOutcome } from '../machines/index.ts';
-import type { DescribedStream, EntryId, ListedStream, PlannedTrim, WantedVersion } from '../partition/index.ts';
+import type { EntryId, WantedVersion } from '../partition/index.ts';
 import type {
-  HeaderTexts,
   JobInfo,
   JobRange,
   JobState,
@@ -19,7 +18,6 @@ import type {
   ReadLevel,
   ReadToken,
   StartAt,
-  StreamEnds,
   TakeBody,
   TakenRange,
 } from '../protocol/index.ts';
@@ -142,11 +140,6 @@ export interface CallTypes {
   };
   readonly adopted: Adopted;
   readonly decide: { readonly queue: string; readonly isDropped: boolean };
-  readonly stream: DescribedStream;
-  readonly listedStream: ListedStream;
-  readonly streamEnds: Omit<StreamEnds, 'partition'>;
-  readonly headers: HeaderTexts;
-  readonly plannedTrim: PlannedTrim;
   /** The Raft groups of their targets. */
   readonly acceptLater: {
     readonly target: number;
@@ -188,7 +181,6 @@ export interface CallTypes {
   readonly preparing: Pick<PreparedInfo, 'outbox' | 'id' | 'ref' | 'records'> & { readonly checkAfterMs: number };
   readonly deciding: Pick<PreparedInfo, 'outbox' | 'id'> & { readonly isCommit: boolean };
   readonly prepared: PreparedInfo;
-  readonly checkedKeys: { readonly next: number; readonly isAll: boolean; readonly wrongBefore: number };
 }
 
 const STARTS: Readonly<Record<StartAt['kind'], FieldCheck>> = {
@@ -199,9 +191,8 @@ const STARTS: Readonly<Record<StartAt['kind'], FieldCheck>> = {
   last: having({ count: isCount }),
 };
 const LEVELS: Readonly<Record<ReadLevel, true>> = { any: true, atLeast: true, linearizable: true, lease: true };
-const isObject: FieldCheck = (value) => typeof value === 'object' && value !== null;
+export const isObject: FieldCheck = (value) => typeof value === 'object' && value !== null;
 const isDue = having<Due>({ dueMs: isCount, id: isCount });
-const areTexts: FieldCheck = (value) => isObject(value) && Object.values(value as object).every(isText);
 
 export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   text: isText,
@@ -250,19 +241,6 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
     copy: having<DeadLetterRef>({ group: isCount, offset: isCount }),
   }),
   decide: isObject,
-  stream: having<DescribedStream>({
-    ...{ version: isCount, isClosed: isFlag, records: isCount, earliest: isCount },
-    ...{ isDeleted: optional(isFlag), erased: optional(isFlag) },
-  }),
-  listedStream: having<ListedStream>({
-    ...{ stream: isText, version: isCount, last: isCount, isClosed: isFlag, writtenAtMs: isCount },
-  }),
-  streamEnds: having<CallTypes['streamEnds']>({
-    ...{ began: isCount, version: isCount, isClosed: isFlag, writtenAtMs: isCount },
-    ...{ first: optional(areTexts), last: areTexts },
-  }),
-  headers: areTexts,
-  plannedTrim: having<PlannedTrim>({ first: isCount, isAll: isFlag }),
   acceptLater: having<CallTypes['acceptLater']>({
     ...{ target: isCount, delayMs: isCount, atMs: optional(isCount) },
     producer: optional((value) => CALL_CHECKS.producer(value)),
@@ -294,5 +272,4 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
     ...{ outbox: isText, id: isText, ref: isText, records: isCount },
     ...{ preparedMs: isCount, checkMs: isCount, checks: isCount },
   }),
-  checkedKeys: having<CallTypes['checkedKeys']>({ next: isCount, isAll: isFlag, wrongBefore: isCount }),
 };

@@ -1,4 +1,4 @@
-/** The receiving side of calls between nodes: selects the form of a request, checks its fields and calls its handler. */
+/** Answers calls between nodes: selects the form of a request, checks its fields and calls its handler. */
 import { LogError } from '../protocol/index.ts';
 import { decodeHead, encodeCall } from './call-codec.ts';
 import { withFields } from './call-fields.ts';

@@ -71,7 +71,7 @@ export type CallTable<Rows extends Readonly<Record<string, CallRow>>, Types = un
 /** @param typeChecks One check for each type that the table adds to CallTypes. */
 export function defineCalls<Rows extends Readonly<Record<string, CallRow>>, Types = unknown>(
   rows: Rows,
-  typeChecks: { readonly [Type in keyof Types]: FieldCheck },
+  typeChecks: NoInfer<{ readonly [Type in keyof Types]: FieldCheck }>,
 ): CallTable<Rows, Types> {
   const known: Checks = { ...CALL_CHECKS, ...typeChecks };
   const checkOf = (type: string): FieldCheck => {

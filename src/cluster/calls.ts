@@ -115,19 +115,13 @@ const ROWS = {
   // Asks for consent to create a cluster of these nodes. A peer refuses with INVALID.
   consent: {
     method: 'birth',
+    form: 'founder',
     fields: { founder: 'text', nodeIds: 'text[]' },
     answer: { diskUuid: 'hexId' },
     isRepeatable: true,
   },
-  // What a node knows of itself for GET /v1/overview. Nodes below feature level 8 do not know the call.
-  overview: {
-    // Only when each token was last used, or only these topics.
-    fields: { points: 'count', ofTokens: 'flag?', ofTopics: 'text[]?' },
-    answer: { report: 'anything' },
-    isRepeatable: true,
-  },
   // Notifies a node with an empty directory that it was added to the cluster of this id.
-  join: { method: 'birth', fields: { join: 'hexId', diskUuid: 'hexId' }, answer: {}, isRepeatable: true },
+  join: { method: 'birth', form: 'join', fields: { join: 'hexId', diskUuid: 'hexId' }, answer: {}, isRepeatable: true },
   catalog: {
     fields: { groupId: 'count', command: 'command', ifVersion: 'text?' }, // of the user or issuer that is replaced
     answer: { outcome: 'outcome', index: 'count' }, // of the entry of the command
@@ -222,32 +216,6 @@ const ROWS = {
     method: 'relay',
     fields: { groupId: 'count', letters: 'letters' },
     answer: { dead: 'adopted[]', next: 'count?' }, // the next offset to look at; absent: that was all
-    isRepeatable: true,
-  },
-  streams: {
-    fields: {
-      groupId: 'count',
-      stream: 'text?', // to describe one; absent: to list them
-      isEnds: 'flag?', // its ends are wanted, not the number of its records
-      findsSequence: 'flag?', // with isEnds: the last Stream-Seq, also if records without one follow
-      marker: 'text?', // the headers of these markers are wanted, the last ones below `before`
-      trimBefore: 'count?', // what a trim below this offset would do is wanted
-      before: 'count?',
-      max: 'count?',
-      end: 'count?', // of a list: the tail when it began; absent: it begins now
-      isExpected: 'flag?', // the topic is about to get streams: for each replica, also if it does not lead
-      keysFrom: 'count?', // whether the keys of the records from this offset on belong there, before there are streams
-    },
-    answer: {
-      found: 'stream?',
-      ends: 'streamEnds?',
-      markers: 'headers[]?',
-      trim: 'plannedTrim?',
-      listed: 'listedStream[]?',
-      next: 'count?', // `before` of the next page; absent: there is none, or 0.2.0 answered
-      end: 'count?',
-      keys: 'checkedKeys?',
-    },
     isRepeatable: true,
   },
   // Bytes: the record batch that is to wait. Bytes of the answer: those of a list, if they are wanted.

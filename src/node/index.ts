@@ -1,6 +1,7 @@
 /** What other folders use of src/node. */
 
 export { CompactionDriver } from './compaction.ts';
+export type { NodeContext } from './context.ts';
 export { DiskHealth } from './disk-health.ts';
 export { EntryRequests } from './entry-requests.ts';
 export { Host } from './host.ts';

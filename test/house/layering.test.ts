@@ -107,6 +107,7 @@ const MODULES: readonly Module[] = [
       'cluster-producers.ts': ['node:crypto'],
       'later/outbox/verdicts.ts': ['node:crypto'],
       'access/tokens.ts': ['node:crypto'],
+      'versions.ts': ['node:crypto'],
       'access/signatures.ts': ['jose'],
     },
   },

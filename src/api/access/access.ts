@@ -1,11 +1,10 @@
 /** Operations on users, their tokens, and issuers of tokens. They are commands in the catalog's log. */
-import type { Env } from '../../base/env.ts';
+
 import { urlIn } from '../../base/url.ts';
+import type { Context } from '../../broker/feature.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
-import type { Topics } from '../../broker/topics.ts';
 import { versionsOf } from '../../broker/versions.ts';
 import type { CatalogCommand, CatalogOutcome, StoredUser } from '../../machines/index.ts';
-import type { Host } from '../../node/index.ts';
 import {
   type ACCESS_OPERATIONS,
   type FieldsOf,
@@ -35,15 +34,12 @@ import type { Principal } from './principal.ts';
 import { algorithmsOf } from './signatures.ts';
 import { makeSession, makeToken, storedTokenOf } from './tokens.ts';
 
-export interface AccessParts {
-  readonly env: Env;
-  readonly host: Host;
-  readonly topics: Pick<Topics, 'change'>;
+export interface AccessParts extends Pick<Context, 'env' | 'host' | 'topics'> {
   readonly ownerSessions: OwnerSessions;
   readonly overviews: Pick<Overviews, 'tokenUses'>;
 }
 
-/** The CallerBroker adds the operations that are about the caller itself. */
+/** The operations about the caller itself get it as an argument, from their rules in ../operations.ts. */
 export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' | 'createSession' | 'endSession'>> {
   readonly #parts: AccessParts;
 

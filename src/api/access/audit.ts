@@ -3,24 +3,12 @@
  * the first user or issuer; before that every caller is anonymous. Nothing waits for the record: one that cannot be
  * appended is counted, and its line is there all the same.
  */
-import type { Env } from '../../base/env.ts';
-import type { Metrics } from '../../base/metrics.ts';
+
 import type { Caller, Identity } from '../../broker/api.ts';
-import type { Produce } from '../../broker/produce.ts';
-import type { Topics } from '../../broker/topics.ts';
+import type { Context } from '../../broker/feature.ts';
 import type { Catalog } from '../../machines/index.ts';
-import type { Host } from '../../node/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import { AUDIT_TOPIC, encodeRecordBatch, type Fields, LogError } from '../../protocol/index.ts';
-
-export interface AuditParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly metrics: Metrics;
-  readonly host: Host;
-  readonly topics: Pick<Topics, 'ensureInternal' | 'change'>;
-  readonly produce: Pick<Produce, 'append'>;
-}
 
 export interface AuditEvent {
   /** An operation, or 'login'. */
@@ -56,18 +44,18 @@ export function hasHadUsers(catalog: Pick<Catalog, 'access' | 'topic'>): boolean
 }
 
 export class Audit {
-  readonly #parts: AuditParts;
+  readonly #context: Context;
   readonly #caller: Caller = { name: 'audit', address: '', protocol: 'in-process', inflightBytes: 0 };
   readonly #counted = new Map<string, Counted>();
   #waiting: object[] = [];
   #isSending = false;
 
-  constructor(parts: AuditParts) {
-    this.#parts = parts;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
   record({ name: user, address, protocol }: Identity, event: AuditEvent): void {
-    const { env, host, nodeId } = this.#parts;
+    const { env, host, nodeId } = this.#context;
     if (!hasHadUsers(host.catalog)) return;
     const facts = { ...event, user, address, protocol };
     env.logger.info(facts, 'audit');
@@ -93,13 +81,13 @@ export class Audit {
     }
     this.record(caller, event);
     if (this.#counted.size >= KINDS_MAX) this.#report(this.#counted.keys().next().value!);
-    this.#counted.set(kind, { caller, event, sinceMs: this.#parts.env.clock.monotonicMs(), count: 0 });
+    this.#counted.set(kind, { caller, event, sinceMs: this.#context.env.clock.monotonicMs(), count: 0 });
     return true;
   }
 
   /** Called at every tick of the node. */
   tick(): void {
-    const nowMs = this.#parts.env.clock.monotonicMs();
+    const nowMs = this.#context.env.clock.monotonicMs();
     // The oldest come first.
     for (const [kind, { sinceMs }] of this.#counted) {
       if (nowMs - sinceMs < COUNTED_MS) return;
@@ -122,14 +110,14 @@ export class Audit {
       } catch (error) {
         if (!LogError.is(error)) throw error;
         this.#lost(events.length);
-        this.#parts.env.logger.warn({ err: error, events: events.length }, 'audit events are in this log alone');
+        this.#context.env.logger.warn({ err: error, events: events.length }, 'audit events are in this log alone');
       }
     }
     this.#isSending = false;
   }
 
   async #append(events: readonly object[]): Promise<void> {
-    const { env, topics, produce } = this.#parts;
+    const { env, topics, produce } = this.#context;
     const { name } = TOPIC;
     const { retention } = await topics.ensureInternal(TOPIC);
     if (retention.maxAgeMs === undefined) {
@@ -142,6 +130,6 @@ export class Audit {
   }
 
   #lost(events: number): void {
-    this.#parts.metrics.add('logdrive_audit_lost_total', events);
+    this.#context.metrics.add('logdrive_audit_lost_total', events);
   }
 }

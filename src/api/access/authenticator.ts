@@ -2,9 +2,9 @@
  * Finds out who calls. Each kind of token has one line in #holderOf(); whatever finds its holder, the rights come from
  * the catalog as it is now.
  */
-import type { Env } from '../../base/env.ts';
+
 import { type AccessState, CATALOG_GROUP, type Catalog } from '../../machines/index.ts';
-import type { BrokerOptions, Host } from '../../node/index.ts';
+import type { BrokerOptions, NodeContext } from '../../node/index.ts';
 import { ALL_RIGHTS, LogError, type Rights, TOKEN_BYTES_MAX } from '../../protocol/index.ts';
 import { hasHadUsers } from './audit.ts';
 import type { IssuerTokens } from './issuer-tokens.ts';
@@ -13,10 +13,7 @@ import { type Credential, type Holder, type Present, Principal } from './princip
 import { isToken } from './tokens.ts';
 import { UserTokens } from './user-tokens.ts';
 
-export interface AuthenticatorParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly host: Host;
+export interface AuthenticatorParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host'> {
   readonly issuerTokens: IssuerTokens;
   readonly anonymous: NonNullable<BrokerOptions['anonymous']>;
   readonly ownerTokenHash: BrokerOptions['ownerTokenHash'];

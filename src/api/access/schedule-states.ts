@@ -4,7 +4,7 @@
  */
 
 import type { AppendRequest } from '../../broker/api.ts';
-import type { Streams } from '../../features/streams/streams.ts';
+import type { Streams } from '../../features/streams/index.ts';
 import { LogError, SCHEDULES_TOPIC } from '../../protocol/index.ts';
 
 const BATCH_BYTES_MAX = 16 * 1024;

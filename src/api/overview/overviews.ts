@@ -3,19 +3,18 @@
  * Nothing is computed while nobody asks; the server keeps the points of the charts.
  */
 
-import type { Env } from '../../base/env.ts';
+import { onLogError } from '../../base/background.ts';
 import type { Shedding } from '../../broker/shedding.ts';
 import type { TopicUsages } from '../../broker/topic-usage.ts';
 import {
   type AnswerOf,
-  ask,
   type CallOf,
-  decodeCall,
-  encodeCall,
+  type CallServer,
   type Leaders,
-  type Peers,
+  sendCall,
+  serveCalls,
 } from '../../cluster/index.ts';
-import type { Host, MeasureNode, Readiness } from '../../node/index.ts';
+import type { MeasureNode, NodeContext, Readiness } from '../../node/index.ts';
 import {
   type ClusterInfo,
   type FieldsOf,
@@ -28,19 +27,15 @@ import {
   type TopicOverview,
 } from '../../protocol/index.ts';
 import type { Groups, Queues } from '../frame-queues.ts';
+import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
 import type { NodeReport } from './node-report.ts';
 import { problemsOf } from './problems.ts';
 
-export interface OverviewParts {
-  readonly nodeId: string;
+export interface OverviewParts extends NodeContext {
   readonly version: string;
-  readonly env: Env;
-  readonly peers: Pick<Peers, 'list' | 'call'>;
-  readonly host: Host;
   readonly leaders: Leaders;
   readonly usages: TopicUsages;
-  readonly groups: Pick<Groups, 'lags'>;
-  readonly queues: Pick<Queues, 'uses'>;
+  readonly features: { readonly groups: Pick<Groups, 'lags'>; readonly queues: Pick<Queues, 'uses'> };
   readonly readiness: Readiness;
   readonly shedding: Shedding;
   readonly measure: MeasureNode | undefined;
@@ -67,6 +62,11 @@ interface Facts {
 }
 
 export class Overviews {
+  readonly calls: CallServer = serveCalls(OVERVIEW_CALLS, {
+    'token-uses': () => ({ report: this.#parts.tokenUses() }),
+    'topic-overviews': async ({ ofTopics }) => ({ report: await this.#topicsOf(ofTopics) }),
+    overview: async ({ points }) => ({ report: await this.#report(points) }),
+  });
   readonly #parts: OverviewParts;
   #last: Promise<Facts> | undefined;
   #freshUntilMs = 0;
@@ -103,8 +103,8 @@ export class Overviews {
     const topics = joinedTopics(busiest);
     if (this.#parts.host.catalog.topics().length <= ROWS_MAX) return topics;
     const names = topics.map(({ topic }) => topic);
-    const others = await this.#askOthers<readonly TopicOverview[]>({ points: 0, ofTopics: names });
-    return joinedTopics([...(await this.#topicsOf(names)), ...others.flat()]);
+    const others = await this.#askOthers('topic-overviews', { points: 0, ofTopics: names });
+    return joinedTopics([...(await this.#topicsOf(names)), ...others.flatMap(({ report }) => report)]);
   }
 
   async #topicsOf(names: readonly string[]): Promise<readonly TopicOverview[]> {
@@ -114,39 +114,27 @@ export class Overviews {
 
   /** When each token of a user was last used, by its id, as far as the nodes know that are up. */
   async tokenUses(): Promise<ReadonlyMap<string, number>> {
-    const others = await this.#askOthers<Readonly<Record<string, number>>>({ points: 0, ofTokens: true });
+    const others = await this.#askOthers('token-uses', { points: 0, ofTokens: true });
     const latest = new Map<string, number>();
-    for (const uses of [this.#parts.tokenUses(), ...others]) {
+    for (const uses of [this.#parts.tokenUses(), ...others.map(({ report }) => report)]) {
       for (const [id, atMs] of Object.entries(uses)) latest.set(id, Math.max(atMs, latest.get(id) ?? 0));
     }
     return latest;
   }
 
-  /** What the nodes say that are up and know the call. */
-  async #askOthers<Report>(question: CallOf<'overview'>): Promise<readonly Report[]> {
+  /** Returns the answers of the other nodes that are up, know the call, and answer in time. */
+  async #askOthers<Name extends keyof OverviewCalls>(
+    name: Name,
+    request: CallOf<Name, OverviewCalls>,
+  ): Promise<readonly AnswerOf<Name, OverviewCalls>[]> {
     const { nodeId, peers } = this.#parts;
     const others = peers.list.filter(
       ({ id, isUp, featureLevel = 0 }) => id !== nodeId && isUp && featureLevel >= LEVEL,
     );
-    const asked = others.map(async ({ id }): Promise<readonly Report[]> => {
-      try {
-        return [(await ask(peers, id, 'overview', question, { timeoutMs: ANSWER_MS })).head.report as Report];
-      } catch (error) {
-        if (LogError.is(error)) return [];
-        throw error;
-      }
-    });
-    return (await Promise.all(asked)).flat();
-  }
-
-  async onRequest(body: Uint8Array): Promise<Uint8Array[]> {
-    const question = decodeCall(body, 'overview').head satisfies CallOf<'overview'>;
-    return encodeCall({ report: await this.#answerTo(question) } satisfies AnswerOf<'overview'>);
-  }
-
-  #answerTo({ points, ofTokens, ofTopics }: CallOf<'overview'>): unknown {
-    if (ofTokens === true) return this.#parts.tokenUses();
-    return ofTopics === undefined ? this.#report(points) : this.#topicsOf(ofTopics);
+    const asked = others.map(({ id }) =>
+      sendCall(peers, id, OVERVIEW_CALLS[name], request, { timeoutMs: ANSWER_MS }).catch(onLogError(() => undefined)),
+    );
+    return (await Promise.all(asked)).flatMap((answer) => (answer === undefined ? [] : [answer.head]));
   }
 
   async #reportOf(node: string, points: number): Promise<NodeReport> {
@@ -154,8 +142,8 @@ export class Overviews {
     const { featureLevel = 0, version } = peers.list.find(({ id }) => id === node) ?? {};
     if (featureLevel < LEVEL) return missing(node, `version ${version} does not report it: upgrade the node`);
     try {
-      const { head } = await ask(peers, node, 'overview', { points }, { timeoutMs: ANSWER_MS });
-      return head.report as NodeReport;
+      const { head } = await sendCall(peers, node, OVERVIEW_CALLS.overview, { points }, { timeoutMs: ANSWER_MS });
+      return head.report;
     } catch (error) {
       if (LogError.is(error)) return missing(node, `it does not answer: ${error.message}`);
       throw error;
@@ -179,9 +167,9 @@ export class Overviews {
   }
 
   async #facts(): Promise<Facts> {
-    const { nodeId, version, env, host, usages, groups, queues, readiness, shedding, measure } = this.#parts;
+    const { nodeId, version, env, host, usages, features, readiness, shedding, measure } = this.#parts;
     const uses = await usages.list(env.timers);
-    const lags = [...(await groups.lags())].sort((a, b) => b.records - a.records);
+    const lags = [...(await features.groups.lags())].sort((a, b) => b.records - a.records);
     const furthest = new Map(lags.toReversed().map(({ topic, group, records }) => [topic, { group, records }]));
     const topics = uses
       .filter(({ topic }) => !topic.startsWith('.'))
@@ -197,7 +185,7 @@ export class Overviews {
       isDiskLow: host.diskHealth.isLow,
       topics: busiest(topics),
       lags: lags.slice(0, ROWS_MAX),
-      queues: mostJobs(await queues.uses()),
+      queues: mostJobs(await features.queues.uses()),
     };
     return { report, topics };
   }

@@ -1,14 +1,17 @@
 /**
- * Deletes streams that have had no new record for as long as their topic says, and Durable Streams that are over: their
- * time has passed, or they were kept for forks that are gone. The leader of a partition looks for them in its index. A
- * stream that gets a record meanwhile stays, because its version is no longer the same. The steps and answers of a job
- * stay as long as the job exists.
+ * Deletes streams that have had no new record for their topic's `streamIdleMs`, and Durable Streams that have expired
+ * or were kept only for forks that are gone. The leader of a partition finds them in its index. The deletion is
+ * conditional on the stream's version, so a stream that gets a record meanwhile stays.
  */
 import type { Env } from '../../base/env.ts';
+import type { Context } from '../../broker/feature.ts';
+import { notIndexed } from '../../broker/produce.ts';
 import { mirrorOf } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
-import { LogError } from '../../protocol/index.ts';
+import { LogError, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
+import { endMsOf, isOver } from './ends.ts';
+import { endsOf } from './leader.ts';
 
 /** Keeps idle streams that another feature still needs. */
 export interface StreamHolder {
@@ -18,78 +21,68 @@ export interface StreamHolder {
   isNeeded(topic: string, stream: string): Promise<boolean>;
 }
 
-export interface StreamsOver {
-  readonly over: readonly { readonly stream: string; readonly version: number }[];
-  /** When the first one of the others is over. */
-  readonly endMs: number;
-  /** Why some could not be read: an error. */
-  readonly failure: unknown;
-  /** Where the next page begins. Undefined: there is none. */
-  readonly next: number | undefined;
-}
-
-interface StreamOperations {
-  findOver(partition: Partition, before: number, nowMs: number): Promise<StreamsOver>;
+interface Deletions {
   endExpired(topic: string, stream: string, version: number): Promise<boolean>;
   deleteIdle(topic: string, stream: string, version: number): Promise<boolean>;
 }
 
-/** Between two looks for partitions that are due. */
-const LOOK_MS = 500;
+/** How often the node looks for partitions that are due. */
+const POLL_MS = 500;
+/** How often a partition is scanned. */
 const PERIOD_MS = 60_000;
-/** Between two searches for Durable Streams that are over, if the next stream ends sooner than PERIOD_MS. */
+/** The shortest interval between two scans for expired streams, when the next one expires within PERIOD_MS. */
 const SOON_MS = 10_000;
-/** Between two searches of all streams, at most: a page lacks those whose last record cannot be read just then. */
-const WHOLE_MS = 3_600_000;
-/** After a page with few of them, a search rests this many times as long as the page took. */
-const RESTS = 9;
-/** But no longer than this: the clock may jump meanwhile. */
-const REST_MS_MAX = 2_000;
-/** Ended streams of a page after which the search does not rest: most of its time goes into deleting them. */
+/** The longest interval between two full scans: a page omits streams whose last record is unreadable just then. */
+const FULL_SCAN_MS = 3_600_000;
+/** After a page with few expired streams, a scan pauses this many times as long as the page took. */
+const PAUSE_FACTOR = 9;
+/** The longest pause. It is bounded because the clock may jump during a page. */
+const PAUSE_MS_MAX = 2_000;
+/** A scan does not pause after a page with this many expired streams: most of its time goes into deleting them. */
 const MANY = 500;
-/** Streams that are deleted at the same time. */
-const AT_ONCE = 100;
-/** Each stream that is kept for its job costs a request, and delays the next search by this, up to WHOLE_MS. */
+/** How many streams are deleted concurrently. */
+const CONCURRENCY = 100;
+/** Each stream that a holder keeps costs a request, and delays the next scan by this much, up to FULL_SCAN_MS. */
 const KEPT_MS = 100;
 const TEXT = new TextDecoder();
 
-/** For Durable Streams of a partition that are over, from the newest record to the oldest. */
-interface Search {
-  /** Where the next page begins. undefined: the search is done. */
+/** A scan of a partition for expired Durable Streams, from the newest record to the oldest. */
+interface Scan {
+  /** Where the next page starts; undefined when the scan is complete. */
   readonly before: number | undefined;
-  /** Streams without a record from here on were looked at by the last search. */
+  /** The previous scan covered the streams that have no record from this offset on. */
   readonly from: number;
-  /** The tail when it began. */
+  /** The tail when the scan started. */
   readonly tail: number;
-  /** When all streams are looked at again, in ms since the epoch: at the latest when the first one is over. */
+  /** When the next full scan is due, in ms since the epoch: at the latest when the first stream expires. */
   readonly endMs: number;
-  /** Some that are over could not be deleted, or are kept for their forks. */
+  /** Some expired streams could not be deleted, or are kept for their forks. */
   readonly hasLeft: boolean;
 }
 
-/** Looks only at streams with new records, until one of the others is over. */
-function newSearch(last: Search | undefined, tail: number, nowMs: number): Search {
+/** A scan covers only streams with new records, until one of the others expires. */
+function newScan(last: Scan | undefined, tail: number, nowMs: number): Scan {
   if (last === undefined || last.hasLeft || nowMs >= last.endMs)
-    return { before: tail, from: 0, tail, endMs: nowMs + WHOLE_MS, hasLeft: false };
+    return { before: tail, from: 0, tail, endMs: nowMs + FULL_SCAN_MS, hasLeft: false };
   return { before: tail, from: last.tail, tail, endMs: last.endMs, hasLeft: false };
 }
 
 export class IdleStreams {
   readonly #env: Env;
   readonly #host: Host;
-  readonly #streams: StreamOperations;
+  readonly #streams: Deletions;
   readonly #holders: StreamHolder[] = [];
   /** The topic of the Durable Streams. */
   readonly #durable: string | undefined;
-  /** When the next search of a partition begins. One that this node has just begun to lead is due at once. */
+  /** When the next scan of a partition starts. One that this node has just begun to lead is due at once. */
   readonly #dueMs = new WeakMap<Partition, number>();
-  readonly #searches = new WeakMap<Partition, Search>();
-  #lookMs = 0;
+  readonly #scans = new WeakMap<Partition, Scan>();
+  #pollMs = 0;
   #isBusy = false;
 
-  constructor(env: Env, host: Host, streams: StreamOperations, durable: string | undefined) {
-    this.#durable = durable;
-    this.#env = env;
+  constructor({ env, host, options, removalClock }: Context, streams: Deletions) {
+    this.#durable = options.durableStreamsTopic;
+    this.#env = { ...env, clock: removalClock };
     this.#host = host;
     this.#streams = streams;
   }
@@ -100,8 +93,8 @@ export class IdleStreams {
 
   tick(): void {
     const nowMs = this.#env.clock.monotonicMs();
-    if (this.#isBusy || nowMs < this.#lookMs) return;
-    this.#lookMs = nowMs + LOOK_MS;
+    if (this.#isBusy || nowMs < this.#pollMs) return;
+    this.#pollMs = nowMs + POLL_MS;
     this.#isBusy = true;
     void this.#round(nowMs).finally(() => {
       this.#isBusy = false;
@@ -112,22 +105,21 @@ export class IdleStreams {
     for (const partition of this.#host.open()) {
       if (!partition.isReadyLeader || nowMs < (this.#dueMs.get(partition) ?? 0)) continue;
       const topic = this.#host.catalog.topicOfGroup(partition.groupId);
-      // A copy follows its source.
+      // A mirrored topic follows its source.
       if (topic === undefined || topic.streams !== true || mirrorOf(topic) !== undefined) continue;
       this.#dueMs.set(partition, nowMs + PERIOD_MS);
       const idleMs = topic.retention.streamIdleMs;
       try {
         if (topic.name === this.#durable) {
-          let restMs = 0;
-          while (restMs === 0 && partition.isReadyLeader) restMs = await this.#endSome(topic.name, partition);
-          this.#dueMs.set(partition, this.#env.clock.monotonicMs() + restMs);
+          let pauseMs = 0;
+          while (pauseMs === 0 && partition.isReadyLeader) pauseMs = await this.#deleteExpired(topic.name, partition);
+          this.#dueMs.set(partition, this.#env.clock.monotonicMs() + pauseMs);
         }
         if (idleMs === undefined) continue;
         const holder = this.#holders.find((each) => each.areIn(topic.name));
         if (holder !== undefined) await this.#deleteUnheld(topic.name, partition, idleMs, holder);
         else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));
       } catch (error) {
-        // Any other error is a broken invariant.
         if (!LogError.is(error)) throw error;
         const fields = { topic: topic.name, code: error.code };
         this.#env.logger.warn(fields, 'idle streams were not deleted; trying again in a minute');
@@ -136,44 +128,44 @@ export class IdleStreams {
   }
 
   /**
-   * Deletes those that are over among the next page of streams. One that cannot be read or deleted holds up no other.
-   * @returns when the next page is due, in ms. 0: at once, since there are more
+   * Deletes the expired streams of the next page. One that cannot be read or deleted does not block the others.
+   * @returns the pause before the next page, in ms.
    */
-  async #endSome(topic: string, partition: Partition): Promise<number> {
+  async #deleteExpired(topic: string, partition: Partition): Promise<number> {
     const { clock } = this.#env;
     const [nowMs, beganMs] = [clock.nowMs(), clock.monotonicMs()];
     const { tail } = partition.reads;
-    const last = this.#searches.get(partition);
-    const search = last?.before === undefined ? newSearch(last, tail, nowMs) : last;
-    const { over, endMs, failure, next } = await this.#streams.findOver(partition, search.before ?? tail, nowMs);
+    const last = this.#scans.get(partition);
+    const scan = last?.before === undefined ? newScan(last, tail, nowMs) : last;
+    const { expired, endMs, failure, next } = await findExpired(partition, scan.before ?? tail, nowMs);
     const ended: PromiseSettledResult<boolean>[] = [];
-    for (let at = 0; at < over.length; at += AT_ONCE) {
-      const some = over.slice(at, at + AT_ONCE);
+    for (let at = 0; at < expired.length; at += CONCURRENCY) {
+      const some = expired.slice(at, at + CONCURRENCY);
       const each = some.map(({ stream, version }) => this.#streams.endExpired(topic, stream, version));
       ended.push(...(await Promise.allSettled(each)));
     }
-    // Some stay for their forks.
-    const isEach = failure === undefined && ended.every((one) => one.status === 'fulfilled' && one.value);
-    const firstMs = Math.min(search.endMs, endMs);
-    const before = next !== undefined && next > search.from ? next : undefined;
-    this.#searches.set(partition, { ...search, before, endMs: firstMs, hasLeft: search.hasLeft || !isEach });
+    // Some streams stay for their forks.
+    const areAllDeleted = failure === undefined && ended.every((one) => one.status === 'fulfilled' && one.value);
+    const firstMs = Math.min(scan.endMs, endMs);
+    const before = next !== undefined && next > scan.from ? next : undefined;
+    this.#scans.set(partition, { ...scan, before, endMs: firstMs, hasLeft: scan.hasLeft || !areAllDeleted });
     const failed = failure ?? ended.find((one) => one.status === 'rejected')?.reason;
     if (failed !== undefined) throw failed;
-    if (before !== undefined && over.length >= MANY) return 0;
+    if (before !== undefined && expired.length >= MANY) return 0;
     const leftMs = firstMs - clock.nowMs();
     if (before === undefined && leftMs > 0) return Math.min(Math.max(leftMs, SOON_MS), PERIOD_MS);
-    // There are more pages, or a stream has ended since. Where streams end all the time, searches rest too.
-    return Math.min(1 + RESTS * (clock.monotonicMs() - beganMs), REST_MS_MAX);
+    // There are more pages, or a stream has expired since. Scans also pause where streams expire all the time.
+    return Math.min(1 + PAUSE_FACTOR * (clock.monotonicMs() - beganMs), PAUSE_MS_MAX);
   }
 
-  /** Pages through all idle streams of a steps topic, because any number of them may have to stay. */
+  /** Pages through all idle streams, because the holder may need any number of them. */
   async #deleteUnheld(topic: string, partition: Partition, idleMs: number, holder: StreamHolder): Promise<void> {
     const { clock } = this.#env;
     const found = await partition.reads.offsetOfTime(clock.nowMs() - idleMs);
     let before = found.kind === 'offset' ? found.offset : undefined;
     let kept = 0;
     while (before !== undefined && partition.isReadyLeader) {
-      const page = await partition.reads.newestStreams(before, AT_ONCE);
+      const page = await partition.reads.newestStreams(before, CONCURRENCY);
       const each = (page?.listed ?? []).map(async ({ stream, version }) => {
         if (await holder.isNeeded(topic, stream)) kept += 1;
         else await this.#streams.deleteIdle(topic, stream, version);
@@ -182,19 +174,50 @@ export class IdleStreams {
       before = page?.next;
     }
     if (kept * KEPT_MS > PERIOD_MS)
-      this.#dueMs.set(partition, clock.monotonicMs() + Math.min(kept * KEPT_MS, WHOLE_MS));
+      this.#dueMs.set(partition, clock.monotonicMs() + Math.min(kept * KEPT_MS, FULL_SCAN_MS));
   }
 
   /** @returns whether there may be more. If none of them could be deleted, the next round tries again. */
-  async #deleteSome(topic: string, reads: ReadsOfStreams, idleMs: number): Promise<boolean> {
+  async #deleteSome(topic: string, reads: Partition['reads'], idleMs: number): Promise<boolean> {
     const found = await reads.offsetOfTime(this.#env.clock.nowMs() - idleMs);
     if (found.kind !== 'offset') return false;
-    const idle = await reads.idleStreams(found.offset, AT_ONCE);
+    const idle = await reads.idleStreams(found.offset, CONCURRENCY);
     const deleted = await Promise.all(
       idle.map(([name, version]) => this.#streams.deleteIdle(topic, TEXT.decode(name), version)),
     );
-    return idle.length === AT_ONCE && deleted.includes(true);
+    return idle.length === CONCURRENCY && deleted.includes(true);
   }
 }
 
-type ReadsOfStreams = NonNullable<ReturnType<Host['get']>>['reads'];
+interface ExpiredPage {
+  readonly expired: readonly { readonly stream: string; readonly version: number }[];
+  /** When the first of the other streams expires. */
+  readonly endMs: number;
+  /** The first error of a stream that could not be read. */
+  readonly failure: unknown;
+  /** Where the next page starts; undefined on the last page. */
+  readonly next: number | undefined;
+}
+
+/** Finds the expired streams in one page of a partition that this node leads. */
+async function findExpired(partition: Partition, before: number, nowMs: number): Promise<ExpiredPage> {
+  const { reads } = partition;
+  const page = await reads.newestStreams(before, STREAMS_PER_PAGE_MAX, { isAll: true });
+  if (page === undefined) throw notIndexed();
+  const expired: { stream: string; version: number }[] = [];
+  let endMs = Number.POSITIVE_INFINITY;
+  let failure: unknown;
+  for (const { stream } of page.listed) {
+    const name = Buffer.from(stream);
+    const row = reads.streamRow(name);
+    if (row === undefined || row.isDeleted || row.last >= reads.tail) continue;
+    try {
+      const ends = await endsOf(partition, name, row);
+      if (isOver(ends, nowMs)) expired.push({ stream, version: ends.version });
+      else endMs = Math.min(endMs, endMsOf(ends));
+    } catch (error) {
+      failure ??= error;
+    }
+  }
+  return { expired, endMs, failure, next: page.next };
+}

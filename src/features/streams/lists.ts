@@ -1,16 +1,16 @@
 /**
- * Lists the streams of a topic over all partitions, the most recently written first. Each partition has its own in this
- * order, so a page takes the newest of them again and again, and reads on where a partition has no more rows.
+ * Lists the streams of a topic over all partitions, the most recently written first. Each partition lists its own in
+ * that order, so a page is a merge, which fetches more rows whenever it has used up those of a partition.
  *
- * The cursor has for each partition where its next row is, and then for each its tail when the list began: a stream
- * that is written to meanwhile keeps its place. 0.2.0 knows the first half alone.
+ * The cursor holds the position in each partition, followed by each partition's tail when the listing started, so a
+ * stream that is written to meanwhile keeps its position. 0.2.0 knows only the first half.
  */
 
 import type { Env } from '../../base/env.ts';
 import { askAll, type SendOptions } from '../../broker/leader-requests.ts';
 import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import type { CatalogPartition } from '../../machines/index.ts';
-import type { ListedStream as LedStream } from '../../partition/index.ts';
+import type { ListedStream as IndexedStream } from '../../partition/index.ts';
 import {
   type FieldsOf,
   type ListedStream,
@@ -20,32 +20,36 @@ import {
   type ResultOf,
   STREAMS_PER_PAGE_MAX,
 } from '../../protocol/index.ts';
+import type { StreamCalls } from './calls.ts';
+
+type ListRequest = CallOf<'list-streams', StreamCalls>;
+type ListAnswer = AnswerOf<'list-streams', StreamCalls>;
 
 export interface StreamListsParts {
   readonly env: Pick<Env, 'clock'>;
-  /** Whether each node takes a cursor with tails. */
+  /** Whether every node accepts a cursor with tails. */
   readonly mayHaveTails: () => boolean;
-  readonly ask: (call: CallOf<'streams'>, deadlineMs: number, options: SendOptions) => Promise<AnswerOf<'streams'>>;
+  readonly ask: (call: ListRequest, deadlineMs: number, options: SendOptions) => Promise<ListAnswer>;
 }
 
 /** The list of one partition. */
 interface Source {
   readonly placed: CatalogPartition;
-  /** The next row is below it. 0: there is none. */
+  /** The next row is below this offset; 0 if there are no more rows. */
   before: number;
-  /** The tail when the list began. Undefined: it begins now. */
+  /** The tail when the listing started; undefined on its first page. */
   end: number | undefined;
-  /** Read, and not shown yet. */
-  rows: LedStream[];
-  /** `before` once these are shown. */
-  behind: number;
+  /** Rows that were fetched but are not in the page yet. */
+  rows: IndexedStream[];
+  /** The value of `before` once all of `rows` are in the page. */
+  nextBefore: number;
   /** How many rows to read next. */
   max: number;
 }
 
 export const STREAMS_PER_PAGE = 100;
 const CURSOR = /^\d+(-\d+)*$/;
-/** Rows that are read of each partition, beside twice its share of the page. */
+/** How many rows are fetched from each partition beyond twice its share of the page. */
 const SPARE_ROWS = 10;
 
 export async function listStreams(
@@ -63,17 +67,17 @@ export async function listStreams(
     if (unread.length > 0) {
       const placed = unread.map((source) => source.placed);
       const found = await askAll(placed, parts.env, partial, ({ partition }, ...limits) =>
-        readOn(sources[partition]!, partitions.length, (call) => parts.ask(call, ...limits)),
+        fetchRows(sources[partition]!, partitions.length, (call) => parts.ask(call, ...limits)),
       );
       missing.push(...found.missing);
-      // The next page begins there where this one did.
+      // In a missing partition, the next page starts where this one did.
       open = open.filter(({ placed }) => !found.missing.some(({ partition }) => partition === placed.partition));
       continue;
     }
     const newest = newestOf(open);
     if (newest === undefined) break;
     const { last, ...stream } = newest.rows.shift()!;
-    newest.before = newest.rows.length === 0 ? newest.behind : last;
+    newest.before = newest.rows.length === 0 ? newest.nextBefore : last;
     streams.push({ partition: newest.placed.partition, ...stream });
   }
   const incomplete = missing.length > 0 && { missing: missing.sort((a, b) => a.partition - b.partition) };
@@ -84,29 +88,29 @@ export async function listStreams(
 
 function sourcesAt(after: string | undefined, partitions: readonly CatalogPartition[], max: number): readonly Source[] {
   const cursor = after === undefined ? [] : after.split('-').map(Number);
-  const isOfTopic = [1, 2].some((halves) => cursor.length === halves * partitions.length);
-  if (after !== undefined && !(CURSOR.test(after) && isOfTopic && cursor.every(Number.isSafeInteger))) {
+  const fitsTopic = [1, 2].some((halves) => cursor.length === halves * partitions.length);
+  if (after !== undefined && !(CURSOR.test(after) && fitsTopic && cursor.every(Number.isSafeInteger))) {
     throw new LogError('INVALID', 'after is the `next` of an earlier page of the same topic.');
   }
   return partitions.map((placed, at) => {
     const before = cursor[at] ?? Number.MAX_SAFE_INTEGER;
-    return { placed, before, end: cursor[partitions.length + at], rows: [], behind: before, max };
+    return { placed, before, end: cursor[partitions.length + at], rows: [], nextBefore: before, max };
   });
 }
 
-async function readOn(
+async function fetchRows(
   source: Source,
   partitions: number,
-  ask: (call: CallOf<'streams'>) => Promise<AnswerOf<'streams'>>,
+  ask: (call: ListRequest) => Promise<ListAnswer>,
 ): Promise<void> {
   const { placed, before, end, max } = source;
   const answer = await ask({ groupId: placed.groupId, before, end, max });
   const { listed = [] } = answer;
-  // 0.2.0 names no next page. It leaves out what was trimmed, so that only an empty page is the last one.
+  // 0.2.0 names no next page. It leaves out what was trimmed, so only an empty page is the last one.
   const next = answer.next ?? (answer.end === undefined ? (listed.at(-1)?.last ?? 0) : 0);
-  // 0.2.0 took records into partitions where nobody finds their streams.
+  // 0.2.0 accepted records outside the partition of their key, where their streams cannot be found.
   source.rows = listed.filter(({ stream }) => partitionOfKey(Buffer.from(stream), partitions) === placed.partition);
-  source.behind = next;
+  source.nextBefore = next;
   if (source.rows.length === 0) source.before = next;
   source.end = answer.end;
   source.max = Math.min(2 * max, STREAMS_PER_PAGE_MAX);
@@ -121,6 +125,6 @@ function newestOf(sources: readonly Source[]): Source | undefined {
   return newest;
 }
 
-function isNewer(a: LedStream, b: LedStream): boolean {
+function isNewer(a: IndexedStream, b: IndexedStream): boolean {
   return a.writtenAtMs === b.writtenAtMs ? a.last > b.last : a.writtenAtMs > b.writtenAtMs;
 }

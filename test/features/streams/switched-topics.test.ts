@@ -1,6 +1,7 @@
 /** Topics that get streams when they have records already. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { decodeAnswer, encodeCall } from '../../../src/cluster/index.ts';
+import { encodeCall, readAnswer } from '../../../src/cluster/index.ts';
+import { STREAM_CALLS } from '../../../src/features/streams/calls.ts';
 import {
   crc32cPortable,
   decodeRecords,
@@ -210,7 +211,7 @@ describe('while the keys of a topic are checked', () => {
       // The group of the first partition that a cluster creates.
       const body = Buffer.concat(encodeCall({ groupId: 1, keysFrom: 0 }));
       const answer = await cluster.network.node(leader)!.handler.onCall('n0', 'streams', body);
-      return decodeAnswer(Buffer.concat(answer), 'streams').head.keys;
+      return readAnswer(Buffer.concat(answer), STREAM_CALLS['check-keys']).head.keys;
     };
     return { cluster, leader, check };
   }

@@ -1,0 +1,39 @@
+/** The dependencies that the API shares between all callers. */
+
+import type { Context, Feature } from '../broker/feature.ts';
+import type { NodeOperations } from '../broker/nodes.ts';
+import type { TopicUsages } from '../broker/topic-usage.ts';
+import type { Streams } from '../features/streams/index.ts';
+import type { Readiness } from '../node/index.ts';
+import type { Access } from './access/access.ts';
+import type { Audit } from './access/audit.ts';
+import type { Authenticator } from './access/authenticator.ts';
+import type { FailedLogins } from './access/failed-logins.ts';
+import type { Quotas } from './access/quotas.ts';
+import type { Laters } from './frame-later.ts';
+import type { Groups, Queues } from './frame-queues.ts';
+import type { LatestCatalog } from './latest-catalog.ts';
+import type { OperationLog } from './operation-log.ts';
+import type { Overviews } from './overview/overviews.ts';
+
+export interface ApiContext extends Context {
+  /** The features that the API calls by name. One whose operations need no rule in operations.ts is not listed. */
+  readonly features: {
+    readonly queues: Queues & Feature;
+    readonly groups: Groups & Feature;
+    readonly later: Laters;
+    readonly streams: Streams;
+  };
+  readonly nodes: NodeOperations;
+  readonly access: Access;
+  readonly overviews: Overviews;
+  readonly audit: Audit;
+  readonly operationLog: OperationLog;
+  readonly authenticator: Authenticator;
+  readonly failedLogins: FailedLogins;
+  readonly quotas: Quotas;
+  readonly latest: LatestCatalog;
+  readonly usages: TopicUsages;
+  readonly readiness: Readiness;
+  isStopping(): boolean;
+}

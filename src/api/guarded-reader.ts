@@ -1,0 +1,82 @@
+/** Checks the permission before each result, ends a wait when the caller loses it, and applies the read quota. */
+
+import type { Timers } from '../base/env.ts';
+import { sleep } from '../base/sleep.ts';
+import type { Reader, ReadResult, ReadStamp } from '../broker/api.ts';
+import { type Permissions, refusalOf } from './access/permissions.ts';
+
+export class GuardedReader implements Reader {
+  readonly #reader: Reader;
+  readonly #permissions: Permissions;
+  readonly #expectAllowed: () => void;
+  readonly #timers: Pick<Timers, 'after'>;
+  #throttle: AbortController | undefined;
+
+  constructor(reader: Reader, permissions: Permissions, expectAllowed: () => void, timers: Pick<Timers, 'after'>) {
+    this.#reader = reader;
+    this.#permissions = permissions;
+    this.#expectAllowed = expectAllowed;
+    this.#timers = timers;
+  }
+
+  get topicId(): number {
+    return this.#reader.topicId;
+  }
+
+  get position(): number {
+    return this.#reader.position;
+  }
+
+  get earliest(): number {
+    return this.#reader.earliest;
+  }
+
+  get tail(): number {
+    return this.#reader.tail;
+  }
+
+  get restsAt(): number | undefined {
+    return this.#reader.restsAt;
+  }
+
+  get isStranded(): boolean {
+    return this.#reader.isStranded;
+  }
+
+  stamp(): ReadStamp {
+    return this.#reader.stamp();
+  }
+
+  async next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult> {
+    const { principal, quota } = this.#permissions;
+    this.#expectAllowed();
+    const stop = principal.watch(() => {
+      if (refusalOf(this.#expectAllowed) !== undefined) this.close();
+    });
+    try {
+      await this.#pause(quota?.waitMs('readBytesPerSecond'));
+      const result = await this.#reader.next(bytesMax, onWaiting);
+      this.#expectAllowed();
+      this.#permissions.chargeRead(result);
+      return result;
+    } catch (error) {
+      // If the reader was closed because the permission is gone, the caller gets that reason.
+      this.#expectAllowed();
+      throw error;
+    } finally {
+      stop();
+    }
+  }
+
+  close(): void {
+    this.#reader.close();
+    this.#throttle?.abort();
+  }
+
+  /** A caller above its quota can be paused for minutes, so close() ends the pause. */
+  async #pause(waitMs: number | undefined): Promise<void> {
+    if (waitMs === undefined) return;
+    this.#throttle = new AbortController();
+    await sleep(this.#timers, waitMs, this.#throttle.signal);
+  }
+}

@@ -1,0 +1,222 @@
+/**
+ * The table from which the API runs an operation. Most operations need only their row in src/protocol/operations.ts and
+ * a handler, which a feature brings. The rules here are for those whose checks or result depend on the caller.
+ */
+import assert from 'node:assert/strict';
+import type { OperationHandlers } from '../broker/feature.ts';
+import {
+  deadLettersOf,
+  type Fields,
+  type FieldsOf,
+  isCovered,
+  isStreamCovered,
+  type ListedStream,
+  LogError,
+  mayDescribeTopic,
+  OPERATIONS,
+  type OperationName,
+  type ResultOf,
+  type Rights,
+  SCHEDULES_TOPIC,
+} from '../protocol/index.ts';
+import { type Permissions, type Resources, streamsIn } from './access/permissions.ts';
+import { deferredStateError } from './access/schedule-states.ts';
+import { VISIBLE } from './access/visible-results.ts';
+import type { ApiContext } from './context.ts';
+
+/** The steps of an operation, in the order in which the guard takes them. */
+export interface Operation<Input = Fields, Result = object> {
+  /** Returns what the permission of the operation's row is checked on. */
+  resources(fields: Input): Resources;
+  /** Checks permissions on resources that the request does not name. */
+  authorize?(fields: Input, caller: Permissions): Promise<void>;
+  /** Answers a caller that lacks the row's permission but may get a result anyway. Returns undefined for others. */
+  withoutPermission?(fields: Input, caller: Permissions): Promise<Result> | undefined;
+  handle(fields: Input, signal: AbortSignal | undefined, caller: Permissions): Result | Promise<Result>;
+  /** Removes from the result what the caller may not see. */
+  visible?(result: Result, rights: Rights): Result;
+}
+
+export type OperationTable = Readonly<Record<OperationName, Operation>>;
+type Handler = (fields: Fields, signal: AbortSignal | undefined) => object | Promise<object>;
+type Rules = { readonly [Name in OperationName]?: Partial<Operation<FieldsOf<Name>, ResultOf<Name>>> };
+
+/** How many pages of streams one request searches for a stream that the caller may read. */
+const LISTED_PAGES_MAX = 20;
+
+/** @throws AssertionError if an operation has no handler. */
+export function operationTable(context: ApiContext, featureHandlers: readonly OperationHandlers[]): OperationTable {
+  const { topics, nodes, access } = context;
+  const rules = rulesOf(context) as Readonly<Record<string, Partial<Operation>>>;
+  // Each of these has a method for each of its operations.
+  const owners: readonly object[] = [...featureHandlers, topics, nodes, access];
+  const filters = VISIBLE as Readonly<Record<string, Operation['visible']>>;
+  const rows = Object.keys(OPERATIONS).map((name) => {
+    const owner = owners.find((each) => name in each) as Readonly<Record<string, Handler>> | undefined;
+    const handle: Operation['handle'] | undefined =
+      rules[name]?.handle ?? (owner && ((fields, signal) => owner[name]!(fields, signal)));
+    assert(handle !== undefined, `the operation ${name} has no handler`);
+    return [name, { resources: namedResources, visible: filters[name], ...rules[name], handle }];
+  });
+  return Object.fromEntries(rows);
+}
+
+function rulesOf(context: ApiContext): Rules {
+  const { access, nodes, overviews } = context;
+  const { queues, later } = context.features;
+  // These change a group without naming its topics. A group also answers to the name of a lock.
+  const changesGroup = {
+    authorize: (fields: GroupFields, caller: Permissions) => expectOnGroup(context, fields, caller),
+  };
+  return {
+    cluster: { handle: (_, _signal, { principal }) => nodes.clusterFor(principal.identity) },
+    overview: { handle: (fields) => overviews.overview(fields) },
+    whoami: { handle: (_, _signal, { principal }) => principal.info() },
+    createSession: { handle: (fields, _signal, { principal }) => access.createSession(principal, fields) },
+    endSession: { handle: (_, _signal, { principal }) => access.endSession(principal) },
+    createTopic: { resources: ({ name }) => ({ newTopics: [name] }) },
+
+    createQueue: {
+      resources: withDeadLetterTopic,
+      // A worker that starts with ensureQueue() finds its queue without the permission to create it, like its topic.
+      withoutPermission: (fields, { principal: { rights } }) => {
+        const { topic, queue } = fields;
+        const mayOnlyFind = !mayManage(rights, topic) && mayDescribeTopic(rights, topic);
+        return mayOnlyFind && queues.find(topic, queue) !== undefined ? queues.findQueue(fields) : undefined;
+      },
+    },
+    setQueue: {
+      resources: (fields) => (fields.deadLetters === undefined ? namedResources(fields) : withDeadLetterTopic(fields)),
+    },
+
+    syncConsumer: { handle: (fields, signal, caller) => syncConsumer(context, fields, signal, caller) },
+    removeConsumer: changesGroup,
+    setGroup: changesGroup,
+    deleteGroup: changesGroup,
+    releaseLock: changesGroup,
+
+    listStreams: { resources: someStreams, handle: (fields, _signal, caller) => listStreams(context, fields, caller) },
+
+    cancelLater: {
+      resources: someStreams,
+      // A caller with a permission on some streams cancels only the records of these.
+      handle: (fields, signal, { principal }) => {
+        const { admin, append = [] } = principal.rights;
+        return later.cancelLater(
+          fields,
+          signal,
+          admin === true || isCovered(append, fields.topic) ? undefined : append,
+        );
+      },
+    },
+    prepare: { handle: (fields, _signal, caller) => prepare(context, fields, caller) },
+  };
+}
+
+interface NamingFields {
+  readonly topic?: string | undefined;
+  readonly topics?: readonly string[] | undefined;
+  readonly positions?: readonly { readonly topic: string }[] | undefined;
+  readonly stream?: string | undefined;
+  readonly group?: string | undefined;
+  readonly lock?: string | undefined;
+  readonly outbox?: string | undefined;
+}
+
+/** The default: these field names mean the same in every operation. */
+function namedResources({ topic, stream, topics = [], positions = [], group, lock, outbox }: NamingFields): Resources {
+  const names = [...(topic === undefined ? [] : [topic]), ...topics, ...positions.map((position) => position.topic)];
+  return {
+    topics: names.map((name) => ({ name })),
+    ...(stream !== undefined && { streams: () => [stream] }),
+    name: group ?? lock ?? outbox,
+  };
+}
+
+function someStreams(fields: NamingFields): Resources {
+  return { ...namedResources(fields), isPartial: true };
+}
+
+function withDeadLetterTopic(fields: Pick<FieldsOf<'createQueue'>, 'topic' | 'deadLetters'>): Resources {
+  const deadLetters = deadLettersOf(fields.topic, fields.deadLetters);
+  return { ...namedResources(fields), newTopics: deadLetters === false ? [] : [deadLetters] };
+}
+
+function mayManage({ admin, manage }: Rights, topic: string): boolean {
+  return admin === true || isCovered(manage, topic);
+}
+
+type GroupFields = Partial<FieldsOf<'syncConsumer'> & FieldsOf<'releaseLock'>>;
+
+/** Checks the topics that the group has now, which the request does not name. */
+async function expectOnGroup(
+  { features, routes }: ApiContext,
+  { group, lock, consumer, owner, instance }: GroupFields,
+  caller: Permissions,
+): Promise<void> {
+  const name = group ?? lock;
+  caller.expect('use', { name });
+  if (caller.principal.rights.admin === true) return;
+  const ids = await features.groups.topicsOf(name!, consumer ?? owner, instance);
+  const topics = [...ids].flatMap((id) => routes.nameOf(id) ?? []);
+  const { rights } = caller.principal;
+  // The error names no topic, because the caller may not know it.
+  if (!topics.every((topic) => isCovered(rights.read, topic))) throw caller.deny('read', `all topics of "${name}"`);
+}
+
+/** A caller with the id or the instance of a consumer takes over its partitions, even of topics not named here. */
+async function syncConsumer(
+  context: ApiContext,
+  fields: FieldsOf<'syncConsumer'>,
+  signal: AbortSignal | undefined,
+  caller: Permissions,
+): Promise<ResultOf<'syncConsumer'>> {
+  const { groups } = context.features;
+  try {
+    return await groups.syncConsumer(fields, signal, true);
+  } catch (error) {
+    if (!LogError.is(error) || error.code !== 'FORBIDDEN') throw error;
+    await expectOnGroup(context, fields, caller);
+    return await groups.syncConsumer(fields, signal);
+  }
+}
+
+/** Lists the streams that the caller may read. It skips pages without any, up to LISTED_PAGES_MAX. */
+async function listStreams(
+  { features: { streams } }: ApiContext,
+  fields: FieldsOf<'listStreams'>,
+  { principal: { rights } }: Permissions,
+): Promise<ResultOf<'listStreams'>> {
+  const { topic } = fields;
+  const isSchedules = topic === SCHEDULES_TOPIC;
+  const mayReadAll = isSchedules ? rights.monitor === true : isCovered(rights.read, topic);
+  const mayRead = ({ stream }: ListedStream): boolean =>
+    isSchedules ? isCovered(rights.names, stream) : isStreamCovered(rights.read, topic, stream);
+  let page = await streams.listStreams(fields);
+  if (rights.admin === true || mayReadAll) return page;
+  for (let pages = 1; ; pages += 1) {
+    const readable = page.streams.filter(mayRead);
+    const isLast = page.next === undefined || pages === LISTED_PAGES_MAX;
+    if (readable.length > 0 || isLast) return { ...page, streams: readable };
+    page = await streams.listStreams({ ...fields, after: page.next });
+  }
+}
+
+/** Checks the prepared records as if the caller appended them to their topics. */
+function prepare(
+  { features }: ApiContext,
+  fields: FieldsOf<'prepare'>,
+  caller: Permissions,
+): Promise<ResultOf<'prepare'>> {
+  caller.quota?.use('requestsPerSecond', 1);
+  return features.later.outboxes.prepare(fields, undefined, {
+    expectVisible: (name) => caller.expect('find', { topics: [{ name }] }),
+    allowed: ({ topic, batch }) => {
+      caller.expect('append', { topics: [topic], streams: () => streamsIn(batch) });
+      if (caller.isLimitedToSchedules(topic)) throw deferredStateError();
+      caller.quota?.use('appendBytesPerSecond', batch.byteLength);
+      if (caller.principal.rights.admin === true) return batch;
+      return caller.allowedBatch(topic, batch, features.queues);
+    },
+  });
+}

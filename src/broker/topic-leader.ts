@@ -1,0 +1,133 @@
+/** The leader's side of the operations in topics.ts: changes of the catalog, leadership transfers, trims, snapshots. */
+import { type AnswerOf, CALLS, type CallOf, type CallServer, type Gossip, serveCalls } from '../cluster/index.ts';
+import {
+  type CatalogCommand,
+  type CatalogOutcome,
+  commandProblem,
+  isAccessCommand,
+  levelNeededBy,
+} from '../machines/index.ts';
+import type { NodeContext } from '../node/index.ts';
+import type { Partition } from '../partition/index.ts';
+import { LogError } from '../protocol/index.ts';
+import { mustRaise } from './feature-level.ts';
+import { expectAppended } from './leader-requests.ts';
+import { Placement } from './placement.ts';
+import { AccessChanges, mustChange } from './versions.ts';
+
+/** A command that the catalog's leader, this node, is about to append. */
+export interface CatalogChange {
+  /** The replica of the catalog on this node. */
+  readonly partition: Partition;
+  readonly command: CatalogCommand;
+  /** The version of what the command replaces, as the requesting node read it. */
+  readonly ifVersion: string | undefined;
+  append(): Promise<AnswerOf<'catalog'>>;
+}
+
+export interface CatalogHooks {
+  /** Lets a feature order or refuse its own catalog commands. Returns undefined for the commands of others. */
+  proposeChange?(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined;
+}
+
+export interface TopicLeaderParts extends NodeContext {
+  readonly gossip: Gossip;
+  features(): readonly CatalogHooks[];
+  /** A caller asked for this node to lead the group, so the leadership is not returned to the preferred node. */
+  keepLeadership(groupId: number): void;
+}
+
+export class TopicLeader {
+  readonly calls: CallServer;
+  readonly placement: Placement;
+  readonly #parts: TopicLeaderParts;
+  readonly #accessChanges = new AccessChanges();
+
+  constructor(parts: TopicLeaderParts) {
+    this.#parts = parts;
+    const { nodeId, host, peers, gossip } = parts;
+    this.placement = new Placement({
+      host,
+      isUp: (node) => node === nodeId || peers.isUp(node),
+      isWilling: (node) => (node === nodeId ? gossip.news().mayLead : gossip.isWilling(node)),
+    });
+    const { catalog, transfer, trim, snapshot } = CALLS;
+    this.calls = serveCalls(
+      { catalog, transfer, trim, snapshot },
+      {
+        catalog: (request) => this.#propose(this.#led(request.groupId), request),
+        transfer: ({ groupId, to }) => this.#transfer(this.#led(groupId), to),
+        trim: ({ groupId, before }) => this.#trim(this.#led(groupId), before),
+        snapshot: ({ groupId }) => this.#snapshot(this.#led(groupId)),
+      },
+    );
+  }
+
+  /** @throws LogError NOT_LEADER */
+  #led(groupId: number): Partition {
+    const partition = this.#parts.host.get(groupId);
+    if (partition?.isReadyLeader !== true) throw new LogError('NOT_LEADER');
+    return partition;
+  }
+
+  #transfer(partition: Partition, to: string): AnswerOf<'transfer'> {
+    if (to === this.#parts.nodeId) this.#parts.keepLeadership(partition.groupId);
+    else partition.transferTo(to);
+    return {};
+  }
+
+  async #trim(partition: Partition, before: number): Promise<AnswerOf<'trim'>> {
+    const { earliest, tail } = partition.reads;
+    if (!Number.isSafeInteger(before) || before < 0)
+      throw new LogError('INVALID', `Cannot trim before ${before}: no offset is that.`);
+    if (before > tail) {
+      throw new LogError('OUT_OF_RANGE', `Cannot trim before ${before}: the tail is ${tail}.`, {
+        details: { offset: before, earliest, tail },
+      });
+    }
+    // A trim at or below the log start has nothing to do, and a repeated one must not fail.
+    if (before > earliest) expectAppended(await partition.proposeTrim(before));
+    return {};
+  }
+
+  async #snapshot(partition: Partition): Promise<AnswerOf<'snapshot'>> {
+    const outcome = await partition.snapshots.take();
+    // The caller looks for the leader again: this node stops, or the topic is being deleted.
+    if (outcome.kind === 'closed') throw new LogError('NOT_LEADER');
+    if (outcome.kind === 'full') throw new LogError('STORAGE_FULL');
+    if (outcome.kind === 'damaged') {
+      throw new LogError('STORAGE_CORRUPT', `No snapshot is taken of a damaged log: ${outcome.what}`);
+    }
+    const { snapshot } = outcome;
+    if (snapshot === undefined) throw new LogError('INVALID', 'The partition holds nothing to take a snapshot of.');
+    return { index: snapshot.index, nextOffset: snapshot.nextOffset };
+  }
+
+  async #propose(catalog: Partition, { command, ifVersion }: CallOf<'catalog'>): Promise<AnswerOf<'catalog'>> {
+    const problem = commandProblem(command);
+    if (problem !== undefined)
+      throw new LogError('UNSUPPORTED', `A catalog command that is ${problem} to this version.`);
+    const level = levelNeededBy(command);
+    if (mustRaise(this.#parts, level)) {
+      const text = 'the feature level of the cluster rises: nodes of versions that do not support it are refused';
+      this.#parts.env.logger.warn({ featureLevel: level, command: command.kind }, text);
+      expectAppended(await catalog.proposeCommand({ kind: 'raise-level', level }));
+    }
+    const append = async (): Promise<AnswerOf<'catalog'>> => {
+      const appended = expectAppended(await this.placement.propose(catalog, command));
+      return { outcome: appended.result as CatalogOutcome, index: appended.index };
+    };
+    for (const feature of this.#parts.features()) {
+      const proposed = feature.proposeChange?.({ partition: catalog, command, ifVersion, append });
+      if (proposed !== undefined) return await proposed;
+    }
+    if (!isAccessCommand(command)) return await append();
+    return await this.#accessChanges.inTurn(async () => {
+      if (ifVersion === undefined) return await append();
+      // It may have lost the leadership while it waited.
+      if (!catalog.isReadyLeader) throw new LogError('NOT_LEADER');
+      const isNeeded = mustChange(this.#parts.host.catalog.access, command, ifVersion);
+      return isNeeded ? await append() : { outcome: 'done', index: catalog.reads.appliedIndex };
+    });
+  }
+}

@@ -1,0 +1,153 @@
+/** Answers the calls of calls.ts from the stream index of a partition that this node leads. */
+import type { Context } from '../../broker/feature.ts';
+import { REQUEST_MS } from '../../broker/leader-requests.ts';
+import { notIndexed } from '../../broker/produce.ts';
+import { type CallServer, serveCalls } from '../../cluster/index.ts';
+import { waitPast } from '../../node/index.ts';
+import type { KnownStream, Partition, Replica, StreamMarkers } from '../../partition/index.ts';
+import {
+  LogError,
+  markerOf,
+  SEQUENCE_HEADER,
+  SEQUENCE_MARKER,
+  STREAMS_PER_PAGE_MAX,
+  statedBy,
+} from '../../protocol/index.ts';
+import { type Ends, STREAM_CALLS } from './calls.ts';
+import { checkKeys } from './key-check.ts';
+import { STREAMS_PER_PAGE } from './lists.ts';
+
+/** How many markers of a stream are read for one answer. */
+const MARKERS_PER_PAGE = 1_000;
+
+export function serveStreamCalls(context: Context): CallServer {
+  return serveCalls(STREAM_CALLS, {
+    'expect-streams': ({ groupId }) => {
+      const partition = context.host.get(groupId);
+      if (partition === undefined) throw new LogError('NOT_LEADER');
+      partition.expectStreams();
+      return {};
+    },
+    'check-keys': async ({ groupId, keysFrom }) => ({
+      keys: await checkKeys(context, led(context, groupId), keysFrom),
+    }),
+    'plan-trim': async ({ groupId, stream, trimBefore }) => {
+      const { partition, streams, name, row } = await findStream(context, groupId, stream);
+      if (row === undefined) return {};
+      const { reads } = partition;
+      expectInLog(reads, trimBefore);
+      return { trim: await streams.planTrim(name, reads.earliest, trimBefore, reads.tail) };
+    },
+    'stream-markers': async ({ groupId, stream, marker, before }) => {
+      const { partition, name, row } = await findStream(context, groupId, stream);
+      if (row === undefined || row.isDeleted) return {};
+      const max = before === undefined ? Number.POSITIVE_INFINITY : MARKERS_PER_PAGE;
+      const { markers, next } = await partition.reads.streamMarkers(name, row, before ?? Number.MAX_SAFE_INTEGER, max);
+      return { markers: markers.filter((record) => markerOf(record) === marker).map(statedBy), next };
+    },
+    'stream-ends': async ({ groupId, stream, findsSequence }) => {
+      const { partition, name, row } = await findStream(context, groupId, stream);
+      return row === undefined || row.isDeleted ? {} : { ends: await endsOf(partition, name, row, findsSequence) };
+    },
+    'describe-stream': async ({ groupId, stream }) => {
+      const { partition, name, row } = await findStream(context, groupId, stream);
+      if (row === undefined || (!row.isDeleted && (await partition.reads.isGone(name, row)))) return {};
+      return { found: await partition.reads.describeStream(name, row) };
+    },
+    'list-streams': async ({ groupId, before = Number.MAX_SAFE_INTEGER, max = STREAMS_PER_PAGE, end: given }) => {
+      const { reads } = (await currentIndex(context, groupId)).partition;
+      const end = given ?? reads.tail;
+      return { ...(await reads.newestStreams(before, Math.min(max, STREAMS_PER_PAGE_MAX), { end })), end };
+    },
+  });
+}
+
+interface Indexed {
+  readonly partition: Partition;
+  readonly streams: NonNullable<Partition['streams']>;
+}
+
+/** @throws LogError NOT_LEADER */
+function led({ host }: Context, groupId: number): Partition {
+  const partition = host.get(groupId);
+  if (partition?.isReadyLeader !== true) throw new LogError('NOT_LEADER');
+  return partition;
+}
+
+/** Confirms the leadership with a majority, because a deposed leader would not know of later records. */
+async function currentIndex(context: Context, groupId: number): Promise<Indexed> {
+  const partition = led(context, groupId);
+  const { streams } = partition;
+  if (streams === undefined) throw notIndexed();
+  await context.levels.readIndexHere({ groupId, mayLease: false });
+  return { partition, streams };
+}
+
+/** Returns the index row of a stream once all of its records are committed. The row is undefined without the stream. */
+async function findStream(
+  context: Context,
+  groupId: number,
+  stream: string,
+): Promise<Indexed & { readonly name: Uint8Array; readonly row: KnownStream | undefined }> {
+  const { partition, streams } = await currentIndex(context, groupId);
+  const { reads, term } = partition;
+  const name = Buffer.from(stream);
+  const row = reads.streamRow(name);
+  if (row !== undefined && row.last >= reads.tail) {
+    await waitPast(context.env.timers, partition, row.last, REQUEST_MS, undefined);
+    if (row.last >= reads.tail || partition.term !== term) throw new LogError('NOT_LEADER');
+  }
+  return { partition, streams, name, row };
+}
+
+/** @throws LogError OUT_OF_RANGE */
+function expectInLog({ earliest, tail }: Replica['reads'], before: number): void {
+  if (before <= tail) return;
+  const details = { offset: before, earliest, tail };
+  throw new LogError('OUT_OF_RANGE', `Cannot trim before ${before}: the tail is ${tail}.`, { details });
+}
+
+export async function endsOf(
+  { reads }: Replica,
+  name: Uint8Array,
+  row: KnownStream,
+  findsSequence: boolean = false,
+): Promise<Ends> {
+  const { version, isClosed } = row;
+  const last = await reads.streamRecord(name, row.last);
+  if (last === undefined) throw new LogError('NOT_YET', 'The last record of the stream cannot be read at the moment.');
+  let first = row.first === row.last ? last : await reads.streamRecord(name, row.first);
+  if (first === undefined) {
+    // The row may still point to the start of an older stream, which was trimmed entirely before this one began.
+    const stored = await reads.firstStored(name, row);
+    if (stored !== undefined && markerOf(stored.record) === 'create') first = stored;
+  }
+  const began = first?.record.offset ?? row.first;
+  const stated = statedBy(last.record);
+  const sequence =
+    findsSequence && stated[SEQUENCE_HEADER] === undefined ? await lastSequence(reads, name, row) : undefined;
+  return {
+    began,
+    version,
+    isClosed,
+    first: first && statedBy(first.record),
+    writtenAtMs: last.appendTimeMs,
+    last: { ...stated, ...(sequence !== undefined && { [SEQUENCE_HEADER]: sequence }) },
+  };
+}
+
+/** Finds the last Stream-Seq when records without one follow it. The search ends at the announcing marker. */
+async function lastSequence(reads: Replica['reads'], name: Uint8Array, row: KnownStream): Promise<string | undefined> {
+  let announced: number | undefined;
+  for (let before: number | undefined = row.last + 1; before !== undefined && announced === undefined; ) {
+    const page: StreamMarkers = await reads.streamMarkers(name, row, before, MARKERS_PER_PAGE);
+    announced = page.markers.findLast((record) => markerOf(record) === SEQUENCE_MARKER)?.offset;
+    before = page.next;
+  }
+  if (announced === undefined) return undefined;
+  for await (const { record } of reads.streamBackwards(name, row, announced)) {
+    const sequence = statedBy(record)[SEQUENCE_HEADER];
+    if (sequence !== undefined) return sequence;
+  }
+  return undefined;
+}

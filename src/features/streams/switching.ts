@@ -1,0 +1,95 @@
+/** Switches an existing topic to streams: checks its keys, starts the switch, and completes it in the catalog. */
+import { Background } from '../../base/background.ts';
+import { sleep } from '../../base/sleep.ts';
+import type { Context } from '../../broker/feature.ts';
+import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
+import { CATALOG_GROUP, type CatalogTopic } from '../../machines/index.ts';
+import { withDeadline } from '../../node/index.ts';
+import { type FieldsOf, LogError } from '../../protocol/index.ts';
+import type { CheckedKeys } from './calls.ts';
+import { KeyCheck } from './key-check.ts';
+
+const POLL_MS = 50;
+
+export class Switching {
+  readonly #context: Context;
+  readonly #checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>;
+  /** The running key checks, by topic id. */
+  readonly #keyChecks = new Map<number, KeyCheck>();
+  readonly #completing: Background;
+  /** The last version of the catalog in which no topic was being switched. */
+  #idleVersion: number | undefined;
+
+  /** @param checkKeys Asks the leader of a group to check one chunk of its log. */
+  constructor(context: Context, checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>) {
+    this.#context = context;
+    this.#checkKeys = checkKeys;
+    this.#completing = new Background(context.env.logger, 'switching topics to streams failed; retrying');
+  }
+
+  /** Resolves once the topic has streams. Operations on them answer NOT_YET until a replica has built its index. */
+  async enableStreams({ topic }: FieldsOf<'enableStreams'>): Promise<object> {
+    const { routes, host, env, topics } = this.#context;
+    const { compaction, wasSwitched, streams } = routes.topic({ name: topic });
+    if (compaction !== undefined) {
+      const what = `Topic "${topic}" is compacted, which keeps only the last record of each key: it has no streams.`;
+      throw new LogError('INVALID', what);
+    }
+    const deadlineMs = env.clock.monotonicMs() + OPERATION_TIMEOUT_MS;
+    if (streams !== true && wasSwitched !== true) await this.#expectPartitionedByKey(topic, deadlineMs);
+    const outcome = await topics.change({ kind: 'begin-streams', name: topic }, deadlineMs);
+    if (outcome === 'not-found') throw topicNotFound(topic);
+    if (outcome !== 'done') throw new LogError('INVALID', `Topic "${topic}" can have no streams.`);
+    while (host.catalog.topic(topic)?.streams !== true) {
+      if (env.clock.monotonicMs() >= deadlineMs) {
+        throw new LogError('TIMEOUT', `Topic "${topic}" gets streams once each of its partitions has a leader.`);
+      }
+      await sleep(env.timers, POLL_MS);
+    }
+    return { topic, streams: true };
+  }
+
+  /** The catalog's leader completes a switch once the logs of all partitions of the topic have streams. */
+  tick(): void {
+    const { host } = this.#context;
+    if (host.get(CATALOG_GROUP)?.isReadyLeader !== true || host.catalog.version === this.#idleVersion) return;
+    const { version, switching } = host.catalog;
+    if (switching.length === 0) this.#idleVersion = version;
+    else this.#completing.run(() => this.#complete(switching));
+  }
+
+  async #complete(switching: readonly CatalogTopic[]): Promise<void> {
+    const { topics } = this.#context;
+    for (const { name, partitions } of switching) {
+      const known = await topics.requestStatus(partitions);
+      const hasBegun = partitions.every(({ groupId }) => known.get(groupId)?.streamsFrom !== undefined);
+      if (hasBegun) await topics.change({ kind: 'streams-begun', name });
+    }
+  }
+
+  /**
+   * @throws LogError INVALID if some records of the topic would be in no stream; NOT_YET if the deadline comes first.
+   */
+  async #expectPartitionedByKey(name: string, deadlineMs: number): Promise<void> {
+    const { routes, env } = this.#context;
+    const { id, partitions } = routes.topic({ name });
+    if (partitions.length === 1) return;
+    let check = this.#keyChecks.get(id);
+    if (check === undefined) {
+      check = new KeyCheck(env.clock, partitions.length, (partition, from) =>
+        this.#checkKeys(partitions[partition]!.groupId, from),
+      );
+      this.#keyChecks.set(id, check);
+    }
+    const late = (): LogError => new LogError('NOT_YET', `The keys of topic "${name}" are still being checked.`);
+    await withDeadline(env.timers, deadlineMs - env.clock.monotonicMs(), check.run(), late);
+    this.#keyChecks.delete(id);
+    const [first, ...others] = check.wrong;
+    if (first === undefined) return;
+    const { partition, before } = first;
+    const which = `partition ${partition}${others.length === 0 ? '' : ` and ${others.length} more`}`;
+    const what = `Topic "${name}" has records in ${which} whose keys belong to other partitions: they would be in no stream.`;
+    const advice = `Copy them into a new topic with streams, or trim partition ${partition} below offset ${before}.`;
+    throw new LogError('INVALID', `${what} ${advice}`, { details: { topic: name, partition, offset: before } });
+  }
+}
