@@ -1,5 +1,6 @@
 /** The client's small pure parts: addresses, starts, hashes, codecs, queues, delays, options, checks of DATA. */
 
+import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { Fifo } from '../../src/base/fifo.ts';
@@ -88,15 +89,9 @@ describe('starts', () => {
 });
 
 describe('partitioning', () => {
-  // The vectors of Kafka's own tests of its hash.
-  test.each([
-    ['21', -973932308],
-    ['foobar', -790332482],
-    ['a-little-bit-long-string', -985981536],
-    ['a-little-bit-longer-string', -1486304829],
-    ['lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8', -58897971],
-    ['abc', 479470107],
-  ])('murmur2 of %s is %i, as in Kafka', (key, hash) => {
+  // The first six are the vectors of Kafka's own tests. The Python client is checked against the same table.
+  const hashes: [string, number][] = JSON.parse(readFileSync('test/golden/key-hashes.json', 'utf8'));
+  test.each(hashes)('murmur2 of %s is %i, as in Kafka', (key, hash) => {
     expect(murmur2(TEXT.encode(key))).toBe(hash);
   });
 

@@ -1,0 +1,31 @@
+"""Python client for logdrive, a durable, replicated log and job queue.
+
+    with logdrive.Client("127.0.0.1:4437") as client:
+        client.append("images", {"url": url}, key=customer)
+        client.work("images", "embed", lambda job: embed(job.value))
+
+The package logs to the logger "logdrive". Its manual is docs/other-languages.md.
+"""
+
+from ._client import Client
+from ._errors import LogError
+from ._jobs import Job, Reject, Retry
+from ._records import NewRecord, Record
+from ._streams import Stream, StreamAck
+from ._subscription import Subscription
+from ._topics import Ack, Later
+
+__all__ = [
+    "Ack",
+    "Client",
+    "Job",
+    "Later",
+    "LogError",
+    "NewRecord",
+    "Record",
+    "Reject",
+    "Retry",
+    "Stream",
+    "StreamAck",
+    "Subscription",
+]

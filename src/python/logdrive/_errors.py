@@ -1,0 +1,42 @@
+"""The exception that every operation raises."""
+
+from typing import Any, Literal
+
+Outcome = Literal["none", "unknown"]
+
+
+class LogError(Exception):
+    """An operation failed. Match on `code`; the message may change.
+
+    Attributes:
+        code: One of the codes in docs/errors.md, such as "TOPIC_NOT_FOUND".
+        outcome: "none" if the operation did not happen and never will, "unknown" if it may have happened.
+        retriable: Whether the cause is temporary. The client has already retried until its time limit.
+        details: Further fields from the node, such as "earliest" or "version".
+    """
+
+    def __init__(
+        self,
+        code: str,
+        message: str,
+        *,
+        outcome: Outcome = "none",
+        retriable: bool = False,
+        details: dict[str, Any] | None = None,
+    ) -> None:
+        super().__init__(code, message)
+        self.code = code
+        self.message = message
+        self.outcome = outcome
+        self.retriable = retriable
+        self.details = details or {}
+
+    def __str__(self) -> str:
+        doubt = " (outcome unknown)" if self.outcome == "unknown" else ""
+        return f"{self.code}: {self.message}{doubt}"
+
+
+def check_range(name: str, value: int, lowest: int, highest: int) -> None:
+    """Refuse an option that is not an integer within the bounds."""
+    if not isinstance(value, int) or not lowest <= value <= highest:
+        raise LogError("INVALID", f"{name} must be an integer from {lowest} to {highest}, not {value!r}.")

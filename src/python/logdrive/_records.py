@@ -1,0 +1,125 @@
+"""Records, and their JSON form in the HTTP API."""
+
+import json
+from base64 import b64decode, b64encode
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from ._errors import LogError
+
+Json = dict[str, Any]
+Key = str | bytes
+Headers = Mapping[str, str | bytes]
+
+_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+_decode_prefix = json.JSONDecoder().raw_decode
+#: No JSON value, and unlike object() it survives pickling.
+_UNDECODED: Any = Ellipsis
+
+
+@dataclass(frozen=True, slots=True)
+class NewRecord:
+    """An item of `Client.append_batch` that has its own key or headers."""
+
+    value: Any
+    key: Key | None = None
+    headers: Headers | None = None
+
+
+class Record:
+    """A record that was read. Its value is decoded on first use, so a malformed one does not end the loop."""
+
+    __slots__ = ("_fields", "_value", "offset", "partition", "topic")
+
+    def __init__(self, topic: str, partition: int | None, fields: Json) -> None:
+        self.topic = topic
+        #: None for a record that was read through its stream.
+        self.partition = partition
+        self.offset: int = fields["offset"]
+        self._fields = fields
+        self._value = _UNDECODED
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} of {self.topic}, partition {self.partition}, offset {self.offset}>"
+
+    @property
+    def value(self) -> Any:
+        """The value, parsed as JSON. An empty value, which deletes its key in a compacted topic, is None."""
+        if self._value is _UNDECODED:
+            try:
+                self._value = _from_json(self._fields.get("value") or self.data.decode())
+            except ValueError as error:
+                raise self._not_json() from error
+        return self._value
+
+    @property
+    def data(self) -> bytes:
+        """The value as it is stored."""
+        content = _get_content(self._fields, "value")
+        return content.encode() if isinstance(content, str) else content
+
+    @property
+    def key(self) -> Key | None:
+        """The key: a string, or bytes if it is not valid UTF-8."""
+        return _get_content(self._fields, "key") if "keyBase64" in self._fields else self._fields["key"]
+
+    @property
+    def headers(self) -> Headers:
+        """The headers. Values that are not valid UTF-8 are bytes. If a name repeats, its last value counts."""
+        headers = self._fields["headers"]
+        return headers if isinstance(headers, dict) else {row["key"]: _get_content(row, "value") for row in headers}
+
+    @property
+    def timestamp(self) -> int:
+        """The producer's time, in milliseconds since the epoch."""
+        return int(self._fields["timestamp"])
+
+    def _not_json(self) -> Exception:
+        message = f"The value at offset {self.offset} of {self.topic} is not JSON. Use .data."
+        return LogError("INVALID", message, details={"offset": self.offset})
+
+
+def to_json(value: Any) -> str:
+    """Serialize a value, refusing what JavaScript cannot parse, such as NaN."""
+    try:
+        return _encode(value)
+    except (TypeError, ValueError) as error:
+        raise LogError("INVALID", f"The value cannot be written as JSON: {error}.") from error
+
+
+def _from_json(text: str) -> Any:
+    # json.loads() is slower, because it looks for surrounding whitespace, which values rarely have.
+    try:
+        value, end = _decode_prefix(text)
+    except ValueError:
+        end = -1
+    if end == len(text):
+        return value
+    return json.loads(text) if text else None
+
+
+def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
+    """Build the JSON form of a record. Bytes are stored as they are, any other value as JSON."""
+    is_binary = isinstance(value, (bytes, bytearray, memoryview))
+    fields: Json = {"valueBase64": b64encode(value).decode()} if is_binary else {"value": to_json(value)}
+    if key is not None:
+        _set_content(fields, "key", key)
+    if headers:
+        fields["headers"] = [_set_content({"key": name}, "value", content) for name, content in headers.items()]
+    return fields
+
+
+def _set_content(fields: Json, name: str, content: str | bytes) -> Json:
+    if isinstance(content, str):
+        fields[name] = content
+    elif isinstance(content, bytes):
+        fields[f"{name}Base64"] = b64encode(content).decode()
+    else:
+        raise LogError("INVALID", f"Keys and header values must be str or bytes, not {type(content).__name__}.")
+    return fields
+
+
+def _get_content(fields: Json, name: str) -> str | bytes:
+    text: str | None = fields.get(name)
+    return b64decode(fields[f"{name}Base64"]) if text is None else text

@@ -1,0 +1,49 @@
+import os
+
+import pytest
+
+import logdrive
+from support.cluster import Cluster
+from support.processes import run_typescript
+from support.proxy import Proxy
+
+for name in ("LOGDRIVE_TOKEN", "LOGDRIVE_CA"):
+    os.environ.pop(name, None)
+
+
+@pytest.fixture(scope="session")
+def node(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("node")) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="session")
+def released_node(tmp_path_factory):
+    """A node of version 0.3.0."""
+    executable = run_typescript("""
+        import { hasReleased, Released } from './test/support/released.ts';
+        if (hasReleased) console.log((await Released.build('0.3.0')).executable);
+    """)
+    if not executable:
+        pytest.skip("this clone has no history to build the release from")
+    with Cluster(tmp_path_factory.mktemp("released"), executable=executable) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def client(node):
+    with node.client() as client:
+        yield client
+
+
+@pytest.fixture
+def proxy(node):
+    with Proxy(node.ports["n1"]) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def proxied(proxy):
+    """A client whose requests pass the proxy."""
+    with logdrive.Client(proxy.address, request_timeout_ms=3_000) as client:
+        yield client

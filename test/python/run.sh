@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Installs the Python client into a fresh virtual environment, then runs ruff, mypy and its tests. Arguments go to pytest.
+# It needs Python 3.10 or newer ($PYTHON) and `npm install`. The last line is `N passed, N failed`.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+export PYTHONDONTWRITEBYTECODE=1
+
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+sh bin/build/build-if-needed.sh
+"${PYTHON:-python3}" -m venv "$work/venv"
+tools="$work/venv/bin"
+"$tools/pip" install --quiet --disable-pip-version-check --no-compile -r test/python/requirements.txt ./src/python
+
+passed=0
+failed=0
+check() {
+  echo "> $*"
+  if "$tools/$1" "${@:2}"; then passed=$((passed + 1)); else failed=$((failed + 1)); fi
+}
+check ruff check
+check ruff format --check
+check mypy --strict --python-version 3.10 --cache-dir "$work/mypy" src/python/logdrive
+
+echo '> pytest'
+code=0
+"$tools/pytest" -c test/python/pytest.ini --quiet --color=no test/python "$@" | tee "$work/log" || code=1
+count() { tail -n 1 "$work/log" | grep -oE "[0-9]+ $1" | grep -oE '[0-9]+' || echo 0; }
+passed=$((passed + $(count passed)))
+failed_tests=$(($(count failed) + $(count error)))
+# A crashed runner is a failure that no test counts.
+failed=$((failed + (failed_tests > 0 ? failed_tests : code)))
+skipped="$(count skipped)"
+
+if [[ "$skipped" == 0 ]]; then echo "$passed passed, $failed failed"; else echo "$passed passed, $failed failed, $skipped skipped"; fi
+[[ "$failed" == 0 ]]

@@ -1,0 +1,1 @@
+"""Real nodes, processes and a faulty proxy for the tests of the Python client."""

@@ -1,0 +1,57 @@
+"""Calls that many tests make."""
+
+import contextlib
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import logdrive
+from support.processes import DEADLINE
+
+
+def create_topic(client, **settings):
+    name = settings.pop("name", f"topic-{uuid.uuid4().hex[:8]}")
+    client.request("POST", "/v1/topics", {"name": name, **settings})
+    return name
+
+
+def create_queue(client, partitions=1, **settings):
+    """Create a topic with the queue "jobs", and return the topic."""
+    topic = create_topic(client, partitions=partitions)
+    client.request("POST", f"/v1/topics/{topic}/queues", {"queue": "jobs", "backoffMs": [10], **settings})
+    return topic
+
+
+def jobs_in(client, topic, state):
+    return client.request("GET", f"/v1/topics/{topic}/queues/jobs/jobs?state={state}")["jobs"]
+
+
+def is_settled(client, topic):
+    partitions = client.request("GET", f"/v1/topics/{topic}/queues/jobs")["partitions"]
+    return not any(row["lag"] or row["held"] or row["waiting"] or row["leaving"] for row in partitions)
+
+
+def values(records):
+    return [record.value for record in records]
+
+
+@contextlib.contextmanager
+def fails_with(code, outcome="none"):
+    with pytest.raises(logdrive.LogError) as raised:
+        yield raised
+    assert (raised.value.code, raised.value.outcome) == (code, outcome)
+
+
+@contextlib.contextmanager
+def working(client, topic, handler, **options):
+    """Run a worker in a thread, and stop it at the end of the block."""
+    stop = threading.Event()
+    with ThreadPoolExecutor(1) as thread:
+        worker = thread.submit(client.work, topic, "jobs", handler, stop=stop, **options)
+        try:
+            yield worker
+        finally:
+            stop.set()
+            worker.result(DEADLINE)

@@ -1,0 +1,82 @@
+"""A cluster of real node processes on this machine."""
+
+import contextlib
+import socket
+import subprocess
+
+import logdrive
+from support.processes import ROOT, eventually, output_of
+
+EXECUTABLE = ROOT / "dist/bin/logdrive.cjs"
+
+
+def free_ports(count):
+    with contextlib.ExitStack() as stack:
+        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+
+
+class Cluster:
+    def __init__(self, directory, *, nodes=1, secure=False, executable=EXECUTABLE, flags=()):
+        ports = iter(free_ports(2 * nodes))
+        self.ports = {f"n{number}": next(ports) for number in range(1, nodes + 1)}
+        self.servers = [f"{'https' if secure else 'http'}://127.0.0.1:{port}" for port in self.ports.values()]
+        self.ca = directory / "tls/ca.crt" if secure else None
+        self.token = None
+        self._peers = {node: f"127.0.0.1:{next(ports)}" for node in self.ports}
+        self._directory = directory
+        self._command = ["node", executable]
+        self._flags = flags
+        self._processes = {}
+
+    def __enter__(self):
+        try:
+            self._bootstrap()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        for node in self._processes:
+            self.kill(node)
+
+    @property
+    def env(self):
+        """The variables with which a program finds this cluster."""
+        security = {"LOGDRIVE_CA": str(self.ca), "LOGDRIVE_TOKEN": self.token} if self.ca else {}
+        return {"LOGDRIVE_SERVER": ",".join(self.servers), **security}
+
+    def client(self, **options):
+        return logdrive.Client(self.servers, **{"token": self.token, "ca": self.ca, **options})
+
+    def start(self, node):
+        peers = ",".join(f"{name}={address}" for name, address in self._peers.items())
+        flags = ["--node-id", node, "--data-dir", self._directory / node, "--bootstrap", "--peers", peers]
+        flags += ["--listen", f"127.0.0.1:{self.ports[node]}", "--peer-listen", self._peers[node]]
+        flags += ["--tls-dir", self._directory / "tls" / node] if self.ca else []
+        self._processes[node] = subprocess.Popen(
+            [*self._command, "serve", "--log-level", "error", *flags, *self._flags]
+        )
+
+    def kill(self, node):
+        self._processes[node].kill()
+        self._processes[node].wait()
+
+    def _bootstrap(self):
+        if self.ca:
+            hosts = [f"{node}=127.0.0.1" for node in self.ports]
+            output_of(*self._command, "cert", "create", *hosts, "--out", self._directory / "tls")
+        for node in self.ports:
+            self.start(node)
+        for server in self.servers:
+            with logdrive.Client(server, ca=self.ca) as client:
+                eventually(lambda: _is_ready(client))
+        if self.ca:
+            add_user = ["user", "add", "admin", "--admin", "--data-dir", self._directory / "n1"]
+            self.token = output_of(*self._command, *add_user).strip()
+
+
+def _is_ready(client):
+    with contextlib.suppress(logdrive.LogError):
+        return client.request("GET", "/readyz")
+    return False

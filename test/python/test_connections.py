@@ -1,0 +1,106 @@
+"""Addresses, tokens, retries and failover."""
+
+import pickle
+import socket
+
+import pytest
+
+import logdrive
+from logdrive._connections import Address
+from support.calls import create_topic, fails_with, values
+from support.cluster import Cluster, free_ports
+
+
+@pytest.mark.parametrize(
+    ("server", "expected"),
+    [
+        ("log.example", ("log.example", 4437, True)),
+        ("localhost:1", ("localhost", 1, False)),
+        ("[::1]:1", ("::1", 1, False)),
+        ("127.0.0.1.example:1", ("127.0.0.1.example", 1, True)),
+        ("https://127.0.0.1:1/", ("127.0.0.1", 1, True)),
+        ("https://log.example", ("log.example", 443, True)),
+    ],
+)
+def test_an_address_without_a_scheme_means_tls_except_for_this_machine(server, expected):
+    assert Address.parse(server, prefer_tls=True) == expected
+
+
+@pytest.mark.parametrize("servers", ["", [], "localhost:port", "ftp://localhost", "localhost/v1", "me:pw@localhost"])
+def test_a_malformed_address_is_refused(servers):
+    with fails_with("INVALID"):
+        logdrive.Client(servers)
+
+
+def test_a_token_does_not_leave_this_machine_without_tls(monkeypatch):
+    # A client connects on first use, so none of these opens a socket.
+    with fails_with("INVALID"):
+        logdrive.Client("http://log.example", token="secret")
+    monkeypatch.setenv("LOGDRIVE_TOKEN", "secret")
+    with fails_with("INVALID"):
+        logdrive.Client("http://localhost,http://log.example")
+    logdrive.Client("http://log.example", plaintext=True).close()
+    logdrive.Client("http://localhost").close()
+
+
+def test_a_malformed_token_is_not_quoted(node):
+    with node.client(token="top\nsecret") as client, fails_with("INVALID") as raised:
+        client.request("GET", "/v1/topics")
+    assert "secret" not in str(raised.value)
+
+
+def test_proxy_variables_are_ignored(node, proxy, monkeypatch):
+    for name in ("http_proxy", "HTTP_PROXY", "all_proxy"):
+        monkeypatch.setenv(name, f"http://{proxy.address}")
+    for name in ("no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    with node.client() as client:
+        create_topic(client)
+    assert proxy.posts == []
+
+
+def test_a_dead_node_and_a_hung_node_are_passed_over(node, client):
+    topic = create_topic(client)
+    with socket.create_server(("127.0.0.1", 0)) as hung:
+        servers = [f"127.0.0.1:{port}" for port in (*free_ports(1), hung.getsockname()[1])]
+        with logdrive.Client(servers + node.servers, request_timeout_ms=4_000) as patient:
+            patient.append(topic, 1, partition=0)
+    assert values(client.read(topic)) == [1]
+
+
+def test_a_request_that_was_never_sent_has_the_outcome_none():
+    with logdrive.Client(f"127.0.0.1:{free_ports(1)[0]}", request_timeout_ms=200) as client:
+        with fails_with("CONNECTION") as raised:
+            client.append("orders", 1, partition=0)
+        assert raised.value.retriable
+
+
+def test_other_requests_are_not_repeated_after_a_lost_response(proxy, proxied):
+    proxy.responses_to_lose = 1
+    with fails_with("CONNECTION", "unknown"):
+        create_topic(proxied)
+    assert len(proxy.posts) == 1
+
+
+def test_a_connection_that_the_node_closed_is_not_used_again(tmp_path):
+    with Cluster(tmp_path) as cluster, cluster.client(request_timeout_ms=60_000) as client:
+        first = create_topic(client)
+        cluster.kill("n1")
+        cluster.start("n1")
+        second = create_topic(client)
+        assert {topic["name"] for topic in client.request("GET", "/v1/topics")["topics"]} == {first, second}
+
+
+def test_an_error_has_the_fields_of_the_node_and_survives_pickling(client):
+    with fails_with("TOPIC_NOT_FOUND") as raised:
+        client.append("missing", 1)
+    copy = pickle.loads(pickle.dumps(raised.value))
+    assert vars(copy) == vars(raised.value)
+    assert not copy.retriable
+    assert "missing" in str(copy)
+
+
+def test_a_closed_client_refuses_requests(client):
+    client.close()
+    with fails_with("CLOSED"):
+        client.request("GET", "/v1/topics")

@@ -1,0 +1,123 @@
+"""Consumer groups."""
+
+import contextlib
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from support.calls import create_topic, fails_with
+from support.processes import DEADLINE, eventually
+
+
+def partitions_of(client, group):
+    groups = client.request("GET", "/v1/groups")["groups"]
+    exists = any(row["group"] == group for row in groups)
+    return client.request("GET", f"/v1/groups/{group}")["partitions"] if exists else []
+
+
+@contextlib.contextmanager
+def consuming(client, topic, handle, **options):
+    """Run a consumer in a thread. Its group has the name of the topic."""
+    subscription = client.subscribe(topic, group=topic, **options)
+
+    def consume():
+        for record in subscription:
+            handle(record)
+
+    with ThreadPoolExecutor(1) as thread:
+        consumer = thread.submit(consume)
+        try:
+            yield
+        finally:
+            subscription.drain()
+            consumer.result(DEADLINE)
+
+
+def test_a_position_is_saved_only_after_its_record_was_handled(client):
+    topic = create_topic(client)
+    client.append_batch(topic, range(5))
+    seen = []
+
+    def consume(on_two):
+        with client.subscribe(topic, group=topic) as records:
+            for record in records:
+                seen.append(record.value)
+                if record.value >= 2:
+                    on_two(records)
+
+    with pytest.raises(ZeroDivisionError):
+        consume(lambda _: 1 / 0)
+    consume(lambda records: records.drain())
+    consume(lambda records: records.drain())
+    assert seen == [0, 1, 2, 2, 3]
+    assert [(row["next"], row["owner"]) for row in partitions_of(client, topic)] == [(4, None)]
+
+
+def test_a_partition_moves_only_after_its_current_record_and_repeats_nothing(client):
+    topic = create_topic(client, partitions=2)
+    for partition in (0, 1):
+        client.append_batch(topic, [[partition, number] for number in range(100)], partition=partition)
+    first, second = [], []
+
+    def slowly(record):
+        first.append(record.value)
+        if not second:
+            time.sleep(0.1)
+
+    with consuming(client, topic, slowly):
+        eventually(lambda: first)
+        with consuming(client, topic, lambda record: second.append(record.value)):
+            eventually(lambda: len({row["owner"] for row in partitions_of(client, topic)} - {None}) == 2)
+            for partition in (0, 1):
+                client.append(topic, [partition, 100], partition=partition)
+            eventually(lambda: len(first) + len(second) >= 202)
+    assert second
+    assert sorted(first + second) == [[partition, number] for partition in (0, 1) for number in range(101)]
+
+
+def test_a_record_may_take_longer_than_the_session(client):
+    topic = create_topic(client)
+    client.append_batch(topic, [0, 1])
+    seen = []
+
+    def handle(record):
+        time.sleep(3 if record.value == 0 else 0)
+        seen.append(record.value)
+
+    with consuming(client, topic, handle, session_ms=2_000):
+        eventually(lambda: len(seen) >= 2)
+    assert seen == [0, 1]
+
+
+def test_a_consumer_that_was_removed_joins_again(client):
+    topic = create_topic(client)
+    client.append(topic, 0)
+    seen = []
+    with consuming(client, topic, lambda record: seen.append(record.value)):
+        eventually(lambda: seen and partitions_of(client, topic)[0]["next"] == 1)
+        client.request("DELETE", f"/v1/groups/{topic}/consumers/{partitions_of(client, topic)[0]['owner']}")
+        eventually(lambda: partitions_of(client, topic)[0]["owner"])
+        client.append(topic, 1)
+        eventually(lambda: 1 in seen)
+    assert seen[0] == 0
+    assert set(seen[1:]) == {1}
+
+
+def test_a_new_group_can_start_at_the_tail(client):
+    topic = create_topic(client)
+    client.append(topic, "old")
+    seen = []
+    with consuming(client, topic, lambda record: seen.append(record.value), start="latest"):
+        eventually(lambda: any(row["next"] == 1 for row in partitions_of(client, topic)))
+        client.append(topic, "new")
+        eventually(lambda: seen)
+    assert seen == ["new"]
+
+
+def test_a_permanent_failure_ends_the_loop(client):
+    subscription = client.subscribe("missing", group="any")
+    with fails_with("TOPIC_NOT_FOUND"):
+        list(subscription)
+    with fails_with("CLOSED"):
+        list(subscription)

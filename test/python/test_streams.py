@@ -1,0 +1,97 @@
+"""Streams and their versions."""
+
+import pytest
+
+import logdrive
+from support.calls import create_topic, fails_with, values
+from support.proxy import Proxy
+
+
+@pytest.fixture
+def topic(client):
+    return create_topic(client, partitions=2, streams=True)
+
+
+def test_a_reader_follows_a_stream_until_it_is_closed(client, topic):
+    stream = client.stream(topic, "chat")
+    assert values(stream.read(follow=False)) == []
+    first = stream.append("a")
+    reader = stream.read()
+    assert next(reader).value == "a"
+    stream.append_batch(range(1_500))
+    assert values(stream.read(after=first.version, follow=False)) == list(range(1_500))
+    stream.close()
+    assert values(reader) == list(range(1_500))
+    with fails_with("CLOSED_STREAM"):
+        stream.append("late")
+
+
+def test_an_append_can_close_the_stream(client, topic):
+    stream = client.stream(topic, "chat")
+    stream.append(b"\xff", headers={"kind": "last"}, close=True)
+    assert [(record.data, record.headers) for record in stream.read()] == [(b"\xff", {"kind": "last"})]
+
+
+def test_if_version_refuses_a_stale_writer(client, topic):
+    stream = client.stream(topic, "cart")
+    assert stream.version() == "new"
+    first = stream.append(1, if_version="new")
+    second = stream.append(2, if_version=first.version)
+    for stale in ("new", first.version):
+        with fails_with("VERSION_CONFLICT") as raised:
+            stream.append("stale", if_version=stale)
+        assert raised.value.details["version"] == second.version == stream.version()
+    stream.append(3, if_version=second.version)
+    assert values(stream.read(follow=False)) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("name", ["a/b", "a%2Fb", "what? #1 & more", "顧客/😀", "x/close", "a+b"])
+def test_a_name_is_percent_encoded(client, topic, name):
+    client.stream(topic, name).append(1)
+    assert [record.key for record in client.stream(topic, name).read(follow=False)] == [name]
+
+
+def test_appends_go_on_after_the_stream_was_deleted(client, topic):
+    stream = client.stream(topic, "chat")
+    stream.append("old")
+    client.request("DELETE", f"/v1/topics/{topic}/streams/chat")
+    assert stream.version() == "new"
+    stream.append("new")
+    stream.append("newer")
+    assert values(stream.read(follow=False)) == ["new", "newer"]
+
+
+@pytest.mark.parametrize("options", [{}, {"if_version": "new"}, {"close": True}], ids=str)
+def test_an_append_whose_response_is_lost_succeeds_once(client, topic, proxy, proxied, options):
+    proxy.responses_to_lose = 1
+    ack = proxied.stream(topic, "cart").append(1, **options)
+    assert len(proxy.posts) == 2
+    assert ack.version == client.stream(topic, "cart").version()
+    assert values(client.stream(topic, "cart").read(follow=False)) == [1]
+
+
+def test_a_conflict_after_a_lost_response_has_an_unknown_outcome(client, topic, proxy, proxied):
+    client.stream(topic, "cart").append(1)
+    proxy.responses_to_lose = 1
+    with fails_with("CONNECTION", "unknown") as raised:
+        proxied.stream(topic, "cart").append(2, if_version="new")
+    assert raised.value.__cause__.code == "VERSION_CONFLICT"
+
+
+@pytest.mark.parametrize("if_version", [None, "new"])
+def test_an_append_is_not_repeated_on_a_node_that_ignores_producers(released_node, if_version):
+    with Proxy(released_node.ports["n1"]) as proxy, logdrive.Client(proxy.address) as client:
+        stream = client.stream(create_topic(client, streams=True), "cart")
+        proxy.responses_to_lose = 1
+        with fails_with("CONNECTION", "unknown"):
+            stream.append(1, if_version=if_version)
+        stream.append(2)
+        assert values(stream.read(follow=False)) == [1, 2]
+
+
+def test_a_retry_passes_over_a_node_that_ignores_producers(client, topic, proxy, released_node):
+    with Proxy(released_node.ports["n1"]) as old, logdrive.Client([proxy.address, old.address]) as mixed:
+        proxy.responses_to_lose = 1
+        mixed.stream(topic, "cart").append(1)
+        assert (len(proxy.posts), len(old.posts)) == (2, 0)
+    assert values(client.stream(topic, "cart").read(follow=False)) == [1]
