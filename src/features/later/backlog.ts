@@ -1,6 +1,6 @@
 /**
- * Limits the bytes that wait for one target. The leader adds what it accepts, and counts a bucket again only when the
- * limit is in the way. It is a soft limit: a new leader accepts records while it counts what the log has.
+ * Limits the delayed bytes of each target. The leader adds what it accepts, and recounts a bucket only when a batch
+ * does not fit. The limit is soft: a new leader accepts records while it counts those in the log.
  */
 import type { Clock } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
@@ -11,15 +11,15 @@ export interface BacklogParts {
   /** The buckets that hold records. */
   buckets(): Promise<readonly number[]>;
   /** The bytes that wait in a bucket, by target. */
-  count(minute: number): Promise<ReadonlyMap<number, number>>;
+  count(bucket: number): Promise<ReadonlyMap<number, number>>;
   /** Records of buckets up to this one may have been sent. */
-  presentMinute(): number;
+  currentBucket(): number;
   isEnded(): boolean;
 }
 
 interface Tally {
   total: number;
-  readonly byMinute: Map<number, number>;
+  readonly byBucket: Map<number, number>;
   /** Buckets that may hold less than was counted. */
   readonly shrunk: Set<number>;
   /** Monotonic time of the last recount. */
@@ -40,47 +40,47 @@ export class Backlog {
 
   /** Discounts what was sent or canceled, if the bytes do not fit otherwise. @throws LogError when the log fails. */
   async makeRoom(target: number, bytes: number): Promise<void> {
-    const { clock, bytesMax, count, presentMinute } = this.#parts;
+    const { clock, bytesMax, count, currentBucket } = this.#parts;
     this.#begin();
     const tally = this.#tallies.get(target);
     if (tally === undefined || tally.total + bytes <= bytesMax) return;
     if (clock.monotonicMs() < tally.countedMs + RECOUNT_MS) return;
     tally.countedMs = clock.monotonicMs();
-    for (const [minute, counted] of [...tally.byMinute]) {
-      if (!tally.shrunk.delete(minute) && minute > presentMinute()) continue;
-      const waiting = (await count(minute)).get(target) ?? 0;
+    for (const [bucket, counted] of [...tally.byBucket]) {
+      if (!tally.shrunk.delete(bucket) && bucket > currentBucket()) continue;
+      const waiting = (await count(bucket)).get(target) ?? 0;
       // What was reserved meanwhile stays.
-      if (tally.byMinute.has(minute)) this.#add(target, minute, Math.min(0, waiting - counted));
+      if (tally.byBucket.has(bucket)) this.#add(target, bucket, Math.min(0, waiting - counted));
     }
   }
 
   /** @returns false if the bytes do not fit. */
-  reserve(target: number, minute: number, bytes: number): boolean {
+  reserve(target: number, bucket: number, bytes: number): boolean {
     if ((this.#tallies.get(target)?.total ?? 0) + bytes > this.#parts.bytesMax) return false;
-    this.#add(target, minute, bytes);
+    this.#add(target, bucket, bytes);
     return true;
   }
 
   /** A batch of the bucket was canceled, or was not appended after all. */
-  shrunk(target: number, minute: number): void {
-    this.#tallies.get(target)?.shrunk.add(minute);
+  shrunk(target: number, bucket: number): void {
+    this.#tallies.get(target)?.shrunk.add(bucket);
   }
 
   /** The bucket was deleted. */
-  forget(minute: number): void {
-    for (const [target, { byMinute }] of this.#tallies) this.#add(target, minute, -(byMinute.get(minute) ?? 0));
+  forget(bucket: number): void {
+    for (const [target, { byBucket }] of this.#tallies) this.#add(target, bucket, -(byBucket.get(bucket) ?? 0));
   }
 
-  #add(target: number, minute: number, bytes: number): void {
+  #add(target: number, bucket: number, bytes: number): void {
     if (bytes === 0) return;
     const tally = this.#tallies.get(target) ?? newTally();
-    const before = tally.byMinute.get(minute) ?? 0;
+    const before = tally.byBucket.get(bucket) ?? 0;
     const after = Math.max(0, before + bytes);
     tally.total += after - before;
-    if (after > 0) tally.byMinute.set(minute, after);
+    if (after > 0) tally.byBucket.set(bucket, after);
     else {
-      tally.byMinute.delete(minute);
-      tally.shrunk.delete(minute);
+      tally.byBucket.delete(bucket);
+      tally.shrunk.delete(bucket);
     }
     if (tally.total > 0) this.#tallies.set(target, tally);
     else this.#tallies.delete(target);
@@ -98,15 +98,15 @@ export class Backlog {
 
   async #countAll(): Promise<void> {
     const { buckets, count, isEnded } = this.#parts;
-    for (const minute of await buckets()) {
+    for (const bucket of await buckets()) {
       if (isEnded()) return;
-      for (const [target, bytes] of await count(minute)) {
-        this.#add(target, minute, Math.max(0, bytes - (this.#tallies.get(target)?.byMinute.get(minute) ?? 0)));
+      for (const [target, bytes] of await count(bucket)) {
+        this.#add(target, bucket, Math.max(0, bytes - (this.#tallies.get(target)?.byBucket.get(bucket) ?? 0)));
       }
     }
   }
 }
 
 function newTally(): Tally {
-  return { total: 0, byMinute: new Map(), shrunk: new Set(), countedMs: Number.NEGATIVE_INFINITY };
+  return { total: 0, byBucket: new Map(), shrunk: new Set(), countedMs: Number.NEGATIVE_INFINITY };
 }

@@ -1,5 +1,5 @@
 /**
- * The time buckets of a partition of `.later` that hold records, so that a list costs by what waits. The log can only
+ * The time buckets of a partition of `.later` that hold records, so that a list costs time only for those. The log can only
  * be asked for one bucket at a time: a leader asks for each one once, and adds those that it appends to.
  */
 import type { Timers } from '../../base/env.ts';
@@ -9,26 +9,26 @@ const BUCKETS_AT_ONCE = 5_000;
 
 export class BucketIndex {
   readonly #timers: Pick<Timers, 'soon'>;
-  readonly #isUsed: (minute: number) => boolean;
+  readonly #isUsed: (bucket: number) => boolean;
   readonly #used = new Set<number>();
   /** Undefined: a bucket was added or deleted since. */
   #sorted: readonly number[] | undefined;
   /** The first bucket that was not looked up yet. */
   #next = 0;
 
-  constructor(timers: Pick<Timers, 'soon'>, isUsed: (minute: number) => boolean) {
+  constructor(timers: Pick<Timers, 'soon'>, isUsed: (bucket: number) => boolean) {
     this.#timers = timers;
     this.#isUsed = isUsed;
   }
 
-  add(minute: number): void {
-    if (!this.#used.has(minute)) this.#sorted = undefined;
-    this.#used.add(minute);
+  add(bucket: number): void {
+    if (!this.#used.has(bucket)) this.#sorted = undefined;
+    this.#used.add(bucket);
   }
 
   /** No earlier bucket holds records any more. */
   deleteBefore(first: number): void {
-    for (const minute of this.#used) if (minute < first && this.#used.delete(minute)) this.#sorted = undefined;
+    for (const bucket of this.#used) if (bucket < first && this.#used.delete(bucket)) this.#sorted = undefined;
   }
 
   /**

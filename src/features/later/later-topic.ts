@@ -1,19 +1,19 @@
-/** The internal topic where records for later and prepared records wait. */
+/** The internal topic where delayed records and prepared outbox records are stored. */
 
 import type { InternalTopic } from '../../node/index.ts';
-import { Later } from './machine/index.ts';
+import { LaterMachine } from './machine/index.ts';
 
 /**
  * The feature level from which producer sequences count per target, due batches that could be canceled may be moved to
- * another partition, and a leader checks the streams of a cancellation.
+ * another partition, a leader checks the streams of a cancellation, and batches may be delivered out of order.
  */
 export const ROUTING_LEVEL = 10;
 
-/** A target belongs to partition (Raft group mod 4), for good. */
+/** A target always belongs to the partition with the number of its Raft group modulo 4. */
 export const LATER_TOPIC: Omit<InternalTopic, 'lead'> = {
   name: '.later',
   partitions: 4,
   level: 8,
   streams: true,
-  createMachine: () => new Later(),
+  createMachine: () => new LaterMachine(),
 };

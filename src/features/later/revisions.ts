@@ -1,40 +1,55 @@
 /**
- * Changes to waiting batches that are due: records move to the partition of their key, or are dropped because their
+ * Changes to delayed batches that are due: records move to the partition of their key, or are dropped because their
  * topic refuses them. A batch is revised only while no append of it is in flight or has an unknown outcome.
  *
  * All records of a revision go into one batch of `.later`, which the log has whole or not at all:
  *
- *   - What moves becomes a new waiting batch of the other partition. It is due at once and cannot be canceled.
- *   - What stays becomes a copy under the old id and due time. A bucket takes the newest copy, so it keeps its turn.
+ *   - What moves becomes a new delayed batch of the other partition. It is due at once and cannot be canceled.
+ *   - What stays becomes a copy under the old id and due time. A bucket takes the newest copy, so it keeps its position.
  *   - If nothing stays, the old id is canceled.
  *
  * After a crash the next leader therefore finds either the old batch, and revises it, or the result.
  */
 import type { CatalogTopic } from '../../machines/index.ts';
 import { decodeRecords, FAILURE_TEXT_CHARS_MAX, type LogError, type NewRecord } from '../../protocol/index.ts';
+import {
+  cancellationOf,
+  type DelayedBatch,
+  deliveryMarkOf,
+  movedNoteOf,
+  recordOf,
+  replacementOf,
+  type TargetBatch,
+} from './records.ts';
 import { batchOf, splitByKey } from './routing.ts';
-import { cancellationOf, movedNoteOf, type Part, recordOf, replacementOf, type Waiting } from './waiting.ts';
 
 export interface Revision {
-  readonly waiting: Waiting;
+  readonly original: DelayedBatch;
   /** The records that still wait for the same target. Undefined: none. */
   readonly kept: Uint8Array | undefined;
-  readonly moved: readonly Part[];
+  readonly moved: readonly TargetBatch[];
   /** How many records are dropped. */
   readonly dropped: number;
+  /** The batch was delivered out of order. */
+  readonly isDelivered?: boolean;
 }
 
-/** New waiting batches per step, unless a single revision has more. */
+/** New delayed batches per step, unless a single revision has more. */
 const MOVED_MAX = 4_000;
 
 /** Moves the stray records of the first batches. The others are left for the next step. */
-export function rerouted(topic: CatalogTopic, batches: readonly Waiting[]): readonly Revision[] {
+export function rerouted(topic: CatalogTopic, batches: readonly DelayedBatch[]): readonly Revision[] {
   const revisions: Revision[] = [];
   let count = 0;
-  for (const waiting of batches) {
-    const parts = splitByKey(topic, waiting);
-    const moved = parts.filter(({ target }) => target !== waiting.target);
-    revisions.push({ waiting, kept: parts.find(({ target }) => target === waiting.target)?.batch, moved, dropped: 0 });
+  for (const original of batches) {
+    const parts = splitByKey(topic, original);
+    const moved = parts.filter(({ target }) => target !== original.target);
+    revisions.push({
+      original,
+      kept: parts.find(({ target }) => target === original.target)?.batch,
+      moved,
+      dropped: 0,
+    });
     count += moved.length;
     if (count >= MOVED_MAX) break;
   }
@@ -42,15 +57,15 @@ export function rerouted(topic: CatalogTopic, batches: readonly Waiting[]): read
 }
 
 /** Drops the records that an error names, or all if it names none. @param batches What the refused append held. */
-export function withoutRefused(batches: readonly Waiting[], { details }: LogError): readonly Revision[] {
+export function withoutRefused(batches: readonly DelayedBatch[], { details }: LogError): readonly Revision[] {
   const refused = details.records === undefined ? undefined : indexesIn(String(details.records));
   let before = 0;
-  return batches.flatMap((waiting) => {
-    const records = decodeRecords(waiting.batch);
+  return batches.flatMap((original) => {
+    const records = decodeRecords(original.batch);
     const kept = records.filter((_, at) => refused?.has(before + at) === false);
     before += records.length;
     const dropped = records.length - kept.length;
-    return dropped === 0 ? [] : [{ waiting, kept: kept.length === 0 ? undefined : batchOf(kept), moved: [], dropped }];
+    return dropped === 0 ? [] : [{ original, kept: kept.length === 0 ? undefined : batchOf(kept), moved: [], dropped }];
   });
 }
 
@@ -64,9 +79,11 @@ function indexesIn(text: string): ReadonlySet<number> {
 export function recordsOfRevisions(revisions: readonly Revision[], dueMs: number): readonly NewRecord[] {
   return [
     ...revisions.flatMap(({ moved }) => moved.map((part) => recordOf({ ...part, dueMs, isCommitted: true }))),
-    ...revisions.flatMap(({ waiting, kept, moved }) => [
-      kept === undefined ? cancellationOf(waiting) : replacementOf({ ...waiting, batch: kept }),
-      ...(moved.length > 0 ? [movedNoteOf(waiting)] : []),
+    ...revisions.flatMap(({ original, kept, moved, isDelivered }) => [
+      kept === undefined
+        ? (isDelivered === true ? deliveryMarkOf : cancellationOf)(original)
+        : replacementOf({ ...original, batch: kept }),
+      ...(moved.length > 0 ? [movedNoteOf(original)] : []),
     ]),
   ];
 }

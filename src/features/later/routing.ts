@@ -1,5 +1,5 @@
 /**
- * Which partition gets a waiting record. A record whose partition came from its key is routed again when it is due,
+ * Which partition gets a delayed record. A record whose partition came from its key is routed again when it is due,
  * since partitions may have been added. A record without a key stays, and so does a batch with an explicit partition.
  */
 import type { CatalogTopic } from '../../machines/index.ts';
@@ -12,14 +12,18 @@ import {
   partitionOfKey,
   visitKeys,
 } from '../../protocol/index.ts';
-import type { Part, Waiting } from './waiting.ts';
+import type { DelayedBatch, TargetBatch } from './records.ts';
 
 /**
  * Whether the keys of a new batch chose its partition. Undefined: it has no keys.
  * @param routing What the client says. Without it, the keys count as having chosen if they all hash to the partition.
  * @throws LogError INVALID
  */
-export function isChosenByKey(topic: CatalogTopic, part: Part, routing: string | undefined): boolean | undefined {
+export function isChosenByKey(
+  topic: CatalogTopic,
+  part: TargetBatch,
+  routing: string | undefined,
+): boolean | undefined {
   if (routing !== undefined && routing !== 'key' && routing !== 'explicit') {
     throw new LogError('INVALID', 'routing is "key" or "explicit".');
   }
@@ -34,7 +38,7 @@ export function isChosenByKey(topic: CatalogTopic, part: Part, routing: string |
 /** Whether a key of the batch hashes to another partition than its target, among `count` partitions. */
 export function hasStrayKeys(
   { partitions }: CatalogTopic,
-  { target, batch }: Part,
+  { target, batch }: TargetBatch,
   count: number = partitions.length,
 ): boolean {
   if (partitions.length === 1) return false;
@@ -46,9 +50,9 @@ export function hasStrayKeys(
 }
 
 /** Whether the records of a batch go where their keys belong. */
-export function followsKeys(topic: CatalogTopic, waiting: Waiting): boolean {
-  if (waiting.isCommitted) return true;
-  return waiting.isByKey ?? earlierCounts(topic).some((count) => !hasStrayKeys(topic, waiting, count));
+export function followsKeys(topic: CatalogTopic, delayed: DelayedBatch): boolean {
+  if (delayed.isCommitted) return true;
+  return delayed.isByKey ?? earlierCounts(topic).some((count) => !hasStrayKeys(topic, delayed, count));
 }
 
 /**
@@ -63,7 +67,7 @@ function earlierCounts({ partitions, wasSwitched }: CatalogTopic): readonly numb
 }
 
 /** One batch for each partition that gets some of the records. Records with one key keep their order. */
-export function splitByKey(topic: CatalogTopic, part: Part): readonly Part[] {
+export function splitByKey(topic: CatalogTopic, part: TargetBatch): readonly TargetBatch[] {
   if (!hasStrayKeys(topic, part)) return [part];
   const { partitions } = topic;
   const groups = new Map<number, DecodedRecord[]>();

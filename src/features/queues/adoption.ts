@@ -14,7 +14,7 @@ import { queueIn } from './settings.ts';
  * @throws LogError if a partition cannot be read now.
  */
 export async function adoptLetters(
-  { relays, host: { catalog } }: Pick<QueueContext, 'relays' | 'host'>,
+  { deadLetters, host: { catalog } }: Pick<QueueContext, 'deadLetters' | 'host'>,
   { groupId, log }: { readonly groupId: number; readonly log: TopicLog },
   queue: string,
   target: string,
@@ -28,7 +28,7 @@ export async function adoptLetters(
   const sources = deadLetters === false ? [] : (catalog.topic(deadLetters)?.partitions ?? []);
   for (const source of sources) {
     for (let from: number | undefined = 0; from !== undefined; ) {
-      const { dead, next } = await relays.lettersOf(source.groupId, { topic: topic!.name, queue, partition, from });
+      const { dead, next } = await deadLetters.scan(source.groupId, { topic: topic!.name, queue, partition, from });
       if (dead.length > 0) await propose(dead, false);
       from = next;
     }

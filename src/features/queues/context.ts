@@ -3,13 +3,13 @@ import type { LeaderRequests } from '../../broker/leader-requests.ts';
 import type { RunningTime } from '../../broker/running-time.ts';
 import type { Streams } from '../streams/index.ts';
 import type { QueueCalls } from './calls.ts';
-import type { Relays } from './dead-letters/relays.ts';
+import type { DeadLetters } from './dead-letters/index.ts';
 import type { JobsLevel } from './jobs-level.ts';
 import type { Slots } from './rate.ts';
 
 /** The dependencies that the parts of this feature share. */
 export interface QueueContext extends Context {
-  readonly relays: Relays;
+  readonly deadLetters: DeadLetters;
   readonly streams: Streams;
   readonly jobsLevel: JobsLevel;
   readonly time: RunningTime;

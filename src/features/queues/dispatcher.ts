@@ -16,7 +16,7 @@ import {
 import { orderBarrier } from './across-partitions.ts';
 import { Candidates } from './candidates.ts';
 import type { QueueContext } from './context.ts';
-import { recordIn } from './dead-letters/letters.ts';
+import { recordIn } from './dead-letters/index.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import {
   countOf,
@@ -341,7 +341,7 @@ export class Dispatcher {
 
   /** Rebuilds the record of a redriven job from its dead letter. @returns undefined if that is gone too. */
   async #readFromDeadLetter(copy: DeadLetterRef, offset: number): Promise<Uint8Array | undefined> {
-    const letter = await this.#context.relays.readRecord(copy);
+    const letter = await this.#context.deadLetters.readRecord(copy);
     const record = letter && recordIn(letter);
     if (record === undefined) return undefined;
     const batch = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c, isStored: true });

@@ -19,7 +19,7 @@ import {
 } from '../../protocol/index.ts';
 import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
-import { readDeadLetter } from './dead-letters/letters.ts';
+import { readDeadLetter } from './dead-letters/index.ts';
 import { checkAgeFilter, hasAgeFilter } from './job-changes.ts';
 import { expectQueue } from './settings.ts';
 
@@ -58,7 +58,7 @@ export class JobOperations {
     if (offset !== undefined && result.records > 0) return { records: result.records, more: false };
     if (offset === undefined || result.missing !== undefined) return result;
     // Either the job has been redriven already, or the record is not a dead letter of this queue.
-    const letter = await this.#context.relays.readRecord({ group, offset });
+    const letter = await this.#context.deadLetters.readRecord({ group, offset });
     const about = letter && readDeadLetter(letter);
     if (about?.topic === topic.name && about.queue === queue && about.missing === undefined) return result;
     const what = `Offset ${offset} holds no dead letter of queue "${queue}" that can be sent back.`;
@@ -157,11 +157,11 @@ export class JobOperations {
 
   /** The value of the first record of a stream. */
   async #firstValueOf(topic: string, stream: string): Promise<Buffer | undefined> {
-    const { relays, routes, streams } = this.#context;
+    const { deadLetters, routes, streams } = this.#context;
     const ends = await streams.streamEnds(topic, stream);
     if (ends === undefined) return undefined;
     const { groupId: group } = routes.partition({ name: topic }, ends.partition).partition;
-    const record = await relays.readRecord({ group, offset: ends.began });
+    const record = await deadLetters.readRecord({ group, offset: ends.began });
     return record && Buffer.from(record.value);
   }
 

@@ -115,7 +115,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
   async resolveDeadLetters(fields: FieldsOf<'resolveDeadLetters'>): Promise<ResultOf<'resolveDeadLetters'>> {
     const topic = this.#context.routes.topic({ name: fields.topic });
     expectQueue(topic, fields.queue);
-    return { records: await this.#context.relays.decide(topic, fields) };
+    return { records: await this.#context.deadLetters.resolve(topic, fields) };
   }
 
   redriveQueue(fields: FieldsOf<'redriveQueue'>): Promise<ResultOf<'redriveQueue'>> {

@@ -13,8 +13,7 @@ import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
 import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
-import { EarlierLetters } from './dead-letters/earlier-letters.ts';
-import { readDeadLetter } from './dead-letters/letters.ts';
+import { DeadJobArchive, readDeadLetter } from './dead-letters/index.ts';
 import { type ChangedJobs, changeJobs, hasAgeFilter } from './job-changes.ts';
 import { type JobsView, jobsOf, stateOf } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
@@ -41,21 +40,21 @@ export class PartitionLeader implements Leader {
   readonly #adopting = new Map<string, Promise<void>>();
   /** Deleted queues whose state is being removed. */
   readonly #closing = new Map<string, Promise<void>>();
-  readonly #earlier: EarlierLetters;
-  readonly #endRelay: () => void;
+  readonly #archive: DeadJobArchive;
+  readonly #endDeadLetters: () => void;
   /** The catalog version that the queues match. Undefined makes the next tick reconcile them again. */
   #reconciledVersion: number | undefined;
   #isEnded = false;
 
   constructor(context: QueueContext, groupId: number, machine: QueueMachine, log: TopicLog) {
-    const { env, relays } = context;
+    const { env, deadLetters } = context;
     this.#context = context;
     this.groupId = groupId;
     this.machine = machine;
     this.log = batchingLog(log, env.timers);
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
-    this.#earlier = new EarlierLetters({ env, machine, log: this.log, scan });
-    this.#endRelay = relays.lead(groupId, machine, this.log);
+    this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan });
+    this.#endDeadLetters = deadLetters.lead(groupId, machine, this.log);
     this.#reconciledVersion = context.host.catalog.version;
     this.#reconcile();
   }
@@ -66,7 +65,7 @@ export class PartitionLeader implements Leader {
 
   end(): void {
     this.#isEnded = true;
-    this.#endRelay();
+    this.#endDeadLetters();
     for (const queue of this.#queues.values()) void queue.end();
   }
 
@@ -91,7 +90,7 @@ export class PartitionLeader implements Leader {
 
   async describe(name: string): Promise<AnswerOf<'describe-queue', QueueCalls>> {
     const queue = this.expectQueue(name);
-    const stopped = this.#context.relays.troubleOf(this.groupId, name);
+    const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
     const oldestSeconds = (await queue.oldestMs()) / 1_000;
     const [{ donePerSecond }, workers, { tail }] = [queue, [...queue.workerIds], this.log.reads];
@@ -108,14 +107,14 @@ export class PartitionLeader implements Leader {
   }
 
   async changeJobs(name: string, change: JobChange): Promise<ChangedJobs> {
-    const { env, relays, nextTurn } = this.#context;
+    const { env, deadLetters, nextTurn } = this.#context;
     const { state, offset, copy, to } = change;
     const leader = this.expectQueue(name);
     const view = (): JobsView => this.#viewOf(leader, name);
     // The dead letters of earlier releases count as dead jobs too.
     if (state === 'dead' || offset !== undefined) await this.#adopt(name);
     const isDead = offset !== undefined && stateOf(view(), offset) === 'dead';
-    if (state === 'dead' || (state === undefined && isDead)) await this.#earlier.restore(name);
+    if (state === 'dead' || (state === undefined && isDead)) await this.#archive.restore(name);
     // The requested dead letter may belong to the in-flight batch.
     if (copy !== undefined)
       await leader.awaitDeadLetters(this.machine.get(name)?.targets.get(copy.group)?.inFlight ?? []);
@@ -137,7 +136,7 @@ export class PartitionLeader implements Leader {
           return jobs;
         },
         reasonIn: async (deadLetter) => {
-          const letter = await relays.readRecord(deadLetter);
+          const letter = await deadLetters.readRecord(deadLetter);
           return letter && readDeadLetter(letter)?.reason;
         },
       },
@@ -165,11 +164,11 @@ export class PartitionLeader implements Leader {
 
   /** Starts, restarts and closes queues so that they match the catalog. */
   #reconcile(): void {
-    const { host, relays } = this.#context;
+    const { host, deadLetters } = this.#context;
     const topic = host.catalog.topicOfGroup(this.groupId);
     if (topic === undefined) return;
     const wanted = new Set(topic.queues?.map(({ name }) => name));
-    relays.know(this.groupId, topic.queues ?? []);
+    deadLetters.setQueues(this.groupId, topic.queues ?? []);
     for (const queue of this.machine.all()) {
       if (wanted.has(queue.name) || queue.name === REDRIVE || queue.name.startsWith(ARCHIVE_PREFIX)) continue;
       // The rejected jobs of a deleted queue still get their dead letters.
@@ -202,11 +201,11 @@ export class PartitionLeader implements Leader {
     else if (!this.#context.jobsLevel.isReached) this.#propose(open, start);
     else if (queue.firstOffsets !== undefined) {
       // The dead letters of a restored queue come from the backup, so it needs no new archive.
-      for (const command of this.#earlier.forgetDelivered(name, open.next)) this.#propose(command);
+      for (const command of this.#archive.forgetDelivered(name, open.next)) this.#propose(command);
       this.#propose(open, () => this.#adoptInBackground(name));
     } else {
       // These commands share one entry, so the queue never adopts the dead letters of an earlier queue of its name.
-      for (const command of this.#earlier.beforeOpen(name, open.next)) this.#propose(command);
+      for (const command of this.#archive.beforeOpen(name, open.next)) this.#propose(command);
       this.#propose(open);
       this.#propose({ kind: 'adopt', queue: name, isLast: true, dead: [] }, start);
     }
@@ -243,7 +242,7 @@ export class PartitionLeader implements Leader {
       throw new LogError('NOT_YET', `Rejected records of a deleted queue "${name}" are being moved.`);
     }
     try {
-      if (this.#context.jobsLevel.isReached) await this.#earlier.archive(queue);
+      if (this.#context.jobsLevel.isReached) await this.#archive.archive(queue);
     } catch (error) {
       // Until it is closed, the queue holds back the retention that would free the disk.
       if (!LogError.is(error) || error.code !== 'STORAGE_FULL') throw error;

@@ -32,7 +32,7 @@ import type { Streams } from '../streams/index.ts';
 import { QUEUE_CALLS, type QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobPruner } from './dead-job-pruner.ts';
-import { Relays } from './dead-letters/relays.ts';
+import { DeadLetters } from './dead-letters/index.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { Queues as QueueMachine } from './machine/index.ts';
@@ -76,10 +76,10 @@ export class Queues implements Feature {
         return new WithBytes(head, batches);
       },
     });
-    const relays = new Relays({ ...context, batchBytesMax: context.options.batchBytesMax });
+    const deadLetters = new DeadLetters(context);
     this.#context = {
       ...context,
-      relays,
+      deadLetters,
       streams,
       jobsLevel: new JobsLevel(context),
       time: new RunningTime(context.env.clock),
@@ -90,7 +90,7 @@ export class Queues implements Feature {
     this.#operations = new QueueOperations(this.#context);
     this.#pruner = new DeadJobPruner(this.#context);
     this.operations = handlersOf(QUEUE_OPERATIONS, this.#operations);
-    this.calls = { ...this.#leaders.calls, relay: { answer: (_, body) => relays.onRequest(body) } };
+    this.calls = { ...this.#leaders.calls, ...deadLetters.calls };
     this.topicMachine = {
       createMachine: () => new QueueMachine(),
       lead: (groupId, machine, log) => {
@@ -102,11 +102,11 @@ export class Queues implements Feature {
   }
 
   tick(): void {
-    const { time, jobsLevel, relays } = this.#context;
+    const { time, jobsLevel, deadLetters } = this.#context;
     time.tick();
     for (const leader of this.#leaders.values()) leader.tick();
     if (jobsLevel.isReached) this.#pruner.tick(this.#leaders.values());
-    relays.tick();
+    deadLetters.tick();
   }
 
   proposeChange({ partition, command, ifVersion, append }: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {

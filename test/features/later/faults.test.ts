@@ -1,5 +1,5 @@
 /**
- * Records for later while nodes end and start: each acknowledged one comes once, not before its time, in due order, and
+ * Delayed records while nodes end and start: each acknowledged one comes once, not before its time, in due order, and
  * a cancelled one never.
  */
 // @module-tag slow

@@ -1,4 +1,4 @@
-/** Records for later on whole nodes: they come when they are due, once, and in order. */
+/** Delayed records on whole nodes: they come when they are due, once, and in order. */
 import { afterEach, expect, test } from 'vitest';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';

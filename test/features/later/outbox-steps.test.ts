@@ -83,7 +83,7 @@ async function settled<T>({ time }: LaterLogs, call: Promise<T>): Promise<T> {
 }
 
 describe('the records of a transaction come all or none, each once', () => {
-  const steps = ['accept', 'lot', 'append', 'relayed'] as const;
+  const steps = ['accept', 'begin-batch', 'append', 'delivered'] as const;
   const cases = steps.flatMap((step) => FATES.flatMap((fate) => [1, 2, 3].map((time) => [step, fate, time] as const)));
   test.each(cases)('when step "%s" is %s, at time %i', async (step, fate, time) => {
     const all = new Transactions();

@@ -1,7 +1,7 @@
 /** Due batches that are moved, refused or dead, while leaders fail at each step. */
 import { describe, expect, test, vi } from 'vitest';
-import type { Accepted } from '../../../src/features/later/later-leader.ts';
-import { minuteOf } from '../../../src/features/later/machine/index.ts';
+import type { Accepted } from '../../../src/features/later/leader.ts';
+import { bucketAt } from '../../../src/features/later/machine/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch, LogError, partitionOfKey } from '../../../src/protocol/index.ts';
 import { type Fate, LaterLogs, type Step } from './support/later-logs.ts';
@@ -30,7 +30,7 @@ function accept(logs: LaterLogs, values: readonly string[], isByKey: boolean | u
 }
 
 function cancel(logs: LaterLogs, { id, dueMs }: Accepted): Promise<boolean> {
-  return settled(logs, logs.leader.cancel(1, id, minuteOf(dueMs)));
+  return settled(logs, logs.leader.cancel(1, id, bucketAt(dueMs)));
 }
 
 function expectRouted(logs: LaterLogs, targets: readonly number[], values: readonly string[]): void {
@@ -42,7 +42,7 @@ function expectRouted(logs: LaterLogs, targets: readonly number[], values: reado
 
 describe('after partitions were added', () => {
   const fates: readonly Fate[] = ['killed before', 'killed after', 'failed before', 'failed after', 'late'];
-  const steps: readonly Step[] = ['accept', 'lot', 'append', 'relayed'];
+  const steps: readonly Step[] = ['accept', 'begin-batch', 'append', 'delivered'];
   const cases = steps.flatMap((step) => fates.flatMap((fate) => [1, 2].map((time) => [step, fate, time] as const)));
   test.each(cases)(
     'each record reaches its key once and in order when "%s" is %s, at time %i',
@@ -85,7 +85,7 @@ describe('after partitions were added', () => {
     const moved = await accept(logs, away, true);
     const targets = logs.grow(4);
     expect(await cancel(logs, canceled)).toBe(true);
-    logs.fateOf = (step) => (step === 'lot' ? 'killed before' : 'done');
+    logs.fateOf = (step) => (step === 'begin-batch' ? 'killed before' : 'done');
     await logs.time.advance(moved.dueMs + 100 - logs.nowMs);
     expect(await cancel(logs, moved)).toBe(false);
     logs.fateOf = () => 'done';
@@ -118,11 +118,14 @@ test('a batch that its target refuses for good is named, and is the only one tha
   const atMs = logs.nowMs + 500;
   for (const value of ['a', 'x'.repeat(600), 'b']) void logs.leader.accept(1, { delayMs: 0, atMs }, batchOf([value]));
   await logs.time.advance(2_000);
-  expect([logs.leader.undecided, logs.leader.troubleOf(1)]).toEqual([1, expect.stringContaining('resolve a --drop')]);
+  expect([logs.leader.needingOperator, logs.leader.stallReason(1)]).toEqual([
+    1,
+    expect.stringContaining('resolve a --drop'),
+  ]);
   expect(await settled(logs, logs.leader.resolve([1], true))).toBe(1);
   logs.elect();
   await logs.time.advance(2_000);
-  expect([[...logs.valuesOf(1)].sort(), logs.dropped, logs.leader.stopped]).toEqual([['a', 'b'], 1, 0]);
+  expect([[...logs.valuesOf(1)].sort(), logs.dropped, logs.leader.stalled]).toEqual([['a', 'b'], 1, 0]);
 });
 
 describe('while the request of an earlier leader is still on its way', () => {
@@ -155,9 +158,11 @@ describe('while the request of an earlier leader is still on its way', () => {
     await logs.time.advance(2_000);
     expect(await settled(logs, logs.leader.resolve([1], false))).toBe(1);
     expect(await settled(logs, logs.leader.resolve([1], true))).toBe(1);
-    await logs.time.advance(2_000);
+    // Memory becomes free, and the delayed append arrives before the next one is sent.
+    logs.targets.get(1)!.refusalOf = undefined;
     await logs.arriveLate();
-    expect([logs.valuesOf(1), logs.dropped, logs.leader.stopped]).toEqual([['bob'], 1, 0]);
+    await logs.time.advance(2_000);
+    expect([logs.valuesOf(1), logs.dropped, logs.leader.stalled]).toEqual([['bob'], 1, 0]);
   });
 
   test('records that a leader of 0.3.0 has sent are not moved', async () => {
@@ -188,7 +193,7 @@ test('a cancellation that is too late hides no record that is still on its way t
       await logs.time.advance(50 - leadMs);
       for (let ms = 0; ms < leadMs; ms += 1) {
         void logs.accept(1, `first ${ms}`, 0);
-        void logs.leader.cancel(1, gone.id, minuteOf(gone.dueMs));
+        void logs.leader.cancel(1, gone.id, bucketAt(gone.dueMs));
         await logs.time.advance(1);
       }
       await logs.time.advance(1_500);

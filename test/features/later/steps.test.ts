@@ -1,14 +1,19 @@
-/** Records for later when processes end, answers are lost and clocks jump, at each step of a lot. */
+/** Delayed records when processes end, answers are lost and clocks jump, at each step of a delivery. */
 import { describe, expect, test } from 'vitest';
-import type { Accepted } from '../../../src/features/later/later-leader.ts';
-import { encodeLaterCommand, isSent, Later, type LaterCommand } from '../../../src/features/later/machine/index.ts';
+import type { Accepted } from '../../../src/features/later/leader.ts';
+import {
+  encodeLaterCommand,
+  isDelivered,
+  type LaterCommand,
+  LaterMachine,
+} from '../../../src/features/later/machine/index.ts';
 import { ProducerTable } from '../../../src/partition/state/producer-table.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import { amount, firstSeed } from '../../support/amount.ts';
 import { type Fate, LaterLogs, type Step, TARGETS } from './support/later-logs.ts';
 
 const FATES: readonly Fate[] = ['killed before', 'killed after', 'failed before', 'failed after', 'late'];
-const STEPS: readonly Step[] = ['lot', 'append', 'relayed', 'pass', 'rewind'];
+const STEPS: readonly Step[] = ['begin-batch', 'append', 'delivered', 'advance', 'rewind'];
 /** Random runs of `npm test`. */
 const TRIED = 4;
 const MINUTE_MS = 60_000;
@@ -130,8 +135,8 @@ async function random(seed: number): Promise<void> {
   expectAll(logs, sent, `seed ${seed}`, !hasJumps);
 }
 
-describe('a lot that the topic may have forgotten', () => {
-  test('stops what is behind it until a person decides', async () => {
+describe('a batch that the topic may have forgotten', () => {
+  test('stops what follows it until an operator decides', async () => {
     const logs = new LaterLogs();
     await logs.time.advance(100);
     for (const value of ['a', 'b', 'c']) void logs.accept(1, value, value === 'a' ? 10 : 500);
@@ -141,11 +146,11 @@ describe('a lot that the topic may have forgotten', () => {
     logs.fateOf = () => 'done';
     logs.targets.get(1)!.producers = new ProducerTable();
     await logs.time.advance(20_000);
-    expect(logs.leader.troubleOf(1)).toContain('it does not know any more what it got');
-    expect(logs.leader.stopped).toBe(1);
+    expect(logs.leader.stallReason(1)).toContain('it does not know any more what it got');
+    expect(logs.leader.stalled).toBe(1);
     const records = await Promise.all([logs.leader.resolve([1], true), logs.time.advance(20_000)]);
     expect(records[0]).toBe(2);
-    expect([logs.valuesOf(1), logs.leader.stopped]).toEqual([['a', 'b', 'c'], 0]);
+    expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([['a', 'b', 'c'], 0]);
   });
 });
 
@@ -192,16 +197,23 @@ test('a list has what was accepted before it began, also beside an older list th
   expect([(await older).listed.length, (await newer).listed.length]).toEqual([1, 2]);
 });
 
-test('a lot that was chosen before the clock went back is void, and hides nothing', () => {
-  const later = new Later();
+test('a batch that was chosen before the clock went back is void, and hides nothing', () => {
+  const later = new LaterMachine();
   const apply = (command: LaterCommand): boolean =>
     later.apply(encodeLaterCommand(command), { index: 1, appendTimeMs: 1 });
-  const place = { target: 1, epoch: 0, sequence: 0 };
-  const lot = { kind: 'lot', ...place, rewinds: 0, places: [3], records: 1, last: { dueMs: 9_000, id: 3 } } as const;
-  apply({ kind: 'rewind', before: 4, minute: 0 });
-  expect([apply(lot), apply({ kind: 'relayed', ...place })]).toEqual([false, false]);
-  expect(isSent(later.way(1), { dueMs: 5_000, id: 4 })).toBe(false);
-  expect(apply({ ...lot, rewinds: 1 })).toBe(true);
+  const batchId = { target: 1, epoch: 0, sequence: 0 };
+  const begin = {
+    kind: 'begin-batch',
+    ...batchId,
+    rewinds: 0,
+    offsets: [3],
+    records: 1,
+    last: { dueMs: 9_000, id: 3 },
+  } as const;
+  apply({ kind: 'rewind', before: 4, bucket: 0 });
+  expect([apply(begin), apply({ kind: 'delivered', ...batchId })]).toEqual([false, false]);
+  expect(isDelivered(later.stateOf(1), { dueMs: 5_000, id: 4 })).toBe(false);
+  expect(apply({ ...begin, rewinds: 1 })).toBe(true);
 });
 
 test('after a long pause everything comes in order, from more minutes than memory holds', async () => {

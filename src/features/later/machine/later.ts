@@ -1,34 +1,35 @@
 /**
- * Records for later: what was sent from one partition of `.later`. The records themselves wait in its log, and the
- * state has a row for each target, none for a record. src/features/later says why each record arrives once.
+ * The state machine of one partition of `.later`: the progress of the delivery to each target. The delayed records
+ * themselves are in the log, so the state has one row per target and none per record.
  */
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Pieces } from '../../../base/pieces.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../../../machines/index.ts';
-import { decodeLaterCommand, readDue, readLot, writeDue, writeLot } from './commands.ts';
-import type { Due, LaterCommand, LaterOutcome, Sent, Way } from './types.ts';
+import { DUE, decodeLaterCommand, IN_FLIGHT_BATCH } from './commands.ts';
+import type { DeliveryState, Due, LaterCommand, LaterOutcome, Watermark } from './types.ts';
 
 const VERSION = 1;
-export const MINUTE_MS = 60_000;
-const NEW: Way = { epoch: 0, sequence: 0, sinceMs: 0, sent: [] };
+export const BUCKET_MS = 60_000;
+const INITIAL: DeliveryState = { epoch: 0, sequence: 0, sinceMs: 0, watermarks: [] };
 
-export function minuteOf(dueMs: number): number {
-  return Math.floor(dueMs / MINUTE_MS);
+/** A time bucket holds the batches that are due in one minute, and is numbered in minutes since the epoch. */
+export function bucketAt(dueMs: number): number {
+  return Math.floor(dueMs / BUCKET_MS);
 }
 
-/** Whether records at this place were sent, or dropped. */
-export function isSent({ sent }: Pick<Way, 'sent'>, due: Due): boolean {
-  return sent.some(({ before, last }) => due.id < before && !isAfter(due, last));
+/** Whether the batch at this position was delivered in order, or dropped. */
+export function isDelivered({ watermarks }: Pick<DeliveryState, 'watermarks'>, due: Due): boolean {
+  return watermarks.some(({ before, last }) => due.id < before && !isAfter(due, last));
 }
 
 export function isAfter(a: Due, b: Due): boolean {
   return a.dueMs > b.dueMs || (a.dueMs === b.dueMs && a.id > b.id);
 }
 
-export class Later implements StateMachine {
+export class LaterMachine implements StateMachine {
   /** By the Raft group of the target. Rows are replaced, never changed. */
-  #ways = new Map<number, Way>();
-  #firstMinute = 0;
+  #states = new Map<number, DeliveryState>();
+  #firstBucket = 0;
   #rewinds = 0;
 
   /** How often the clock went back. */
@@ -36,29 +37,29 @@ export class Later implements StateMachine {
     return this.#rewinds;
   }
 
-  /** Nothing is left in the minutes before it. 0: nothing was ever accepted. */
-  get firstMinute(): number {
-    return this.#firstMinute;
+  /** All earlier buckets are empty. 0: nothing was ever accepted. */
+  get firstBucket(): number {
+    return this.#firstBucket;
   }
 
-  way(target: number): Way {
-    return this.#ways.get(target) ?? NEW;
+  stateOf(target: number): DeliveryState {
+    return this.#states.get(target) ?? INITIAL;
   }
 
-  /** Whether anything was ever sent there, or is under way. */
+  /** Whether anything was ever sent to the target. */
   has(target: number): boolean {
-    return this.#ways.has(target);
+    return this.#states.has(target);
   }
 
   get targets(): Iterable<number> {
-    return this.#ways.keys();
+    return this.#states.keys();
   }
 
-  /** The latest due time of what was sent, or is under way, since the clock last went back. */
+  /** The latest due time that was delivered or is in flight since the clock last went back. */
   get latestMs(): number {
     let latest = 0;
-    for (const { sent, lot } of this.#ways.values()) {
-      for (const { before, last } of lot === undefined ? sent : [...sent, lot]) {
+    for (const { watermarks, inFlight } of this.#states.values()) {
+      for (const { before, last } of inFlight === undefined ? watermarks : [...watermarks, inFlight]) {
         if (before === Number.POSITIVE_INFINITY) latest = Math.max(latest, last.dueMs);
       }
     }
@@ -70,142 +71,151 @@ export class Later implements StateMachine {
   }
 
   #perform(command: LaterCommand, nowMs: number): LaterOutcome {
-    if (command.kind === 'pass') {
-      this.#pass(command.minute);
+    if (command.kind === 'advance') {
+      this.#advance(command.bucket);
       return true;
     }
     if (command.kind === 'rewind') {
-      this.#rewind(command.before, command.minute);
+      this.#rewind(command.before, command.bucket);
       return true;
     }
     const { target } = command;
-    const way = this.way(target);
-    if ('rewinds' in command && (command.rewinds !== this.#rewinds || way.lot !== undefined)) return false;
+    const state = this.stateOf(target);
+    if ('rewinds' in command && (command.rewinds !== this.#rewinds || state.inFlight !== undefined)) return false;
     switch (command.kind) {
-      case 'lot': {
-        const { epoch, sequence, places, records, last } = command;
-        const isNext = epoch > way.epoch ? sequence === 0 : epoch === way.epoch && sequence === way.sequence;
+      case 'begin-batch': {
+        const { epoch, sequence, offsets, records, last } = command;
+        const isNext = epoch > state.epoch ? sequence === 0 : epoch === state.epoch && sequence === state.sequence;
         if (!isNext) return false;
-        this.#ways.set(target, {
-          ...way,
+        this.#states.set(target, {
+          ...state,
           epoch,
           sequence,
           sinceMs: nowMs,
-          lot: { places, records, last, before: Number.POSITIVE_INFINITY },
+          inFlight: { offsets, records, last, before: Number.POSITIVE_INFINITY },
         });
         return true;
       }
-      case 'relayed': {
-        const { lot, epoch, sequence } = way;
-        // Again, or late.
-        if (lot === undefined || epoch !== command.epoch || sequence !== command.sequence) return false;
-        const next = { epoch, sequence: sequence + lot.records, sinceMs: nowMs };
-        this.#ways.set(target, { ...next, sent: joined(way.sent, lot) });
+      case 'delivered': {
+        const { inFlight, epoch, sequence } = state;
+        // The command is a repeat, or comes from an earlier leader.
+        if (inFlight === undefined || epoch !== command.epoch || sequence !== command.sequence) return false;
+        const next = { epoch, sequence: sequence + inFlight.records, sinceMs: nowMs };
+        this.#states.set(target, { ...next, watermarks: withWatermark(state.watermarks, inFlight) });
         return true;
       }
-      case 'recall': {
+      case 'abort': {
         const { epoch } = command;
-        const sequence = epoch > way.epoch ? 0 : way.sequence;
-        this.#ways.set(target, { epoch: Math.max(epoch, way.epoch), sequence, sinceMs: nowMs, sent: way.sent });
+        const sequence = epoch > state.epoch ? 0 : state.sequence;
+        this.#states.set(target, {
+          epoch: Math.max(epoch, state.epoch),
+          sequence,
+          sinceMs: nowMs,
+          watermarks: state.watermarks,
+        });
         return true;
       }
       case 'drop': {
         const { dueMs, id } = command;
-        this.#ways.set(target, {
-          ...way,
-          sent: joined(way.sent, { before: Number.POSITIVE_INFINITY, last: { dueMs, id } }),
+        this.#states.set(target, {
+          ...state,
+          watermarks: withWatermark(state.watermarks, { before: Number.POSITIVE_INFINITY, last: { dueMs, id } }),
         });
         return true;
       }
       case 'forget':
-        this.#ways.delete(target);
+        this.#states.delete(target);
         return true;
       default:
         return command satisfies never;
     }
   }
 
-  #pass(minute: number): void {
-    this.#firstMinute = Math.max(this.#firstMinute, minute);
-    // What was sent before the clock went back can no longer be mistaken for something that waits.
-    for (const [target, way] of this.#ways) {
-      const sent = way.sent.filter(
-        ({ before, last }) => before === Number.POSITIVE_INFINITY || minuteOf(last.dueMs) >= minute,
+  #advance(bucket: number): void {
+    this.#firstBucket = Math.max(this.#firstBucket, bucket);
+    // A watermark from before a rewind covers nothing once its buckets are empty.
+    for (const [target, state] of this.#states) {
+      const watermarks = state.watermarks.filter(
+        ({ before, last }) => before === Number.POSITIVE_INFINITY || bucketAt(last.dueMs) >= bucket,
       );
-      if (sent.length < way.sent.length) this.#ways.set(target, { ...way, sent });
+      if (watermarks.length < state.watermarks.length) this.#states.set(target, { ...state, watermarks });
     }
   }
 
-  #rewind(before: number, minute: number): void {
+  #rewind(before: number, bucket: number): void {
     this.#rewinds += 1;
-    this.#firstMinute = this.#firstMinute === 0 ? minute : Math.min(this.#firstMinute, minute);
-    const bounded = <T extends Sent>(one: T): T => ({ ...one, before: Math.min(one.before, before) });
-    for (const [target, way] of this.#ways) {
-      this.#ways.set(target, { ...way, lot: way.lot && bounded(way.lot), sent: way.sent.map(bounded) });
+    this.#firstBucket = this.#firstBucket === 0 ? bucket : Math.min(this.#firstBucket, bucket);
+    const bounded = <T extends Watermark>(one: T): T => ({ ...one, before: Math.min(one.before, before) });
+    for (const [target, state] of this.#states) {
+      this.#states.set(target, {
+        ...state,
+        inFlight: state.inFlight && bounded(state.inFlight),
+        watermarks: state.watermarks.map(bounded),
+      });
     }
   }
 
   freeze(): FrozenState {
-    const [ways, numbers] = [new Map(this.#ways), [this.#firstMinute, this.#rewinds]];
-    return { encode: () => encodeState(ways, numbers) };
+    const [states, numbers] = [new Map(this.#states), [this.#firstBucket, this.#rewinds]];
+    return { encode: () => encodeState(states, numbers) };
   }
 
   *decode(bytes: Uint8Array): Pieces<() => void> {
-    const ways = new Map<number, Way>();
+    const states = new Map<number, DeliveryState>();
     const reader = new ByteReader(bytes);
-    let [firstMinute, rewinds] = [0, 0];
+    let [firstBucket, rewinds] = [0, 0];
     if (bytes.length > 0) {
       const version = reader.u8();
       if (version !== VERSION) throw new UnsupportedEntry(`a state of records for later of version ${version}`);
-      [firstMinute, rewinds] = [reader.varint(), reader.varint()];
+      [firstBucket, rewinds] = [reader.varint(), reader.varint()];
     }
     while (!reader.isAtEnd) {
       const [target, epoch, sequence, sinceMs] = [reader.varint(), reader.varint(), reader.varint(), reader.varint()];
-      const lot = reader.u8() === 1 ? { ...readLot(reader), before: readBound(reader) } : undefined;
-      const sent: Sent[] = [];
+      const inFlight = reader.u8() === 1 ? { ...IN_FLIGHT_BATCH.read(reader), before: readBound(reader) } : undefined;
+      const watermarks: Watermark[] = [];
       for (let left = reader.varint(); left > 0; left -= 1) {
-        sent.push({ before: readBound(reader), last: readDue(reader) });
+        watermarks.push({ before: readBound(reader), last: DUE.read(reader) });
       }
-      ways.set(target, { epoch, sequence, sinceMs, lot, sent });
+      states.set(target, { epoch, sequence, sinceMs, inFlight, watermarks });
       yield;
     }
     return () => {
-      this.#ways = ways;
-      this.#firstMinute = firstMinute;
+      this.#states = states;
+      this.#firstBucket = firstBucket;
       this.#rewinds = rewinds;
     };
   }
 }
 
-/** Without those that say nothing more. */
-function joined(sent: readonly Sent[], { before, last }: Sent): readonly Sent[] {
-  return [...sent.filter((one) => one.before > before || isAfter(one.last, last)), { before, last }];
+/** Adds a watermark, and removes those that it covers. */
+function withWatermark(watermarks: readonly Watermark[], { before, last }: Watermark): readonly Watermark[] {
+  return [...watermarks.filter((one) => one.before > before || isAfter(one.last, last)), { before, last }];
 }
 
-function* encodeState(ways: ReadonlyMap<number, Way>, numbers: readonly number[]): Pieces<Uint8Array> {
+function* encodeState(states: ReadonlyMap<number, DeliveryState>, numbers: readonly number[]): Pieces<Uint8Array> {
   // The state before the first command.
-  if (ways.size === 0 && numbers.every((number) => number === 0)) return new Uint8Array(0);
+  if (states.size === 0 && numbers.every((number) => number === 0)) return new Uint8Array(0);
   const writer = new ByteWriter();
   writer.u8(VERSION);
   for (const number of numbers) writer.varint(number);
-  for (const [target, { epoch, sequence, sinceMs, lot, sent }] of [...ways].sort(([a], [b]) => a - b)) {
+  for (const [target, { epoch, sequence, sinceMs, inFlight, watermarks }] of [...states].sort(([a], [b]) => a - b)) {
     for (const number of [target, epoch, sequence, sinceMs]) writer.varint(number);
-    writer.u8(lot === undefined ? 0 : 1);
-    if (lot !== undefined) {
-      writeLot(writer, lot);
-      writeBound(writer, lot);
+    writer.u8(inFlight === undefined ? 0 : 1);
+    if (inFlight !== undefined) {
+      IN_FLIGHT_BATCH.write(writer, inFlight);
+      writeBound(writer, inFlight);
     }
-    writer.varint(sent.length);
-    for (const one of sent) {
+    writer.varint(watermarks.length);
+    for (const one of watermarks) {
       writeBound(writer, one);
-      writeDue(writer, one.last);
+      DUE.write(writer, one.last);
     }
     yield;
   }
   return writer.finish();
 }
 
-function writeBound(writer: ByteWriter, { before }: Pick<Sent, 'before'>): void {
+function writeBound(writer: ByteWriter, { before }: Pick<Watermark, 'before'>): void {
   writer.varint(before === Number.POSITIVE_INFINITY ? 0 : before + 1);
 }
 

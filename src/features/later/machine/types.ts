@@ -1,47 +1,47 @@
-/** What the state machine of records for later holds, and the commands that change it. */
+/** The replicated state of one partition of `.later`, and the commands that change it. */
 
-/** The place of waiting records in the order in which one target gets them: by due time, then by id. */
+/** The position of a delayed batch in the delivery order of its target: by due time, then by id. */
 export interface Due {
   readonly dueMs: number;
-  /** The offset that they got first in the log of `.later`. */
+  /** The offset at which the batch was first appended to `.later`. */
   readonly id: number;
 }
 
-/** What is under way to a target, as one batch. */
-export interface Lot {
-  /** Their offsets in the log of `.later`, in due order. */
-  readonly places: readonly number[];
-  /** How many records that makes there. */
+/** The delayed batches that are sent to a target in one append. */
+export interface InFlightBatch {
+  /** Their offsets in `.later`, in due order. */
+  readonly offsets: readonly number[];
+  /** The number of records that they append to the target. */
   readonly records: number;
+  /** The position to which their delivery advances the watermark. */
   readonly last: Due;
 }
 
-/** Everything with an id below `before` that is due at or before `last` was sent, or dropped. */
-export interface Sent {
+/** Every batch with an id below `before` that is due at or before `last` was delivered or dropped. */
+export interface Watermark {
+  /** Infinite, unless the clock has gone back since. */
   readonly before: number;
   readonly last: Due;
 }
 
-/** One for each target. */
-export interface Way {
-  /** Of the producer that appends there. */
+/** The progress of the delivery to one target. */
+export interface DeliveryState {
+  /** The epoch and the next sequence of the producer that appends to the target. */
   readonly epoch: number;
   readonly sequence: number;
-  /** The last change. */
+  /** The time of the last change. */
   readonly sinceMs: number;
-  /** `before`: as in Sent, of what it will be. */
-  readonly lot?: (Lot & Pick<Sent, 'before'>) | undefined;
-  /** `before` is infinite, except in those from before the clock went back. */
-  readonly sent: readonly Sent[];
+  /** It becomes a watermark when it is delivered. */
+  readonly inFlight?: (InFlightBatch & Watermark) | undefined;
+  readonly watermarks: readonly Watermark[];
 }
 
-/** A choice among what waits. */
-interface Choice {
-  /** How often the clock had gone back: what was chosen before another time is void. */
+interface Selection {
+  /** How often the clock had gone back when the batches were chosen. The command is refused after a further rewind. */
   readonly rewinds: number;
 }
 
-interface LotPlace {
+interface BatchId {
   /** The Raft group of the target. */
   readonly target: number;
   readonly epoch: number;
@@ -49,20 +49,20 @@ interface LotPlace {
 }
 
 export type LaterCommand =
-  /** These leave as one batch. */
-  | ({ readonly kind: 'lot' } & LotPlace & Lot & Choice)
-  /** The target has them. */
-  | ({ readonly kind: 'relayed' } & LotPlace)
-  /** The target has surely none of them: they wait again, to leave under the epoch given here. */
-  | { readonly kind: 'recall'; readonly target: number; readonly epoch: number }
-  /** What is left up to this place will never be sent. */
-  | ({ readonly kind: 'drop'; readonly target: number } & Due & Choice)
+  /** These batches are now in flight. */
+  | ({ readonly kind: 'begin-batch' } & BatchId & InFlightBatch & Selection)
+  /** The target has appended the batch in flight. */
+  | ({ readonly kind: 'delivered' } & BatchId)
+  /** The batch in flight has not arrived. Its records wait again, to be sent in this epoch. */
+  | { readonly kind: 'abort'; readonly target: number; readonly epoch: number }
+  /** The batches up to this position are never sent. */
+  | ({ readonly kind: 'drop'; readonly target: number } & Due & Selection)
   /** The target was deleted. */
   | { readonly kind: 'forget'; readonly target: number }
-  /** Nothing is left in the minutes before this one. */
-  | { readonly kind: 'pass'; readonly minute: number }
-  /** The clock went back, or is new: records with ids from `before` on can be due earlier than what was sent. */
-  | { readonly kind: 'rewind'; readonly before: number; readonly minute: number };
+  /** All buckets before this one are empty. */
+  | { readonly kind: 'advance'; readonly bucket: number }
+  /** The clock went back, or is read for the first time: ids from `before` on may be due before the watermarks. */
+  | { readonly kind: 'rewind'; readonly before: number; readonly bucket: number };
 
-/** Whether the command was carried out. False: an earlier leader had decided otherwise. */
+/** Whether the command took effect. False: an earlier leader had decided otherwise. */
 export type LaterOutcome = boolean;

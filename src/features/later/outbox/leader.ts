@@ -1,24 +1,24 @@
 /**
- * The leader's side of the outboxes whose transactions one partition of `.later` has. The records of a transaction wait
- * there until somebody says what became of it elsewhere, such as in a database. Each step is one batch, which the log
- * has whole or not at all:
+ * The outbox transactions of one partition of `.later`, on its leader. The records of a transaction stay prepared until
+ * a client reports the verdict of the matching transaction elsewhere, such as in a database. Each step is one atomic
+ * append:
  *
  *   prepare    the records, in a stream of their own, and a row in one of the lists of open transactions
- *   commit     the records as what is due now (later-leader.ts), and the deletion of their stream, with the verdict
+ *   commit     the records as batches that are due now (../leader.ts), and the deletion of their stream, with the verdict
  *   rollback   the deletion alone
  *
- * So, wherever a process ends:
+ * After a crash at any point:
  *
  *   - Before `prepare` is committed there is nothing. The sender repeats it under the same id, and finds its stream.
- *   - From then on the transaction is open, for every next leader. Nobody ever drops it. If the sender says nothing,
+ *   - From then on the transaction is open, for every next leader. It never expires. If the sender stays silent,
  *     the processes of the outbox are asked what its database has, again and again.
  *   - After the verdict its stream is deleted. A second verdict finds that, and changes nothing. Each topic gets its
- *     part once, as all that is due.
+ *     records once, like any delayed batch.
  *
  * One step of a transaction runs at a time, so that each one finds in the log what the last one left there.
  *
  * A ref identifies a transaction: of all attempts with one ref, only the first that is committed appends its records.
- * Prepares and commits with one ref run one at a time. The batch of a commit stores the ref (outbox-verdicts.ts) and
+ * Prepares and commits with one ref run one at a time. The batch of a commit stores the ref (verdicts.ts) and
  * marks the other open attempts as repeats; an attempt that is prepared while the ref is remembered is marked from the
  * start. The mark is in the attempt's row, so it lasts as long as the attempt. The commit of a repeat appends nothing,
  * and needs no check if its sender is silent. Of unmarked attempts with one ref, only the oldest is checked.
@@ -26,10 +26,14 @@
  * A leader of version 0.3.0 knows verdicts and refs only as deleted streams, until its index forgets them. These
  * deletions are still written for such a leader, and read for what it has decided.
  */
+
+import { onLogError } from '../../../base/background.ts';
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Env } from '../../../base/env.ts';
 import { oneATurn } from '../../../base/pieces.ts';
+import { sleep } from '../../../base/sleep.ts';
 import { answerOf } from '../../../broker/produce.ts';
+import { unreadable } from '../../../broker/stored-records.ts';
 import type { StreamLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
 import {
@@ -43,45 +47,38 @@ import {
   readBatchHeader,
   type Verdict,
 } from '../../../protocol/index.ts';
-import { unreadable } from '../../queues/dead-letters/letters.ts';
-import type { LaterLeader } from '../later-leader.ts';
-import { offsetsBehind, readAt, withoutIndex } from '../minute.ts';
-import { deletionOf, type Waiting } from '../waiting.ts';
+import { offsetsAfter, readAt, withoutIndex } from '../bucket.ts';
+import type { LaterLeader } from '../leader.ts';
+import { deletionOf, type TargetBatch } from '../records.ts';
 import { type Outcome, Verdicts } from './verdicts.ts';
 
 export interface OutboxLeaderParts {
   readonly env: Env;
   readonly log: StreamLog;
   readonly later: Pick<LaterLeader, 'commit'>;
-}
-
-export interface OutboxEvents {
   /** A commit appended nothing, because its ref was committed before. */
   onRepeated(): void;
-  onEnd(): void;
 }
 
-export type PreparedPart = Pick<Waiting, 'target' | 'batch'>;
-
 /** A row in a list of open transactions. */
-interface Open extends Omit<PreparedInfo, 'checkMs' | 'checks'> {
+interface Transaction extends Omit<PreparedInfo, 'checkMs' | 'checks'> {
   readonly checkAfterMs: number;
-  /** Another one with its ref was committed. */
+  /** Another attempt with the same ref was committed. */
   readonly isRepeated?: boolean;
 }
 
-interface Known {
-  readonly open: Open;
+interface OpenTransaction {
+  readonly open: Transaction;
   /** The number of its list. */
   readonly list: number;
-  /** By the monotonic clock: if the other one leaps, a transaction that runs must not be taken for a silent one. */
+  /** The monotonic time of the next check, so that a jump of the wall clock causes no early check. */
   checkMs: number;
   checks: number;
 }
 
-/** Each is written anew in one batch, so that none may be long. */
+/** The streams that list the open transactions. Each is rewritten in one batch, so there are many short ones. */
 const LISTS: readonly Uint8Array[] = Array.from({ length: 64 }, (_, at) => Buffer.from(`open-${at}`));
-const LISTS_STEP = 'lists';
+const LISTS_LOCK = 'lists';
 const LIST_RECORDS_MIN = 100;
 const VERDICT_HEADER = 'verdict';
 const CHECKED_AT_ONCE = 100;
@@ -91,59 +88,56 @@ const MARKED_MAX = 1_000;
 const TRACKED_MS = 10_000;
 const TRACKED_MAX = 10_000;
 const LISTED_MAX = 1_000;
-/** That are looked at in one turn of the event loop. */
-const KNOWN_AT_ONCE = 5_000;
-/** How long the number of silent ones counts. */
+/** Transactions that are scanned in one event-loop tick. */
+const SCANNED_AT_ONCE = 5_000;
+/** How long the count of unanswered transactions is cached. */
 const COUNTED_MS = 5_000;
 const CHECK_AGAIN_MS_MIN = 5_000;
 const CHECK_AGAIN_MS_MAX = 600_000;
 const RETRY_MS = 250;
-const TIDY_MS = 3_600_000;
+const RELOCATE_MS = 3_600_000;
 /** How long verdicts and committed refs are remembered: a day, and an hour for leaders whose clocks differ. */
 const REMEMBERED_MS = 25 * 3_600_000;
 
 export class OutboxLeader {
   readonly #parts: OutboxLeaderParts;
-  readonly #events: OutboxEvents;
   /** Transactions without a verdict, by the name of their stream. The oldest is the first one that is not marked. */
-  readonly #known = new Map<string, Known>();
-  /** The same by outbox and ref. */
-  readonly #refs = new Map<string, Set<Known>>();
-  /** The same by list. */
-  readonly #lists: readonly Set<Known>[] = LISTS.map(() => new Set());
-  /** Records of each list, also of those that were decided. */
+  readonly #attempts = new Map<string, OpenTransaction>();
+  /** The open transactions by outbox and ref. */
+  readonly #refs = new Map<string, Set<OpenTransaction>>();
+  /** The open transactions by list. */
+  readonly #lists: readonly Set<OpenTransaction>[] = LISTS.map(() => new Set());
+  /** The number of records in each list, including those of decided transactions. */
   readonly #written: number[] = [];
-  /** The last step of each transaction. */
-  readonly #steps = new Map<string, Promise<unknown>>();
+  /** The last queued operation of each transaction, of each ref, and of the lists. */
+  readonly #locks = new Map<string, Promise<unknown>>();
   /** The results of the latest commits, by the name of their stream. */
   readonly #deliveries = new Map<string, Promise<Delivery>>();
   readonly #verdicts: Verdicts;
   readonly #loaded: Promise<void>;
-  readonly #nextTurn: () => Promise<void>;
+  readonly #nextTick: () => Promise<void>;
   #unanswered = { count: 0, untilMs: 0 };
   /** See keptFrom. */
   #keptFrom = 0;
-  #isTidying = false;
-  #tidyMs = 0;
+  #isRelocating = false;
+  #relocateAtMs = 0;
   #isEnded = false;
 
-  constructor(parts: OutboxLeaderParts, events: OutboxEvents) {
+  constructor(parts: OutboxLeaderParts) {
     this.#parts = parts;
-    this.#events = events;
-    this.#nextTurn = oneATurn(parts.env.timers);
+    this.#nextTick = oneATurn(parts.env.timers);
     this.#verdicts = new Verdicts(parts.log.reads, (records) => this.#write(records));
     this.#loaded = this.#load();
     this.tick();
   }
 
-  /** Another node leads, or this one stops. */
+  /** Called when this node loses the leadership or stops. */
   end(): void {
     this.#isEnded = true;
-    this.#events.onEnd();
   }
 
   get open(): number {
-    return this.#known.size;
+    return this.#attempts.size;
   }
 
   /** Transactions whose check is due, and that nobody has decided. */
@@ -151,7 +145,7 @@ export class OutboxLeader {
     const nowMs = this.#parts.env.clock.monotonicMs();
     if (nowMs < this.#unanswered.untilMs) return this.#unanswered.count;
     let count = 0;
-    for (const { open, checks, checkMs } of this.#known.values()) {
+    for (const { open, checks, checkMs } of this.#attempts.values()) {
       if (open.isRepeated !== true && (checks > 0 || checkMs <= nowMs)) count += 1;
     }
     this.#unanswered = { count, untilMs: nowMs + COUNTED_MS };
@@ -163,25 +157,30 @@ export class OutboxLeader {
   }
 
   /** @throws LogError DECIDED */
-  prepare(transaction: Omit<Open, 'preparedMs' | 'isRepeated'>, parts: readonly PreparedPart[]): Promise<PreparedInfo> {
+  prepare(
+    transaction: Omit<Transaction, 'preparedMs' | 'isRepeated'>,
+    parts: readonly TargetBatch[],
+  ): Promise<PreparedInfo> {
     const name = nameOf(transaction);
-    return this.#step(name, async () => {
-      const known = this.#known.get(name);
-      if (known !== undefined) {
-        // The sender had no answer, and has not begun its transaction.
-        known.checkMs = this.#parts.env.clock.monotonicMs() + known.open.checkAfterMs;
-        return this.#infoOf(known);
+    return this.#serialized(name, async () => {
+      const attempt = this.#attempts.get(name);
+      if (attempt !== undefined) {
+        // The sender got no answer, so it has not begun its database transaction yet.
+        attempt.checkMs = this.#parts.env.clock.monotonicMs() + attempt.open.checkAfterMs;
+        return this.#infoOf(attempt);
       }
       const before = await this.#verdictOf(name);
       if (before !== undefined) throw decided(before);
-      return await this.#step(refOf(transaction), () => this.#open({ ...transaction, preparedMs: this.#nowMs }, parts));
+      return await this.#serialized(refOf(transaction), () =>
+        this.#open({ ...transaction, preparedMs: this.#nowMs }, parts),
+      );
     });
   }
 
-  async #open(attempt: Open, parts: readonly PreparedPart[]): Promise<PreparedInfo> {
+  async #open(attempt: Transaction, parts: readonly TargetBatch[]): Promise<PreparedInfo> {
     const name = nameOf(attempt);
     const open = (await this.#isRefCommitted(attempt)) ? { ...attempt, isRepeated: true } : attempt;
-    if (this.#known.size >= PREPARED_MAX) {
+    if (this.#attempts.size >= PREPARED_MAX) {
       throw new LogError('OVERLOADED', `${PREPARED_MAX} transactions wait for a verdict: see \`logdrive outbox ls\`.`);
     }
     this.#keptFrom = Math.min(this.#keptFrom, this.#parts.log.reads.tail);
@@ -197,18 +196,18 @@ export class OutboxLeader {
   }
 
   /** @throws LogError DECIDED when it has the other verdict, NOT_FOUND */
-  decide({ outbox, id }: Pick<Open, 'outbox' | 'id'>, verdict: Verdict): Promise<void> {
+  decide({ outbox, id }: Pick<Transaction, 'outbox' | 'id'>, verdict: Verdict): Promise<void> {
     const name = nameOf({ outbox, id });
-    return this.#step(name, async () => {
-      const known = this.#known.get(name);
-      if (known === undefined) {
+    return this.#serialized(name, async () => {
+      const attempt = this.#attempts.get(name);
+      if (attempt === undefined) {
         const first = await this.#verdictOf(name);
         if (first === verdict) return;
         if (first !== undefined) throw decided(first);
         const what = `Outbox "${outbox}" has no transaction ${JSON.stringify(id)}, or it was decided over a day ago.`;
         throw new LogError('NOT_FOUND', what);
       }
-      await this.#step(refOf(known.open), async () => {
+      await this.#serialized(refOf(attempt.open), async () => {
         if (verdict === 'commit') await this.#commit(name);
         else await this.#discard(name, 'rollback');
         this.#remove(name);
@@ -216,11 +215,11 @@ export class OutboxLeader {
     });
   }
 
-  /** What became of the records of a committed transaction. The wait is no step, so it holds up nothing. */
-  async delivery(transaction: Pick<Open, 'outbox' | 'id'>, waitMs: number): Promise<Delivery> {
+  /** Reports what became of the records of a committed transaction. The wait holds no lock. */
+  async delivery(transaction: Pick<Transaction, 'outbox' | 'id'>, waitMs: number): Promise<Delivery> {
     const name = nameOf(transaction);
     const delivery = this.#deliveries.get(name);
-    // Of a commit by an earlier leader, the log only tells whether it was a repeat.
+    // For a commit by an earlier leader, the log only tells whether it was a repeat.
     if (delivery === undefined)
       return (await this.#verdicts.find(name))?.outcome === 'repeated' ? 'repeated' : 'pending';
     return await new Promise((resolve) => {
@@ -239,14 +238,14 @@ export class OutboxLeader {
 
   async #commit(name: string): Promise<void> {
     const { env, log, later } = this.#parts;
-    // The attempt may have been marked while it waited for its turn.
-    const { open } = this.#known.get(name)!;
+    // The attempt may have been marked while it waited for the lock.
+    const { open } = this.#attempts.get(name)!;
     // A mark is missing if an older version prepared the attempt, or a leader died between two batches of marks.
     if (open.isRepeated === true || (await this.#isRefCommitted(open))) {
       await this.#discard(name, 'repeated');
       const { outbox, ref, id } = open;
       env.logger.warn({ outbox, ref, id }, 'a commit appended nothing: its ref was committed before');
-      this.#events.onRepeated();
+      this.#parts.onRepeated();
       this.#track(name, Promise.resolve('repeated'));
       return;
     }
@@ -262,7 +261,7 @@ export class OutboxLeader {
     const others = [...this.#refs.get(refOf(open))!].filter((other) => other.open !== open && !other.open.isRepeated);
     if (others.length === 0) return await commit([]);
     // A list that is rewritten at the same time would lose the marks.
-    await this.#step(LISTS_STEP, async () => {
+    await this.#serialized(LISTS_LOCK, async () => {
       for (let at = 0; at < others.length; at += MARKED_MAX) {
         const marked = others.slice(at, at + MARKED_MAX).map((other) => ({ ...other.open, isRepeated: true }));
         const marks = marked.map((repeat) => this.#rowOf(repeat));
@@ -304,7 +303,7 @@ export class OutboxLeader {
   }
 
   /** Whether the ref was committed after the attempt was prepared, or within the remembered time before that. */
-  async #isRefCommitted(open: Open): Promise<boolean> {
+  async #isRefCommitted(open: Transaction): Promise<boolean> {
     const { reads } = this.#parts.log;
     const remembered = await this.#verdicts.find(refOf(open));
     const offset = Math.max(remembered?.offset ?? -1, reads.streamRow(Buffer.from(refOf(open)))?.last ?? -1);
@@ -314,46 +313,44 @@ export class OutboxLeader {
     return offset >= oldest.offset;
   }
 
-  /** Those of an outbox whose senders are silent for too long. They are given out again if no verdict comes. */
+  /** Returns the transactions whose check is due. They are returned again, with backoff, until they get a verdict. */
   async takeChecks(outbox: string): Promise<readonly PreparedInfo[]> {
     await this.#loaded;
     const nowMs = this.#parts.env.clock.monotonicMs();
     const due: PreparedInfo[] = [];
-    for (const known of this.#known.values()) {
-      const { open, checkMs, checks } = known;
+    for (const attempt of this.#attempts.values()) {
+      const { open, checkMs, checks } = attempt;
       if (checkMs > nowMs || open.outbox !== outbox) continue;
-      if (open.isRepeated !== true && known !== this.#oldestWith(open)) continue;
+      if (open.isRepeated !== true && attempt !== this.#oldestWith(open)) continue;
       if (due.length === CHECKED_AT_ONCE) break;
-      known.checks += 1;
+      attempt.checks += 1;
       const againMs = Math.min(open.checkAfterMs, CHECK_AGAIN_MS_MIN) * 2 ** Math.min(checks, 20);
-      known.checkMs = nowMs + Math.min(againMs, CHECK_AGAIN_MS_MAX);
-      // As the database would say, which has its ref. Its sender may still be there, and commit it.
+      attempt.checkMs = nowMs + Math.min(againMs, CHECK_AGAIN_MS_MAX);
+      // The database has the ref, so a check would answer with a commit. The sender may still commit it too.
       if (open.isRepeated === true) this.#commitRepeat(open);
-      else due.push(this.#infoOf(known));
+      else due.push(this.#infoOf(attempt));
     }
     return due;
   }
 
-  /** The first one with its ref that is not marked. */
-  #oldestWith(open: Open): Known | undefined {
-    for (const known of this.#refs.get(refOf(open)) ?? []) if (known.open.isRepeated !== true) return known;
+  /** The oldest attempt with the same ref that is not marked as a repeat. */
+  #oldestWith(open: Transaction): OpenTransaction | undefined {
+    for (const attempt of this.#refs.get(refOf(open)) ?? []) if (attempt.open.isRepeated !== true) return attempt;
     return undefined;
   }
 
-  #commitRepeat(open: Open): void {
-    this.decide(open, 'commit').catch((error: unknown) => {
-      // It is tried again with the next check.
-      if (!LogError.is(error)) throw error;
-    });
+  #commitRepeat(open: Transaction): void {
+    // It is tried again with the next check.
+    this.decide(open, 'commit').catch(onLogError(() => undefined));
   }
 
   /** @param outbox Empty: all. */
   async list(outbox: string): Promise<readonly PreparedInfo[]> {
     await this.#loaded;
     const listed: PreparedInfo[] = [];
-    for (const known of this.#known.values()) {
-      if (outbox !== '' && known.open.outbox !== outbox) continue;
-      if (listed.push(this.#infoOf(known)) === LISTED_MAX) break;
+    for (const attempt of this.#attempts.values()) {
+      if (outbox !== '' && attempt.open.outbox !== outbox) continue;
+      if (listed.push(this.#infoOf(attempt)) === LISTED_MAX) break;
     }
     return listed.sort((a, b) => a.preparedMs - b.preparedMs);
   }
@@ -363,125 +360,121 @@ export class OutboxLeader {
     return this.#keptFrom;
   }
 
-  /** Once an hour. */
+  /** Starts the relocation once an hour. */
   tick(): void {
     const nowMs = this.#parts.env.clock.monotonicMs();
-    if (this.#isTidying || this.#isEnded || nowMs < this.#tidyMs) return;
-    this.#isTidying = true;
+    if (this.#isRelocating || this.#isEnded || nowMs < this.#relocateAtMs) return;
+    this.#isRelocating = true;
     this.#loaded
-      .then(() => this.#tidy())
+      .then(() => this.#relocate())
       .then(
         () => {
-          this.#tidyMs = nowMs + TIDY_MS;
+          this.#relocateAtMs = nowMs + RELOCATE_MS;
         },
-        (error: unknown) => {
-          // Any other error is a broken invariant.
-          if (!LogError.is(error)) throw error;
-        },
+        // The next tick tries again.
+        onLogError(() => undefined),
       )
       .finally(() => {
-        this.#isTidying = false;
+        this.#isRelocating = false;
       });
   }
 
-  /** Writes again what is open for over a day, so that the log need not keep all that came since. */
-  async #tidy(): Promise<void> {
+  /** Copies transactions that have been open for over a day to the end of the log, so that it can be trimmed. */
+  async #relocate(): Promise<void> {
     const { reads } = this.#parts.log;
     const hasLists = LISTS.some((list) => reads.streamRow(list) !== undefined);
-    if (this.#known.size === 0 && !hasLists && this.#verdicts.isEmpty) {
+    if (this.#attempts.size === 0 && !hasLists && this.#verdicts.isEmpty) {
       this.#keptFrom = Number.POSITIVE_INFINITY;
       return;
     }
     const found = await reads.offsetOfTime(this.#nowMs - REMEMBERED_MS);
     if (found.kind !== 'offset') return;
     const { offset: from } = found;
-    for (const [at, name] of [...this.#known.keys()].entries()) {
-      if (at % KNOWN_AT_ONCE === 0) await this.#nextTurn();
+    for (const [at, name] of [...this.#attempts.keys()].entries()) {
+      if (at % SCANNED_AT_ONCE === 0) await this.#nextTick();
       const row = reads.streamRow(Buffer.from(name));
-      if (row !== undefined && row.last < from) await this.#step(name, () => this.#writeAgain(name, from));
+      if (row !== undefined && row.last < from) await this.#serialized(name, () => this.#relocateRecords(name, from));
     }
     for (const [at, list] of LISTS.entries()) {
       const row = reads.streamRow(list);
-      if (row?.isDeleted === false && row.first < from) await this.#writeList(at);
+      if (row?.isDeleted === false && row.first < from) await this.#rewriteList(at);
     }
     this.#keptFrom = from;
   }
 
-  async #writeAgain(name: string, from: number): Promise<void> {
+  async #relocateRecords(name: string, from: number): Promise<void> {
     const row = this.#parts.log.reads.streamRow(Buffer.from(name));
     if (row === undefined || row.isDeleted || row.last >= from) return;
     const { key, value } = await this.#recordAt(row.last);
     await this.#write([{ key, value }]);
   }
 
-  /** One after the other, and none before the open ones are known. */
-  #step<T>(name: string, run: () => Promise<T>): Promise<T> {
-    const before = this.#steps.get(name) ?? this.#loaded;
-    const step = before.then(() => {
+  /** Runs the operations with one name in order, and none before the open transactions are loaded. */
+  #serialized<T>(name: string, run: () => Promise<T>): Promise<T> {
+    const before = this.#locks.get(name) ?? this.#loaded;
+    const result = before.then(() => {
       if (this.#isEnded) throw new LogError('NOT_LEADER');
       return run();
     });
-    const settled = step.then(
+    const settled = result.then(
       () => undefined,
       () => undefined,
     );
-    this.#steps.set(name, settled);
+    this.#locks.set(name, settled);
     void settled.then(() => {
-      if (this.#steps.get(name) === settled) this.#steps.delete(name);
+      if (this.#locks.get(name) === settled) this.#locks.delete(name);
     });
-    return step;
+    return result;
   }
 
-  #add(open: Open): Known {
+  #add(open: Transaction): OpenTransaction {
     const name = nameOf(open);
     this.#remove(name);
     const { clock } = this.#parts.env;
-    // Of what an earlier leader has prepared, only the other clock knows the age. It may have gone back.
+    // Only the wall clock tells the age of what an earlier leader has prepared, and it may have gone back.
     const waitMs = Math.min(open.preparedMs + open.checkAfterMs - clock.nowMs(), open.checkAfterMs);
-    const known: Known = { open, list: listNumber(name), checkMs: clock.monotonicMs() + waitMs, checks: 0 };
-    this.#known.set(name, known);
-    this.#lists[known.list]!.add(known);
-    const alike = this.#refs.get(refOf(open)) ?? new Set();
-    this.#refs.set(refOf(open), alike.add(known));
-    return known;
+    const attempt: OpenTransaction = { open, list: listNumber(name), checkMs: clock.monotonicMs() + waitMs, checks: 0 };
+    this.#attempts.set(name, attempt);
+    this.#lists[attempt.list]!.add(attempt);
+    const sameRef = this.#refs.get(refOf(open)) ?? new Set();
+    this.#refs.set(refOf(open), sameRef.add(attempt));
+    return attempt;
   }
 
-  #infoOf({ open, checkMs, checks }: Known): PreparedInfo {
+  #infoOf({ open, checkMs, checks }: OpenTransaction): PreparedInfo {
     const { outbox, id, ref, records, preparedMs } = open;
     const waitMs = Math.round(checkMs - this.#parts.env.clock.monotonicMs());
     return { outbox, id, ref, records, preparedMs, checkMs: this.#nowMs + waitMs, checks };
   }
 
   #remove(name: string): void {
-    const known = this.#known.get(name);
-    if (known === undefined) return;
-    this.#known.delete(name);
-    this.#lists[known.list]!.delete(known);
-    const alike = this.#refs.get(refOf(known.open));
-    alike?.delete(known);
-    if (alike?.size === 0) this.#refs.delete(refOf(known.open));
+    const attempt = this.#attempts.get(name);
+    if (attempt === undefined) return;
+    this.#attempts.delete(name);
+    this.#lists[attempt.list]!.delete(attempt);
+    const sameRef = this.#refs.get(refOf(attempt.open));
+    sameRef?.delete(attempt);
+    if (sameRef?.size === 0) this.#refs.delete(refOf(attempt.open));
   }
 
   // The lists of open transactions.
 
-  #rowOf(open: Open): NewRecord {
+  #rowOf(open: Transaction): NewRecord {
     const at = listNumber(nameOf(open));
     const written = (this.#written[at] ?? 0) + 1;
     this.#written[at] = written;
-    if (written > LIST_RECORDS_MIN + (3 * this.#known.size) / LISTS.length) {
-      this.#writeList(at).catch((error: unknown) => {
-        // It is only longer than it has to be.
-        if (!LogError.is(error)) throw error;
-      });
+    if (written > LIST_RECORDS_MIN + (3 * this.#attempts.size) / LISTS.length) {
+      // After a failure the list is only longer than necessary.
+      this.#rewriteList(at).catch(onLogError(() => undefined));
     }
     return { key: LISTS[at]!, value: Buffer.from(JSON.stringify(open)) };
   }
 
-  /** Writes a list anew, without those that were decided, and with those on their way to the log. */
-  #writeList(at: number): Promise<void> {
+  /** Rewrites a list without the decided transactions, and with those whose prepare is being appended. */
+  #rewriteList(at: number): Promise<void> {
     const key = LISTS[at]!;
     this.#written[at] = 0;
-    return this.#step(LISTS_STEP, async () => {
+    return this.#serialized(LISTS_LOCK, async () => {
       const rows = Array.from(this.#lists[at]!, ({ open }): NewRecord => {
         return { key, value: Buffer.from(JSON.stringify(open)) };
       });
@@ -494,26 +487,26 @@ export class OutboxLeader {
     const { env } = this.#parts;
     for (let at = 0; at < LISTS.length && !this.#isEnded; ) {
       try {
-        await this.#nextTurn();
+        await this.#nextTick();
         await this.#loadList(at);
         at += 1;
       } catch (error) {
         if (!LogError.is(error)) throw error;
         env.logger.warn({ err: error }, 'the open transactions of outboxes cannot be read; retrying');
-        await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
+        await sleep(env.timers, RETRY_MS);
       }
     }
-    const byAge = [...this.#known].sort(([a, { open }], [b, { open: other }]) => {
+    const byAge = [...this.#attempts].sort(([a, { open }], [b, { open: other }]) => {
       return open.preparedMs - other.preparedMs || (a < b ? -1 : 1);
     });
-    for (const [at, [name, known]] of byAge.entries()) {
-      if (at % KNOWN_AT_ONCE === 0) await this.#nextTurn();
-      const alike = this.#refs.get(refOf(known.open))!;
-      // To the end of both.
-      this.#known.delete(name);
-      this.#known.set(name, known);
-      alike.delete(known);
-      alike.add(known);
+    for (const [at, [name, attempt]] of byAge.entries()) {
+      if (at % SCANNED_AT_ONCE === 0) await this.#nextTick();
+      const sameRef = this.#refs.get(refOf(attempt.open))!;
+      // Inserting again puts both collections in the order of age.
+      this.#attempts.delete(name);
+      this.#attempts.set(name, attempt);
+      sameRef.delete(attempt);
+      sameRef.add(attempt);
     }
   }
 
@@ -524,14 +517,14 @@ export class OutboxLeader {
     const row = reads.streamRow(list);
     if (row === undefined || row.isDeleted) return;
     let written = 0;
-    for (let behind = row.first - 1; behind < row.last; ) {
-      const offsets = await offsetsBehind(reads, list, behind);
+    for (let after = row.first - 1; after < row.last; ) {
+      const offsets = await offsetsAfter(reads, list, after);
       await readAt(reads, offsets, ({ value }) => {
         written += 1;
-        const open = JSON.parse(Buffer.from(value).toString()) as Open;
+        const open = JSON.parse(Buffer.from(value).toString()) as Transaction;
         if (reads.streamRow(Buffer.from(nameOf(open)))?.isDeleted === false) this.#add(open);
       });
-      behind = offsets.at(-1) ?? row.last;
+      after = offsets.at(-1) ?? row.last;
     }
     this.#written[at] = written;
   }
@@ -559,13 +552,13 @@ function decided(verdict: Verdict): LogError {
   return new LogError('DECIDED', `The transaction ${what}.`);
 }
 
-/** Minutes and lists have no slash in their names. */
-function nameOf({ outbox, id }: Pick<Open, 'outbox' | 'id'>): string {
+/** The stream of a transaction. Time buckets and lists have no slash in their names. */
+function nameOf({ outbox, id }: Pick<Transaction, 'outbox' | 'id'>): string {
   return `${outbox}/${id}`;
 }
 
-/** No transaction has such a name, because an id has no equals sign. */
-function refOf({ outbox, ref }: Pick<Open, 'outbox' | 'ref'>): string {
+/** The stream of a ref. No transaction has such a name, because an id has no equals sign. */
+function refOf({ outbox, ref }: Pick<Transaction, 'outbox' | 'ref'>): string {
   return `${outbox}/=${ref}`;
 }
 
@@ -577,7 +570,7 @@ function listNumber(name: string): number {
   return crc32c(Buffer.from(name)) % LISTS.length;
 }
 
-export function encodeParts(parts: readonly PreparedPart[]): Uint8Array {
+export function encodeParts(parts: readonly TargetBatch[]): Uint8Array {
   const writer = new ByteWriter();
   for (const { target, batch } of parts) {
     writer.varint(target);
@@ -586,9 +579,9 @@ export function encodeParts(parts: readonly PreparedPart[]): Uint8Array {
   return writer.finish();
 }
 
-export function decodeParts(bytes: Uint8Array): readonly PreparedPart[] {
+export function decodeParts(bytes: Uint8Array): readonly TargetBatch[] {
   const reader = new ByteReader(bytes);
-  const parts: PreparedPart[] = [];
+  const parts: TargetBatch[] = [];
   while (!reader.isAtEnd) parts.push({ target: reader.varint(), batch: reader.blob() });
   return parts;
 }

@@ -1,16 +1,16 @@
 /**
  * Outboxes, on any node: records for one or more topics that are appended once a transaction elsewhere was committed.
- * The name of the outbox chooses the partition of `.later` whose leader knows its transactions (outbox-leader.ts).
+ * The name of the outbox chooses the partition of `.later` whose leader knows its transactions (leader.ts).
  */
 
 import { recordOfJson } from '../../../base/json.ts';
-import { askAll, LeaderRequests, REQUEST_MS } from '../../../broker/leader-requests.ts';
-import type { OnTopics } from '../../../broker/on-topics.ts';
+import type { Context } from '../../../broker/feature.ts';
+import { askAll, REQUEST_MS } from '../../../broker/leader-requests.ts';
+import { LocalLeaders } from '../../../broker/leaders.ts';
 import { checkDeferredBatch, checkRecordSize } from '../../../broker/record-check.ts';
-import { TICK_MS } from '../../../broker/running-time.ts';
-import type { Shedding } from '../../../broker/shedding.ts';
-import { type AnswerOf, type CallOf, decodeCall, encodeCall } from '../../../cluster/index.ts';
+import type { CallOf, CallServer } from '../../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../../machines/index.ts';
+import type { StreamLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
 import {
   CHECK_MS_DEFAULT,
@@ -37,13 +37,10 @@ import {
   type Verdict,
 } from '../../../protocol/index.ts';
 import { LATER_TOPIC } from '../later-topic.ts';
-import { decodeParts, encodeParts, OutboxLeader, type OutboxLeaderParts, type PreparedPart } from './leader.ts';
-
-export interface OutboxesParts extends OnTopics {
-  readonly shedding: Shedding;
-  readonly recordBytesMax: number;
-  readonly batchBytesMax: number;
-}
+import type { LaterLeader } from '../leader.ts';
+import type { TargetBatch } from '../records.ts';
+import { OUTBOX_CALLS, type OutboxCalls } from './calls.ts';
+import { decodeParts, encodeParts, OutboxLeader } from './leader.ts';
 
 /** Records of one request that go to one partition. */
 export interface PreparedBatch {
@@ -59,46 +56,52 @@ export interface PreparePermissions {
   allowed(prepared: PreparedBatch): Uint8Array;
 }
 
-/** Time for the way to the leader and back, beyond the wait for a delivery. */
+/** The round trip to the leader, which is added to the wait for a delivery. */
 const ROUND_TRIP_MS = 250;
 const ID = /^[A-Za-z0-9_-]{1,64}$/;
 
 export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
-  readonly #parts: OutboxesParts;
-  readonly #requests: LeaderRequests;
-  /** By group: the partitions of `.later` that this node leads. */
-  readonly #led = new Map<number, OutboxLeader>();
-  #dueMs = 0;
+  readonly calls: CallServer;
+  readonly #context: Context;
+  readonly #leaders: LocalLeaders<OutboxLeader, OutboxCalls>;
 
-  constructor(parts: OutboxesParts) {
-    this.#parts = parts;
-    this.#requests = new LeaderRequests(parts, (_, body) => this.onRequest(body));
-  }
-
-  /** @returns the leader's side, until its end() is called. */
-  lead(groupId: number, parts: OutboxLeaderParts): OutboxLeader {
-    const leader = new OutboxLeader(parts, {
-      onRepeated: () => this.#parts.metrics.add('logdrive_outbox_repeated_total'),
-      onEnd: () => {
-        if (this.#led.get(groupId) === leader) this.#led.delete(groupId);
+  constructor(context: Context) {
+    this.#context = context;
+    this.#leaders = new LocalLeaders(context, OUTBOX_CALLS, ({ groupId }) => groupId, {
+      prepare: async (leader, { prepare }, bytes) => ({
+        prepared: [await leader.prepare(prepare, decodeParts(bytes))],
+      }),
+      'take-checks': async (leader, { check }) => ({ prepared: await leader.takeChecks(check) }),
+      list: async (leader, { list }) => ({ prepared: await leader.list(list) }),
+      decide: async (leader, { decide, waitMs }) => {
+        await leader.decide(decide, decide.isCommit ? 'commit' : 'rollback');
+        return waitMs === undefined ? {} : { delivery: await leader.delivery(decide, waitMs) };
       },
     });
-    this.#led.set(groupId, leader);
-    return leader;
+    this.calls = this.#leaders.calls;
+  }
+
+  /** Starts the outbox leader of a partition of `.later`. It runs until end() is called. */
+  lead(groupId: number, log: StreamLog, later: LaterLeader): { readonly leader: OutboxLeader; end(): void } {
+    const { env, metrics } = this.#context;
+    const leader = new OutboxLeader({
+      env,
+      log,
+      later,
+      onRepeated: () => metrics.add('logdrive_outbox_repeated_total'),
+    });
+    return { leader, end: this.#leaders.begin(groupId, leader) };
   }
 
   tick(): void {
-    const nowMs = this.#parts.env.clock.monotonicMs();
-    if (nowMs < this.#dueMs) return;
-    this.#dueMs = nowMs + TICK_MS;
     let [open, unanswered] = [0, 0];
-    for (const leader of this.#led.values()) {
+    for (const leader of this.#leaders.values()) {
       leader.tick();
       open += leader.open;
       unanswered += leader.unanswered;
     }
-    this.#parts.metrics.set('logdrive_outbox_open', open);
-    this.#parts.metrics.set('logdrive_outbox_unanswered', unanswered);
+    this.#context.metrics.set('logdrive_outbox_open', open);
+    this.#context.metrics.set('logdrive_outbox_unanswered', unanswered);
   }
 
   /**
@@ -110,12 +113,12 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     _signal?: AbortSignal,
     permissions?: PreparePermissions,
   ): Promise<PreparedInfo> {
-    const { env, topics, shedding } = this.#parts;
+    const { env, topics, shedding } = this.#context;
     shedding.expect('appends');
     const { outbox, records, id = Buffer.from(env.random.bytes(16)).toString('hex') } = fields;
     const { ref = id, checkAfterMs = CHECK_MS_DEFAULT } = fields;
     expectNames(outbox, id);
-    // All with an empty one would count as one transaction.
+    // All transactions with an empty ref would count as one.
     if (ref === '' || ref.length > REF_CHARS_MAX) {
       throw new LogError('INVALID', `ref has 1 to ${REF_CHARS_MAX} characters`);
     }
@@ -131,20 +134,22 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     }
     await topics.ensureInternal(LATER_TOPIC);
     const transaction = { outbox, id, ref, records: records.length, checkAfterMs };
-    const { prepared } = await this.#send(outbox, { prepare: transaction }, [bytes]);
-    return prepared![0]!;
+    const call = { groupId: this.#groupOf(outbox), prepare: transaction };
+    const { head } = await this.#leaders.ask(call.groupId, 'prepare', call, this.#deadlineMs, { bytes: [bytes] });
+    return head.prepared[0]!;
   }
 
-  /** One for each partition that gets some of the records. */
+  /** Splits the records into one batch for each partition that gets some. */
   #partsOf(
     records: readonly object[],
     id: string,
     permissions: PreparePermissions | undefined,
-  ): readonly PreparedPart[] {
+  ): readonly TargetBatch[] {
     if (records.length === 0 || records.length > PREPARED_RECORDS_MAX) {
       throw new LogError('INVALID', `records must be a list of 1 to ${PREPARED_RECORDS_MAX} records`);
     }
-    const { routes, env, recordBytesMax, batchBytesMax } = this.#parts;
+    const { routes, env, options } = this.#context;
+    const { batchBytesMax, recordBytesMax = batchBytesMax } = options;
     const groups = new Map<number, NewRecord[]>();
     for (const given of records) {
       const { topic: name } = given as Fields;
@@ -153,14 +158,14 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
       checkRecordSize(record, recordBytesMax);
       permissions?.expectVisible(name);
       const { partitions } = routes.topic({ name });
-      // Those without a key stay together.
+      // The records without a key stay together.
       const { groupId } = partitions[partitionOfKey(record.key ?? Buffer.from(id), partitions.length)]!;
       const group = groups.get(groupId);
       if (group === undefined) groups.set(groupId, [record]);
       else group.push(record);
     }
     return [...groups].map(([target, group]) => {
-      const topic = this.#parts.host.catalog.topicOfGroup(target)!;
+      const topic = this.#context.host.catalog.topicOfGroup(target)!;
       const encoded = encodeRecordBatch(group, { nowMs: env.clock.nowMs(), crc32c });
       const batch = permissions?.allowed({ topic: { name: topic.name }, batch: encoded }) ?? encoded;
       const partition = topic.partitions.find(({ groupId }) => groupId === target)!;
@@ -176,17 +181,17 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     }
     if (!isVerdict(verdict)) throw new LogError('INVALID', `verdict must be one of ${VERDICTS.join(', ')}`);
     const decide = { outbox, id, isCommit: verdict === 'commit' };
-    await this.#send(outbox, { decide });
+    const call = { groupId: this.#groupOf(outbox), decide };
+    await this.#leaders.ask(call.groupId, 'decide', call, this.#deadlineMs);
     if (waitMs === undefined || !decide.isCommit) return { verdict };
-    return { verdict, delivery: await this.#deliveryOf(decide, waitMs) };
+    return { verdict, delivery: await this.#deliveryOf(call, waitMs) };
   }
 
-  /** A call of its own, so that no failure of the wait can hide that the verdict is durable. */
-  async #deliveryOf(decide: NonNullable<CallOf<'outbox'>['decide']>, waitMs: number): Promise<Delivery> {
-    const groupId = this.#groupOf(decide.outbox);
-    const deadlineMs = this.#parts.env.clock.monotonicMs() + waitMs + ROUND_TRIP_MS;
+  /** Waits in a separate call, so that no failure of the wait can hide that the verdict is durable. */
+  async #deliveryOf(call: CallOf<'decide', OutboxCalls>, waitMs: number): Promise<Delivery> {
+    const deadlineMs = this.#context.env.clock.monotonicMs() + waitMs + ROUND_TRIP_MS;
     try {
-      const { head } = await this.#requests.send(groupId, 'outbox', { groupId, decide, waitMs }, deadlineMs);
+      const { head } = await this.#leaders.ask(call.groupId, 'decide', { ...call, waitMs }, deadlineMs);
       // A leader of version 0.3.0 does not wait, and reports nothing.
       return DELIVERIES.find((delivery) => delivery === head.delivery) ?? 'pending';
     } catch (error) {
@@ -197,68 +202,47 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
 
   async takeChecks({ outbox }: FieldsOf<'takeChecks'>): Promise<PreparedList> {
     if (this.#laterTopic() === undefined) return { prepared: [] };
-    const { prepared = [] } = await this.#send(outbox, { check: outbox });
-    return { prepared };
+    const groupId = this.#groupOf(outbox);
+    const { head } = await this.#leaders.ask(groupId, 'take-checks', { groupId, check: outbox }, this.#deadlineMs);
+    return { prepared: head.prepared };
   }
 
   async listPrepared({ outbox, partial = false }: FieldsOf<'listPrepared'>): Promise<PreparedList> {
-    const waiting = this.#laterTopic();
-    if (waiting === undefined) return { prepared: [] };
+    const internal = this.#laterTopic();
+    if (internal === undefined) return { prepared: [] };
     const isWanted = ({ groupId }: CatalogPartition): boolean =>
       outbox === undefined || groupId === this.#groupOf(outbox);
     const { answers, missing } = await askAll(
-      waiting.partitions.filter(isWanted),
-      this.#parts.env,
+      internal.partitions.filter(isWanted),
+      this.#context.env,
       partial,
       async ({ groupId }, ...limits) => {
-        return (await this.#requests.send(groupId, 'outbox', { groupId, list: outbox ?? '' }, ...limits)).head;
+        return (await this.#leaders.ask(groupId, 'list', { groupId, list: outbox ?? '' }, ...limits)).head;
       },
     );
-    const prepared = answers.flatMap((answer) => answer.prepared ?? []);
+    const prepared = answers.flatMap((answer) => answer.prepared);
     return { prepared: prepared.sort((a, b) => a.preparedMs - b.preparedMs), ...(missing.length > 0 && { missing }) };
   }
 
-  /** From any node, for a partition of `.later` that this one leads. */
-  async onRequest(body: Uint8Array): Promise<readonly Uint8Array[]> {
-    const { head, bytes } = decodeCall(body, 'outbox');
-    const { groupId, prepare, decide, check, list, waitMs } = head;
-    const leader = this.#led.get(groupId);
-    if (leader === undefined) throw new LogError('NOT_LEADER');
-    const answer = (fields: AnswerOf<'outbox'>): Uint8Array[] => encodeCall(fields);
-    if (prepare !== undefined) return answer({ prepared: [await leader.prepare(prepare, decodeParts(bytes))] });
-    if (check !== undefined) return answer({ prepared: await leader.takeChecks(check) });
-    if (list !== undefined) return answer({ prepared: await leader.list(list) });
-    await leader.decide(decide!, decide!.isCommit ? 'commit' : 'rollback');
-    return answer(waitMs === undefined ? {} : { delivery: await leader.delivery(decide!, waitMs) });
-  }
-
   /**
-   * Undefined: nothing was ever prepared.
+   * The topic `.later`. Undefined: nothing was ever prepared.
    * @throws LogError NO_LEADER on a node that is still recovering, whose catalog is empty.
    */
   #laterTopic(): CatalogTopic | undefined {
-    const { host, routes } = this.#parts;
+    const { host, routes } = this.#context;
     routes.expectMember();
     return host.catalog.topic(LATER_TOPIC.name);
   }
 
+  /** The partition of `.later` that has the transactions of an outbox. @throws LogError NOT_FOUND, NO_LEADER */
   #groupOf(outbox: string): number {
-    const { partitions } = this.#parts.host.catalog.topic(LATER_TOPIC.name)!;
+    const partitions = this.#laterTopic()?.partitions;
+    if (partitions === undefined) throw new LogError('NOT_FOUND');
     return partitions[partitionOfKey(Buffer.from(outbox), partitions.length)]!.groupId;
   }
 
-  async #send(
-    outbox: string,
-    call: Omit<CallOf<'outbox'>, 'groupId'>,
-    bytes?: readonly Uint8Array[],
-  ): Promise<AnswerOf<'outbox'>> {
-    if (this.#laterTopic() === undefined) throw new LogError('NOT_FOUND');
-    return await this.#ask({ groupId: this.#groupOf(outbox), ...call }, bytes);
-  }
-
-  async #ask(call: CallOf<'outbox'>, bytes?: readonly Uint8Array[]): Promise<AnswerOf<'outbox'>> {
-    const deadlineMs = this.#parts.env.clock.monotonicMs() + REQUEST_MS;
-    return (await this.#requests.send(call.groupId, 'outbox', call, deadlineMs, bytes && { bytes })).head;
+  get #deadlineMs(): number {
+    return this.#context.env.clock.monotonicMs() + REQUEST_MS;
   }
 }
 

@@ -4,10 +4,10 @@
  * the memory for the streams of users.
  *
  * An entry is a record in the batch of its verdict, so the log has both or neither. The digest of its name chooses one
- * of a fixed number of buckets, each of which has two streams:
+ * of a fixed number of shards, each of which has two streams:
  *
  *   verdicts-N        one record per entry
- *   verdict-packs-N   copies of these entries, many per record, so that a new leader loads a bucket in few reads
+ *   verdict-packs-N   copies of these entries, many per record, so that a new leader loads a shard in few reads
  *
  * Nothing is deleted or rewritten; entries go when the log is trimmed. A pack comes after its entries in the log, so it
  * outlives them, and a crash before it is written loses nothing. Memory holds four bytes per packed entry.
@@ -17,7 +17,7 @@
 import { createHash } from 'node:crypto';
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import { type DecodedRecord, LogError, type NewRecord } from '../../../protocol/index.ts';
-import { type LaterReads, offsetsBehind, readAt, withoutIndex } from '../minute.ts';
+import { type LaterReads, offsetsAfter, readAt, withoutIndex } from '../bucket.ts';
 
 /** Stored by position. `repeated` is a commit that appended nothing. */
 const OUTCOMES = ['commit', 'rollback', 'repeated'] as const;
@@ -38,43 +38,43 @@ interface Pack {
   readonly fingerprints: Uint32Array;
 }
 
-/** The first byte of each value. It differs from the kinds of delayed records (waiting.ts). */
+/** The first byte of each value. It differs from the kinds of delayed records (records.ts). */
 const FORMAT = 0x80;
 const DIGEST_BYTES = 16;
 /** One per value of the first byte of a digest. */
-const BUCKETS = 256;
+const SHARDS = 256;
 const PACK_ENTRIES_MIN = 128;
 const PACK_ENTRIES_MAX = 1_024;
 
 type Write = (records: readonly NewRecord[]) => Promise<void>;
 
 export class Verdicts {
-  readonly #buckets: readonly Bucket[];
+  readonly #shards: readonly Shard[];
 
   constructor(reads: LaterReads, write: Write) {
-    this.#buckets = Array.from({ length: BUCKETS }, (_, number) => new Bucket(number, reads, write));
+    this.#shards = Array.from({ length: SHARDS }, (_, number) => new Shard(number, reads, write));
   }
 
   /** Whether the log has no entry. */
   get isEmpty(): boolean {
-    return this.#buckets.every((bucket) => bucket.isEmpty);
+    return this.#shards.every((shard) => shard.isEmpty);
   }
 
   /** The record that stores an entry. The caller appends it together with the verdict. */
   recordOf(name: string, outcome: Outcome): NewRecord {
     const digest = digestOf(name);
     const value = Buffer.concat([Uint8Array.of(FORMAT, OUTCOMES.indexOf(outcome)), digest]);
-    return { key: this.#buckets[digest[0]!]!.entriesStream, value };
+    return { key: this.#shards[digest[0]!]!.entriesStream, value };
   }
 
   /** The newest entry with this name. @throws LogError when the log cannot be read now. */
   find(name: string): Promise<Remembered | undefined> {
     const digest = digestOf(name);
-    return this.#buckets[digest[0]!]!.find(digest);
+    return this.#shards[digest[0]!]!.find(digest);
   }
 }
 
-class Bucket {
+class Shard {
   readonly entriesStream: Uint8Array;
   readonly #packsStream: Uint8Array;
   readonly #reads: LaterReads;
@@ -142,7 +142,7 @@ class Bucket {
   async #readAfter(stream: Uint8Array, offset: number, visit: (record: DecodedRecord) => void): Promise<void> {
     const last = this.#reads.streamRow(stream)?.last ?? -1;
     for (let after = offset; after < last; ) {
-      const offsets = await offsetsBehind(this.#reads, stream, after);
+      const offsets = await offsetsAfter(this.#reads, stream, after);
       await readAt(this.#reads, offsets, visit);
       after = offsets.at(-1) ?? last;
     }
@@ -168,7 +168,7 @@ function digestOf(name: string): Buffer {
   return createHash('sha256').update(JSON.stringify(name)).digest().subarray(0, DIGEST_BYTES);
 }
 
-/** Leaves out the first byte, which is the same for a whole bucket. */
+/** Leaves out the first byte, which is the same for a whole shard. */
 function fingerprintOf(digest: Buffer): number {
   return digest.readUInt32BE(1);
 }

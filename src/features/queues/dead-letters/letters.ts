@@ -1,14 +1,10 @@
-/**
- * The records that the relay moves: as they are read from one log, and as they are appended to the other one. Key,
- * value, timestamp and the headers of the application stay.
- */
+/** Converts records to dead letters and back. The key, value, timestamp and headers of the application are kept. */
+import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import {
   DEAD_LETTER_HEADER,
   type DeadLetter,
   type DecodedRecord,
-  decodeRecords,
-  LogError,
   MARKER_HEADER,
   type NewRecord,
   ORIGIN_HEADER,
@@ -22,7 +18,7 @@ export type Missing = NonNullable<DeadLetter['missing']>;
 /** A record, or why it cannot be read any more. */
 export type Found = DecodedRecord | Missing;
 
-/** Of one read: at least one whole batch comes. */
+/** The size of one read. It returns at least one whole batch. */
 const READ_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
 const ENCODER = new TextEncoder();
@@ -30,8 +26,8 @@ const DECODER = new TextDecoder();
 
 /**
  * Reads records of one log.
- * @param offsets In order.
- * @param bytesMax Enough: once the records have so many bytes, the others are left out.
+ * @param offsets In ascending order.
+ * @param bytesMax Once the records have this many bytes, the rest is left out.
  * @throws LogError when the log cannot be read now.
  */
 export async function readRecords(
@@ -65,30 +61,15 @@ export async function readRecords(
   return found;
 }
 
-export function unreadable(offset: number, kind: string): LogError {
-  const code = kind === 'damaged' ? 'STORAGE_CORRUPT' : 'NOT_YET';
-  return new LogError(code, `The record at offset ${offset} cannot be read: ${kind}.`);
-}
-
-/** Undefined: the producer made a batch that no consumer can read. */
-export function recordsOf(batch: Uint8Array): ReadonlyMap<number, DecodedRecord> | undefined {
-  try {
-    return new Map(decodeRecords(batch).map((record) => [record.offset, record]));
-  } catch (error) {
-    if (LogError.is(error)) return undefined;
-    throw error;
-  }
-}
-
 export function deadLetter(found: Found, about: DeadLetter): NewRecord {
   if (typeof found === 'string') {
     return { value: NO_BYTES, headers: [headerOf(DEAD_LETTER_HEADER, JSON.stringify({ ...about, missing: found }))] };
   }
   const header = headerOf(DEAD_LETTER_HEADER, JSON.stringify(about));
-  return { ...found, headers: [...found.headers.filter(isOfSender), header] };
+  return { ...found, headers: [...found.headers.filter(isOfProducer), header] };
 }
 
-/** What the header of a dead letter says. Undefined: the record is none. */
+/** Parses the header of a dead letter. Undefined: the record is not a dead letter. */
 export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefined {
   const header = headers.findLast(({ key }) => key === DEAD_LETTER_HEADER);
   if (header === undefined) return undefined;
@@ -102,34 +83,34 @@ export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefin
   }
 }
 
-/** A dead letter as the topic that it came from gets it back. */
-export function sentBack(found: Found): NewRecord {
+/** The record that a redrive of version 0.2.0 appends to the original topic. */
+export function redriven(found: Found): NewRecord {
   const about = typeof found === 'object' ? readDeadLetter(found) : undefined;
-  // It was trimmed after it was chosen. Its place in the batch is taken by a record that is for no queue.
+  // The letter was trimmed after it was chosen. A record that no queue takes keeps the count of the batch.
   if (typeof found === 'string' || about === undefined)
     return { value: NO_BYTES, headers: [headerOf(QUEUE_HEADER, '')] };
   const last = found.headers.findLastIndex(({ key }) => key === DEAD_LETTER_HEADER);
-  // A marker is no job: only a client can have written one, and it would end a stream for which that had no right.
+  // A marker is removed: only a client can have written it, and it would end a stream without permission.
   const others = found.headers.filter(
-    (header, at) => at !== last && isOfSender(header) && header.key !== MARKER_HEADER,
+    (header, at) => at !== last && isOfProducer(header) && header.key !== MARKER_HEADER,
   );
   const own = [headerOf(ORIGIN_HEADER, about.origin), headerOf(QUEUE_HEADER, about.queue)];
   return { ...found, headers: [...others, ...own] };
 }
 
-/** The record of a dead letter, with the id of its job. Undefined: the letter has none. */
+/** The original record in a dead letter, with the id of its job. Undefined: the letter lacks it. */
 export function recordIn(letter: DecodedRecord): DecodedRecord | undefined {
   const about = readDeadLetter(letter);
   if (about === undefined || about.missing !== undefined) return undefined;
   const headers = letter.headers.filter(({ key }) => key !== DEAD_LETTER_HEADER && key !== MARKER_HEADER);
   return {
     ...letter,
-    headers: [...headers.filter(isOfSender), { key: ORIGIN_HEADER, value: ENCODER.encode(about.origin) }],
+    headers: [...headers.filter(isOfProducer), { key: ORIGIN_HEADER, value: ENCODER.encode(about.origin) }],
   };
 }
 
-/** Not one that the relay gave to a record that was sent back. */
-function isOfSender({ key }: RecordHeader): boolean {
+/** Whether the producer set this header, and not a redrive. */
+function isOfProducer({ key }: RecordHeader): boolean {
   return key !== ORIGIN_HEADER && key !== QUEUE_HEADER;
 }
 

@@ -3,13 +3,13 @@
  * of its process, and clocks can jump.
  */
 import type { AppendRequest } from '../../../../src/api/index.ts';
-import { type Accepted, LaterLeader } from '../../../../src/features/later/later-leader.ts';
-import { Later } from '../../../../src/features/later/machine/index.ts';
+import { type Accepted, LaterLeader } from '../../../../src/features/later/leader.ts';
+import { LaterMachine } from '../../../../src/features/later/machine/index.ts';
 import { OutboxLeader } from '../../../../src/features/later/outbox/leader.ts';
 import { Catalog } from '../../../../src/machines/index.ts';
 import type { StreamLog } from '../../../../src/node/index.ts';
 import { type AppendOutcome, crc32c } from '../../../../src/partition/index.ts';
-import { ProducerTable } from '../../../../src/partition/state/producer-table.ts';
+import { nextEpochOf, ProducerTable } from '../../../../src/partition/state/producer-table.ts';
 import {
   BATCH_BYTES_MAX,
   decodeRecords,
@@ -22,9 +22,9 @@ import {
 } from '../../../../src/protocol/index.ts';
 import { type Life, SimTime, simEnv } from '../../../broker/support/sim-env.ts';
 
-/** As for the relay (test/features/queues/dead-letters/support/two-logs.ts). */
+/** As for dead letters (test/features/queues/dead-letters/support/two-logs.ts). */
 export type Fate = 'done' | 'killed before' | 'killed after' | 'failed before' | 'failed after' | 'late';
-export type Step = 'accept' | 'lot' | 'append' | 'relayed' | 'pass' | 'rewind' | 'other';
+export type Step = 'accept' | 'begin-batch' | 'append' | 'delivered' | 'advance' | 'rewind' | 'other';
 
 export interface Arrived {
   readonly value: string;
@@ -34,7 +34,16 @@ export interface Arrived {
 
 const SOURCE = 9;
 export const TARGETS = [1, 2] as const;
-const STEPS: readonly (Step | undefined)[] = [undefined, 'lot', 'relayed', 'other', 'other', 'other', 'pass', 'rewind'];
+const STEPS: readonly (Step | undefined)[] = [
+  undefined,
+  'begin-batch',
+  'delivered',
+  'other',
+  'other',
+  'other',
+  'advance',
+  'rewind',
+];
 const unknown = (): LogError => new LogError('NOT_LEADER', undefined, { outcome: 'unknown' });
 
 interface Target {
@@ -50,7 +59,7 @@ interface Target {
 export class LaterLogs {
   readonly time: SimTime = new SimTime();
   readonly life: Life = { isOver: false, skewMs: 0 };
-  readonly machine: Later = new Later();
+  readonly machine: LaterMachine = new LaterMachine();
   readonly catalog: Catalog = new Catalog();
   readonly targets: Map<number, Target> = new Map(
     TARGETS.map((target) => [target, { producers: new ProducerTable(), arrived: [], isFull: false }]),
@@ -135,6 +144,12 @@ export class LaterLogs {
     }
   }
 
+  /** Accepts one list for target 1. The first word of each value is its key. */
+  acceptKeyed(values: readonly string[], delayMs: number): Promise<Accepted> {
+    const records = values.map((value) => ({ key: Buffer.from(value.split(' ')[0]!), value: Buffer.from(value) }));
+    return this.leader.accept(1, { delayMs }, encodeRecordBatch(records, { nowMs: 1, crc32c }));
+  }
+
   /** Requests of dead processes arrive. */
   async arriveLate(): Promise<void> {
     for (const arrive of this.#late.splice(0)) {
@@ -196,21 +211,29 @@ export class LaterLogs {
     };
     const env = simEnv(this.time, this.#term, this.lines, this.life);
     const leader: LaterLeader = new LaterLeader({
-      ...{ env, groupId: SOURCE, machine: this.machine, log, batchBytesMax: BATCH_BYTES_MAX },
+      env,
+      groupId: SOURCE,
+      machine: this.machine,
+      log,
+      batchBytesMax: BATCH_BYTES_MAX,
       catalog: () => this.catalog,
-      append: (request) => this.#request('append', () => this.#arrive(request), true),
-      tryRaiseLevel: async () => undefined,
+      append: async (request) => {
+        let isDuplicate = false;
+        const arrive = (): void => {
+          isDuplicate = this.#arrive(request);
+        };
+        await this.#request('append', arrive, true);
+        return { baseOffset: undefined, isDuplicate };
+      },
+      tryRaiseLevel: async (level) => this.catalog.level >= level,
       onFull: () => undefined,
-      onSent: () => undefined,
+      onDelivered: () => undefined,
       onDropped: (records) => {
         this.dropped += records;
       },
       keptFrom: () => this.outbox.keptFrom,
     });
-    this.outbox = new OutboxLeader(
-      { env, log, later: leader },
-      { onRepeated: () => undefined, onEnd: () => undefined },
-    );
+    this.outbox = new OutboxLeader({ env, log, later: leader, onRepeated: () => undefined });
     return leader;
   }
 
@@ -253,23 +276,26 @@ export class LaterLogs {
     return appended(offset, this.#next(), undefined, this.#appendTimeMs);
   }
 
-  #arrive(request: AppendRequest): void {
+  /** @returns whether the batch was a duplicate. */
+  #arrive(request: AppendRequest): boolean {
     const { topic, partition, batch, producer } = request;
     const placed = this.catalog.topicById((topic as { id: number }).id);
     if (placed === undefined) throw new LogError('TOPIC_NOT_FOUND');
     const target = this.targets.get(placed.partitions[partition]!.groupId)!;
-    const records = decodeRecords(batch);
+    let records = decodeRecords(batch);
     if (target.isFull) throw new LogError('STORAGE_FULL');
     if (batch.length > (target.bytesMax ?? batch.length)) throw new LogError('TOO_LARGE');
-    const verdict = target.producers.check(producer!, records.length);
+    const isFenced = request.isFence === true && target.producers.mayFence(producer!);
+    const verdict = isFenced ? ({ kind: 'new' } as const) : target.producers.check(producer!, records.length);
     if (verdict.kind === 'known') {
-      if (verdict.knownCount < records.length) throw new Error('a lot has changed');
-      return;
+      if (verdict.knownCount < records.length) throw new Error('a batch has changed');
+      return true;
     }
     if (verdict.kind === 'gap') throw new LogError('SEQUENCE_GAP');
     if (verdict.kind === 'fenced') throw new LogError('PRODUCER_FENCED', undefined, { details: verdict });
-    const refusal = target.refusalOf?.(request);
+    const refusal = isFenced ? undefined : target.refusalOf?.(request);
     if (refusal !== undefined) throw refusal;
+    if (isFenced) records = [];
     const header = {
       kind: 'batch',
       flags: 0,
@@ -280,10 +306,16 @@ export class LaterLogs {
       payloadChecksum: 0,
     } as const;
     const place = { baseOffset: target.arrived.length, recordCount: records.length, appendTimeMs: this.time.nowMs };
-    const entry = { ...header, ...place, producer: producer!, chain: { high: 0, low: 0 } };
+    const entry = {
+      ...header,
+      ...place,
+      producer: isFenced ? nextEpochOf(producer!) : producer!,
+      chain: { high: 0, low: 0 },
+    };
     target.producers.appended(entry);
     target.producers.applied(entry);
     for (const { value } of records) target.arrived.push({ value: Buffer.from(value).toString(), atMs: this.nowMs });
+    return false;
   }
 
   #reads(): StreamLog['reads'] {

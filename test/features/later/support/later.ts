@@ -1,4 +1,4 @@
-/** Records for later on simulated nodes. */
+/** Delayed records on simulated nodes. */
 import type { AppendResult, When } from '../../../../src/broker/api.ts';
 import { laterId } from '../../../../src/protocol/index.ts';
 import { batchOf, type SimCluster } from '../../../broker/support/sim-cluster.ts';

@@ -1,4 +1,4 @@
-/** Dead letters when processes end, answers are lost and records are trimmed, at each step of a lot. */
+/** Dead letters when processes end, answers are lost and records are trimmed, at each step of a batch. */
 import { describe, expect, test } from 'vitest';
 import { ProducerTable } from '../../../../src/partition/state/producer-table.ts';
 import { Prng } from '../../../raft/support/prng.ts';
@@ -7,12 +7,12 @@ import { aboutOf, textOf } from './support/queue-cluster.ts';
 import { type Fate, TwoLogs } from './support/two-logs.ts';
 
 const FATES: readonly Fate[] = ['killed before', 'killed after', 'failed before', 'failed after', 'late', 'slow'];
-const STEPS = ['lot', 'append', 'relayed'] as const;
+const STEPS = ['begin-batch', 'append', 'delivered'] as const;
 /** Random runs of `npm test`. */
 const TRIED = 10;
 const SEEDS = amount(TRIED, 400);
 const FROM = firstSeed(1, TRIED);
-/** Two of them fill a lot. */
+/** Two of them fill a batch. */
 const LARGE = 600_000;
 
 function values(first: number, count: number, bytes = 0): Uint8Array[] {
@@ -22,25 +22,25 @@ function values(first: number, count: number, bytes = 0): Uint8Array[] {
 const numbersIn = (logs: TwoLogs): number[] => logs.letters.map((letter) => Number(textOf(letter)));
 
 describe('every rejected record is a dead letter once', () => {
-  const cases = STEPS.flatMap((step) => FATES.flatMap((fate) => [1, 2].map((lot) => [step, fate, lot] as const)));
-  test.each(cases)('when step "%s" is %s, in lot %i', async (step, fate, lot) => {
+  const cases = STEPS.flatMap((step) => FATES.flatMap((fate) => [1, 2].map((nth) => [step, fate, nth] as const)));
+  test.each(cases)('when step "%s" is %s, in batch %i', async (step, fate, nth) => {
     const logs = new TwoLogs();
     logs.reject(values(0, 6, LARGE));
     let count = 0;
     logs.fateOf = (current) => {
       if (current !== step) return 'done';
       count += 1;
-      return count === lot ? fate : 'done';
+      return count === nth ? fate : 'done';
     };
     await logs.run(5);
-    expect(count).toBeGreaterThanOrEqual(lot);
+    expect(count).toBeGreaterThanOrEqual(nth);
     logs.elect();
     // What is slow may come before the new leader begins, or after it has ended.
-    if (lot === 1) await logs.arriveLate();
+    if (nth === 1) await logs.arriveLate();
     await logs.run();
     await logs.arriveLate();
     expect(numbersIn(logs)).toEqual([0, 1, 2, 3, 4, 5]);
-    expect(logs.relay.counts).toEqual({ open: 0, stopped: 0 });
+    expect(logs.leader.counts).toEqual({ pending: 0, stalled: 0 });
   });
 
   test('in random runs, with trims: what was trimmed is named', { tags: 'slow' }, async () => {
@@ -74,7 +74,7 @@ describe('every rejected record is a dead letter once', () => {
   });
 });
 
-describe('a lot that the other topic may have forgotten', () => {
+describe('a batch that the other topic may have forgotten', () => {
   const DAY_MS = 24 * 3_600_000;
 
   /** Two records arrive, and their acknowledgement is lost. */
@@ -88,7 +88,7 @@ describe('a lot that the other topic may have forgotten', () => {
     return logs;
   }
 
-  test('waits for a person after six days, and is sent again on request', async () => {
+  test('waits for an operator after six days, and is sent again on request', async () => {
     const logs = await inDoubt();
     logs.fateOf = (step) => (step === 'append' ? 'failed before' : 'done');
     await logs.time.advance(6 * DAY_MS);
@@ -96,26 +96,28 @@ describe('a lot that the other topic may have forgotten', () => {
     logs.fateOf = () => 'done';
     await logs.time.advance(60_000);
     await logs.run(3);
-    expect(logs.relay.troubleOf('send')).toContain('The records at offsets 2 to 3 (2) may be in topic "mails.dead" or');
+    expect(logs.leader.stallReason('send')).toContain(
+      'The records at offsets 2 to 3 (2) may be in topic "mails.dead" or',
+    );
     expect(logs.lines.some(({ level, fields }) => level === 'warn' && 'queue' in fields)).toBe(true);
-    expect([numbersIn(logs), logs.relay.counts]).toEqual([[0, 1, 2, 3], { open: 2, stopped: 1 }]);
-    expect(await logs.relay.decide('send', false)).toBe(2);
+    expect([numbersIn(logs), logs.leader.counts]).toEqual([[0, 1, 2, 3], { pending: 2, stalled: 1 }]);
+    expect(await logs.leader.resolve('send', false)).toBe(2);
     await logs.run();
-    expect([numbersIn(logs), logs.relay.counts]).toEqual([[0, 1, 2, 3, 2, 3], { open: 0, stopped: 0 }]);
+    expect([numbersIn(logs), logs.leader.counts]).toEqual([[0, 1, 2, 3, 2, 3], { pending: 0, stalled: 0 }]);
   });
 
-  test('waits for a person when the producer is unknown there, and can be dropped', async () => {
+  test('waits for an operator when the producer is unknown there, and can be dropped', async () => {
     const logs = await inDoubt();
     logs.producers = new ProducerTable();
     logs.fateOf = () => 'done';
     await logs.run(10);
-    expect(logs.relay.troubleOf('send')).toContain('it does not know any more what it got');
-    expect(await logs.relay.decide('send', true)).toBe(2);
+    expect(logs.leader.stallReason('send')).toContain('it does not know any more what it got');
+    expect(await logs.leader.resolve('send', true)).toBe(2);
     await logs.run(2);
-    expect([numbersIn(logs), logs.relay.counts]).toEqual([[0, 1, 2, 3], { open: 0, stopped: 0 }]);
+    expect([numbersIn(logs), logs.leader.counts]).toEqual([[0, 1, 2, 3], { pending: 0, stalled: 0 }]);
   });
 
-  test('does not exist after a pause of days: the route begins a new epoch', async () => {
+  test('does not exist after a pause of days: the sender begins a new epoch', async () => {
     const logs = new TwoLogs();
     for (let at = 0; at < 3; at += 1) {
       logs.reject(values(at, 1));

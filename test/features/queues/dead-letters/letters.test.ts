@@ -1,10 +1,10 @@
-/** Records as the relay reads and writes them. */
+/** Records as the sender of dead letters reads and writes them. */
 import { describe, expect, test } from 'vitest';
 import {
   deadLetter,
   readDeadLetter,
   readRecords,
-  sentBack,
+  redriven,
 } from '../../../../src/features/queues/dead-letters/letters.ts';
 import { crc32c } from '../../../../src/partition/index.ts';
 import {
@@ -28,7 +28,7 @@ describe('a dead letter', () => {
     const headers = Array.from({ length: 100 }, (_, at) => ({ key: 'h', value: Buffer.from(String(at)) }));
     const letter = stored(deadLetter(stored({ value: Buffer.from('v'), timestampMs: -5, headers }), ABOUT));
     expect([letter.timestampMs, letter.headers.length, readDeadLetter(letter)]).toEqual([-5, 101, ABOUT]);
-    const back = stored(sentBack(letter));
+    const back = stored(redriven(letter));
     expect(back.timestampMs).toBe(-5);
     expect(headersOf(back).slice(99)).toEqual([
       ['h', '99'],
@@ -41,7 +41,7 @@ describe('a dead letter', () => {
     const first = stored(deadLetter(stored({ value: Buffer.from('v') }), ABOUT));
     const second = stored(deadLetter(first, { ...ABOUT, topic: 'mails.dead', queue: 'check' }));
     expect(readDeadLetter(second)).toMatchObject({ topic: 'mails.dead', queue: 'check' });
-    expect(readDeadLetter(stored(sentBack(second)))).toEqual(ABOUT);
+    expect(readDeadLetter(stored(redriven(second)))).toEqual(ABOUT);
   });
 
   test.each(['', 'null', '[]', '{', '{"origin":1}'])('is not what an application wrote into the header: %j', (text) => {

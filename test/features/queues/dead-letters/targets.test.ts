@@ -126,8 +126,8 @@ test('dead letters exist once when both leaders end at any time', { tags: 'slow'
     await appendTo(cluster, 'mails', valuesFrom(5 * round, 5));
     expect(await rejectAll(cluster)).toBe(5);
     const [source, target] = [await leaderOf('mails'), await leaderOf('mails.dead')];
-    // A lot begins within 250 ms, and takes about 12.
-    await cluster.until(() => cluster.node(source).metrics.get('logdrive_relay_open') === 5, 'a lot begins', 500);
+    // A batch begins within 250 ms, and takes about 12.
+    await cluster.until(() => cluster.node(source).metrics.get('logdrive_relay_open') === 5, 'a batch begins', 500);
     await cluster.time.advance(round % 12);
     const ends = round < 12 ? [source] : [...new Set([source, target])].slice(0, 1 + (round % 2));
     for (const id of ends) await cluster.crash(id);

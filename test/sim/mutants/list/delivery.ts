@@ -1,7 +1,7 @@
 /** Mistakes that release 0.3.0 had in the delivery of delayed records and of outbox transactions. */
 import type { Mutant } from '../mutant.ts';
 
-const LEADER = 'src/features/later/later-leader.ts';
+const LEADER = 'src/features/later/leader.ts';
 const OUTBOX = 'src/features/later/outbox/leader.ts';
 
 export const DELIVERY_MUTANTS: readonly Mutant[] = [
@@ -11,8 +11,8 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: LEADER,
-        from: 'const loaded = await this.#minutes.load(minute, Number.POSITIVE_INFINITY);',
-        to: 'const loaded = await this.#minutes.load(minute, this.#closedMs);',
+        from: 'const loaded = await this.#cache.load(bucket, Number.POSITIVE_INFINITY);',
+        to: 'const loaded = await this.#cache.load(bucket, this.#closedMs);',
       },
     ],
   },
@@ -56,8 +56,8 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/later/routing.ts',
-        from: 'if (waiting.isCommitted) return true;',
-        to: 'return waiting.isCommitted;',
+        from: 'if (delayed.isCommitted) return true;',
+        to: 'return delayed.isCommitted;',
       },
     ],
   },

@@ -1,9 +1,9 @@
 /** Mistakes with records for later: in the leader's side, and in what is sent from there. */
 import type { TestedMutant } from '../mutant.ts';
 
-const LEADER = 'src/features/later/later-leader.ts';
-const SENDER = 'src/features/later/target-sender.ts';
-const MINUTE = 'src/features/later/minute.ts';
+const LEADER = 'src/features/later/leader.ts';
+const DUE_BATCHES = 'src/features/later/due-batches.ts';
+const BUCKET = 'src/features/later/bucket.ts';
 const MACHINE = 'src/features/later/machine/later.ts';
 const OUTBOX = 'src/features/later/outbox/leader.ts';
 const test = 'test/features/later/steps.test.ts';
@@ -28,14 +28,14 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     test,
     edits: [
       {
-        file: SENDER,
-        from: 'const loaded = await minutes.load(minute, untilMs);',
-        to: 'const reading = minutes.load(minute, untilMs); const loaded = await Promise.race([reading, minutes.peek(minute)]);',
+        file: DUE_BATCHES,
+        from: 'const loaded = await cache.load(bucket, untilMs);\n      const bytesMax',
+        to: 'const reading = cache.load(bucket, untilMs); const loaded = await Promise.race([reading, cache.peek(bucket)]); const bytesMax',
       },
       {
-        file: 'src/features/later/minutes.ts',
-        from: 'drop(minute: number): void {',
-        to: 'async peek(minute: number): Promise<Minute> { return this.#loaded.get(minute)!; }\n  drop(minute: number): void {',
+        file: 'src/features/later/bucket-cache.ts',
+        from: 'evict(bucket: number): void {',
+        to: 'async peek(bucket: number): Promise<Bucket> { return this.#loaded.get(bucket)!; }\n  evict(bucket: number): void {',
       },
     ],
   },
@@ -45,9 +45,9 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     test,
     edits: [
       {
-        file: MINUTE,
-        from: 'a.dueMs - b.dueMs || a.id - b.id || b.place - a.place',
-        to: 'a.id - b.id || b.place - a.place',
+        file: BUCKET,
+        from: 'a.dueMs - b.dueMs || a.id - b.id || b.offset - a.offset',
+        to: 'a.id - b.id || b.offset - a.offset',
       },
     ],
   },
@@ -57,9 +57,9 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     test,
     edits: [
       {
-        file: SENDER,
-        from: 'await append({ ...where,',
-        to: "await this.#propose({ kind: 'relayed', target, epoch, sequence });\n      await append({ ...where,",
+        file: 'src/broker/delivery.ts',
+        from: 'const result = await append();',
+        to: 'await source.complete(batch, id, undefined); const result = await append();',
       },
     ],
   },
@@ -82,13 +82,25 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'later-deleted-too-soon',
     mistake: 'A minute is deleted while a lot of it is under way.',
     test,
-    edits: [{ file: LEADER, from: 'minute < present - KEPT_MINUTES && isDone(minute)', to: 'minute < present' }],
+    edits: [{ file: LEADER, from: 'bucket < current - KEPT_BUCKETS && isDone(bucket)', to: 'bucket < current' }],
   },
   {
     id: 'later-trimmed-too-soon',
     mistake: 'Old records are trimmed before those that were not copied are sent.',
     test,
-    edits: [{ file: LEADER, from: 'first > this.#mover.copied.minute', to: 'first > 0' }],
+    edits: [{ file: LEADER, from: 'first > this.#relocator.copied.bucket', to: 'first > 0' }],
+  },
+  {
+    id: 'aborted-without-fence',
+    mistake: 'A batch is aborted although an earlier request may still append it.',
+    test: 'test/broker/delivery.test.ts',
+    edits: [{ file: 'src/broker/delivery.ts', from: "isFirst && result.outcome === 'none'", to: 'true' }],
+  },
+  {
+    id: 'later-key-overtaken',
+    mistake: 'A batch overtakes a blocked one with the same key.',
+    test: 'test/features/later/streams-full.test.ts',
+    edits: [{ file: 'src/features/later/blocked-keys.ts', from: 'if (isBlocked) this.block(delayed);', to: '' }],
   },
   {
     id: 'outbox-two-batches',
@@ -106,7 +118,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'outbox-two-verdicts',
     mistake: 'Two verdicts for one transaction are worked on at a time.',
     test: outboxTest,
-    edits: [{ file: OUTBOX, from: 'this.#steps.get(name) ?? this.#loaded', to: 'this.#loaded' }],
+    edits: [{ file: OUTBOX, from: 'this.#locks.get(name) ?? this.#loaded', to: 'this.#loaded' }],
   },
   {
     id: 'outbox-trimmed',

@@ -5,7 +5,7 @@ import type { Mutant } from '../mutant.ts';
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/queue-leader.ts';
 const KEYED = 'src/features/queues/keyed-candidates.ts';
-const SENDER = 'src/features/queues/dead-letters/route-sender.ts';
+const SENDER = 'src/broker/delivery.ts';
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
@@ -30,8 +30,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: SENDER,
-        from: '({ baseOffset } = await this.#parts.append(request));',
-        to: 'baseOffset = 0; this.#parts.append(request).catch(() => undefined);',
+        from: 'const result = await append();',
+        to: 'void append(); const result = { baseOffset: 0, isDuplicate: false };',
       },
     ],
   },

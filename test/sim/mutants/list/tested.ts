@@ -6,7 +6,7 @@ import type { TestedMutant } from '../mutant.ts';
 
 const LEASE = 'src/partition/lease.ts';
 const REJOINING = 'src/partition/repair/rejoining.ts';
-const ROUTE_SENDER = 'src/features/queues/dead-letters/route-sender.ts';
+const SENDER = 'src/broker/delivery.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
@@ -41,9 +41,9 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     test: 'test/features/queues/dead-letters/exactly-once.test.ts',
     edits: [
       {
-        file: ROUTE_SENDER,
-        from: 'const producer = { id: clusterProducerId(this.#parts.groupId, state.id), epoch, sequence };',
-        to: 'const producer = { id: clusterProducerId(this.#parts.groupId, state.id), epoch: env.clock.nowMs() % 2 ** 31, sequence: 0 };',
+        file: SENDER,
+        from: 'const producer = { id: source.producerId(), ...id };',
+        to: 'const producer = { id: source.producerId(), epoch: this.#context.env.clock.nowMs() % 2 ** 31, sequence: 0 };',
       },
     ],
   },

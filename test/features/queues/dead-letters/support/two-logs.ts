@@ -1,9 +1,9 @@
 /**
- * The relay between two logs in memory: its source, with the state machine of work queues, and the topic of dead
+ * The delivery of dead letters between two logs in memory: its source, with the state machine of work queues, and the topic of dead
  * letters, with the producer table of a partition. Each request can fail, or be the last one of its process.
  */
 import type { AppendRequest } from '../../../../../src/api/index.ts';
-import { Relay } from '../../../../../src/features/queues/dead-letters/relay.ts';
+import { DeadLetterLeader } from '../../../../../src/features/queues/dead-letters/leader.ts';
 import {
   encodeQueueCommand,
   JOBS_LEVEL,
@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/features/queues/machine/index.ts';
 import { Catalog } from '../../../../../src/machines/index.ts';
 import { crc32c } from '../../../../../src/partition/index.ts';
-import { ProducerTable } from '../../../../../src/partition/state/producer-table.ts';
+import { nextEpochOf, ProducerTable } from '../../../../../src/partition/state/producer-table.ts';
 import {
   BATCH_BYTES_MAX,
   type DecodedRecord,
@@ -33,9 +33,9 @@ import { SimTime, simEnv } from '../../../../broker/support/sim-env.ts';
 export type Fate = 'done' | 'killed before' | 'killed after' | 'failed before' | 'failed after' | 'late' | 'slow';
 
 /** By the first byte of a command. */
-const STEPS: ReadonlyMap<number | undefined, 'lot' | 'relayed'> = new Map([
-  [7, 'lot'],
-  [11, 'relayed'],
+const STEPS: ReadonlyMap<number | undefined, 'begin-batch' | 'delivered'> = new Map([
+  [7, 'begin-batch'],
+  [11, 'delivered'],
 ]);
 const SOURCE = 1;
 const WORKER = 'a'.repeat(32);
@@ -57,9 +57,11 @@ export class TwoLogs {
   readonly letters: DecodedRecord[] = [];
   readonly lines: { readonly level: string; readonly message: string; readonly fields: object }[] = [];
   /** Called for each request. */
-  fateOf: (step: 'lot' | 'append' | 'relayed' | 'other') => Fate = () => 'done';
+  fateOf: (step: 'begin-batch' | 'append' | 'delivered' | 'other') => Fate = () => 'done';
+  /** Why the dead-letter topic refuses a batch that is not a duplicate. */
+  refusal: LogError | undefined;
   producers: ProducerTable = new ProducerTable();
-  relay: Relay;
+  leader: DeadLetterLeader;
   /** Of the source. */
   readonly #batches: Uint8Array[] = [];
   #tail = 0;
@@ -78,13 +80,13 @@ export class TwoLogs {
     ];
     for (const [index, command] of commands.entries()) this.catalog.apply(command, at(index));
     this.apply({ kind: 'open', queue: 'send', next: 0 });
-    this.relay = this.#newRelay();
+    this.leader = this.#newLeader();
   }
 
   /** Another node leads the source. */
   elect(): void {
-    this.relay.end();
-    this.relay = this.#newRelay();
+    this.leader.end();
+    this.leader = this.#newLeader();
   }
 
   apply(command: QueueCommand): void {
@@ -116,21 +118,25 @@ export class TwoLogs {
   /** Requests of dead processes arrive. */
   async arriveLate(): Promise<void> {
     for (const arrive of this.#late.splice(0)) {
-      arrive();
+      try {
+        arrive();
+      } catch (error) {
+        if (!LogError.is(error)) throw error;
+      }
       await this.time.advance(10);
     }
   }
 
-  /** Ticks until the relay rests, or for so many ticks. */
+  /** Ticks until nothing is pending, or for so many ticks. */
   async run(ticks = 40): Promise<void> {
-    for (let tick = 0; tick < ticks && this.relay.counts.open > 0; tick += 1) {
-      this.relay.tick();
+    for (let tick = 0; tick < ticks && this.leader.counts.pending > 0; tick += 1) {
+      this.leader.tick();
       await this.time.advance(250);
     }
   }
 
-  #newRelay(): Relay {
-    return new Relay({
+  #newLeader(): DeadLetterLeader {
+    return new DeadLetterLeader({
       env: simEnv(this.time, 1, this.lines),
       groupId: SOURCE,
       machine: this.machine,
@@ -142,9 +148,10 @@ export class TwoLogs {
           baseOffset = this.#append(request);
         };
         await this.#request('append', append, true);
-        return { baseOffset };
+        return { baseOffset, isDuplicate: baseOffset === undefined };
       },
-      readCopy: async () => undefined,
+      tryRaiseLevel: async () => true,
+      readOriginal: async () => undefined,
       log: {
         reads: this.#reads(),
         isLeading: async () => true,
@@ -176,13 +183,16 @@ export class TwoLogs {
   }
 
   /** @returns the offset of the first record; undefined: they were there. */
-  #append({ batch, producer }: AppendRequest): number | undefined {
-    const records = decodeRecords(batch);
+  #append({ batch, producer: given, isFence }: AppendRequest): number | undefined {
+    const isFenced = isFence === true && this.producers.mayFence(given!);
+    const producer = isFenced ? nextEpochOf(given!) : given;
+    const records = isFenced ? [] : decodeRecords(batch);
     if (batch.length > BATCH_BYTES_MAX) throw new LogError('TOO_LARGE');
     const verdict = this.producers.check(producer!, records.length);
     if (verdict.kind === 'known') return undefined;
     if (verdict.kind === 'gap') throw new LogError('SEQUENCE_GAP');
     if (verdict.kind === 'fenced') throw new LogError('PRODUCER_FENCED', undefined, { details: verdict });
+    if (this.refusal !== undefined && !isFenced) throw this.refusal;
     const header = {
       kind: 'batch',
       flags: 0,
@@ -200,7 +210,7 @@ export class TwoLogs {
     return place.baseOffset;
   }
 
-  #reads(): ConstructorParameters<typeof Relay>[0]['log']['reads'] {
+  #reads(): ConstructorParameters<typeof DeadLetterLeader>[0]['log']['reads'] {
     const logs = this;
     return {
       get earliest() {

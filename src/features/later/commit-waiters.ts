@@ -4,7 +4,7 @@ import type { TimerHandle, Timers } from '../../base/env.ts';
 /** `dropped`: at least one record was dropped, and none is pending. `pending`: the wait ended first. */
 export type Delivery = 'delivered' | 'dropped' | 'pending';
 
-/** A waiting batch: its id, and the Raft group that gets it. */
+/** A delayed batch: its id, and the Raft group that gets it. */
 export interface Tracked {
   readonly id: number;
   readonly target: number;
@@ -17,7 +17,7 @@ interface Wait {
   hasDropped: boolean;
 }
 
-export class Deliveries {
+export class CommitWaiters {
   readonly #timers: Pick<Timers, 'after'>;
   /** By the id of a batch. */
   readonly #waits = new Map<number, { readonly target: number; readonly wait: Wait }>();
@@ -44,7 +44,7 @@ export class Deliveries {
     this.#track(wait, moved);
   }
 
-  /** Nothing of a batch waits under its id any more. */
+  /** Ends the wait for a batch that was delivered, dropped or moved. */
   settled(id: number): void {
     const wait = this.#waits.get(id)?.wait;
     if (wait === undefined) return;
@@ -62,7 +62,7 @@ export class Deliveries {
     }
   }
 
-  /** Another node leads, or this one stops. */
+  /** Ends all waits, because this node has lost the leadership. */
   end(): void {
     for (const { wait } of this.#waits.values()) this.#finish(wait, 'pending');
   }

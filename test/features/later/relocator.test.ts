@@ -1,8 +1,8 @@
 /** The daily copy of delayed records, while their time comes. */
 import { expect, test } from 'vitest';
-import { MINUTE_MS } from '../../../src/features/later/machine/index.ts';
-import { Mover } from '../../../src/features/later/mover.ts';
-import { bucketOf, recordOf } from '../../../src/features/later/waiting.ts';
+import { BUCKET_MS } from '../../../src/features/later/machine/index.ts';
+import { bucketOf, recordOf } from '../../../src/features/later/records.ts';
+import { Relocator } from '../../../src/features/later/relocator.ts';
 import type { StreamLog } from '../../../src/node/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { decodeRecords, encodeRecordBatch, patchBatch } from '../../../src/protocol/index.ts';
@@ -12,9 +12,9 @@ test('a batch that falls due during the copy is not copied, since the copy could
   const time = new SimTime();
   const options = { nowMs: 1, crc32c };
   const batch = encodeRecordBatch([{ value: Buffer.from('a') }], options);
-  const stored = [500, 110, 600].map((minute, offset) => {
+  const stored = [500, 110, 600].map((bucket, offset) => {
     const bytes = encodeRecordBatch(
-      [recordOf({ target: 1, dueMs: minute * MINUTE_MS, batch, isCommitted: false })],
+      [recordOf({ target: 1, dueMs: bucket * BUCKET_MS, batch, isCommitted: false })],
       options,
     );
     patchBatch(bytes, offset, 1);
@@ -30,7 +30,7 @@ test('a batch that falls due during the copy is not copied, since the copy could
     },
   };
   const copied: number[] = [];
-  const mover = new Mover({
+  const relocator = new Relocator({
     env: simEnv(time, 1, [], { isOver: false, skewMs: 0 }),
     log: { reads: reads as StreamLog['reads'] },
     isUsed: () => true,
@@ -38,11 +38,11 @@ test('a batch that falls due during the copy is not copied, since the copy could
     hasMoved: () => false,
     isDeleted: () => false,
     onDropped: () => undefined,
-    nearMinute: () => (copied.length === 0 ? 100 : 112),
+    nearBucket: () => (copied.length === 0 ? 100 : 112),
     append: async (_, copies) => void copied.push(...decodeRecords(copies).map(bucketOf)),
     isEnded: () => false,
   });
-  mover.begin(0);
+  relocator.begin(0);
   await time.advance(10);
-  expect([copied, mover.copied]).toEqual([[500, 600], { before: 3, minute: 112 }]);
+  expect([copied, relocator.copied]).toEqual([[500, 600], { before: 3, bucket: 112 }]);
 });

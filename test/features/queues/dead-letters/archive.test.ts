@@ -1,9 +1,6 @@
 /** Dead letters of a queue that was deleted and created again, on simulated nodes. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import {
-  EarlierLetters,
-  type EarlierLettersParts,
-} from '../../../../src/features/queues/dead-letters/earlier-letters.ts';
+import { DeadJobArchive, type DeadJobArchiveParts } from '../../../../src/features/queues/dead-letters/archive.ts';
 import { ARCHIVE_PREFIX, encodeQueueCommand, Queues } from '../../../../src/features/queues/machine/index.ts';
 import { type JobList, LogError } from '../../../../src/protocol/index.ts';
 import { append, THREE } from '../../../broker/support/clients.ts';
@@ -78,7 +75,7 @@ test('a redrive does not repeat a job that a queue with firstOffsets has deliver
 test('all are kept when the leader crashes during the deletion', { tags: 'slow' }, async () => {
   const cluster = await withDeadJobs(2_500);
   const leader = await leaderOf(cluster);
-  const archive = vi.spyOn(EarlierLetters.prototype, 'archive');
+  const archive = vi.spyOn(DeadJobArchive.prototype, 'archive');
   onTestFinished(() => archive.mockRestore());
   await run(cluster, 'deleteQueue');
   while (archive.mock.calls.length === 0) await cluster.time.advance(1);
@@ -95,7 +92,7 @@ test('each letter is sent once, with a warning, if the queue was deleted without
   const cluster = await withDeadJobs(2);
   await run(cluster, 'dropJobs', { state: 'dead', count: 1 });
   // As a leader of 0.3.0 deletes it.
-  const archive = vi.spyOn(EarlierLetters.prototype, 'archive').mockResolvedValue();
+  const archive = vi.spyOn(DeadJobArchive.prototype, 'archive').mockResolvedValue();
   onTestFinished(() => archive.mockRestore());
   await recreate(cluster);
   expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 2 });
@@ -169,7 +166,7 @@ test('to a leader of 0.3.0, an archive has not settled what the deleted queue ha
 
 test('a queue is deleted without an archive if the disk is full', async () => {
   const cluster = await withDeadJobs(1);
-  const archive = vi.spyOn(EarlierLetters.prototype, 'archive').mockRejectedValue(new LogError('STORAGE_FULL'));
+  const archive = vi.spyOn(DeadJobArchive.prototype, 'archive').mockRejectedValue(new LogError('STORAGE_FULL'));
   onTestFinished(() => archive.mockRestore());
   await recreate(cluster);
   expect(JSON.stringify(cluster.node(await leaderOf(cluster)).lines)).toContain('may not find the dead letters');
@@ -183,7 +180,7 @@ test('a partition keeps the archives of the last 64 deleted queues', async () =>
     index += 1;
     return { kind: 'appended', result: machine.apply(command, { index, appendTimeMs: 0 }) };
   };
-  const earlier = new EarlierLetters({ machine, log: { propose } } as unknown as EarlierLettersParts);
+  const earlier = new DeadJobArchive({ machine, log: { propose } } as unknown as DeadJobArchiveParts);
   const names = Array.from({ length: 66 }, (_, at) => `q${at}`);
   const dead = [{ offset: 0, timeMs: 1, deliveries: 1, share: 0, copy: { group: 2, offset: 0 }, reason: '' }];
   for (const queue of names) {

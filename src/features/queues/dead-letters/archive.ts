@@ -26,7 +26,7 @@ import {
   rangesOf,
 } from '../machine/index.ts';
 
-export interface EarlierLettersParts {
+export interface DeadJobArchiveParts {
   readonly env: Env;
   readonly machine: QueueMachine;
   readonly log: TopicLog;
@@ -40,11 +40,11 @@ const JOBS_AT_ONCE = 1_000;
 const ARCHIVES_MAX = QUEUES_PER_TOPIC_MAX;
 
 /** The dead letters of earlier queues in one partition, while this node leads it. */
-export class EarlierLetters {
-  readonly #parts: EarlierLettersParts;
+export class DeadJobArchive {
+  readonly #parts: DeadJobArchiveParts;
   readonly #restoring = new Map<string, Promise<void>>();
 
-  constructor(parts: EarlierLettersParts) {
+  constructor(parts: DeadJobArchiveParts) {
     this.#parts = parts;
   }
 

@@ -1,8 +1,8 @@
 /** The records of one minute, as they are read from the log. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { type LaterReads, Minute } from '../../../src/features/later/minute.ts';
-import { recordOf } from '../../../src/features/later/waiting.ts';
+import { Bucket, type LaterReads } from '../../../src/features/later/bucket.ts';
+import { recordOf } from '../../../src/features/later/records.ts';
 import { crc32cPortable as crc32c, encodeRecordBatch } from '../../../src/protocol/index.ts';
 
 /** The turns that others get while 20,000 records are loaded, which the log returns at once. */
@@ -26,9 +26,9 @@ async function turnsFor(targets: number): Promise<number> {
     turns += 1;
     go();
   };
-  const minute = new Minute(0, { bytes: 0 }, { soon });
-  await minute.load(reads as unknown as LaterReads, 59_999);
-  expect([...minute.targets]).toHaveLength(targets);
+  const bucket = new Bucket(0, { bytes: 0 }, { soon });
+  await bucket.load(reads as unknown as LaterReads, 59_999);
+  expect([...bucket.targets]).toHaveLength(targets);
   return turns;
 }
 

@@ -1,0 +1,293 @@
+/**
+ * Moves records from one partition, the source, into another one, the target, exactly once and in order.
+ *
+ * The sender is an idempotent producer whose epoch and sequence are replicated state of the source. One batch is in
+ * flight at a time:
+ *
+ *   1. Begin: the source commits which records the batch has, and its epoch and sequence.
+ *   2. Append: the batch is appended to the target under that epoch and sequence.
+ *   3. Complete: the source commits that the records were delivered.
+ *
+ * After any failure this leader or the next one sends the batch again, as it was committed:
+ *
+ *   - Before 1 nothing was sent, and the records are still in the source.
+ *   - Between 1 and 2 the target expects that sequence, and appends the batch.
+ *   - Between 2 and 3 it expects a higher one, and acknowledges the batch as a duplicate. The same holds for a delayed
+ *     request of an earlier leader.
+ *   - After 3 nothing is left to send. The command names the sequence, so applying it twice changes nothing.
+ *
+ * A batch is aborted when it is known that it has not arrived and never will. Its records return to the source, which
+ * may change or drop them, and the next batch starts a new epoch. That is known in two cases:
+ *
+ *   - The only request that ever carried the batch had no effect.
+ *   - The target has fenced the epoch. The sender asks for that when a repeated request is refused because of its
+ *     records, since an earlier request could still succeed. After a crash between the fence and the abort, the next
+ *     leader is refused as fenced, and asks again.
+ *
+ * A target forgets a producer seven days after its last append. So a sender that was idle for a day starts a new epoch,
+ * and a batch that has been in flight for six days is in doubt: an operator decides whether it is sent again.
+ */
+import { onLogError } from '../base/background.ts';
+import { Backoff } from '../base/backoff.ts';
+import type { Env } from '../base/env.ts';
+import type { Catalog, CatalogTopic } from '../machines/index.ts';
+import { type ErrorCode, type ErrorDetails, LogError } from '../protocol/index.ts';
+import type { AppendRequest, AppendResult } from './api.ts';
+
+export interface SenderContext {
+  readonly env: Env;
+  catalog(): Pick<Catalog, 'topic' | 'topicOfGroup' | 'isDeleted' | 'level'>;
+  tryRaiseLevel(level: number): Promise<boolean>;
+  append(request: AppendRequest): Promise<Pick<AppendResult, 'baseOffset' | 'isDuplicate'>>;
+  /** Whether this node has lost the leadership of the source. */
+  isEnded(): boolean;
+}
+
+export interface BatchId {
+  readonly epoch: number;
+  readonly sequence: number;
+}
+
+/** The replicated state of a sender. Its id is that of the batch in flight, or else of the next one. */
+export interface SenderState extends BatchId {
+  /** The time of the last change. */
+  readonly sinceMs: number;
+  /** Undefined: no batch is in flight. */
+  readonly inFlight?: object | undefined;
+}
+
+/** What a source has for one target. Its methods throw a LogError when its log cannot be read or written now. */
+export interface Source<Batch> {
+  /** Undefined: nothing was ever sent. */
+  state(): SenderState | undefined;
+  /** The producer id for the batch in flight. */
+  producerId(): string;
+  /** Chooses the records of the next batch. Undefined: there are none. */
+  next(): Promise<Batch | undefined>;
+  /** Commits step 1. @returns false if the state has changed since the records were chosen. */
+  begin(batch: Batch, id: BatchId): Promise<boolean>;
+  /** Reads the batch in flight again, with as many records as it had. */
+  read(): Promise<Batch>;
+  /** Returns new bytes on each call, because the target writes into them. @param isFirst Nobody has sent it before. */
+  encode(batch: Batch, topic: CatalogTopic, isFirst: boolean): Pick<AppendRequest, 'batch' | 'isAnywhere'>;
+  /** Commits step 3. @param baseOffset The offset of the batch in the target. Undefined: that is not remembered. */
+  complete(batch: Batch, id: BatchId, baseOffset: number | undefined): Promise<void>;
+  /** Commits that no batch is in flight, and that the next one starts this epoch. */
+  abort(epoch: number): Promise<void>;
+  /** Called after a batch was aborted because of `error`. It throws, unless the sender can continue at once. */
+  onAborted(batch: Batch, error: LogError): Promise<void>;
+  /** Called in place of sending once the target was deleted. */
+  onTargetDeleted(): Promise<void>;
+  /** The message for a batch in doubt. @param doubt The predicate of a sentence about its records. */
+  describeDoubt(doubt: string): string;
+  /** Logs a stall. Called only when its message is new. */
+  onStall(stall: Stall): void;
+}
+
+/** Why nothing is sent. The sender keeps retrying. */
+export interface Stall {
+  readonly error: LogError;
+  /** The batch in flight may have arrived, and the target cannot tell. */
+  readonly isInDoubt: boolean;
+  /** The stall does not end by itself: the batch is in doubt, or the target refuses it permanently. */
+  readonly needsOperator: boolean;
+}
+
+/** The size limit of a batch, unless its first item is larger. */
+export const DELIVERY_BYTES_MAX: number = 1024 * 1024;
+
+/** The feature level from which partitions apply fence entries. */
+const FENCE_LEVEL = 10;
+const APPEND_MS = 5_000;
+const DAY_MS = 24 * 3_600_000;
+const IDLE_MS_MAX = DAY_MS;
+const IN_FLIGHT_MS_MAX = 6 * DAY_MS;
+const RETRY_MS_MIN = 250;
+const RETRY_MS_MAX = 10_000;
+/** The target expects another epoch or sequence. */
+const OUT_OF_SEQUENCE: readonly ErrorCode[] = ['SEQUENCE_GAP', 'PRODUCER_FENCED'];
+/** The target will refuse the same batch again. */
+const PERMANENT: readonly ErrorCode[] = ['TOO_LARGE', 'INVALID', 'FORBIDDEN'];
+
+export function isPermanent({ code }: LogError): boolean {
+  return PERMANENT.includes(code);
+}
+
+/** Whether the target has refused certain records because of their streams. `details.records` names them. */
+export function isStreamRefusal({ details }: LogError): boolean {
+  return details.records !== undefined;
+}
+
+export class Sender<Batch> {
+  readonly #context: SenderContext;
+  readonly #target: number;
+  readonly #source: Source<Batch>;
+  readonly #backoff = new Backoff(RETRY_MS_MIN, RETRY_MS_MAX);
+  #stall: Stall | undefined;
+  /** The running task. It never rejects with a LogError. */
+  #task: Promise<unknown> | undefined;
+  #retryAtMs = 0;
+
+  /** @param target The Raft group that gets the records. */
+  constructor(context: SenderContext, target: number, source: Source<Batch>) {
+    this.#context = context;
+    this.#target = target;
+    this.#source = source;
+  }
+
+  get stall(): Stall | undefined {
+    return this.#stall;
+  }
+
+  get isIdle(): boolean {
+    return this.#task === undefined;
+  }
+
+  /** Whether it is idle, and has waited long enough after its last failure. */
+  get isReady(): boolean {
+    return this.isIdle && this.#context.env.clock.monotonicMs() >= this.#retryAtMs;
+  }
+
+  /** Sends in the background until the source has no more records. Does nothing unless the sender is ready. */
+  send(): void {
+    if (!this.isReady || this.#context.isEnded()) return;
+    this.#task = this.#sendAll()
+      .then(
+        () => {
+          this.#stall = undefined;
+          this.#backoff.reset();
+        },
+        onLogError((error) => this.#onFailure(error)),
+      )
+      .finally(() => {
+        this.#task = undefined;
+      });
+  }
+
+  /** Runs an operator's decision while nothing is being sent. The next send() then retries without a delay. */
+  async decide<T>(decision: () => Promise<T>): Promise<T> {
+    while (this.#task !== undefined) await this.#task;
+    const decided = decision();
+    this.#task = Promise.allSettled([decided]);
+    try {
+      return await decided;
+    } finally {
+      this.#task = undefined;
+      this.#retryAtMs = 0;
+    }
+  }
+
+  /** Starts a new epoch and ends the stall, although the batch in flight may have arrived. Only within decide(). */
+  async abandon(): Promise<void> {
+    await this.#abort(this.#source.state()?.epoch ?? 0, this.#stall?.error);
+    this.#stall = undefined;
+  }
+
+  async #sendAll(): Promise<void> {
+    const { env, catalog, isEnded } = this.#context;
+    const source = this.#source;
+    while (!isEnded()) {
+      if (catalog().isDeleted(this.#target)) return await source.onTargetDeleted();
+      const state = source.state();
+      if (state?.inFlight !== undefined) {
+        await this.#resend(state);
+        continue;
+      }
+      const batch = await source.next();
+      if (batch === undefined) return;
+      const id = nextId(state, env.clock.nowMs());
+      if (!(await source.begin(batch, id))) return;
+      await this.#deliver(batch, id, true);
+    }
+  }
+
+  async #resend({ epoch, sequence, sinceMs }: SenderState): Promise<void> {
+    if (this.#context.env.clock.nowMs() - sinceMs > IN_FLIGHT_MS_MAX) {
+      throw this.#inDoubt(`has not acknowledged them since ${new Date(sinceMs).toISOString()}`);
+    }
+    await this.#deliver(await this.#source.read(), { epoch, sequence }, false);
+  }
+
+  async #deliver(batch: Batch, id: BatchId, isFirst: boolean): Promise<void> {
+    const source = this.#source;
+    // The source may have dropped the batch together with its state, for example because its owner was deleted.
+    if (source.state()?.inFlight === undefined) return;
+    const topic = this.#topic();
+    const { partition } = topic.partitions.find(({ groupId }) => groupId === this.#target)!;
+    const producer = { id: source.producerId(), ...id };
+    const request = { topic: { id: topic.id }, partition, producer, redirect: false, timeoutMs: APPEND_MS };
+    const append = (isFence?: true): Promise<Appended | LogError> =>
+      this.#context
+        .append({ ...request, ...source.encode(batch, topic, isFirst), isFence })
+        .catch(onLogError((error) => error));
+
+    const result = await append();
+    if (!LogError.is(result)) return await source.complete(batch, id, result.baseOffset);
+    const wasOnlyRequest = isFirst && result.outcome === 'none';
+    const arrived = wasOnlyRequest ? undefined : await this.#findOutcome(result, () => append(true));
+    if (arrived !== undefined) return await source.complete(batch, id, arrived.baseOffset);
+    await this.#abort(id.epoch, result);
+    if (!OUT_OF_SEQUENCE.includes(result.code)) await source.onAborted(batch, result);
+  }
+
+  /**
+   * Finds out what became of a batch that was refused, but that an earlier request may have carried too.
+   * @returns the acknowledgment if it has arrived, and undefined if it never will.
+   * @throws LogError if it has to stay in flight.
+   */
+  async #findOutcome(refusal: LogError, fence: () => Promise<Appended | LogError>): Promise<Appended | undefined> {
+    const needsFence = isStreamRefusal(refusal) || refusal.code === 'PRODUCER_FENCED';
+    if (needsFence && (await this.#context.tryRaiseLevel(FENCE_LEVEL))) {
+      const result = await fence();
+      if (LogError.is(result)) throw this.#unresolved(result);
+      return result.isDuplicate ? result : undefined;
+    }
+    // A target checks sequences before streams, so the batch has not arrived. Without a fence, only the same refusal
+    // keeps a delayed request out. A closed stream stays closed unless it is deleted, but memory can become free.
+    if (isStreamRefusal(refusal) && refusal.code !== 'STREAMS_FULL') return undefined;
+    throw this.#unresolved(refusal);
+  }
+
+  /** The error for a batch that stays in flight: in doubt, unless a retry can succeed. */
+  #unresolved(error: LogError): LogError {
+    if (OUT_OF_SEQUENCE.includes(error.code)) return this.#inDoubt('does not know any more what it got', error.details);
+    return isPermanent(error) ? this.#inDoubt(`refuses them now (${error.message})`) : error;
+  }
+
+  #inDoubt(why: string, details: ErrorDetails = {}): LogError {
+    const message = this.#source.describeDoubt(`may be in topic "${this.#topic().name}" or not: it ${why}.`);
+    return new LogError('SEQUENCE_GAP', message, { outcome: 'unknown', details });
+  }
+
+  /** @param error A target that has fenced the producer names its epoch there. */
+  async #abort(epoch: number, error: LogError | undefined): Promise<void> {
+    // This node may lead again by now, with another sender that has sent the batch too.
+    if (this.#context.isEnded()) throw new LogError('NOT_LEADER');
+    await this.#source.abort(Math.max(epoch, error?.details.epoch ?? 0) + 1);
+  }
+
+  #topic(): CatalogTopic {
+    const topic = this.#context.catalog().topicOfGroup(this.#target);
+    if (topic === undefined) throw new LogError('NOT_YET', 'This node does not know the topic yet.');
+    return topic;
+  }
+
+  #onFailure(error: LogError): void {
+    const { env, isEnded } = this.#context;
+    // The next leader of the source continues.
+    if (isEnded() || error.code === 'NOT_LEADER') return;
+    const isInDoubt = OUT_OF_SEQUENCE.includes(error.code);
+    const stall = { error, isInDoubt, needsOperator: isInDoubt || isPermanent(error) };
+    if (error.message !== this.#stall?.error.message) this.#source.onStall(stall);
+    this.#stall = stall;
+    this.#retryAtMs = env.clock.monotonicMs() + this.#backoff.next();
+  }
+}
+
+type Appended = Awaited<ReturnType<SenderContext['append']>>;
+
+function nextId(state: SenderState | undefined, nowMs: number): BatchId {
+  if (state === undefined) return { epoch: 0, sequence: 0 };
+  const { epoch, sequence, sinceMs } = state;
+  return nowMs - sinceMs > IDLE_MS_MAX ? { epoch: epoch + 1, sequence: 0 } : { epoch, sequence };
+}

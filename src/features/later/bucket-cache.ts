@@ -1,0 +1,91 @@
+/** Access to the time buckets of a partition of `.later`, with a cache of the most recently used ones. */
+import type { Timers } from '../../base/env.ts';
+import { Bucket, type CacheUsage, type LaterReads, offsetsAfter, readAt, withoutIndex } from './bucket.ts';
+import { bucketOf, type DelayedBatch, movedNameOf, nameOf, readDelayed } from './records.ts';
+
+/** With fewer cached buckets, lagging targets would load the same ones again and again. */
+const LOADED_MAX = 8;
+
+export class BucketCache {
+  readonly #reads: LaterReads;
+  readonly #usage: CacheUsage;
+  readonly #timers: Pick<Timers, 'soon'>;
+  /** In the order of last use. */
+  readonly #loaded = new Map<number, Bucket>();
+
+  constructor(reads: LaterReads, timers: Pick<Timers, 'soon'>, usage: CacheUsage = { bytes: 0 }) {
+    this.#reads = reads;
+    this.#timers = timers;
+    this.#usage = usage;
+  }
+
+  /** Whether the bucket has records, committed or not. */
+  isUsed(bucket: number): boolean {
+    return this.firstOffsetOf(bucket) !== undefined;
+  }
+
+  /** The offset of the first record of a bucket. Undefined: it is empty. @throws LogError NOT_YET */
+  firstOffsetOf(bucket: number): number | undefined {
+    if (!this.#reads.hasStreams) throw withoutIndex();
+    const row = this.#reads.streamRow(nameOf(bucket));
+    return row?.isDeleted === false ? row.first : undefined;
+  }
+
+  /** Returns the bucket with every batch that is due until `untilMs`. See Bucket.load(). */
+  async load(bucket: number, untilMs: number): Promise<Bucket> {
+    const loaded = this.#loaded.get(bucket) ?? new Bucket(bucket, this.#usage, this.#timers);
+    this.#loaded.delete(bucket);
+    this.#loaded.set(bucket, loaded);
+    const [oldest] = this.#loaded.keys();
+    if (this.#loaded.size > LOADED_MAX) this.evict(oldest!);
+    await loaded.load(this.#reads, untilMs);
+    return loaded;
+  }
+
+  /** Whether records of the bucket were moved to other partitions, also if that is not committed yet. */
+  hasMoved(bucket: number): boolean {
+    if (!this.#reads.hasStreams) throw withoutIndex();
+    return this.#reads.streamRow(movedNameOf(bucket)) !== undefined;
+  }
+
+  /** Whether records of one batch were moved to other partitions. */
+  async isMoved(bucket: number, id: number): Promise<boolean> {
+    if (!this.hasMoved(bucket)) return false;
+    const wanted = Buffer.from(String(id));
+    let isMoved = false;
+    for (let after = id; !isMoved; ) {
+      const notes = await offsetsAfter(this.#reads, movedNameOf(bucket), after);
+      if (notes.length === 0) break;
+      await readAt(this.#reads, notes, ({ value }) => {
+        isMoved ||= wanted.equals(value);
+      });
+      after = notes.at(-1)!;
+    }
+    return isMoved;
+  }
+
+  /** Evicts all buckets: after a rewind, the loaded ones may be incomplete. */
+  clear(): void {
+    for (const bucket of [...this.#loaded.keys()]) this.evict(bucket);
+  }
+
+  evict(bucket: number): void {
+    this.#loaded.get(bucket)?.release();
+    this.#loaded.delete(bucket);
+  }
+
+  /** Reads the batches that are still stored at these offsets, in the order given. */
+  async read(offsets: readonly number[]): Promise<readonly DelayedBatch[]> {
+    const found = new Map<number, DelayedBatch>();
+    await readAt(
+      this.#reads,
+      [...offsets].sort((a, b) => a - b),
+      (record) => {
+        // The caller of a cancellation can name any offset.
+        const delayed = bucketOf(record) >= 0 ? readDelayed(record) : undefined;
+        if (typeof delayed === 'object') found.set(delayed.offset, delayed);
+      },
+    );
+    return offsets.flatMap((offset) => found.get(offset) ?? []);
+  }
+}

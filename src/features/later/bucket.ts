@@ -1,0 +1,281 @@
+/** One time bucket of a partition of `.later`, loaded from the log: the batches that are due in one minute. */
+import type { Timers } from '../../base/env.ts';
+import { overTurns, sortedInPieces } from '../../base/pieces.ts';
+import { recordsOf, unreadable } from '../../broker/stored-records.ts';
+import type { StreamLog } from '../../node/index.ts';
+import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
+import { BUCKET_MS, type DeliveryState, type Due, isAfter, isDelivered } from './machine/index.ts';
+import { type DelayedBatch, isDeliveryMark, nameOf, readDelayed } from './records.ts';
+
+export type LaterReads = StreamLog['reads'];
+
+/** A delayed batch, whose bytes are cached as long as there is room. */
+export interface BucketEntry extends Omit<DelayedBatch, 'batch'> {
+  readonly records: number;
+  readonly bytes: number;
+  batch: Uint8Array | undefined;
+}
+
+/** The size of all cached batches. */
+export interface CacheUsage {
+  bytes: number;
+}
+
+interface Limits {
+  readonly after: Due | undefined;
+  readonly untilMs: number;
+  readonly bytesMax: number;
+}
+
+const CACHED_BYTES_MAX = 32 * 1024 * 1024;
+/** Offsets per lookup in the stream index. */
+const OFFSETS_AT_ONCE = 10_000;
+/** If this many wanted records lie within this many offsets, they are read in one range of this many bytes. */
+const NEAR = { records: 16, offsets: 1_000, bytes: 256 * 1024 } as const;
+/** Records that are read in one event-loop tick: a million of them may be due at midnight. */
+const READ_AT_ONCE = 1_000;
+/** Delayed batches per append to a target. */
+const BATCHES_MAX = 2_000;
+
+export class Bucket {
+  readonly #number: number;
+  readonly #usage: CacheUsage;
+  readonly #timers: Pick<Timers, 'soon'>;
+  readonly #name: Uint8Array;
+  /** By target, in due order. */
+  readonly #entries = new Map<number, BucketEntry[]>();
+  /** By target: how many entries at the start are known not to be pending. */
+  readonly #skipped = new Map<number, number>();
+  readonly #canceled = new Set<number>();
+  /** The batches that were delivered out of order. */
+  readonly #delivered = new Set<number>();
+  #lastOffset = -1;
+  /** Every batch that is due until this time was loaded. */
+  #untilMs = -1;
+  #loading: Promise<unknown> = Promise.resolve();
+  #isReleased = false;
+
+  constructor(bucket: number, usage: CacheUsage, timers: Pick<Timers, 'soon'>) {
+    this.#number = bucket;
+    this.#usage = usage;
+    this.#timers = timers;
+    this.#name = nameOf(bucket);
+  }
+
+  get targets(): Iterable<number> {
+    return this.#entries.keys();
+  }
+
+  hasDeliveryMark(id: number): boolean {
+    return this.#delivered.has(id);
+  }
+
+  isCanceled(id: number): boolean {
+    return this.#canceled.has(id);
+  }
+
+  /**
+   * Loads the records that were appended since the last call. They become visible at once and sorted, so that an append
+   * that is chosen meanwhile skips no batch.
+   * @param untilMs Every batch that is due until then is in the log; nothing is read if those were loaded before. Only
+   * the delivery round knows such a time. Other callers pass Infinity, which always reads and marks nothing.
+   * @throws LogError when the log cannot be read now.
+   */
+  load(reads: LaterReads, untilMs: number): Promise<void> {
+    const neededMs = Math.min(untilMs, (this.#number + 1) * BUCKET_MS - 1);
+    const loaded = this.#loading.then(async () => {
+      if (untilMs === Number.POSITIVE_INFINITY) return await this.#load(reads);
+      if (neededMs <= this.#untilMs) return;
+      await this.#load(reads);
+      this.#untilMs = neededMs;
+    });
+    this.#loading = loaded.catch(() => undefined);
+    return loaded;
+  }
+
+  async #load(reads: LaterReads): Promise<void> {
+    const found = new Map<number, BucketEntry[]>();
+    const release = (): void => {
+      for (const entries of found.values()) for (const entry of entries) this.#release(entry);
+    };
+    try {
+      await this.#read(reads, found);
+    } catch (error) {
+      release();
+      throw error;
+    }
+    if (this.#isReleased) release();
+  }
+
+  async #read(reads: LaterReads, found: Map<number, BucketEntry[]>): Promise<void> {
+    const canceled: number[] = [];
+    const delivered: number[] = [];
+    let [lastOffset, left] = [this.#lastOffset, READ_AT_ONCE];
+    const pause = async (): Promise<void> => {
+      if (left > 0) return;
+      left = READ_AT_ONCE;
+      await new Promise<void>((resolve) => this.#timers.soon(resolve));
+    };
+    for (let isMore = true; isMore; ) {
+      const offsets = await offsetsAfter(reads, this.#name, lastOffset);
+      const visit = (record: DecodedRecord): void => {
+        left -= 1;
+        if (record.key === undefined || Buffer.compare(record.key, this.#name) !== 0) return;
+        const delayed = readDelayed(record);
+        if (typeof delayed === 'number') (isDeliveryMark(record) ? delivered : canceled).push(delayed);
+        if (typeof delayed !== 'object') return;
+        const entries = found.get(delayed.target);
+        if (entries === undefined) found.set(delayed.target, [this.#entryOf(delayed)]);
+        else entries.push(this.#entryOf(delayed));
+      };
+      await readAt(reads, offsets, visit, pause);
+      lastOffset = offsets.at(-1) ?? lastOffset;
+      isMore = offsets.length === OFFSETS_AT_ONCE;
+    }
+    const sorted = new Map<number, BucketEntry[]>();
+    for (const [target, entries] of found) {
+      const all = (this.#entries.get(target) ?? []).concat(entries);
+      sorted.set(target, await overTurns(sortedInPieces(all, byDue), this.#timers));
+      // Sorting a short list does not yield by itself, and there may be hundreds.
+      left -= all.length;
+      await pause();
+    }
+    this.#lastOffset = lastOffset;
+    for (const id of canceled) this.#canceled.add(id);
+    for (const id of delivered) this.#delivered.add(id);
+    for (const [target, entries] of sorted) {
+      // The newest copy of each batch is kept, because older ones may be trimmed.
+      let kept = 0;
+      for (const entry of entries) {
+        if (entries[kept - 1]?.id === entry.id) this.#release(entry);
+        else entries[kept++] = entry;
+      }
+      entries.length = kept;
+      this.#entries.set(target, entries);
+      this.#skipped.delete(target);
+    }
+  }
+
+  #entryOf({ batch, ...delayed }: DelayedBatch): BucketEntry {
+    const isCached = !this.#isReleased && this.#usage.bytes + batch.length <= CACHED_BYTES_MAX;
+    if (isCached) this.#usage.bytes += batch.length;
+    const { recordCount: records } = readBatchHeader(batch);
+    return { ...delayed, records, bytes: batch.length, batch: isCached ? batch : undefined };
+  }
+
+  /** Frees the cached batches. */
+  release(): void {
+    this.#isReleased = true;
+    for (const entries of this.#entries.values()) for (const entry of entries) this.#release(entry);
+  }
+
+  #release(entry: BucketEntry): void {
+    if (entry.batch === undefined) return;
+    this.#usage.bytes -= entry.bytes;
+    entry.batch = undefined;
+  }
+
+  /** The batches that are neither delivered nor canceled, in due order. @param after Skips those up to here. */
+  *pending(target: number, state: DeliveryState, after?: Due): Generator<BucketEntry> {
+    const entries = this.#entries.get(target) ?? [];
+    let at = this.#skipped.get(target) ?? 0;
+    const isPending = (entry: BucketEntry): boolean =>
+      !isDelivered(state, entry) && !this.#canceled.has(entry.id) && !this.#delivered.has(entry.id);
+    for (; at < entries.length && !isPending(entries[at]!); at += 1) this.#release(entries[at]!);
+    this.#skipped.set(target, at);
+    if (after !== undefined) at = Math.max(at, indexAfter(entries, after));
+    for (; at < entries.length; at += 1) {
+      const entry = entries[at]!;
+      if (isPending(entry)) yield entry;
+    }
+  }
+
+  /** The next batches for a target: at least one, if any is due. */
+  choose(target: number, state: DeliveryState, { after, untilMs, bytesMax }: Limits): readonly BucketEntry[] {
+    const entries: BucketEntry[] = [];
+    let [bytes, records] = [0, 0];
+    for (const entry of this.pending(target, state, after)) {
+      if (entry.dueMs > untilMs) break;
+      bytes += entry.bytes;
+      records += entry.records;
+      const isFull = entries.length === BATCHES_MAX || records > BATCH_RECORDS_MAX || bytes > bytesMax;
+      if (isFull && entries.length > 0) break;
+      entries.push(entry);
+    }
+    return entries;
+  }
+
+  /** The next due time after this one. Undefined: the bucket has none. */
+  nextDueAfter(dueMs: number): number | undefined {
+    let next: number | undefined;
+    for (const entries of this.#entries.values()) {
+      const entry = entries[indexAfter(entries, { dueMs, id: Number.MAX_SAFE_INTEGER })];
+      if (entry !== undefined && (next === undefined || entry.dueMs < next)) next = entry.dueMs;
+    }
+    return next;
+  }
+}
+
+function byDue(a: BucketEntry, b: BucketEntry): number {
+  return a.dueMs - b.dueMs || a.id - b.id || b.offset - a.offset;
+}
+
+/** The index of the first entry after a position. */
+function indexAfter(entries: readonly BucketEntry[], due: Due): number {
+  let [low, high] = [0, entries.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isAfter(entries[middle]!, due)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+export function withoutIndex(): LogError {
+  return new LogError('NOT_YET', 'This node is still building the index of what waits.');
+}
+
+export async function offsetsAfter(
+  reads: LaterReads,
+  name: Uint8Array,
+  lastOffset: number,
+): Promise<readonly number[]> {
+  const offsets = await reads.offsetsOf(name, lastOffset, OFFSETS_AT_ONCE);
+  if (offsets === undefined) throw withoutIndex();
+  if ('kind' in offsets) throw unreadable(lastOffset + 1, offsets.kind);
+  return offsets;
+}
+
+/**
+ * Calls `visit` for the records at these ascending offsets. Erased records are left out.
+ * @param pause Awaited between two reads.
+ */
+export async function readAt(
+  reads: Pick<LaterReads, 'read' | 'earliest'>,
+  offsets: readonly number[],
+  visit: (record: DecodedRecord) => void,
+  pause?: () => Promise<void>,
+): Promise<void> {
+  for (let at = 0; at < offsets.length; ) {
+    const offset = offsets[at]!;
+    if (offset < reads.earliest) {
+      at += 1;
+      continue;
+    }
+    const isNear = (offsets[at + NEAR.records] ?? Number.POSITIVE_INFINITY) - offset < NEAR.offsets;
+    const outcome = await reads.read(offset, isNear ? NEAR.bytes : 1);
+    if (outcome.kind !== 'batches') throw unreadable(offset, outcome.kind);
+    for (const batch of outcome.batches) {
+      const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
+      const end = baseOffset + lastOffsetDelta;
+      if (offsets[at] === undefined || offsets[at]! > end) continue;
+      const records = recordsOf(batch);
+      for (; at < offsets.length && offsets[at]! <= end; at += 1) {
+        const record = records?.get(offsets[at]!);
+        if (record !== undefined) visit(record);
+      }
+    }
+    while (at < offsets.length && offsets[at]! < outcome.nextOffset) at += 1;
+    await pause?.();
+  }
+}

@@ -1,0 +1,126 @@
+/** The calls to the leader of a partition of `.later` about delayed records. A target is named by its Raft group. */
+import {
+  CALL_CHECKS,
+  type CallTable,
+  defineCalls,
+  having,
+  isCount,
+  isFlag,
+  isText,
+  listOf,
+  optional,
+} from '../../cluster/index.ts';
+import type { ProducerTuple } from '../../protocol/index.ts';
+import type { Accepted } from './leader.ts';
+import type { Due } from './machine/index.ts';
+
+interface Types {
+  readonly newBatch: {
+    readonly target: number;
+    readonly delayMs: number;
+    readonly atMs?: number | undefined;
+    readonly producer?: ProducerTuple | undefined;
+    readonly isByKey?: boolean | undefined;
+  };
+  readonly acceptedBatch: Accepted;
+  readonly cancellation: {
+    readonly target: number;
+    readonly id: number;
+    /** The bucket of the batch. */
+    readonly minute: number;
+    /** The permissions of a caller who may cancel only the records of some streams. */
+    readonly only?: { readonly topic: string; readonly patterns: readonly string[] } | undefined;
+  };
+  readonly pageRequest: {
+    readonly targets: readonly number[];
+    readonly after: Due;
+    readonly max: number;
+    readonly hasBatches: boolean;
+  };
+  readonly listedBatch: Due & {
+    readonly target: number;
+    readonly records: number;
+    readonly key?: string | undefined;
+    readonly bytes?: number | undefined;
+    readonly isCommitted?: boolean | undefined;
+  };
+  readonly resolution: { readonly targets: readonly number[]; readonly isDropped: boolean };
+  readonly position: Due;
+}
+
+const ROWS = {
+  // The record batch follows the request.
+  accept: {
+    method: 'later',
+    form: 'accept',
+    fields: { groupId: 'count', accept: 'newBatch' },
+    answer: { accepted: 'acceptedBatch' },
+    isRepeatable: false,
+  },
+  cancel: {
+    method: 'later',
+    form: 'cancel',
+    fields: { groupId: 'count', cancel: 'cancellation' },
+    answer: { isCancelled: 'flag' },
+    isRepeatable: true,
+  },
+  resolve: {
+    method: 'later',
+    form: 'resolve',
+    fields: { groupId: 'count', resolve: 'resolution' },
+    answer: { records: 'count' },
+    isRepeatable: false,
+  },
+  // With `hasBatches`, the record batches follow the answer. `trouble` has the stall reason of each target, or ''.
+  list: {
+    method: 'later',
+    form: 'list',
+    fields: { groupId: 'count', list: 'pageRequest' },
+    answer: { listed: 'listedBatch[]', until: 'position?', trouble: 'text[]' },
+    isRepeatable: false,
+  },
+} as const;
+
+export type LaterCalls = CallTable<typeof ROWS, Types>;
+
+const position = having<Due>({ dueMs: isCount, id: isCount });
+
+export const LATER_CALLS: LaterCalls = defineCalls<typeof ROWS, Types>(ROWS, {
+  newBatch: having<Types['newBatch']>({
+    target: isCount,
+    delayMs: isCount,
+    atMs: optional(isCount),
+    producer: optional(CALL_CHECKS.producer),
+    isByKey: optional(isFlag),
+  }),
+  acceptedBatch: having<Accepted>({
+    id: isCount,
+    dueMs: isCount,
+    appendTimeMs: isCount,
+    term: isCount,
+    isDuplicate: isFlag,
+  }),
+  cancellation: having<Types['cancellation']>({
+    target: isCount,
+    id: isCount,
+    minute: isCount,
+    only: optional(having({ topic: isText, patterns: listOf(isText) })),
+  }),
+  pageRequest: having<Types['pageRequest']>({
+    targets: listOf(isCount),
+    after: position,
+    max: isCount,
+    hasBatches: isFlag,
+  }),
+  listedBatch: having<Types['listedBatch']>({
+    id: isCount,
+    dueMs: isCount,
+    target: isCount,
+    records: isCount,
+    key: optional(isText),
+    bytes: optional(isCount),
+    isCommitted: optional(isFlag),
+  }),
+  resolution: having<Types['resolution']>({ targets: listOf(isCount), isDropped: isFlag }),
+  position,
+});

@@ -1,0 +1,288 @@
+/**
+ * The feature of delayed records and outboxes. Delayed records are stored in the internal topic `.later`, and the
+ * leader of one of its partitions appends them to their target partition when they are due (leader.ts). The target
+ * determines the partition of `.later`, so that one leader orders all its delayed records.
+ */
+
+import type { AppendRequest, AppendResult, Caller, When } from '../../broker/api.ts';
+import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
+import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { LocalLeaders } from '../../broker/leaders.ts';
+import { checkDeferredBatch } from '../../broker/record-check.ts';
+import { type AnswerOf, type CallOf, type CallServer, WithBytes } from '../../cluster/index.ts';
+import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
+import type { InternalTopic } from '../../node/index.ts';
+import {
+  decodeRecords,
+  type FieldsOf,
+  type Handlers,
+  isStreamCovered,
+  LATER_OPERATIONS,
+  LATER_PER_PAGE_MAX,
+  type LaterInfo,
+  type LaterList,
+  LogError,
+  laterId,
+  OUTBOX_OPERATIONS,
+  parseLaterId,
+} from '../../protocol/index.ts';
+import { LATER_CALLS, type LaterCalls } from './calls.ts';
+import { LATER_TOPIC, ROUTING_LEVEL } from './later-topic.ts';
+import { LaterLeader } from './leader.ts';
+import type { Due, LaterMachine } from './machine/index.ts';
+import { Outboxes } from './outbox/outboxes.ts';
+import { isChosenByKey } from './routing.ts';
+
+const PAGE = 100;
+/** The size limit of the batches in one page. */
+const LISTED_BYTES_MAX = 1024 * 1024;
+const CURSOR = /^(\d+)-(\d+)-(\d+)$/;
+const KEY_TEXT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** A position in a list, which is ordered by due time, then by partition of `.later`, then by id. */
+interface Cursor extends Due {
+  readonly source: number;
+}
+
+export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS> {
+  readonly operations: OperationHandlers;
+  readonly calls: CallServer;
+  readonly internalTopic: InternalTopic = { ...LATER_TOPIC, lead: (...parameters) => this.#lead(...parameters) };
+  readonly outboxes: Outboxes;
+  readonly #context: Context;
+  readonly #leaders: LocalLeaders<LaterLeader, LaterCalls>;
+  /** All senders of this node share the in-flight limit of one connection. */
+  readonly #caller: Caller = { name: 'later', address: '', protocol: 'in-process', inflightBytes: 0 };
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.outboxes = new Outboxes(context);
+    this.#leaders = new LocalLeaders(context, LATER_CALLS, ({ groupId }) => groupId, {
+      accept: async (leader, { accept }, batch) => ({
+        accepted: await leader.accept(accept.target, accept, batch, accept.producer),
+      }),
+      cancel: async (leader, { cancel: { target, id, minute, only } }) => ({
+        isCancelled: await leader.cancel(target, id, minute, only && ((batch) => isWithin(only, batch))),
+      }),
+      resolve: async (leader, { resolve }) => ({ records: await leader.resolve(resolve.targets, resolve.isDropped) }),
+      list: listPage,
+    });
+    this.operations = { ...handlersOf(LATER_OPERATIONS, this), ...handlersOf(OUTBOX_OPERATIONS, this.outboxes) };
+    this.calls = { ...this.#leaders.calls, ...this.outboxes.calls };
+  }
+
+  #lead(...[partition, machine, log]: Parameters<InternalTopic['lead']>): () => void {
+    const { env, metrics, host, topics, produce, options } = this.#context;
+    const { groupId } = host.catalog.topic(LATER_TOPIC.name)!.partitions[partition]!;
+    const leader: LaterLeader = new LaterLeader({
+      env,
+      groupId,
+      machine: machine as LaterMachine,
+      log,
+      batchBytesMax: options.batchBytesMax,
+      delayedBytesMax: options.delayedBytesMax === 0 ? undefined : options.delayedBytesMax,
+      onFull: () => metrics.add('logdrive_later_refused_total'),
+      tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
+      catalog: () => host.catalog,
+      append: (request) => produce.append(request, this.#caller),
+      onDelivered: (records) => metrics.add('logdrive_later_delivered_total', records),
+      onDropped: (records) => metrics.add('logdrive_later_dropped_total', records),
+      keptFrom: () => outbox.leader.keptFrom,
+    });
+    const outbox = this.outboxes.lead(groupId, log, leader);
+    const end = this.#leaders.begin(groupId, leader);
+    return () => {
+      outbox.end();
+      end();
+    };
+  }
+
+  tick(): void {
+    const { metrics } = this.#context;
+    let [stalled, needingOperator, overdueMs] = [0, 0, 0];
+    for (const leader of this.#leaders.values()) {
+      stalled += leader.stalled;
+      needingOperator += leader.needingOperator;
+      overdueMs = Math.max(overdueMs, leader.overdueMs);
+    }
+    metrics.set('logdrive_later_stopped', stalled);
+    metrics.set('logdrive_later_undecided', needingOperator);
+    metrics.set('logdrive_later_overdue_seconds', overdueMs / 1_000);
+    this.outboxes.tick();
+  }
+
+  /** Accepts a delayed batch. Whatever would refuse it when it is due refuses it now. */
+  async accept(request: AppendRequest & { readonly later: When }, caller: Caller): Promise<AppendResult> {
+    const { routes, topics, admission, shedding, env } = this.#context;
+    shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
+    const { batch, producer, later, timeoutMs = REQUEST_MS } = request;
+    const route = routes.partition(request.topic, request.partition);
+    checkDeferredBatch(route, batch, this.#context.options);
+    const target = route.partition.groupId;
+    const isByKey = isChosenByKey(route.topic, { target, batch }, later.routing);
+    admission.admit(caller, batch.length);
+    try {
+      const internal = await topics.ensureInternal(LATER_TOPIC);
+      if (producer !== undefined || isByKey === true) await topics.tryRaiseLevel(ROUTING_LEVEL);
+      const { groupId } = sourceOf(internal, target);
+      const call = { groupId, accept: { target, delayMs: later.delayMs, atMs: later.atMs, producer, isByKey } };
+      const deadlineMs = env.clock.monotonicMs() + Math.min(timeoutMs, REQUEST_MS);
+      const options = { bytes: [batch], isRepeatable: producer !== undefined };
+      const { head } = await this.#leaders.ask(groupId, 'accept', call, deadlineMs, options);
+      const { id: baseOffset, ...accepted } = head.accepted;
+      const { id: topicId, name: topic } = route.topic;
+      return { topicId, topic, partition: request.partition, recordCount: 1, baseOffset, ...accepted };
+    } finally {
+      admission.release(caller, batch.length);
+    }
+  }
+
+  async listLater(fields: FieldsOf<'listLater'>): Promise<LaterList> {
+    const { topic: name, max = PAGE, after, batches: hasBatches = false, partial = false } = fields;
+    if (max > LATER_PER_PAGE_MAX) throw new LogError('INVALID', `max is at most ${LATER_PER_PAGE_MAX}, not ${max}.`);
+    const from = after === undefined ? undefined : parseCursor(after);
+    const { routes, env } = this.#context;
+    const topic = routes.topic({ name });
+    const nowMs = env.clock.nowMs();
+    const sources = this.#sources;
+    const targets = topic.partitions.map((placed) => placed.groupId);
+    const { answers: pages, missing } = await askAll(
+      sources,
+      env,
+      partial,
+      async ({ partition: source, groupId }, ...limits) => {
+        // Each source is asked for its share of the page, since rows after the end of the page are wasted.
+        const list = { targets, after: resumeAfter(from, source), max: Math.ceil(max / sources.length), hasBatches };
+        const { head, bytes } = await this.#leaders.ask(groupId, 'list', { groupId, list }, ...limits);
+        const { listed, until, trouble: stallReasons } = head;
+        let at = 0;
+        const rows = listed.map(({ target, bytes: length = 0, ...row }) => {
+          at += length;
+          const batch = hasBatches ? Buffer.from(bytes.subarray(at - length, at)).toString('base64') : undefined;
+          const index = targets.indexOf(target);
+          const isLate = row.dueMs <= nowMs && stallReasons[index] !== '';
+          const { partition } = topic.partitions[index]!;
+          return { ...row, source, partition, batch, ...(isLate && { trouble: stallReasons[index] }) };
+        });
+        return { rows, until: until && { ...until, source } };
+      },
+    );
+    // A source with more rows may have some that precede the later rows of other sources.
+    const end = pages.flatMap(({ until }) => until ?? []).sort(byCursor)[0];
+    const found = pages.flatMap(({ rows }) => rows).sort(byCursor);
+    const shown = found.filter((row) => end === undefined || byCursor(row, end) <= 0).slice(0, max);
+    const isAll = end === undefined && shown.length === found.length;
+    const last = shown.length === max ? shown.at(-1)! : end;
+    return {
+      later: shown.map(({ source, isCommitted, ...row }): LaterInfo => {
+        // A committed batch gets an id that cancelLater() does not accept.
+        return { ...row, id: isCommitted === true ? `${row.id}@${source}` : laterId(row.partition, row.id, row.dueMs) };
+      }),
+      ...(!isAll && last !== undefined && { next: `${last.dueMs}-${last.source}-${last.id}` }),
+      ...(missing.length > 0 && { missing }),
+    };
+  }
+
+  /** @param patterns The permissions of a caller who may append only to some streams of the topic. */
+  async cancelLater(
+    { topic: name, id, topicId }: FieldsOf<'cancelLater'>,
+    _signal?: AbortSignal,
+    patterns?: readonly string[],
+  ): Promise<{ readonly cancelled: boolean }> {
+    const { partition, offset, minute } = parseLaterId(id);
+    const { routes, host, topics } = this.#context;
+    // Ids are unique within one topic only. An older topic than the caller's means that this node's catalog lags.
+    const { id: currentId } = routes.topic({ name });
+    if (topicId !== undefined && currentId > topicId) return { cancelled: false };
+    if (topicId !== undefined && currentId < topicId)
+      throw new LogError('NOT_YET', 'This node does not know the topic yet.');
+    // A leader of 0.3.0 would ignore the patterns.
+    if (patterns !== undefined && !(await topics.tryRaiseLevel(ROUTING_LEVEL))) {
+      const what = `Until all nodes run version 0.4.0, canceling needs the right \`append\` on all of topic "${name}".`;
+      throw new LogError('FORBIDDEN', what);
+    }
+    const only = patterns && { topic: name, patterns };
+    const target = routes.partition({ name }, partition).partition.groupId;
+    const internal = host.catalog.topic(LATER_TOPIC.name);
+    if (internal === undefined) return { cancelled: false };
+    const call = { groupId: sourceOf(internal, target).groupId, cancel: { target, id: offset, minute, only } };
+    const { head } = await this.#leaders.ask(call.groupId, 'cancel', call, this.#deadlineMs);
+    return { cancelled: head.isCancelled };
+  }
+
+  async resolveLater({ topic, drop = false }: FieldsOf<'resolveLater'>): Promise<{ readonly records: number }> {
+    const targets = this.#context.routes.topic({ name: topic }).partitions.map(({ groupId }) => groupId);
+    const resolve = { targets, isDropped: drop };
+    const answers = await Promise.all(
+      this.#sources.map(({ groupId }) => this.#leaders.ask(groupId, 'resolve', { groupId, resolve }, this.#deadlineMs)),
+    );
+    return { records: answers.reduce((sum, { head }) => sum + head.records, 0) };
+  }
+
+  /** The partitions of `.later`: committed transactions wait in any of them. */
+  get #sources(): readonly CatalogPartition[] {
+    return this.#context.host.catalog.topic(LATER_TOPIC.name)?.partitions ?? [];
+  }
+
+  get #deadlineMs(): number {
+    return this.#context.env.clock.monotonicMs() + REQUEST_MS;
+  }
+}
+
+async function listPage(
+  leader: LaterLeader,
+  { list: { targets, after, max, hasBatches } }: CallOf<'list', LaterCalls>,
+): Promise<WithBytes<AnswerOf<'list', LaterCalls>>> {
+  const { listed, until } = await leader.list(targets, after, { max, bytesMax: LISTED_BYTES_MAX });
+  const trouble = targets.map((target) => leader.stallReason(target) ?? '');
+  const rows = listed.map(({ id, dueMs, target, isCommitted, batch }) => {
+    return { id, dueMs, target, isCommitted, ...summaryOf(batch), bytes: batch.length };
+  });
+  return new WithBytes({ listed: rows, until, trouble }, hasBatches ? listed.map(({ batch }) => batch) : []);
+}
+
+function sourceOf({ partitions }: CatalogTopic, target: number): CatalogPartition {
+  return partitions[target % partitions.length]!;
+}
+
+/** Whether every record of a batch belongs to a stream that the patterns cover. */
+function isWithin({ topic, patterns }: { topic: string; patterns: readonly string[] }, batch: Uint8Array): boolean {
+  return decodeRecords(batch).every(({ key }) => {
+    const stream = textOf(key);
+    return stream !== undefined && isStreamCovered(patterns, topic, stream);
+  });
+}
+
+function summaryOf(batch: Uint8Array): { readonly records: number; readonly key?: string } {
+  const records = decodeRecords(batch);
+  const key = textOf(records[0]?.key);
+  return { records: records.length, ...(key !== undefined && { key }) };
+}
+
+function textOf(key: Uint8Array | undefined): string | undefined {
+  try {
+    return key && KEY_TEXT.decode(key);
+  } catch {
+    return undefined;
+  }
+}
+
+function byCursor(a: Cursor, b: Cursor): number {
+  return a.dueMs - b.dueMs || a.source - b.source || a.id - b.id;
+}
+
+/** @throws LogError INVALID */
+function parseCursor(cursor: string): Cursor {
+  const [, dueMs, source, id] = CURSOR.exec(cursor) ?? [];
+  if (id !== undefined) return { dueMs: Number(dueMs), source: Number(source), id: Number(id) };
+  throw new LogError('INVALID', 'after is the `next` of an earlier page of the same topic.');
+}
+
+/** The position after which one partition of `.later` continues a list. */
+function resumeAfter(cursor: Cursor | undefined, source: number): Due {
+  if (cursor === undefined) return { dueMs: 0, id: 0 };
+  const { dueMs, id } = cursor;
+  if (source === cursor.source) return { dueMs, id };
+  if (source < cursor.source) return { dueMs, id: Number.MAX_SAFE_INTEGER };
+  return { dueMs: Math.max(0, dueMs - 1), id: Number.MAX_SAFE_INTEGER };
+}

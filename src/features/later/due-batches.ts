@@ -1,0 +1,410 @@
+/**
+ * The due batches of one target, as the source of a sender (broker/delivery.ts, which has the crash argument).
+ *
+ * Batches are sent in due order, so one watermark says which of them were delivered. Nothing that is accepted later is
+ * due before the watermark, because the leader accepts only what is due after its closed timestamp (leader.ts).
+ * Batches are rerouted or dropped only while they are not in flight (revisions.ts).
+ *
+ * While the target has no memory for new streams, batches with other keys overtake the refused ones (blocked-keys.ts).
+ * Such an append leaves the watermark where it is. Instead, its batches get a delivery mark in their bucket before the
+ * append is completed. After a crash in between, the next leader resends the append and writes the marks again.
+ */
+import type { AppendRequest } from '../../broker/api.ts';
+import { clusterProducerId } from '../../broker/cluster-producers.ts';
+import {
+  type BatchId,
+  DELIVERY_BYTES_MAX,
+  isPermanent,
+  isStreamRefusal,
+  Sender,
+  type SenderContext,
+  type Source,
+  type Stall,
+} from '../../broker/delivery.ts';
+import { expectAppended } from '../../broker/leader-requests.ts';
+import type { CatalogTopic } from '../../machines/index.ts';
+import type { StreamLog } from '../../node/index.ts';
+import { assert, decodeRecords, LogError, readBatchHeader } from '../../protocol/index.ts';
+import { BlockedKeys } from './blocked-keys.ts';
+import type { BucketEntry } from './bucket.ts';
+import type { BucketCache } from './bucket-cache.ts';
+import type { CommitWaiters } from './commit-waiters.ts';
+import { ROUTING_LEVEL } from './later-topic.ts';
+import {
+  BUCKET_MS,
+  bucketAt,
+  type DeliveryState,
+  type Due,
+  encodeLaterCommand,
+  type InFlightBatch,
+  type LaterCommand,
+  type LaterMachine,
+} from './machine/index.ts';
+import type { DelayedBatch } from './records.ts';
+import { type Revision, rerouted, withoutRefused } from './revisions.ts';
+import { batchOf, followsKeys, hasStrayKeys } from './routing.ts';
+
+/** What the leader of a partition of `.later` provides to the delivery to each target. */
+export interface LaterPartition extends SenderContext {
+  readonly groupId: number;
+  readonly machine: LaterMachine;
+  readonly cache: BucketCache;
+  readonly waiters: CommitWaiters;
+  readonly log: Pick<StreamLog, 'propose'>;
+  readonly batchBytesMax: number;
+  /**
+   * Commits changes to due batches.
+   * @param rewinds How often the clock had gone back when they were chosen.
+   * @returns false if it has gone back since, and nothing was changed.
+   */
+  revise(revisions: readonly Revision[], rewinds: number): Promise<boolean>;
+  /** Every batch that is due until this time is in the log. */
+  readyMs(): number;
+  onDelivered(records: number): void;
+  onDropped(records: number): void;
+}
+
+/** The batches of one append. */
+interface Selection {
+  readonly batches: readonly DelayedBatch[];
+  readonly rewinds: number;
+  /** They overtake blocked batches. */
+  readonly isOutOfOrder: boolean;
+  /** The last batch that was examined for it. Undefined: it was read back from the state. */
+  readonly scanned?: Due;
+}
+
+/** The first due batches were refused with STREAMS_FULL. */
+interface Blockage {
+  readonly keys: BlockedKeys;
+  readonly rewinds: number;
+  readonly stall: Stall;
+  /** Monotonic time at which the refused batches are sent again. */
+  readonly retryAtMs: number;
+}
+
+const BLOCKED_RETRY_MS = 5_000;
+/** As the `last` of an append, it advances no watermark. */
+const BEFORE_ALL: Due = { dueMs: 0, id: 0 };
+
+export function isOutOfOrder({ last }: InFlightBatch): boolean {
+  return last.dueMs === BEFORE_ALL.dueMs;
+}
+
+export class DueBatches implements Source<Selection> {
+  readonly #partition: LaterPartition;
+  readonly #target: number;
+  readonly #sender: Sender<Selection>;
+  /** The buckets that may hold undelivered batches for the target. */
+  readonly #buckets = new Set<number>();
+  /** The buckets that were revised since they were last read. */
+  readonly #revised = new Set<number>();
+  /** What `later resolve --drop` drops: the records that the target has refused. They are not in flight. */
+  #refused: readonly Revision[] | undefined;
+  #blockage: Blockage | undefined;
+  /** How many batches are still sent one by one, to find the one that is too large. */
+  #singly = 0;
+  #oldestMs: number | undefined;
+  #isFinished = false;
+
+  constructor(partition: LaterPartition, target: number) {
+    this.#partition = partition;
+    this.#target = target;
+    this.#sender = new Sender(partition, target, this);
+  }
+
+  get stall(): Stall | undefined {
+    return this.#sender.stall ?? this.#blockage?.stall;
+  }
+
+  /** The due time of the oldest batch that is in flight or stalled. */
+  get oldestMs(): number | undefined {
+    return this.#oldestMs;
+  }
+
+  /** Whether the target was deleted, and all its batches were dropped. */
+  get isFinished(): boolean {
+    return this.#isFinished;
+  }
+
+  /** Whether it is busy with an earlier bucket than this one. */
+  lagsBehind(bucket: number): boolean {
+    return !this.#sender.isIdle && this.stall === undefined && (this.#firstBucket(0) ?? bucket) < bucket;
+  }
+
+  /** Notes that a bucket has batches for the target. */
+  add(bucket: number): void {
+    this.#buckets.add(bucket);
+  }
+
+  needs(bucket: number): boolean {
+    return this.#buckets.has(bucket);
+  }
+
+  /** Sends what is due, in the background. */
+  send(): void {
+    const { catalog } = this.#partition;
+    const hasWork = this.#buckets.size > 0 || this.state()?.inFlight !== undefined || this.stall !== undefined;
+    if (hasWork || catalog().isDeleted(this.#target)) this.#sender.send();
+  }
+
+  /** Resends or drops the records that were refused or are in doubt. @returns how many. */
+  async resolve(isDropped: boolean): Promise<number> {
+    if (this.stall === undefined) return 0;
+    return await this.#sender.decide(async () => {
+      const state = this.state();
+      if (state?.inFlight !== undefined && this.#sender.stall?.isInDoubt === true) {
+        if (isDropped) await this.#settle(await this.read(), state);
+        await this.#sender.abandon();
+        return state.inFlight.records;
+      }
+      const refused = this.#refused ?? [];
+      if (this.#blockage !== undefined) this.#blockage = isDropped ? undefined : { ...this.#blockage, retryAtMs: 0 };
+      if (isDropped && refused.length > 0) {
+        this.#refused = undefined;
+        await this.#dropRefused(refused, 'an operator dropped delayed records that their topic refuses');
+      }
+      return droppedBy(refused);
+    });
+  }
+
+  // The methods of Source.
+
+  state(): DeliveryState | undefined {
+    const { machine } = this.#partition;
+    return machine.has(this.#target) ? machine.stateOf(this.#target) : undefined;
+  }
+
+  producerId(): string {
+    return clusterProducerId(this.#partition.groupId);
+  }
+
+  async next(): Promise<Selection | undefined> {
+    const { env, machine, cache, isEnded } = this.#partition;
+    while (!isEnded()) {
+      for (const bucket of this.#revised) {
+        await cache.load(bucket, Number.POSITIVE_INFINITY);
+        this.#revised.delete(bucket);
+      }
+      const { rewinds } = machine;
+      if (this.#blockage?.rewinds !== rewinds) this.#blockage = undefined;
+      const blocked = env.clock.monotonicMs() < (this.#blockage?.retryAtMs ?? 0) ? this.#blockage?.keys : undefined;
+      if (blocked === undefined) this.#refused = undefined;
+      const due = blocked?.isFull === true ? [] : await this.#due(blocked);
+      if (due.length === 0) {
+        if (blocked === undefined) [this.#blockage, this.#oldestMs] = [undefined, undefined];
+        return undefined;
+      }
+      if (blocked === undefined) this.#oldestMs = due[0]!.dueMs;
+      const { dueMs, id } = due.at(-1)!;
+      const batches = blocked?.filter(due) ?? due;
+      if (batches.length === 0) blocked!.scanned = { dueMs, id };
+      else if (!(await this.#reroute(batches, rewinds))) {
+        return { batches, rewinds, isOutOfOrder: blocked !== undefined, scanned: { dueMs, id } };
+      }
+    }
+    return undefined;
+  }
+
+  begin({ batches, rewinds, isOutOfOrder, scanned }: Selection, id: BatchId): Promise<boolean> {
+    const offsets = batches.map(({ offset }) => offset);
+    const batch = { offsets, records: recordsIn(batches), last: isOutOfOrder ? BEFORE_ALL : scanned! };
+    return this.#propose({ kind: 'begin-batch', target: this.#target, ...id, rewinds, ...batch });
+  }
+
+  async read(): Promise<Selection> {
+    const { machine, cache } = this.#partition;
+    const inFlight = this.state()!.inFlight!;
+    const batches = await cache.read(inFlight.offsets);
+    assert(batches.length === inFlight.offsets.length, 'a bucket is not deleted before all of it was delivered');
+    this.#oldestMs ??= batches[0]!.dueMs;
+    return { batches, rewinds: machine.rewinds, isOutOfOrder: isOutOfOrder(inFlight) };
+  }
+
+  encode({ batches }: Selection, topic: CatalogTopic, isFirst: boolean): Pick<AppendRequest, 'batch' | 'isAnywhere'> {
+    // Without `isAnywhere` the target refuses records outside their stream, of which this node may not know yet.
+    // Below the level, a batch that may have been sent cannot be fenced, so it must not be refused and rerouted.
+    const isAnywhere =
+      (!isFirst && this.#partition.catalog().level < ROUTING_LEVEL) ||
+      batches.some((one) => hasStrayKeys(topic, one) && !(followsKeys(topic, one) && this.#mayMove(one)));
+    if (batches.length === 1) return { batch: new Uint8Array(batches[0]!.batch), isAnywhere };
+    return { batch: batchOf(batches.flatMap(({ batch }) => decodeRecords(batch))), isAnywhere };
+  }
+
+  async complete(selection: Selection, id: BatchId): Promise<void> {
+    const { waiters, onDelivered } = this.#partition;
+    this.#singly = Math.max(0, this.#singly - 1);
+    await this.#settle(selection, id);
+    if (!selection.isOutOfOrder) this.#blockage = undefined;
+    else if (this.#blockage !== undefined && selection.scanned) this.#blockage.keys.scanned = selection.scanned;
+    onDelivered(recordsIn(selection.batches));
+    for (const delayed of selection.batches) waiters.settled(delayed.id);
+  }
+
+  async abort(epoch: number): Promise<void> {
+    await this.#propose({ kind: 'abort', target: this.#target, epoch });
+  }
+
+  async onAborted(selection: Selection, error: LogError): Promise<void> {
+    const { batches } = selection;
+    const { code } = error;
+    if (code === 'CLOSED_STREAM') {
+      const refused = withoutRefused(batches, error);
+      return await this.#dropRefused(refused, 'records for later were dropped: their stream is closed');
+    }
+    if (code === 'INVALID' && isStreamRefusal(error)) {
+      throw new LogError('NOT_YET', 'The records belong to another partition by now, and will be sent there.');
+    }
+    if (code === 'TOO_LARGE' && batches.length > 1) {
+      this.#singly = batches.length;
+      return;
+    }
+    if (!isPermanent(error) && code !== 'STREAMS_FULL') throw error;
+    const refused = withoutRefused(batches, error);
+    if (!selection.isOutOfOrder) this.#refused = refused;
+    const advice = `To drop the refused records, run \`logdrive later resolve ${this.#topicName} --drop\`.`;
+    const advised = new LogError(code, `${error.message} ${advice}`, { cause: error });
+    // A leader of 0.3.0 would complete an out-of-order append without its delivery marks.
+    if (code !== 'STREAMS_FULL' || !(await this.#partition.tryRaiseLevel(ROUTING_LEVEL))) throw advised;
+    this.#block(selection, refused, advised);
+  }
+
+  /** Drops the batches of each bucket that has ended, and at last the delivery state. */
+  async onTargetDeleted(): Promise<void> {
+    const { machine, cache, waiters, readyMs, onDropped } = this.#partition;
+    const target = this.#target;
+    const untilMs = readyMs();
+    [this.#blockage, this.#oldestMs] = [undefined, undefined];
+    waiters.droppedAll(target);
+    for (const bucket of [...this.#buckets].filter((one) => one < bucketAt(untilMs))) {
+      const loaded = await cache.load(bucket, untilMs);
+      let dropped = 0;
+      for (const { records } of loaded.pending(target, machine.stateOf(target))) dropped += records;
+      onDropped(dropped);
+      this.#buckets.delete(bucket);
+    }
+    if (this.#buckets.size > 0) return;
+    if (machine.has(target)) await this.#propose({ kind: 'forget', target });
+    this.#isFinished = true;
+  }
+
+  describeDoubt(doubt: string): string {
+    const advice = `Look there, then run \`logdrive later resolve ${this.#topicName}\`, with --drop if it has them.`;
+    return `${this.state()?.inFlight?.records ?? 0} records ${doubt} ${advice}`;
+  }
+
+  onStall({ error, needsOperator }: Stall): void {
+    const { logger } = this.#partition.env;
+    const fields = { topic: this.#topicName, target: this.#target, err: error };
+    if (needsOperator) logger.error(fields, 'records that are due wait until a person decides about them');
+    else logger.warn(fields, 'records that are due cannot be appended; retrying');
+  }
+
+  get #topicName(): string | undefined {
+    return this.#partition.catalog().topicOfGroup(this.#target)?.name;
+  }
+
+  #firstBucket(from: number): number | undefined {
+    let first: number | undefined;
+    for (const bucket of this.#buckets) if (bucket >= from && (first === undefined || bucket < first)) first = bucket;
+    return first;
+  }
+
+  /** The next due batches that fit into one append. @param blocked Skips the batches that it has scanned. */
+  async #due(blocked: BlockedKeys | undefined): Promise<readonly DelayedBatch[]> {
+    const { machine, cache, readyMs, batchBytesMax } = this.#partition;
+    for (;;) {
+      const untilMs = readyMs();
+      const bucket = this.#firstBucket(bucketAt(blocked?.scanned.dueMs ?? 0));
+      if (bucket === undefined || bucket > bucketAt(untilMs)) return [];
+      const loaded = await cache.load(bucket, untilMs);
+      const bytesMax = this.#singly > 0 ? 0 : Math.min(DELIVERY_BYTES_MAX, batchBytesMax);
+      const limits = { after: blocked?.scanned, untilMs, bytesMax };
+      const entries = loaded.choose(this.#target, machine.stateOf(this.#target), limits);
+      if (entries.length > 0) return await this.#withBytes(entries);
+      // More batches may fall due in the current bucket.
+      if (bucket === bucketAt(untilMs)) return [];
+      if (blocked === undefined) this.#buckets.delete(bucket);
+      else blocked.scanned = { dueMs: (bucket + 1) * BUCKET_MS, id: -1 };
+    }
+  }
+
+  async #withBytes(entries: readonly BucketEntry[]): Promise<readonly DelayedBatch[]> {
+    // The bucket may be evicted during the read, which releases the bytes of its entries.
+    const cached = entries.map(({ batch }) => batch);
+    const missing = entries.filter((_, at) => cached[at] === undefined).map(({ offset }) => offset);
+    const read = new Map((await this.#partition.cache.read(missing)).map(({ offset, batch }) => [offset, batch]));
+    return entries.map((entry, at) => ({ ...entry, batch: cached[at] ?? read.get(entry.offset)! }));
+  }
+
+  /** Moves the records whose keys belong to other partitions by now. @returns false if there are none to move. */
+  async #reroute(batches: readonly DelayedBatch[], rewinds: number): Promise<boolean> {
+    const topic = this.#partition.catalog().topicOfGroup(this.#target);
+    if (topic === undefined) throw new LogError('NOT_YET', 'This node does not know the topic yet.');
+    const strays = batches.filter((delayed) => hasStrayKeys(topic, delayed) && followsKeys(topic, delayed));
+    if (!strays.every((delayed) => this.#mayMove(delayed))) await this.#partition.tryRaiseLevel(ROUTING_LEVEL);
+    const movable = strays.filter((delayed) => this.#mayMove(delayed));
+    if (movable.length === 0) return false;
+    await this.#revise(rerouted(topic, movable), rewinds);
+    return true;
+  }
+
+  /** A leader of 0.3.0 would report a moved batch as canceled. */
+  #mayMove({ isCommitted }: DelayedBatch): boolean {
+    return isCommitted || this.#partition.catalog().level >= ROUTING_LEVEL;
+  }
+
+  #block({ rewinds, isOutOfOrder }: Selection, refused: readonly Revision[], error: LogError): void {
+    const known = this.#blockage;
+    const keys = known?.keys ?? new BlockedKeys();
+    assert(refused.length > 0, 'an append is refused for one of its records');
+    for (const { original } of refused) keys.block(original);
+    if (isOutOfOrder) return;
+    const stall = { error, isInDoubt: false, needsOperator: false };
+    if (known === undefined) this.onStall(stall);
+    this.#blockage = { keys, rewinds, stall, retryAtMs: this.#partition.env.clock.monotonicMs() + BLOCKED_RETRY_MS };
+  }
+
+  /** Commits that the batch in flight is not to be sent again. */
+  async #settle({ batches, isOutOfOrder }: Selection, { epoch, sequence }: BatchId): Promise<void> {
+    if (isOutOfOrder) {
+      const marks = batches.map((original) => ({
+        original,
+        kept: undefined,
+        moved: [],
+        dropped: 0,
+        isDelivered: true,
+      }));
+      const isMarked = await this.#revise(marks, this.#partition.machine.rewinds);
+      if (!isMarked) throw new LogError('NOT_YET', 'The clock went back during the delivery.');
+    }
+    await this.#propose({ kind: 'delivered', target: this.#target, epoch, sequence });
+  }
+
+  async #dropRefused(revisions: readonly Revision[], message: string): Promise<void> {
+    const { env, machine, onDropped } = this.#partition;
+    assert(revisions.length > 0, 'an append is refused for one of its records');
+    if (!(await this.#revise(revisions, machine.rewinds))) return;
+    const records = droppedBy(revisions);
+    onDropped(records);
+    env.logger.warn({ topic: this.#topicName, batches: revisions.length, records }, message);
+  }
+
+  #revise(revisions: readonly Revision[], rewinds: number): Promise<boolean> {
+    // The buckets are noted first, because an append that fails may still take effect.
+    for (const { original } of revisions) this.#revised.add(bucketAt(original.dueMs));
+    return this.#partition.revise(revisions, rewinds);
+  }
+
+  async #propose(command: LaterCommand): Promise<boolean> {
+    return expectAppended(await this.#partition.log.propose(encodeLaterCommand(command))).result as boolean;
+  }
+}
+
+function recordsIn(batches: readonly DelayedBatch[]): number {
+  return batches.reduce((sum, { batch }) => sum + readBatchHeader(batch).recordCount, 0);
+}
+
+function droppedBy(revisions: readonly Revision[]): number {
+  return revisions.reduce((sum, { dropped }) => sum + dropped, 0);
+}

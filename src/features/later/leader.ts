@@ -1,0 +1,669 @@
+/**
+ * The leader of one partition of `.later`. It accepts delayed batches into time buckets, and delivers them when due.
+ *
+ * The leader keeps a closed timestamp: it accepts nothing that is due at or before it. So one watermark per target says
+ * of all batches whether they were delivered, also to the next leader. One delivery round has these steps:
+ *
+ *   1. The closed timestamp advances to the current time.
+ *   2. Appends that began earlier are awaited. The log now has every batch that is due until the closed timestamp.
+ *   3. The buckets are loaded in order, and each target is sent its batches (due-batches.ts).
+ *   4. Buckets that have ended and were delivered to every target are deleted.
+ *
+ * A new leader whose clock is behind starts at the latest watermark. If the clock went back by more than a second, new
+ * batches would be late by that much. The leader then commits a rewind, which limits the watermarks to the older ids.
+ */
+import { onLogError } from '../../base/background.ts';
+import type { TimerHandle } from '../../base/env.ts';
+import { sleep } from '../../base/sleep.ts';
+import type { When } from '../../broker/api.ts';
+import { expectAppended } from '../../broker/leader-requests.ts';
+import { answerOf } from '../../broker/produce.ts';
+import type { StreamLog } from '../../node/index.ts';
+import { type AppendOutcome, crc32c } from '../../partition/index.ts';
+import {
+  encodeRecordBatch,
+  LATER_MS_MAX,
+  LogError,
+  type NewRecord,
+  type ProducerTuple,
+  readBatchHeader,
+} from '../../protocol/index.ts';
+import { Backlog } from './backlog.ts';
+import type { BucketEntry, CacheUsage } from './bucket.ts';
+import { BucketCache } from './bucket-cache.ts';
+import { BucketIndex } from './bucket-index.ts';
+import { CommitWaiters, type Delivery } from './commit-waiters.ts';
+import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
+import { ROUTING_LEVEL } from './later-topic.ts';
+import {
+  BUCKET_MS,
+  bucketAt,
+  type Due,
+  encodeLaterCommand,
+  isAfter,
+  isDelivered,
+  type LaterCommand,
+} from './machine/index.ts';
+import { cancellationOf, type DelayedBatch, deletionOf, nameOf, recordOf, type TargetBatch } from './records.ts';
+import { Relocator } from './relocator.ts';
+import { type Revision, recordsOfRevisions } from './revisions.ts';
+import { splitByKey } from './routing.ts';
+import { producerFor } from './sequences.ts';
+
+export interface LaterLeaderParts
+  extends Omit<LaterPartition, 'cache' | 'waiters' | 'revise' | 'readyMs' | 'isEnded' | 'log'> {
+  readonly log: StreamLog;
+  /** The outboxes need the log from this offset on. */
+  keptFrom(): number;
+  /** The limit of the delayed bytes of one target. Undefined: there is none. */
+  readonly delayedBytesMax?: number | undefined;
+  /** A batch was refused because of that limit. */
+  onFull(): void;
+}
+
+/** When a batch is due, and how it was routed. */
+type Wanted = Pick<When, 'delayMs' | 'atMs'> & Pick<DelayedBatch, 'isByKey'>;
+
+export interface Accepted {
+  readonly id: number;
+  readonly dueMs: number;
+  readonly appendTimeMs: number;
+  readonly term: number;
+  readonly isDuplicate: boolean;
+}
+
+export interface LaterPage {
+  readonly listed: readonly DelayedBatch[];
+  /** The position after which the next page starts. Absent: this is the last page. */
+  readonly until?: Due | undefined;
+}
+
+/** Time limit of one list request. */
+const LIST_MS = 2_000;
+/** How long a loaded bucket stays cached between pages. */
+const LISTING_MS = 10_000;
+/** Lists keep no batches in memory. */
+const NO_BATCHES: CacheUsage = { bytes: Number.POSITIVE_INFINITY };
+/** A clock that goes back by less causes no rewind, and delays new batches by as much. */
+const SKEW_MS_MAX = 1_000;
+/** Delivered buckets are kept for a while, so that a repeated cancellation gets the same answer. */
+const KEPT_BUCKETS = 5;
+const TRIM_MINUTES = 60;
+const DAY_MINUTES = 24 * 60;
+/** Batches that are due within this many buckets are not relocated. */
+const NEAR_BUCKETS = 2;
+/** The next bucket is loaded this long before it begins. */
+const AHEAD_MS = 20_000;
+/** While catching up, loading runs at most this many buckets ahead of the slowest target. */
+const AHEAD_BUCKETS = 3;
+/** The time between two rounds while nothing is known to be due. */
+const POLL_MS_MAX = 1_000;
+const RETRY_MS = 250;
+/** Buckets that are looked up in one event-loop tick while catching up. */
+const BUCKETS_AT_ONCE = 5_000;
+const DELETED_AT_ONCE = 1_000;
+
+export class LaterLeader {
+  readonly #parts: LaterLeaderParts;
+  readonly #cache: BucketCache;
+  readonly #relocator: Relocator;
+  readonly #waiters: CommitWaiters;
+  readonly #index: BucketIndex;
+  readonly #backlog: Backlog | undefined;
+  /** The cache for lists and cancellations. Undefined: there were none for a while. */
+  #listing: { readonly cache: BucketCache; readonly timer: TimerHandle } | undefined;
+  readonly #targets = new Map<number, DueBatches>();
+  /** The pending appends to `.later`, and when their records are due. */
+  readonly #appends = new Map<Promise<unknown>, number>();
+  /** The buckets that have ended and were loaded completely, but are not deleted yet. */
+  readonly #ended = new Set<number>();
+  /** The first bucket that was not loaded completely. */
+  #nextBucket: number;
+  /** The current bucket at the last deletion, and below at the last trim. */
+  #deletedAt = 0;
+  #trimmedAt = 0;
+  readonly #beganMs: number;
+  /** The append time of the last record that this leader has appended. */
+  #appendTimeMs = 0;
+  #closedMs = 0;
+  #readyMs = 0;
+  #timer: TimerHandle | undefined;
+  #timerMs = Number.POSITIVE_INFINITY;
+  /** When the next round is wanted. */
+  #wantedMs = Number.POSITIVE_INFINITY;
+  #isPolling = false;
+  #isEnded = false;
+  #lastError: string | undefined;
+  /** Resolves when the rewind in progress has ended. Nothing is accepted until then. */
+  #rewound: Promise<void> | undefined;
+  #endRewind: () => void = () => undefined;
+
+  constructor(parts: LaterLeaderParts) {
+    this.#parts = parts;
+    this.#beganMs = parts.env.clock.nowMs();
+    this.#cache = new BucketCache(parts.log.reads, parts.env.timers);
+    this.#waiters = new CommitWaiters(parts.env.timers);
+    this.#index = new BucketIndex(parts.env.timers, (bucket) => this.#cache.isUsed(bucket));
+    this.#backlog = parts.delayedBytesMax === undefined ? undefined : this.#newBacklog(parts.delayedBytesMax);
+    this.#relocator = new Relocator({
+      env: parts.env,
+      log: parts.log,
+      isUsed: (bucket) => this.#cache.isUsed(bucket),
+      hasMoved: (bucket) => this.#cache.hasMoved(bucket),
+      isDeleted: (target) => parts.catalog().isDeleted(target),
+      onDropped: parts.onDropped,
+      nearBucket: () => bucketAt(this.#closedMs) + NEAR_BUCKETS,
+      append: async (dueMs, batch) => void expectAppended(await this.#append(dueMs, batch, undefined)),
+      isEnded: () => this.#isEnded,
+    });
+    this.#nextBucket = parts.machine.firstBucket;
+    // An earlier leader may have left a batch in flight.
+    for (const target of parts.machine.targets) this.#dueBatchesOf(target);
+    void this.#poll();
+  }
+
+  #newBacklog(bytesMax: number): Backlog {
+    const { env, machine } = this.#parts;
+    return new Backlog({
+      clock: env.clock,
+      bytesMax,
+      buckets: () => this.#usedBuckets(),
+      count: async (bucket) => {
+        await Promise.allSettled(this.#appends.keys());
+        const bytes = new Map<number, number>();
+        if (this.#isEnded || !this.#cache.isUsed(bucket)) return bytes;
+        const loaded = await this.#listingCache().load(bucket, Number.POSITIVE_INFINITY);
+        for (const target of loaded.targets) {
+          let sum = 0;
+          for (const entry of loaded.pending(target, machine.stateOf(target))) sum += entry.bytes;
+          bytes.set(target, sum);
+        }
+        return bytes;
+      },
+      currentBucket: () => bucketAt(this.#closedMs),
+      isEnded: () => this.#isEnded,
+    });
+  }
+
+  /** Called when this node loses the leadership or stops. */
+  end(): void {
+    this.#isEnded = true;
+    this.#timer?.cancel();
+    this.#listing?.timer.cancel();
+    this.#waiters.end();
+    this.#endRewind();
+  }
+
+  /** Why records for a target are late. */
+  stallReason(target: number): string | undefined {
+    return this.#targets.get(target)?.stall?.error.message ?? this.#lastError;
+  }
+
+  get stalled(): number {
+    let stalled = 0;
+    for (const { stall } of this.#targets.values()) if (stall !== undefined) stalled += 1;
+    return stalled;
+  }
+
+  /** The number of stalled targets that need an operator. */
+  get needingOperator(): number {
+    return [...this.#targets.values()].filter(({ stall }) => stall?.needsOperator === true).length;
+  }
+
+  /** How long the oldest undelivered batch has been due. */
+  get overdueMs(): number {
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const { oldestMs = Number.POSITIVE_INFINITY } of this.#targets.values()) oldest = Math.min(oldest, oldestMs);
+    return Math.max(0, this.#nowMs - oldest);
+  }
+
+  get #nowMs(): number {
+    return this.#parts.env.clock.nowMs();
+  }
+
+  // Accepting.
+
+  /** @throws LogError INVALID when it is too far away or its producer id collides, STORAGE_FULL when too much waits. */
+  async accept(target: number, wanted: Wanted, batch: Uint8Array, given?: ProducerTuple): Promise<Accepted> {
+    const { delayMs, atMs, isByKey } = wanted;
+    const { log } = this.#parts;
+    if (this.#backlog !== undefined) await this.#backlog.makeRoom(target, batch.length);
+    const producer = given && (await this.#producerFor(given, target));
+    while (this.#rewound !== undefined) await this.#rewound;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    const nowMs = this.#nowMs;
+    const wantedMs = atMs ?? nowMs + delayMs;
+    if (wantedMs - nowMs > LATER_MS_MAX) {
+      throw new LogError('INVALID', `A record can wait for ${LATER_MS_MAX / 86_400_000} days at most.`);
+    }
+    const dueMs = Math.max(wantedMs, this.#closedMs + 1);
+    // A retry takes no room, and must get the answer of the first attempt.
+    const isRetry = producer !== undefined && log.checkProducer(producer).kind === 'known';
+    if (!isRetry && this.#backlog?.reserve(target, bucketAt(dueMs), batch.length) === false) throw this.#full(target);
+    const delayed = recordOf({ target, dueMs, batch, isCommitted: false, isByKey });
+    const record = encodeRecordBatch([delayed], { nowMs, crc32c });
+    const outcome = await this.#append(dueMs, record, producer);
+    if (outcome.kind !== 'appended' || outcome.isDuplicate) this.#backlog?.shrunk(target, bucketAt(dueMs));
+    const { baseOffset: id, appendTimeMs, term, isDuplicate } = answerOf(outcome, producer, record);
+    if (id === undefined) {
+      throw new LogError('SEQUENCE_GAP', 'These records were accepted before, too long ago to say where they wait.', {
+        outcome: 'unknown',
+      });
+    }
+    this.#schedulePoll(dueMs);
+    // A duplicate keeps the due time of the first attempt.
+    const first = isDuplicate ? (await this.#cache.read([id]))[0] : undefined;
+    if (first !== undefined && first.target !== target) {
+      // A batch for another target took the sequence number meanwhile. The next attempt sees it, and scopes the id.
+      if (producer?.id === given?.id) return await this.accept(target, wanted, batch, given);
+      throw new LogError('INVALID', 'This producer id collides with that of another producer. Use another id.');
+    }
+    return { id, dueMs: first?.dueMs ?? dueMs, appendTimeMs, term, isDuplicate };
+  }
+
+  #producerFor(given: ProducerTuple, target: number): Promise<ProducerTuple> {
+    const { log, catalog } = this.#parts;
+    const targetAt = async (offset: number): Promise<number | undefined> =>
+      offset < log.reads.tail ? (await this.#cache.read([offset]))[0]?.target : undefined;
+    return producerFor({ log, isScoped: catalog().level >= ROUTING_LEVEL, targetAt }, given, target);
+  }
+
+  #full(target: number): LogError {
+    const { catalog, delayedBytesMax: limitBytes, onFull } = this.#parts;
+    onFull();
+    const topic = catalog().topicOfGroup(target)?.name;
+    const what = `The delayed records for this partition of topic "${topic}" would exceed ${limitBytes} bytes.`;
+    const advice = 'Cancel some, wait until they are due, or raise limits.delayedBytesMax.';
+    return new LogError('STORAGE_FULL', `${what} ${advice}`, { details: { limitBytes: limitBytes! } });
+  }
+
+  /**
+   * Appends the records of a transaction, which are due at once, together with its verdict. Resolves once both are
+   * durable.
+   * @param waitMs How long `delivery` waits for the records to reach their topics. It never rejects.
+   */
+  async commit(
+    prepared: readonly TargetBatch[],
+    verdict: readonly NewRecord[],
+    waitMs = 0,
+  ): Promise<{ readonly delivery: Promise<Delivery> }> {
+    while (this.#rewound !== undefined) await this.#rewound;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
+    // Partitions may have been added since the prepare. Routing now keeps the order of commits for each key.
+    const parts = prepared.flatMap((part) => {
+      const topic = this.#parts.catalog().topicOfGroup(part.target);
+      return topic === undefined ? [part] : splitByKey(topic, part);
+    });
+    const delayed = parts.map((part) => recordOf({ ...part, dueMs, isCommitted: true }));
+    const batch = encodeRecordBatch([...delayed, ...verdict], { nowMs: this.#nowMs, crc32c });
+    const { baseOffset } = answerOf(await this.#append(dueMs, batch, undefined), undefined, batch);
+    this.#schedulePoll(dueMs);
+    const tracked = parts.map(({ target }, at) => ({ id: baseOffset! + at, target }));
+    return { delivery: this.#waiters.wait(tracked, this.#isEnded ? 0 : waitMs) };
+  }
+
+  /** See LaterPartition.revise. */
+  async #revise(revisions: readonly Revision[], rewinds: number): Promise<boolean> {
+    while (this.#rewound !== undefined) await this.#rewound;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    // Batches that were due can be canceled again once the clock has gone back.
+    if (rewinds !== this.#parts.machine.rewinds) return false;
+    const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
+    const batch = encodeRecordBatch(recordsOfRevisions(revisions, dueMs), { nowMs: this.#nowMs, crc32c });
+    let next = answerOf(await this.#append(dueMs, batch, undefined), undefined, batch).baseOffset!;
+    this.#schedulePoll(dueMs);
+    for (const { original, kept, moved, dropped } of revisions) {
+      const tracked = moved.map(({ target }) => ({ id: next++, target }));
+      this.#waiters.revised(original.id, tracked, dropped > 0);
+      if (kept === undefined) this.#waiters.settled(original.id);
+    }
+    return true;
+  }
+
+  /**
+   * @param isAllowed Whether the caller may cancel a batch. Absent: it may cancel all of the target.
+   * @returns false: it is too late, or there is no such record for this caller.
+   */
+  async cancel(
+    target: number,
+    id: number,
+    bucket: number,
+    isAllowed?: (batch: Uint8Array) => boolean,
+  ): Promise<boolean> {
+    const { log, machine } = this.#parts;
+    if (id >= log.reads.tail) return false;
+    const { rewinds } = machine;
+    const [first] = await this.#cache.read([id]);
+    const delayed = first ?? (await this.#copyOf(target, id, bucket));
+    // A new leader's clock may be behind the time at which the batch was due and moved.
+    if (await this.#cache.isMoved(bucket, id)) return false;
+    if (typeof delayed === 'boolean') return delayed;
+    if (delayed.target !== target || delayed.id !== id || delayed.isCommitted) return false;
+    // The id may be one of an earlier topic with the same name, whose records waited in another partition of `.later`.
+    if (bucketAt(delayed.dueMs) !== bucket) return false;
+    if (isAllowed?.(delayed.batch) === false) return false;
+    if (await this.#hasOvertaken(delayed)) return false;
+    while (this.#rewound !== undefined) await this.#rewound;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    if (rewinds !== machine.rewinds) return await this.cancel(target, id, bucket, isAllowed);
+    const { dueMs } = delayed;
+    const { inFlight, watermarks: committed } = machine.stateOf(target);
+    const watermarks = inFlight === undefined ? committed : [...committed, inFlight];
+    // The batch may have been delivered before the clock went back, or a newer copy of it may be in flight.
+    if (dueMs <= this.#closedMs || isDelivered({ watermarks }, delayed)) {
+      await Promise.allSettled(this.#appends.keys());
+      // Delivered buckets are kept for a while, together with their cancellations.
+      const loaded = await this.#cache.load(bucket, Number.POSITIVE_INFINITY);
+      return loaded.isCanceled(id) && !(await this.#cache.isMoved(bucket, id));
+    }
+    const record = encodeRecordBatch([cancellationOf(delayed)], { nowMs: this.#nowMs, crc32c });
+    answerOf(await this.#append(dueMs, record, undefined), undefined, record);
+    this.#backlog?.shrunk(target, bucket);
+    return true;
+  }
+
+  /** Whether a batch is in flight or delivered out of order, which neither a watermark nor this leader's clock shows. */
+  async #hasOvertaken({ target, id, dueMs }: DelayedBatch): Promise<boolean> {
+    const { log, machine } = this.#parts;
+    const { inFlight } = machine.stateOf(target);
+    const overtaking = inFlight !== undefined && isOutOfOrder(inFlight) ? await this.#cache.read(inFlight.offsets) : [];
+    if (overtaking.some((other) => other.id === id)) return true;
+    // Append times never go back, so the bucket has no delivery mark unless the log has reached the due time.
+    const { tail } = log.reads;
+    const reached = await log.reads.offsetOfTime(dueMs - SKEW_MS_MAX);
+    if (reached.kind === 'offset' && reached.offset >= tail) return false;
+    return (await this.#cache.load(bucketAt(dueMs), Number.POSITIVE_INFINITY)).hasDeliveryMark(id);
+  }
+
+  /** Finds the relocated copy of a batch. True: it was canceled. False: the bucket does not have it. */
+  async #copyOf(target: number, id: number, bucket: number): Promise<DelayedBatch | boolean> {
+    const cache = this.#listingCache();
+    if (!cache.isUsed(bucket)) return false;
+    const loaded = await cache.load(bucket, Number.POSITIVE_INFINITY);
+    if (loaded.isCanceled(id)) return true;
+    for (const entry of loaded.pending(target, this.#parts.machine.stateOf(target))) {
+      if (entry.id === id) return (await cache.read([entry.offset]))[0] ?? false;
+    }
+    return false;
+  }
+
+  /** A separate cache, so that lists do not evict the buckets that are being delivered. */
+  #listingCache(): BucketCache {
+    const { env, log } = this.#parts;
+    this.#listing?.timer.cancel();
+    const { cache } = this.#listing ?? { cache: new BucketCache(log.reads, env.timers, NO_BATCHES) };
+    const timer = env.timers.after(LISTING_MS, () => {
+      this.#listing = undefined;
+    });
+    this.#listing = { cache, timer };
+    return cache;
+  }
+
+  /**
+   * An operator has decided about records that were refused or may have arrived.
+   * @returns how many that were.
+   */
+  async resolve(targets: readonly number[], isDropped: boolean): Promise<number> {
+    let records = 0;
+    for (const target of targets) records += (await this.#targets.get(target)?.resolve(isDropped)) ?? 0;
+    return records;
+  }
+
+  /** Lists the pending batches of these targets in due order: at most `max`, and little more than `bytesMax`. */
+  async list(
+    targets: readonly number[],
+    after: Due,
+    { max, bytesMax }: { readonly max: number; readonly bytesMax: number },
+  ): Promise<LaterPage> {
+    const { env, machine } = this.#parts;
+    const cache = this.#listingCache();
+    const byMs = env.clock.monotonicMs() + LIST_MS;
+    const offsets: number[] = [];
+    const page = async (until?: Due): Promise<LaterPage> => ({ listed: await cache.read(offsets), until });
+    const first = Math.max(machine.firstBucket, bucketAt(after.dueMs));
+    let bytes = 0;
+    for (const bucket of await this.#usedBuckets()) {
+      if (bucket < first || !cache.isUsed(bucket)) continue;
+      const loaded = await cache.load(bucket, Number.POSITIVE_INFINITY);
+      const entries = targets.flatMap((target) => firstOf(loaded.pending(target, machine.stateOf(target), after), max));
+      for (const { id, dueMs, offset, bytes: length } of entries.sort((a, b) => (isAfter(a, b) ? 1 : -1))) {
+        offsets.push(offset);
+        bytes += length;
+        if (offsets.length >= max || bytes >= bytesMax) return await page({ dueMs, id });
+      }
+      const until = { dueMs: (bucket + 1) * BUCKET_MS - 1, id: Number.MAX_SAFE_INTEGER };
+      if (env.clock.monotonicMs() >= byMs) return await page(until);
+    }
+    return await page();
+  }
+
+  #usedBuckets(): Promise<readonly number[]> {
+    const { firstBucket } = this.#parts.machine;
+    // Nothing was accepted before the very first round.
+    return firstBucket === 0 ? Promise.resolve([]) : this.#index.used(firstBucket, this.#lastBucket);
+  }
+
+  /**
+   * No batch is due after this bucket. The clock of an earlier leader may have been ahead, but append times never go
+   * back. One more day does no harm.
+   */
+  get #lastBucket(): number {
+    return bucketAt(Math.max(this.#nowMs, this.#appendTimeMs) + LATER_MS_MAX) + DAY_MINUTES;
+  }
+
+  /** Registers the append synchronously, so that no round can close its due time without waiting for it. */
+  #append(dueMs: number, record: Uint8Array, producer: ProducerTuple | undefined): Promise<AppendOutcome> {
+    const appended = this.#parts.log.append(record, readBatchHeader(record), producer);
+    this.#appends.set(appended, dueMs);
+    this.#index.add(bucketAt(dueMs));
+    void appended.then((outcome) => {
+      this.#appends.delete(appended);
+      if (outcome.kind === 'appended' && !outcome.isDuplicate) this.#appendTimeMs = outcome.appendTimeMs;
+    });
+    return appended;
+  }
+
+  // Sending.
+
+  /** Schedules a round for this time at the latest. */
+  #schedulePoll(dueMs: number): void {
+    this.#wantedMs = Math.min(this.#wantedMs, dueMs);
+    if (this.#isPolling || this.#isEnded || this.#timerMs <= this.#wantedMs) return;
+    this.#timer?.cancel();
+    this.#timerMs = this.#wantedMs;
+    const delayMs = Math.min(Math.max(1, this.#wantedMs - this.#nowMs), POLL_MS_MAX);
+    this.#timer = this.#parts.env.timers.after(delayMs, () => void this.#poll());
+  }
+
+  async #poll(): Promise<void> {
+    this.#isPolling = true;
+    this.#wantedMs = Number.POSITIVE_INFINITY;
+    this.#timerMs = Number.POSITIVE_INFINITY;
+    let nextMs: number;
+    try {
+      nextMs = await this.#round();
+      this.#lastError = undefined;
+    } catch (error) {
+      // Any other error is a broken invariant.
+      if (!LogError.is(error)) throw error;
+      nextMs = this.#nowMs + RETRY_MS;
+      if (error.message !== this.#lastError && !this.#isEnded) {
+        this.#parts.env.logger.warn({ err: error }, 'records for later cannot be read; retrying');
+      }
+      this.#lastError = error.message;
+    }
+    this.#isPolling = false;
+    this.#schedulePoll(nextMs);
+  }
+
+  /** Runs one delivery round. @returns when the next batch is due. */
+  async #round(): Promise<number> {
+    const { machine } = this.#parts;
+    const nowMs = this.#nowMs;
+    const latestMs = Math.max(this.#closedMs, machine.latestMs);
+    this.#closedMs = Math.max(nowMs, latestMs);
+    const isBack = nowMs < latestMs - SKEW_MS_MAX || bucketAt(nowMs) < machine.firstBucket;
+    if (isBack || machine.firstBucket === 0) await this.#rewind(nowMs);
+    // The clock may be right again before an attempt to follow it has succeeded.
+    else this.#endRewind();
+    const closedMs = this.#closedMs;
+    await Promise.allSettled([...this.#appends].filter(([, dueMs]) => dueMs <= closedMs).map(([append]) => append));
+    const current = bucketAt(closedMs);
+    await this.#readEnded(current);
+    const loaded = this.#cache.isUsed(current) ? await this.#cache.load(current, closedMs) : undefined;
+    for (const target of loaded?.targets ?? []) this.#dueBatchesOf(target).add(current);
+    this.#send(closedMs);
+    await this.#deleteDelivered(current);
+    this.#readAhead(current + 1);
+    return loaded?.nextDueAfter(closedMs) ?? (current + 1) * BUCKET_MS;
+  }
+
+  /** Loads the buckets that have ended since the last round. There are many after an outage. */
+  async #readEnded(current: number): Promise<void> {
+    const { timers } = this.#parts.env;
+    for (let examined = 1; this.#nextBucket < current && !this.#isEnded; examined += 1) {
+      const bucket = this.#nextBucket;
+      if (examined % BUCKETS_AT_ONCE === 0) await new Promise<void>((resolve) => timers.soon(resolve));
+      if (this.#cache.isUsed(bucket)) {
+        const { targets } = await this.#cache.load(bucket, this.#closedMs);
+        for (const target of targets) this.#dueBatchesOf(target).add(bucket);
+        this.#ended.add(bucket);
+        this.#send((bucket + 1) * BUCKET_MS - 1);
+        // Without this wait, the bucket would be evicted before the targets reach it.
+        while ([...this.#targets.values()].some((batches) => batches.lagsBehind(bucket - AHEAD_BUCKETS))) {
+          await sleep(timers, 1);
+        }
+      }
+      this.#nextBucket = bucket + 1;
+    }
+  }
+
+  #send(readyMs: number): void {
+    this.#readyMs = readyMs;
+    for (const [target, batches] of this.#targets) {
+      if (batches.isFinished) this.#targets.delete(target);
+      else batches.send();
+    }
+  }
+
+  #dueBatchesOf(target: number): DueBatches {
+    let batches = this.#targets.get(target);
+    if (batches === undefined) {
+      const parts: LaterPartition = {
+        ...this.#parts,
+        cache: this.#cache,
+        waiters: this.#waiters,
+        revise: (revisions, rewinds) => this.#revise(revisions, rewinds),
+        readyMs: () => this.#readyMs,
+        isEnded: () => this.#isEnded,
+      };
+      batches = new DueBatches(parts, target);
+      this.#targets.set(target, batches);
+    }
+    return batches;
+  }
+
+  /** Deletes the buckets that were delivered, and trims the log. This runs once per bucket. */
+  async #deleteDelivered(current: number): Promise<void> {
+    if (current === this.#deletedAt) return;
+    const { log } = this.#parts;
+    const targets = [...this.#targets.values()];
+    const isDone = (bucket: number): boolean => !targets.some((batches) => batches.needs(bucket));
+    const done = [...this.#ended].filter((bucket) => bucket < current - KEPT_BUCKETS && isDone(bucket));
+    for (let at = 0; at < done.length; at += DELETED_AT_ONCE) {
+      const buckets = done.slice(at, at + DELETED_AT_ONCE);
+      const records = buckets.map((bucket) => deletionOf(nameOf(bucket)));
+      const record = encodeRecordBatch(records, { nowMs: this.#nowMs, crc32c });
+      expectAppended(await log.append(record, readBatchHeader(record), undefined));
+      for (const bucket of buckets) {
+        this.#ended.delete(bucket);
+        this.#cache.evict(bucket);
+        this.#backlog?.forget(bucket);
+      }
+    }
+    let first = this.#nextBucket;
+    for (const bucket of this.#ended) first = Math.min(first, bucket);
+    this.#index.deleteBefore(first);
+    if (done.length > 0) await this.#propose({ kind: 'advance', bucket: first });
+    if (this.#relocator.copied !== undefined && first > this.#relocator.copied.bucket) {
+      await this.#trimTo(this.#relocator.copied.before);
+      this.#relocator.copied = undefined;
+    }
+    if (current >= this.#trimmedAt + TRIM_MINUTES && (await this.#knowsLastBucket())) {
+      await this.#trim(first);
+      this.#trimmedAt = current;
+    }
+    this.#deletedAt = current;
+  }
+
+  /** Whether no earlier leader with a clock far ahead can have accepted a batch after `#lastBucket`. */
+  async #knowsLastBucket(): Promise<boolean> {
+    if (this.#appendTimeMs > 0) return true;
+    // Without appends the log does not grow, so there is no hurry.
+    if (this.#nowMs < this.#beganMs + TRIM_MINUTES * BUCKET_MS) return false;
+    const { reads } = this.#parts.log;
+    const found = await reads.offsetOfTime(this.#nowMs + TRIM_MINUTES * BUCKET_MS);
+    return found.kind === 'offset' && found.offset >= reads.tail;
+  }
+
+  /** Trims the log up to the first record of any bucket, since even erased records take some space. */
+  async #trim(first: number): Promise<void> {
+    let before = this.#parts.log.reads.tail;
+    for (const bucket of await this.#usedBuckets()) {
+      if (bucket >= first) before = Math.min(before, this.#cache.firstOffsetOf(bucket) ?? before);
+    }
+    await this.#trimTo(before);
+    // A new leader, which may not last, relocates nothing.
+    if (this.#trimmedAt > 0) this.#relocator.begin(before);
+  }
+
+  async #trimTo(wanted: number): Promise<void> {
+    const { log, keptFrom, machine } = this.#parts;
+    let before = Math.min(wanted, keptFrom());
+    for (const target of machine.targets) {
+      for (const offset of machine.stateOf(target).inFlight?.offsets ?? []) before = Math.min(before, offset);
+    }
+    if (before > log.reads.earliest) expectAppended(await log.trim(before));
+  }
+
+  #readAhead(bucket: number): void {
+    if (bucket * BUCKET_MS - this.#closedMs > AHEAD_MS || !this.#cache.isUsed(bucket)) return;
+    // The round that needs the bucket reports a failure.
+    this.#cache.load(bucket, bucket * BUCKET_MS - 1).catch(onLogError(() => undefined));
+  }
+
+  /** Lets new batches follow a clock that went back, or that is read for the first time. */
+  async #rewind(nowMs: number): Promise<void> {
+    const { env, log, machine } = this.#parts;
+    const isFirst = machine.firstBucket === 0;
+    if (!isFirst) {
+      env.logger.warn({ backMs: this.#closedMs - nowMs }, 'the clock went back: records for later follow it');
+    }
+    this.#rewound ??= new Promise<void>((resolve) => {
+      this.#endRewind = () => {
+        this.#rewound = undefined;
+        resolve();
+      };
+    });
+    await Promise.allSettled(this.#appends.keys());
+    this.#readyMs = Math.min(this.#readyMs, nowMs);
+    const bucket = bucketAt(nowMs);
+    await this.#propose({ kind: 'rewind', before: log.reads.tail, bucket });
+    this.#closedMs = nowMs;
+    this.#nextBucket = isFirst ? bucket : Math.min(this.#nextBucket, bucket);
+    this.#cache.clear();
+    for (const ended of this.#ended) if (ended >= bucket) this.#ended.delete(ended);
+    this.#endRewind();
+  }
+
+  async #propose(command: LaterCommand): Promise<void> {
+    expectAppended(await this.#parts.log.propose(encodeLaterCommand(command)));
+  }
+}
+
+function firstOf(entries: Iterable<BucketEntry>, max: number): readonly BucketEntry[] {
+  const first: BucketEntry[] = [];
+  for (const entry of entries) if (first.push(entry) >= max) break;
+  return first;
+}

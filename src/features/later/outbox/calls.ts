@@ -1,0 +1,37 @@
+/** The calls to the leader of a partition of `.later` about outbox transactions. */
+import { type CallTable, defineCalls, having, isCount, isFlag, isText } from '../../../cluster/index.ts';
+import type { PreparedInfo } from '../../../protocol/index.ts';
+
+interface Types {
+  readonly transaction: Pick<PreparedInfo, 'outbox' | 'id' | 'ref' | 'records'> & { readonly checkAfterMs: number };
+  readonly decision: Pick<PreparedInfo, 'outbox' | 'id'> & { readonly isCommit: boolean };
+  readonly preparedInfo: PreparedInfo;
+}
+
+const listing = { method: 'outbox', answer: { prepared: 'preparedInfo[]' }, isRepeatable: true } as const;
+
+const ROWS = {
+  // The prepared records follow the request.
+  prepare: { ...listing, form: 'prepare', fields: { groupId: 'count', prepare: 'transaction' } },
+  // `check` and `list` name an outbox. An empty `list` means all.
+  'take-checks': { ...listing, form: 'check', fields: { groupId: 'count', check: 'text' } },
+  list: { ...listing, form: 'list', fields: { groupId: 'count', list: 'text' } },
+  // `waitMs` is how long to wait for the delivery of a commit.
+  decide: {
+    method: 'outbox',
+    form: 'decide',
+    fields: { groupId: 'count', decide: 'decision', waitMs: 'count?' },
+    answer: { delivery: 'text?' },
+    isRepeatable: true,
+  },
+} as const;
+
+export type OutboxCalls = CallTable<typeof ROWS, Types>;
+
+const identity = { outbox: isText, id: isText, ref: isText, records: isCount };
+
+export const OUTBOX_CALLS: OutboxCalls = defineCalls<typeof ROWS, Types>(ROWS, {
+  transaction: having<Types['transaction']>({ ...identity, checkAfterMs: isCount }),
+  decision: having<Types['decision']>({ outbox: isText, id: isText, isCommit: isFlag }),
+  preparedInfo: having<PreparedInfo>({ ...identity, preparedMs: isCount, checkMs: isCount, checks: isCount }),
+});

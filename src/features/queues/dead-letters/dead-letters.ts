@@ -1,0 +1,118 @@
+/** Dead letters on any node. The leader of each partition sends the records that its queues reject (leader.ts). */
+import type { Caller } from '../../../broker/api.ts';
+import type { Context } from '../../../broker/feature.ts';
+import { LocalLeaders } from '../../../broker/leaders.ts';
+import { recordsOf } from '../../../broker/stored-records.ts';
+import type { AnswerOf, CallServer } from '../../../cluster/index.ts';
+import type { CatalogQueue, CatalogTopic } from '../../../machines/index.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { type DecodedRecord, type FieldsOf, LogError } from '../../../protocol/index.ts';
+import type { DeadLetterRef, Queues as QueueMachine } from '../machine/index.ts';
+import { DEAD_LETTER_CALLS, type DeadLetterCalls, type LetterScan } from './calls.ts';
+import { DeadLetterLeader } from './leader.ts';
+import { recordIn } from './letters.ts';
+
+/** Time limit of one call to a leader. */
+const REQUEST_MS = 9_000;
+
+export class DeadLetters {
+  readonly calls: CallServer;
+  readonly #context: Context;
+  readonly #leaders: LocalLeaders<DeadLetterLeader, DeadLetterCalls>;
+  /** All senders of this node share the in-flight limit of one connection. */
+  readonly #caller: Caller = { name: 'relay', address: '', protocol: 'in-process', inflightBytes: 0 };
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#leaders = new LocalLeaders(context, DEAD_LETTER_CALLS, ({ groupId }) => groupId, {
+      'scan-letters': (leader, { letters }) => leader.scan(letters),
+      'resolve-letters': async (leader, { decide }) => ({
+        records: await leader.resolve(decide.queue, decide.isDropped),
+      }),
+      'legacy-redrive': () => {
+        throw new LogError('UNSUPPORTED', 'Dead letters can be sent back once all nodes have the version of this one.');
+      },
+    });
+    this.calls = this.#leaders.calls;
+  }
+
+  /** See TopicMachine.lead. */
+  lead(groupId: number, machine: QueueMachine, log: TopicLog): () => void {
+    const { env, host, topics, produce, options } = this.#context;
+    const leader = new DeadLetterLeader({
+      env,
+      groupId,
+      machine,
+      log,
+      batchBytesMax: options.batchBytesMax,
+      catalog: () => host.catalog,
+      tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
+      append: (request) => produce.append(request, this.#caller),
+      readOriginal: async (ref) => {
+        const letter = await this.readRecord(ref);
+        return letter && recordIn(letter);
+      },
+    });
+    return this.#leaders.begin(groupId, leader);
+  }
+
+  /** Called every TICK_MS. */
+  tick(): void {
+    let [pending, stalled] = [0, 0];
+    for (const leader of this.#leaders.values()) {
+      if (leader.isUnused) continue;
+      leader.tick();
+      const { counts } = leader;
+      pending += counts.pending;
+      stalled += counts.stalled;
+    }
+    this.#context.metrics.set('logdrive_relay_open', pending);
+    this.#context.metrics.set('logdrive_relay_stopped', stalled);
+  }
+
+  /** Why the rejected records of a queue are not sent, in a partition that this node leads. */
+  stallReason(groupId: number, queue: string): string | undefined {
+    return this.#leaders.get(groupId)?.stallReason(queue);
+  }
+
+  /** Passes the catalog's queue settings to the leader of a partition, if that is this node. */
+  setQueues(groupId: number, queues: readonly CatalogQueue[]): void {
+    this.#leaders.get(groupId)?.setQueues(queues);
+  }
+
+  /** Reads one record of any partition. Undefined: it is gone. */
+  async readRecord({ group, offset }: DeadLetterRef): Promise<DecodedRecord | undefined> {
+    const { host, fetch } = this.#context;
+    const topic = host.catalog.topicOfGroup(group);
+    if (topic === undefined) return undefined;
+    const { partition } = topic.partitions.find(({ groupId }) => groupId === group)!;
+    const request = { topic: { id: topic.id }, partition, start: { kind: 'offset', offset }, bytesMax: 1 } as const;
+    try {
+      const { batches } = await fetch.read({ ...request, waitMs: 0, level: 'linearizable' }, this.#caller);
+      return batches.flatMap((batch) => recordsOf(batch)?.get(offset) ?? [])[0];
+    } catch (error) {
+      if (LogError.is(error) && (error.code === 'TRIMMED' || error.code === 'OUT_OF_RANGE')) return undefined;
+      throw error;
+    }
+  }
+
+  /** Returns the next dead letters of a queue. @param groupId A partition of its dead-letter topic. */
+  async scan(groupId: number, letters: LetterScan): Promise<AnswerOf<'scan-letters', DeadLetterCalls>> {
+    return (await this.#leaders.ask(groupId, 'scan-letters', { groupId, letters }, this.#deadlineMs)).head;
+  }
+
+  /** Resends or drops the stalled records of a queue, in all partitions. @returns how many. */
+  async resolve(topic: CatalogTopic, { queue, drop = false }: FieldsOf<'resolveDeadLetters'>): Promise<number> {
+    const decide = { queue, isDropped: drop };
+    const answers = await Promise.all(
+      topic.partitions.map(({ groupId }) =>
+        this.#leaders.ask(groupId, 'resolve-letters', { groupId, decide }, this.#deadlineMs),
+      ),
+    );
+    return answers.reduce((sum, { head }) => sum + head.records, 0);
+  }
+
+  get #deadlineMs(): number {
+    return this.#context.env.clock.monotonicMs() + REQUEST_MS;
+  }
+}

@@ -1,0 +1,198 @@
+/** The rejected records of one queue, as the source for one partition of its dead-letter topic (broker/delivery.ts). */
+import type { AppendRequest } from '../../../broker/api.ts';
+import { clusterProducerId } from '../../../broker/cluster-producers.ts';
+import {
+  type BatchId,
+  DELIVERY_BYTES_MAX,
+  type SenderContext,
+  type Source,
+  type Stall,
+} from '../../../broker/delivery.ts';
+import { expectAppended } from '../../../broker/leader-requests.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { crc32c } from '../../../partition/index.ts';
+import {
+  assert,
+  BATCH_OVERHEAD_BYTES,
+  type DecodedRecord,
+  encodeRecordBatch,
+  jobIdOf,
+  LogError,
+  type NewRecord,
+  recordBytes,
+} from '../../../protocol/index.ts';
+import {
+  type DeadLetterRef,
+  type DeliveryState,
+  encodeQueueCommand,
+  JOBS_LEVEL,
+  offsetsOf,
+  type Queue,
+  type QueueCommand,
+  type QueueOutcome,
+  type Queues,
+  REDRIVE,
+  rangesOf,
+} from '../machine/index.ts';
+import { deadLetter, type Found, readRecords, redriven } from './letters.ts';
+
+/** The partition whose queues reject records. */
+export interface QueuePartition extends SenderContext {
+  readonly groupId: number;
+  readonly machine: Queues;
+  readonly log: TopicLog;
+  readonly batchBytesMax: number;
+  /** Reads a record that the partition has trimmed from its earlier dead letter. */
+  readOriginal(letter: DeadLetterRef): Promise<DecodedRecord | undefined>;
+}
+
+export interface LetterBatch {
+  readonly offsets: readonly number[];
+  /** One for each offset, also if the record cannot be read, because sequences count records. */
+  readonly letters: readonly NewRecord[];
+  /** The offsets of the records whose letters lack key and value. */
+  readonly missing: readonly number[];
+}
+
+const BATCH_RECORDS_MAX = 5_000;
+
+export class RejectedRecords implements Source<LetterBatch> {
+  readonly queue: string;
+  readonly #partition: QueuePartition;
+  readonly #target: number;
+  readonly #isDestination: () => boolean;
+
+  /** @param isDestination Whether the target still gets the queue's dead letters. If not, no new batch begins. */
+  constructor(partition: QueuePartition, queue: string, target: number, isDestination: () => boolean) {
+    this.queue = queue;
+    this.#partition = partition;
+    this.#target = target;
+    this.#isDestination = isDestination;
+  }
+
+  /** The offsets of the records in flight. */
+  get inFlight(): readonly number[] {
+    return offsetsOf(this.state()?.inFlight ?? []);
+  }
+
+  get #queueState(): Queue | undefined {
+    return this.#partition.machine.get(this.queue);
+  }
+
+  state(): DeliveryState | undefined {
+    return this.#queueState?.targets.get(this.#target);
+  }
+
+  /** A queue that was deleted and created again is a new producer. */
+  producerId(): string {
+    return clusterProducerId(this.#partition.groupId, this.#queueState!.id);
+  }
+
+  async next(): Promise<LetterBatch | undefined> {
+    const queue = this.#queueState;
+    if (queue === undefined || queue.unsent.size === 0 || !this.#isDestination()) return undefined;
+    const offsets = [...queue.unsent].sort((a, b) => a - b).slice(0, BATCH_RECORDS_MAX);
+    return await this.#read(queue, offsets, Math.min(DELIVERY_BYTES_MAX, this.#partition.batchBytesMax));
+  }
+
+  async begin({ offsets }: LetterBatch, id: BatchId): Promise<boolean> {
+    const command = { queue: this.queue, target: this.#target, ...id, ranges: rangesOf(offsets) };
+    return (await this.#propose({ kind: 'begin-batch', ...command })).kind === 'done';
+  }
+
+  async read(): Promise<LetterBatch> {
+    const { inFlight } = this;
+    const batch = await this.#read(this.#queueState!, inFlight, Number.POSITIVE_INFINITY);
+    assert(batch.letters.length === inFlight.length, 'a batch is sent whole, since all of it is settled');
+    return batch;
+  }
+
+  encode({ letters }: LetterBatch): Pick<AppendRequest, 'batch' | 'isAnywhere'> {
+    const nowMs = this.#partition.env.clock.nowMs();
+    return { batch: encodeRecordBatch(letters, { nowMs, crc32c, isStored: true }), isAnywhere: true };
+  }
+
+  async complete({ offsets, missing }: LetterBatch, id: BatchId, baseOffset: number | undefined): Promise<void> {
+    const { env, catalog } = this.#partition;
+    if (missing.length > 0) {
+      const fields = { ...this.#logFields, records: missing.length, missing: rangesOf(missing) };
+      env.logger.warn(fields, 'records could not be read any more, and were moved without key and value');
+    }
+    const batch = { queue: this.queue, target: this.#target, ...id };
+    const copies = baseOffset === undefined ? [] : [{ first: baseOffset, last: baseOffset + offsets.length - 1 }];
+    const keepsDeadJobs = this.queue !== REDRIVE && catalog().level >= JOBS_LEVEL;
+    await this.#propose(keepsDeadJobs ? { kind: 'dead-lettered', ...batch, copies } : { kind: 'delivered', ...batch });
+  }
+
+  async abort(epoch: number): Promise<void> {
+    await this.#propose({ kind: 'abort', queue: this.queue, target: this.#target, epoch });
+  }
+
+  onAborted(_: LetterBatch, error: LogError): Promise<void> {
+    return Promise.reject(error);
+  }
+
+  /** Nothing that the target has received can be read any more, so the records may go to another topic. */
+  async onTargetDeleted(): Promise<void> {
+    // Epoch 0 deletes the delivery state.
+    if (this.state() !== undefined) await this.abort(0);
+  }
+
+  describeDoubt(doubt: string): string {
+    const { inFlight } = this;
+    return `The records at offsets ${inFlight[0]} to ${inFlight.at(-1)} (${inFlight.length}) ${doubt}`;
+  }
+
+  onStall({ error }: Stall): void {
+    const records = this.inFlight.length + (this.#queueState?.unsent.size ?? 0);
+    const fields = { ...this.#logFields, records, err: error };
+    this.#partition.env.logger.warn(fields, 'records of a queue cannot be moved to another topic; retrying');
+  }
+
+  get #logFields(): object {
+    const { groupId, catalog } = this.#partition;
+    return { group: groupId, queue: this.queue, to: catalog().topicOfGroup(this.#target)?.name };
+  }
+
+  /** @param bytesMax The size limit of the batch. Records beyond it are left out, except the first one. */
+  async #read(queue: Queue, offsets: readonly number[], bytesMax: number): Promise<LetterBatch> {
+    const { log, batchBytesMax, readOriginal } = this.#partition;
+    const stored = await readRecords(log.reads, offsets, bytesMax);
+    const found = await Promise.all(
+      stored.map(async (record, at): Promise<Found> => {
+        const earlier = record === 'trimmed' ? queue.open.get(offsets[at]!)?.copy : undefined;
+        return (earlier && (await readOriginal(earlier))) ?? record;
+      }),
+    );
+    const letters: NewRecord[] = [];
+    const missing: number[] = [];
+    let bytes = BATCH_OVERHEAD_BYTES;
+    for (const [at, record] of found.entries()) {
+      const offset = offsets[at]!;
+      let letter = this.#letterOf(queue, offset, record);
+      const isTooLarge = BATCH_OVERHEAD_BYTES + recordBytes(letter) > batchBytesMax;
+      if (isTooLarge) letter = this.#letterOf(queue, offset, 'too large');
+      bytes += recordBytes(letter);
+      if (at > 0 && bytes > bytesMax) break;
+      letters.push(letter);
+      if (isTooLarge || typeof record === 'string') missing.push(offset);
+    }
+    return { offsets: offsets.slice(0, letters.length), letters, missing };
+  }
+
+  #letterOf(queue: Queue, offset: number, found: Found): NewRecord {
+    if (queue.name === REDRIVE) return redriven(found);
+    const { groupId, catalog } = this.#partition;
+    const topic = catalog().topicOfGroup(groupId);
+    if (topic === undefined) throw new LogError('TOPIC_NOT_FOUND');
+    const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
+    const { reason = '', deliveries = 0 } = queue.open.get(offset) ?? {};
+    const headers = typeof found === 'string' ? [] : found.headers;
+    const origin = jobIdOf({ offset, headers }, { topicId: topic.id, partition });
+    return deadLetter(found, { reason, deliveries, origin, topic: topic.name, queue: queue.name });
+  }
+
+  async #propose(command: QueueCommand): Promise<QueueOutcome> {
+    return expectAppended(await this.#partition.log.propose(encodeQueueCommand(command))).result as QueueOutcome;
+  }
+}

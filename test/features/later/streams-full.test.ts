@@ -1,0 +1,82 @@
+/** Records that are refused for lack of memory for their stream block only their own keys. */
+import { expect, test, vi } from 'vitest';
+import { bucketAt } from '../../../src/features/later/machine/index.ts';
+import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
+import { type Fate, LaterLogs, type Step } from './support/later-logs.ts';
+
+/** Target 1 refuses the keys that start with "new". */
+async function full(): Promise<LaterLogs> {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  logs.targets.get(1)!.refusalOf = ({ batch }) => {
+    const refused = decodeRecords(batch).flatMap(({ key }, at) => (Buffer.from(key!).includes('new') ? [at] : []));
+    const details = { records: refused.join() };
+    return refused.length === 0 ? undefined : new LogError('STREAMS_FULL', undefined, { details });
+  };
+  return logs;
+}
+
+async function settled<T>(logs: LaterLogs, call: Promise<T>): Promise<T> {
+  return (await Promise.all([call, logs.time.advance(100)]))[0];
+}
+
+const fates: readonly Fate[] = ['done', 'killed before', 'killed after', 'failed before', 'failed after', 'late'];
+const steps: readonly Step[] = ['accept', 'begin-batch', 'append', 'delivered', 'other'];
+const cases = steps.flatMap((step) => fates.flatMap((fate) => [1, 2].map((nth) => [step, fate, nth] as const)));
+
+test.each(cases)('other keys pass, each once and in order, when "%s" is %s at time %i', async (step, fate, nth) => {
+  const logs = await full();
+  const lists = [['ann 1'], ['new 1'], ['bob 1'], ['new 2', 'ann 2'], ['ann 3', 'cem 1'], ['cem 2'], ['bob 2']];
+  const atMs = logs.nowMs + 2_000;
+  for (const list of lists) await settled(logs, logs.acceptKeyed(list, atMs - logs.nowMs));
+  await settled(logs, logs.acceptKeyed(['bob 3'], 62_000));
+  let count = 0;
+  logs.fateOf = (current) => (current === step && ++count === nth ? fate : 'done');
+  await logs.time.advance(4_000);
+  logs.fateOf = () => 'done';
+  logs.elect();
+  await logs.time.advance(62_000);
+  const passed = ['ann 1', 'bob 1', 'bob 2', 'bob 3'];
+  expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([passed, 1]);
+  expect(logs.leader.overdueMs).toBeGreaterThan(60_000);
+  logs.targets.get(1)!.refusalOf = undefined;
+  await logs.arriveLate();
+  await logs.time.advance(7_000);
+  expect(logs.valuesOf(1)).toEqual([...passed, 'new 1', 'new 2', 'ann 2', 'ann 3', 'cem 1', 'cem 2']);
+  expect([logs.leader.stalled, logs.leader.overdueMs]).toEqual([0, 0]);
+});
+
+test.each(['done', 'killed after'] as const)(
+  'a batch that has overtaken is not canceled by a leader whose clock is behind, when its append is %s',
+  async (fate) => {
+    const logs = await full();
+    await settled(logs, logs.acceptKeyed(['new 1'], 10));
+    const { id, dueMs } = await settled(logs, logs.acceptKeyed(['ann 1'], 1_000));
+    logs.fateOf = (step) => (step === 'append' ? fate : 'done');
+    await logs.time.advance(1_000);
+    logs.life.skewMs = -800;
+    logs.elect();
+    expect([await settled(logs, logs.leader.cancel(1, id, bucketAt(dueMs))), logs.valuesOf(1)]).toEqual([
+      false,
+      ['ann 1'],
+    ]);
+  },
+);
+
+test('the refused records are listed, and dropping them frees the keys of their lists', async () => {
+  const logs = await full();
+  for (const list of [['new 1', 'ann 1'], ['ann 2'], ['bob 1']]) await settled(logs, logs.acceptKeyed(list, 10));
+  const { listed } = await settled(logs, logs.leader.list([1], { dueMs: 0, id: 0 }, { max: 10, bytesMax: 10_000 }));
+  expect([listed.length, logs.leader.stallReason(1)]).toEqual([2, expect.stringContaining('resolve a --drop')]);
+  expect(await settled(logs, logs.leader.resolve([1], true))).toBe(1);
+  await logs.time.advance(2_000);
+  expect([logs.valuesOf(1), logs.dropped, logs.leader.stalled]).toEqual([['bob 1', 'ann 1', 'ann 2'], 1, 0]);
+});
+
+test('nothing overtakes while a node of 0.3.0 could become the leader', async () => {
+  const logs = await full();
+  vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(9);
+  for (const list of [['new 1'], ['bob 1']]) await settled(logs, logs.acceptKeyed(list, 10));
+  await logs.time.advance(3_000);
+  expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([[], 1]);
+});
