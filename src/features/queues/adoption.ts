@@ -24,8 +24,8 @@ export async function adoptLetters(
   };
   const topic = catalog.topicOfGroup(groupId);
   const { partition = 0 } = topic?.partitions.find((other) => other.groupId === groupId) ?? {};
-  const { deadLetters = false } = queueIn(topic, queue) ?? {};
-  const sources = deadLetters === false ? [] : (catalog.topic(deadLetters)?.partitions ?? []);
+  const { deadLetters: name = false } = queueIn(topic, queue) ?? {};
+  const sources = name === false ? [] : (catalog.topic(name)?.partitions ?? []);
   for (const source of sources) {
     for (let from: number | undefined = 0; from !== undefined; ) {
       const { dead, next } = await deadLetters.scan(source.groupId, { topic: topic!.name, queue, partition, from });
