@@ -30,7 +30,7 @@ const RUNS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
   'test:slow': [[SAMPLE], /\n2 passed, 0 failed\n$/],
   'test:all': [[SAMPLE], /\n3 passed, 0 failed\n$/],
   'test:long': [['test/sample.long.test.ts'], /\n3 passed, 0 failed\n$/],
-  format: [['package.json'], /Checked 1 file/],
+  format: [['src/base/fifo.ts'], /Checked 1 file/],
   proto: [[], / passed, 0 failed\n$/],
   sim: [['--seeds', '1', '--chaos-ms', '10'], /1 seeds passed, 0 failed/],
   bench: [['--help'], /npm run bench -- NAME/],
