@@ -40,7 +40,6 @@ import {
   DiskHealth,
   EntryRequests,
   Host,
-  type InternalTopic,
   LeadershipTransfer,
   Maintenance,
   type NodeContext,
@@ -334,11 +333,6 @@ export class Broker {
   /** The logs on the disk are open, except those that may wait for long. */
   get hasRecovered(): boolean {
     return this.#readiness.hasRecovered;
-  }
-
-  /** Makes a topic of the cluster itself, if it is not there. */
-  async ensureInternalTopic(topic: InternalTopic): Promise<void> {
-    await this.#topics.ensureInternal(topic);
   }
 
   /** Transfers every leadership to another node, to which appends are forwarded from then on. Resolves when that is

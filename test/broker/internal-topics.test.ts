@@ -1,6 +1,7 @@
 /** Topics of the cluster itself: a state machine on every replica, and the leader's side where one leads. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { mustRaise } from '../../src/broker/feature-level.ts';
+import { encodeCall } from '../../src/cluster/index.ts';
 import { Catalog } from '../../src/machines/index.ts';
 import type { InternalTopic } from '../../src/node/index.ts';
 import type { AppendOutcome } from '../../src/partition/index.ts';
@@ -34,6 +35,14 @@ function sumsOn(node: string, leaders = new Map<number, Leader>()): InternalTopi
   };
 }
 
+/** Sends the catalog's leader the command with which a node creates an internal topic. */
+async function createSums(cluster: SimCluster): Promise<void> {
+  const { catalogLeader, nodes } = cluster.broker('n1').cluster();
+  const command = { kind: 'create-internal-topic', name: '.sums', partitions: 2, replicas: nodes.length };
+  const body = Buffer.concat(encodeCall({ groupId: 0, command }));
+  await cluster.wait(cluster.network.node(catalogLeader!)!.handler.onCall('n1', 'catalog', body));
+}
+
 describe('an internal topic', () => {
   test('goes on with its state when another node leads', async () => {
     const leaders = new Map<number, Leader>();
@@ -41,7 +50,7 @@ describe('an internal topic', () => {
     endLater(cluster);
     for (const id of THREE) await cluster.start(id, { internalTopics: [sumsOn(id, leaders)] });
     await cluster.ready();
-    await cluster.wait(cluster.node('n2').broker!.ensureInternalTopic(sumsOn('n2')));
+    await createSums(cluster);
     await cluster.until(() => leaders.size === 2, 'both partitions are led');
     const first = leaders.get(1)!;
     expect(await cluster.wait(first.propose(Uint8Array.of(5)))).toMatchObject({ result: 5 });
@@ -58,7 +67,7 @@ describe('an internal topic', () => {
     endLater(cluster);
     await cluster.startAll();
     await cluster.ready();
-    await cluster.wait(cluster.node('n1').broker!.ensureInternalTopic(sumsOn('n1')));
+    await createSums(cluster);
     await cluster.until(() => leaders.size === 2, 'both partitions are led');
     await cluster.wait(leaders.get(0)!.propose(Uint8Array.of(5)));
     for (const id of ['n2', 'n3']) {
@@ -83,7 +92,7 @@ describe('an internal topic', () => {
   test('is neither shown to clients nor reached by them', async () => {
     const cluster = await started(THREE, { internalTopics: [sumsOn('any')] });
     const broker = cluster.broker('n1');
-    await cluster.wait(cluster.node('n1').broker!.ensureInternalTopic(sumsOn('any')));
+    await createSums(cluster);
     expect(await cluster.wait(broker.run('listTopics', {}))).toEqual({ topics: [] });
     const found = broker.run('describeTopic', { topic: '.sums' });
     expect((await cluster.wait(failure(found))).code).toBe('TOPIC_NOT_FOUND');

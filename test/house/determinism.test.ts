@@ -7,7 +7,10 @@ import { readSources } from './sources.ts';
 
 const deterministic = readSources([
   'src/raft',
+  'src/machines',
   'src/partition',
+  'src/cluster',
+  'src/node',
   'src/broker',
   'src/api',
   'src/features',

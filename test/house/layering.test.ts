@@ -1,9 +1,9 @@
 /**
- * Defines which module may import which, types included. Imports point one way: bin, server, broker, node, cluster,
- * partition, machines, and at the bottom raft, storage and protocol, which import no other module. Only partition
- * imports both raft and storage. Each third-party package is imported in one place.
+ * Defines which module may import which, types included. Imports point one way: bin, server, api, features, broker,
+ * node, cluster, partition, machines, and at the bottom raft, storage and protocol, which import no other module. Only
+ * partition imports both raft and storage. Each third-party package is imported in one place.
  */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ROOT, readSources, type SourceFile } from './sources.ts';
@@ -14,12 +14,34 @@ interface Module {
   readonly at: string;
   /** Files that others may import, beside index.ts. */
   readonly entries?: readonly string[];
+  /** Others may import any of its files. */
+  readonly isOpen?: boolean;
   /** Modules that it may import through their index.ts. */
   readonly modules: readonly string[];
   /** Packages that every file of the module may import; 'node:*' stands for all of Node.js. */
   readonly packages: readonly string[];
   /** More packages for single files, by path below the module. */
   readonly homes?: Readonly<Record<string, readonly string[]>>;
+}
+
+const BELOW_BROKER: readonly string[] = [
+  ...['node', 'cluster', 'partition', 'machines', 'protocol'],
+  ...['env', 'metrics', 'byte-fields', 'pieces', 'fifo', 'due-queue', 'json', 'url', 'sleep', 'backoff', 'background'],
+];
+
+/** Each folder of src/features is a module, so a new feature needs no entry here. */
+const FEATURES: readonly string[] = readdirSync(join(ROOT, 'src/features'));
+
+/** A feature's state machine is a module of its own, which imports nothing of that feature. It must come first. */
+function modulesOfFeature(name: string): readonly Module[] {
+  const [at, machine, packages] = [`src/features/${name}/`, `${name} machine`, ['node:assert']];
+  // Only queues import another feature: the steps of a job are a stream.
+  const others = name === 'queues' ? ['streams'] : [];
+  const homes = name === 'later' ? { 'outbox/verdicts.ts': ['node:crypto'] } : {};
+  return [
+    { name: machine, at: `${at}machine/`, modules: ['machines', 'protocol', 'pieces', 'byte-fields'], packages },
+    { name, at, modules: [machine, ...others, 'broker', ...BELOW_BROKER], packages, homes },
+  ];
 }
 
 const MODULES: readonly Module[] = [
@@ -67,7 +89,6 @@ const MODULES: readonly Module[] = [
   { name: 'fifo', at: 'src/base/fifo.ts', modules: [], packages: [] },
   { name: 'due-queue', at: 'src/base/due-queue.ts', modules: [], packages: [] },
   { name: 'pieces', at: 'src/base/pieces.ts', modules: ['env'], packages: [] },
-  { name: 'sorting', at: 'src/sorting.ts', modules: ['pieces'], packages: [] },
   { name: 'url', at: 'src/base/url.ts', modules: [], packages: [] },
   { name: 'byte-fields', at: 'src/base/byte-fields.ts', modules: [], packages: ['node:assert'] },
   {
@@ -91,31 +112,30 @@ const MODULES: readonly Module[] = [
   {
     name: 'node',
     at: 'src/node/',
-    modules: ['cluster', 'partition', 'machines', 'protocol', 'env', 'metrics', 'byte-fields'],
+    modules: ['cluster', 'partition', 'machines', 'protocol', 'env', 'metrics', 'byte-fields', 'sleep', 'background'],
     packages: ['node:assert'],
   },
   {
     name: 'broker',
     at: 'src/broker/',
-    modules: [
-      ...['node', 'cluster', 'partition', 'machines', 'protocol'],
-      ...['env', 'metrics', 'byte-fields', 'pieces', 'sorting', 'fifo', 'due-queue', 'json', 'url'],
-      ...['sleep', 'backoff', 'background'],
-    ],
+    isOpen: true,
+    modules: BELOW_BROKER,
     packages: ['node:assert'],
-    homes: {
-      'cluster-producers.ts': ['node:crypto'],
-      'later/outbox/verdicts.ts': ['node:crypto'],
-      'access/tokens.ts': ['node:crypto'],
-      'versions.ts': ['node:crypto'],
-      'access/signatures.ts': ['jose'],
-    },
+    homes: { 'cluster-producers.ts': ['node:crypto'], 'versions.ts': ['node:crypto'] },
+  },
+  ...FEATURES.flatMap(modulesOfFeature),
+  {
+    name: 'api',
+    at: 'src/api/',
+    modules: [...FEATURES, 'broker', ...BELOW_BROKER],
+    packages: ['node:assert'],
+    homes: { 'access/tokens.ts': ['node:crypto'], 'access/signatures.ts': ['jose'] },
   },
   {
     name: 'server',
     at: 'src/server/',
     modules: [
-      ...['broker', 'node', 'cluster', 'partition', 'storage', 'protocol'],
+      ...['api', 'node', 'cluster', 'partition', 'storage', 'protocol'],
       ...['config', 'config-text', 'env', 'long-timers', 'metrics', 'json'],
       ...['control-characters', 'pem', 'text-file', 'times', 'url'],
     ],
@@ -154,7 +174,7 @@ const MODULES: readonly Module[] = [
   {
     name: 'testing',
     at: 'src/testing/',
-    modules: ['server', 'broker', 'client', 'storage', 'protocol', 'env', 'long-timers', 'due-queue'],
+    modules: ['server', 'api', 'client', 'storage', 'protocol', 'env', 'long-timers', 'due-queue'],
     packages: ['node:*'],
   },
   { name: 'embedded', at: 'src/index.ts', modules: ['server', 'client'], packages: [] },
@@ -189,9 +209,7 @@ const ONE_HOME: Readonly<Record<string, RegExp>> = {
 
 const sources = readSources(['src', 'storage', 'bin']);
 const moduleOf = (path: string): Module | undefined =>
-  MODULES.find((module) => (module.at.endsWith('/') ? inBroker(path).startsWith(module.at) : path === module.at));
-/** These folders and src/broker still import each other, so they count as one module. */
-const inBroker = (path: string): string => path.replace(/^src\/(api|features)\//, 'src/broker/');
+  MODULES.find((module) => (module.at.endsWith('/') ? path.startsWith(module.at) : path === module.at));
 
 function problemsOf(file: SourceFile): string[] {
   const module = moduleOf(file.path);
@@ -208,16 +226,16 @@ function problemOfFile(module: Module, target: string): string | undefined {
   const other = moduleOf(target);
   if (other === undefined) return 'it belongs to no module';
   const entries = ['index.ts', ...(other.entries ?? [])].map((entry) => other.at + entry);
-  const isIndex = entries.includes(inBroker(target)) || target === other.at;
+  const isIndex = entries.includes(target) || target === other.at;
   if (other === module) return isIndex ? 'a module does not import its own index.ts' : undefined;
   if (!module.modules.includes(other.name)) return `${module.name} may not import ${other.name}`;
-  return isIndex ? undefined : 'only its index.ts may be imported';
+  return isIndex || other.isOpen === true ? undefined : 'only its index.ts may be imported';
 }
 
 function problemOfPackage(module: Module, path: string, name: string): string | undefined {
   const home = ONE_HOME[name.split('/')[0]!];
   if (home !== undefined && !home.test(path)) return `its home is ${home}`;
-  const allowed = [...module.packages, ...(module.homes?.[inBroker(path).slice(module.at.length)] ?? [])];
+  const allowed = [...module.packages, ...(module.homes?.[path.slice(module.at.length)] ?? [])];
   // A package comes with its subpaths: node:assert/strict is node:assert.
   const isAllowed = allowed.some((each) => name === each || name.startsWith(`${each}/`));
   return isAllowed || (name.startsWith('node:') && allowed.includes('node:*')) ? undefined : 'not allowed here';
@@ -283,7 +301,20 @@ describe('layering', () => {
     expect(problemsOf(file('src/raft/x.ts', 'storage/index.ts'))).toHaveLength(1);
     expect(problemsOf(file('src/raft/x.ts', 'node:fs'))).toHaveLength(1);
     expect(problemsOf(file('src/broker/x.ts', 'src/partition/partition.ts'))).toHaveLength(1);
-    expect(problemsOf(file('src/broker/x.ts', 'src/broker/index.ts'))).toHaveLength(1);
+    expect(problemsOf(file('src/api/x.ts', 'src/api/index.ts'))).toHaveLength(1);
+    for (const [path, target] of [
+      ['broker', 'features/queues/index.ts'],
+      ['broker', 'api/index.ts'],
+      ['cluster', 'features/later/machine/index.ts'],
+      ['features/groups', 'features/streams/index.ts'],
+      ['features/queues', 'features/streams/streams.ts'],
+      ['features/queues', 'api/index.ts'],
+      ['features/queues/machine', 'features/queues/index.ts'],
+      ['features/queues/machine', 'node/index.ts'],
+      ['server', 'broker/produce.ts'],
+    ]) {
+      expect(problemsOf(file(`src/${path}/x.ts`, `src/${target}`)), `${path} imports ${target}`).toHaveLength(1);
+    }
     expect(problemsOf(file('src/server/x.ts', 'pino'))).toHaveLength(1);
     expect(problemsOf(file('src/elsewhere/x.ts'))).toHaveLength(1);
     expect(problemsOf(file('src/broker/x.ts', 'src/partition/index.ts', 'src/broker/y.ts', 'node:assert'))).toEqual([]);
