@@ -1,6 +1,6 @@
 /**
- * The operations of a node, over the partitions that it hosts and the peers that host the others. It makes the parts of
- * the node, ticks them, and passes on what its peers send. It has no sockets: listeners call the BrokerApi.
+ * The operations of a node, over the partitions that it hosts and the peers that host the others. It creates the parts
+ * of the node, ticks them, and passes on what its peers send. It has no sockets: listeners call the BrokerApi.
  */
 
 import { Admission } from '../broker/admission.ts';
@@ -31,6 +31,8 @@ import {
   type PeerHandler,
   serveCalls,
 } from '../cluster/index.ts';
+import { Groups } from '../features/groups/index.ts';
+import { Queues } from '../features/queues/index.ts';
 import { Streams } from '../features/streams/index.ts';
 import { CATALOG_GROUP, type Catalog, type CatalogCommand, type CatalogOutcome } from '../machines/index.ts';
 import {
@@ -54,7 +56,7 @@ import {
   TopicLogger,
 } from '../node/index.ts';
 import { CacheBudget } from '../partition/index.ts';
-import { FEATURE_LEVEL, type QueueOverview } from '../protocol/index.ts';
+import { FEATURE_LEVEL } from '../protocol/index.ts';
 import { Access } from './access/access.ts';
 import { Audit } from './access/audit.ts';
 import { Authenticator } from './access/authenticator.ts';
@@ -66,7 +68,6 @@ import { Quotas } from './access/quotas.ts';
 import type { BrokerApi } from './broker-api.ts';
 import type { ApiContext } from './context.ts';
 import { createLater } from './frame-later.ts';
-import { createGroups, createQueues, type GroupLag } from './frame-queues.ts';
 import { Guard } from './guard.ts';
 import { LatestCatalog } from './latest-catalog.ts';
 import { OperationLog } from './operation-log.ts';
@@ -77,17 +78,17 @@ import { Overviews } from './overview/overviews.ts';
 function createFeatures(context: Context): Features {
   const streams = new Streams(context);
   return {
-    queues: createQueues(context, streams),
+    queues: new Queues(context, streams),
     later: createLater(context),
     streams,
-    groups: createGroups(context),
+    groups: new Groups(context),
   };
 }
 
 type Features = ApiContext['features'] & Readonly<Record<string, Feature>>;
 
 export class Broker {
-  /** For this process itself; as() makes one for each connection. */
+  /** The API for this process itself. Its login() returns one for each connection. */
   readonly api: BrokerApi;
   readonly features: Features;
   readonly #options: BrokerOptions;
@@ -310,7 +311,7 @@ export class Broker {
     });
   }
 
-  /** For the metrics of single topics. */
+  /** The values of the per-topic metrics. */
   topicUses(): Promise<readonly TopicUsage[]> {
     return this.#topicUsages.list(this.#dependencies.env.timers);
   }
@@ -318,16 +319,6 @@ export class Broker {
   /** Computes the rates of single topics since the last call. */
   measureTopics(seconds: number): void {
     this.#topicUsages.measure(seconds);
-  }
-
-  /** For the metrics of work queues: of the partitions that this node leads. */
-  queueUses(): Promise<readonly QueueOverview[]> {
-    return this.features.queues.uses();
-  }
-
-  /** For the metrics of consumer groups: those whose coordinator is on this node. */
-  groupLags(): Promise<readonly GroupLag[]> {
-    return this.features.groups.lags();
   }
 
   /** The logs on the disk are open, except those that may wait for long. */
@@ -483,7 +474,7 @@ export class Broker {
     this.#host.peerDown(peer);
   }
 
-  /** Nodes take turns with their reads, as connections do. */
+  /** The reads of other nodes are scheduled round robin, like those of connections. */
   #callerOf(node: string): Caller {
     let caller = this.#nodeCallers.get(node);
     if (caller === undefined) {

@@ -17,6 +17,7 @@ import type {
   SubscribeRequest,
   TailResult,
 } from '../broker/api.ts';
+import type { TakeResult } from '../features/queues/index.ts';
 import type { HealthCheck } from '../node/index.ts';
 import type {
   ClusterInfo,
@@ -34,7 +35,6 @@ import type {
 } from '../protocol/index.ts';
 import type { Credential } from './access/principal.ts';
 import type { QuotaRate } from './access/quotas.ts';
-import type { TakeResult } from './frame-queues.ts';
 
 export interface BrokerApi {
   readonly nodeId: string;
@@ -57,9 +57,9 @@ export interface BrokerApi {
   connected(onLogout: (reason: LogError) => void): () => void;
   /** How long the caller has to wait before it goes on, by its quota; undefined: not at all. */
   throttleMs(rate: QuotaRate): number | undefined;
-  /** For what listeners answer by themselves. @throws LogError UNAUTHENTICATED, FORBIDDEN */
+  /** Guards what a listener answers by itself. @throws LogError UNAUTHENTICATED, FORBIDDEN */
   expectRight(right: 'monitor' | 'admin'): void;
-  /** For requests that need more than one call. @throws LogError UNAUTHENTICATED, FORBIDDEN, TOPIC_NOT_FOUND */
+  /** Guards a request that needs several calls. @throws LogError UNAUTHENTICATED, FORBIDDEN, TOPIC_NOT_FOUND */
   expectOnStream(right: StreamRight, topic: string, stream: string): Promise<void>;
   append(request: AppendRequest): Promise<AppendResult>;
   read(request: ReadRequest): Promise<ReadResult>;
@@ -95,6 +95,6 @@ export interface BrokerApi {
    */
   run<Name extends OperationName>(name: Name, fields: FieldsOf<Name>, signal?: AbortSignal): Promise<ResultOf<Name>>;
   run(name: string, fields: Fields, signal?: AbortSignal): Promise<object>;
-  /** For /readyz and /livez?verbose. */
+  /** The checks of /readyz and /livez?verbose. */
   readiness(): readonly HealthCheck[];
 }

@@ -1,8 +1,10 @@
 /** The dependencies that the API shares between all callers. */
 
-import type { Context, Feature } from '../broker/feature.ts';
+import type { Context } from '../broker/feature.ts';
 import type { NodeOperations } from '../broker/nodes.ts';
 import type { TopicUsages } from '../broker/topic-usage.ts';
+import type { Groups } from '../features/groups/index.ts';
+import type { Queues } from '../features/queues/index.ts';
 import type { Streams } from '../features/streams/index.ts';
 import type { Readiness } from '../node/index.ts';
 import type { Access } from './access/access.ts';
@@ -11,7 +13,6 @@ import type { Authenticator } from './access/authenticator.ts';
 import type { FailedLogins } from './access/failed-logins.ts';
 import type { Quotas } from './access/quotas.ts';
 import type { Laters } from './frame-later.ts';
-import type { Groups, Queues } from './frame-queues.ts';
 import type { LatestCatalog } from './latest-catalog.ts';
 import type { OperationLog } from './operation-log.ts';
 import type { Overviews } from './overview/overviews.ts';
@@ -19,8 +20,8 @@ import type { Overviews } from './overview/overviews.ts';
 export interface ApiContext extends Context {
   /** The features that the API calls by name. One whose operations need no rule in operations.ts is not listed. */
   readonly features: {
-    readonly queues: Queues & Feature;
-    readonly groups: Groups & Feature;
+    readonly queues: Queues;
+    readonly groups: Groups;
     readonly later: Laters;
     readonly streams: Streams;
   };

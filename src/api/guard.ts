@@ -18,6 +18,7 @@ import { withClientProducer } from '../broker/cluster-producers.ts';
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
+import type { TakeResult } from '../features/queues/index.ts';
 import type { HealthCheck } from '../node/index.ts';
 import {
   type ClusterInfo,
@@ -45,7 +46,6 @@ import { admitScheduleState } from './access/schedule-states.ts';
 import { VISIBLE } from './access/visible-results.ts';
 import type { BrokerApi } from './broker-api.ts';
 import type { ApiContext } from './context.ts';
-import type { TakeResult } from './frame-queues.ts';
 import { GuardedReader } from './guarded-reader.ts';
 import type { OperationTable } from './operations.ts';
 

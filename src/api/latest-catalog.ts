@@ -1,6 +1,6 @@
 /**
  * Some refusals come from this node's copy of the catalog, such as "there is no such topic", and clients take them for
- * final. But the copy may be behind: the client may have the topic, the partition or the right from another node. So
+ * final. But the copy may be behind: the client may have the topic, the partition or a permission from another node. So
  * before such a refusal is sent, this node gets all that was decided until now, and tries again if that is news.
  */
 import type { Context } from '../broker/feature.ts';
@@ -10,7 +10,7 @@ import { type ErrorCode, LogError } from '../protocol/index.ts';
 
 export type LatestCatalogParts = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
 
-/** Without a majority nobody knows of more: then the refusal is sent after this. */
+/** Time limit of the confirmation. Without a majority, the refusal is sent after it. */
 const CONFIRM_MS = 1_000;
 const FROM_CATALOG: ReadonlySet<ErrorCode> = new Set([
   'TOPIC_NOT_FOUND',
@@ -61,7 +61,7 @@ export class LatestCatalog {
     return host.catalog.version !== version;
   }
 
-  /** By a round that begins after this call. Calls during a round share the next one, so that a flood costs one. */
+  /** Uses a read-index round that starts after this call. Calls during a round share the next one. */
   #commitIndex(): Promise<number> {
     if (this.#round === undefined) return this.#begin();
     this.#nextRound ??= this.#round

@@ -15,7 +15,7 @@ export class Admission {
     return this.#inflightBytes;
   }
 
-  /** Of what the node may have. */
+  /** The used fraction of the node's limit on bytes in flight. */
   get share(): number {
     return this.#inflightBytes / NODE_INFLIGHT_BYTES_MAX;
   }

@@ -5,9 +5,9 @@ import type { PartlyKnown, ProducerTuple, ReadLevel, StartAt, TopicRef, WantedLe
 
 /** When a record is to be appended. */
 export interface When {
-  /** From now on. */
+  /** The delay, counted from now. */
   readonly delayMs: number;
-  /** In ms since the epoch. Counts instead of the delay. */
+  /** The due time in ms since the epoch. It overrides the delay. */
   readonly atMs?: number | undefined;
   /** `key`: the keys chose the partition, and choose again when the records are due. `explicit`: the caller did. */
   readonly routing?: string | undefined;
@@ -39,7 +39,7 @@ export interface AppendRequest {
   readonly producer: ProducerTuple | undefined;
   /** An overloaded node refuses it before others. */
   readonly isLowPriority?: boolean;
-  /** For records of one stream: the append is void unless the stream has this version. */
+  /** Makes an append to one stream conditional on the version of that stream. */
   readonly ifVersion?: WantedVersion | undefined;
   /** The stream of all records, if the producer's sequence counts the requests to that stream. */
   readonly sequencedStream?: string;
@@ -52,9 +52,9 @@ export interface AppendRequest {
    * fenced, so that the batch can never arrive (delivery.ts). Needs feature level 10.
    */
   readonly isFence?: boolean | undefined;
-  /** Of the mirror that copies the batch into its topic, with the offset that it has. Nobody else may. */
+  /** The epoch of the mirror that copies the batch, which keeps its offset. Only that mirror may append. */
   readonly mirrorEpoch?: number | undefined;
-  /** It waits until then. Its producer counts batches, not records. */
+  /** Delays the batch. Its producer's sequence then counts batches, not records. */
   readonly later?: When | undefined;
   /** True: when this node does not lead, fail with NOT_LEADER instead of forwarding. */
   readonly redirect: boolean;
@@ -66,7 +66,7 @@ export interface AppendResult {
   readonly topicId: number;
   readonly topic: string;
   readonly partition: number;
-  /** Of the first record; undefined: it is not remembered, or the others do not follow it. */
+  /** The offset of the first record. Undefined if it is no longer known, or the records are not contiguous. */
   readonly baseOffset: number | undefined;
   readonly recordCount: number;
   readonly appendTimeMs: number;
@@ -75,15 +75,15 @@ export interface AppendResult {
   readonly isDuplicate: boolean;
   /** Only a part of it was. */
   readonly partly?: PartlyKnown | undefined;
-  /** Of records for later: when they will be appended, in ms since the epoch. Their offset is where they wait. */
+  /** When delayed records will be appended, in ms since the epoch. Their offset is the one at which they wait. */
   readonly dueMs?: number | undefined;
-  /** Of a duplicate: the sequence number that its producer uses next. */
+  /** The sequence number that the producer uses next, if the batch was a duplicate. */
   readonly nextSequence?: number | undefined;
 }
 
-/** What the answer to a read holds: its level, and the node with its applied offset and term. */
+/** The consistency of a read: its level, and the node with its applied offset and term. */
 export interface ReadStamp {
-  /** What it really was: 'lease' may be answered by a round after all, and says 'linearizable' then. */
+  /** The actual level: a 'lease' read that needed a read-index round reports 'linearizable'. */
   readonly level: ReadLevel;
   readonly node: string;
   /** Records below it are applied on that node: its high watermark. */
@@ -101,7 +101,7 @@ export interface ReadRequest extends WantedLevel, StreamView {
   readonly bytesMax: number;
   /** No more records than these are returned, and count for the quota. Absent: whole batches. */
   readonly recordsMax?: number | undefined;
-  /** At the tail: wait this long for a record; then an empty result. Clamped to WAIT_MS_MAX. */
+  /** How long to wait at the tail before returning an empty result. Clamped to WAIT_MS_MAX. */
   readonly waitMs: number;
   readonly signal?: AbortSignal | undefined;
 }
@@ -114,7 +114,7 @@ export interface ReadResult extends ReadStamp {
   readonly appendTimes?: readonly number[] | undefined;
   readonly fromOffset: number;
   /**
-   * Where to read on: behind the last record of the batches and what compaction took out there; fromOffset at the tail.
+   * Where to continue: after the last record and any gap that compaction left there; fromOffset at the tail.
    */
   readonly nextOffset: number;
   /** Records from fromOffset to nextOffset may be missing: compaction took them out. */
@@ -143,7 +143,7 @@ export interface Reader {
   readonly restsAt: number | undefined;
   /** This replica receives no new records at the moment; another one may. */
   readonly isStranded: boolean;
-  /** Of the last answer; before the first next(), of the beginning. */
+  /** The stamp of the last result, or of the subscription's start before the first next(). */
   stamp(): ReadStamp;
   /**
    * Resolves with committed batches from `position` on, and moves it. At the tail it waits. One call at a time.

@@ -84,7 +84,7 @@ export class Fetch implements WindowReads {
     else from = await waitForStream(timers, window.partition, stream, result.nextOffset, leftMs, signal);
     // The topic may have been deleted meanwhile: that is an answer of its own, not an empty one.
     const later = this.refresh(window);
-    // Opened anew, a replica may know of less than the one that had reached the level.
+    // A replica that was reopened may have fewer records than the one that had reached the level.
     const laterLevel = later.partition === window.partition ? level : await this.#parts.levels.reach(later, request, 0);
     return this.turns.run(caller, () => this.readHere(later, from, bytesMax, laterLevel, stream, request));
   }
@@ -299,7 +299,7 @@ export class Fetch implements WindowReads {
           isCompacted: false,
         });
       case 'out-of-range':
-        // It was in range when the reader began: a replica whose log was begun anew meanwhile is on its way back there.
+        // It was in range when the reader began: a replica whose log was reset meanwhile is still catching up.
         throw notYet(partition, offset);
       case 'trimmed':
         this.checkRange(window, offset, stream);
@@ -364,7 +364,7 @@ export class Fetch implements WindowReads {
     return new RemoteReader(ask, first, stream !== undefined);
   }
 
-  /** The partition as it is now: opened again after trouble, or gone with its topic. */
+  /** The partition as it is now: reopened after a failure, or deleted with its topic. */
   refresh({ route }: Window): Window {
     return this.#window(this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition));
   }

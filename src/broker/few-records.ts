@@ -73,7 +73,7 @@ function firstRecords(result: ReadResult, max: number): { readonly page: ReadRes
   return { page, left: next === undefined ? left : 0 };
 }
 
-/** Of the records of a batch. Undefined: a producer has put something else there. */
+/** Returns the offsets of the records of a batch, or undefined if the batch cannot be decoded. */
 function offsetsFrom(first: number, batch: Uint8Array): readonly number[] | undefined {
   const offsets: number[] = [];
   try {

@@ -23,20 +23,20 @@ import { LogError, type MissingPartition } from '../protocol/index.ts';
 export type LeaderRequestsParts = Pick<NodeContext, 'nodeId' | 'env' | 'peers' | 'routes'>;
 
 const RETRY_MS = 50;
-/** For a request and its way to the leader, beside the time that it may wait. */
+/** Time limit of a request to a leader, in addition to any time that it may long-poll. */
 export const REQUEST_MS = 10_000;
-/** Then the caller gets the reason, while it still has time to try again. */
+/** How long a request waits for a leader. The caller then gets the reason, and still has time to retry. */
 const LEADER_WAIT_MS = 3_000;
-/** For the answer of several partitions, which one without a leader shall not delay. */
+/** The same for a partial answer, which a partition without a leader must not delay. */
 const PARTIAL_LEADER_WAIT_MS = 500;
-/** A leader on a busy machine may need seconds, and clients wait for ten. */
+/** Time limit of a partial answer. A busy leader may need seconds, and clients wait for ten. */
 const PARTIAL_MS = 5_000;
 
 export interface SendOptions {
   readonly leaderWaitMs?: number;
-  /** They follow the call. */
+  /** Raw bytes that follow the head of the request. */
   readonly bytes?: readonly Uint8Array[];
-  /** This one may be sent twice, as others of its name may not. */
+  /** Overrides `isRepeatable` of the call's row for this request. */
   readonly isRepeatable?: boolean;
 }
 
@@ -88,7 +88,7 @@ export class LeaderRequests<Calls extends AnyCalls = ClusterCalls> {
   ): Promise<Uint8Array> {
     const { method } = call;
     const { nodeId, routes, peers, env } = this.#parts;
-    /** Of an earlier attempt that may have had an effect. */
+    /** The error of an earlier attempt that may have had an effect. */
     let unknown: LogError | undefined;
     const leaderByMs = Math.min(deadlineMs, env.clock.monotonicMs() + leaderWaitMs);
     for (;;) {
@@ -154,7 +154,7 @@ export async function askOne<T>(
   const nowMs = clock.monotonicMs();
   if (missing === undefined) return [await ask(placed, nowMs + REQUEST_MS, {})];
   try {
-    // Where partitions are asked in turn, the caller waits for a leader once.
+    // Where partitions are asked one after another, the caller waits for a leader once.
     const leaderWaitMs = missing.length === 0 ? PARTIAL_LEADER_WAIT_MS : 0;
     return [await ask(placed, nowMs + PARTIAL_MS, { leaderWaitMs })];
   } catch (error) {
@@ -164,7 +164,7 @@ export async function askOne<T>(
   }
 }
 
-/** What was appended, or the error that says why not. */
+/** Returns the outcome of a successful append, and throws for any other. */
 export function expectAppended(outcome: AppendOutcome): Extract<AppendOutcome, { kind: 'appended' }> {
   if (outcome.kind === 'appended') return outcome;
   if (outcome.kind === 'unknown') {

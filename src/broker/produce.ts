@@ -60,7 +60,7 @@ interface Attempt {
   isOver: boolean;
 }
 
-/** Between two attempts when a leader is known and cannot be reached. */
+/** The delay between two attempts when a leader is known and cannot be reached. */
 const RETRY_MS = 20;
 /**
  * How long an append of a client that repeats it waits for a leader: the client may send records without a key to
@@ -136,7 +136,7 @@ export class Produce {
     return encodeCall(answerOf(outcome, head.producer, bytes));
   }
 
-  /** What the cluster itself sends was admitted before, perhaps under a higher limit than today's. */
+  /** A batch that the cluster itself sends was admitted before, perhaps under a higher limit than today's. */
   #limitsOf(producer: ProducerTuple | undefined): BatchLimits {
     return isClusterProducer(producer) ? { batchBytesMax: BATCH_BYTES_MAX } : this.#parts;
   }
@@ -157,7 +157,7 @@ export class Produce {
         if (error.outcome === 'none') attempt.isSent = wasSent;
         const isSafe = error.outcome === 'none' || attempt.producer !== undefined;
         const isTransient = error.code === 'NOT_LEADER' || error.code === 'NO_LEADER' || error.code === 'CONNECTION';
-        // What this attempt surely did not do, one before it may have done.
+        // This attempt had no effect, but an earlier one may have had one.
         if (attempt.redirect || !isTransient || !isSafe) throw wasSent ? asUnknown(error) : error;
         await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
       }

@@ -26,7 +26,7 @@ export interface WindowReads {
     stream: string | undefined,
     view?: StreamView,
   ): Promise<ReadResult>;
-  /** The partition as it is now: opened again after trouble, or gone with its topic. */
+  /** The partition as it is now: reopened after a failure, or deleted with its topic. */
   refresh(window: Window): Window;
   stamp(partition: Replica, level: ReadLevel): ReadStamp;
   isStranded(partition: Replica): boolean;
@@ -37,11 +37,11 @@ export class LocalReader implements Reader {
   readonly #fetch: WindowReads;
   #window: Window;
   #position: number;
-  /** Of the last answer. What follows the beginning promises no more than 'any'. */
+  /** The level of the last result. Results after the first one promise only 'any'. */
   #level: ReadLevel;
   readonly #caller: Caller;
   readonly #stream: string | undefined;
-  /** Of the stream; empty without one. */
+  /** The name of the stream; empty without one. */
   readonly #name: Uint8Array;
   #isClosed = false;
   /** It has read from its position on. */
@@ -127,7 +127,7 @@ export class LocalReader implements Reader {
         return result;
       }
       if (this.#stream !== undefined) {
-        // The records of other streams are behind it: they may be trimmed while this one rests.
+        // The records of other streams are skipped, so they may be trimmed while this reader waits.
         this.#position = result.nextOffset;
         continue;
       }
@@ -156,7 +156,7 @@ export class LocalReader implements Reader {
     });
   }
 
-  /** Resolves when the stream has a record at the position or behind it. Then the position is there. */
+  /** Resolves when the stream has a record at or after the position, and moves the position there. */
   #rest(): Promise<void> {
     if (this.#isClosed) return Promise.resolve();
     return new Promise((resolve) => {
@@ -174,7 +174,7 @@ export class LocalReader implements Reader {
 
 /** Reads another node's replica, question by question. */
 export class RemoteReader implements Reader {
-  /** Each question finds a replica anew. */
+  /** Each request looks for a replica again. */
   readonly isStranded = false;
   readonly #ask: (offset: number, bytesMax: number) => Promise<ReadResult>;
   readonly #isOfStream: boolean;

@@ -8,14 +8,14 @@ import type { Metrics } from '../base/metrics.ts';
 import type { HealthCheck } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
 
-/** What is refused, in this order. */
+/** The kinds of requests that are shed, in this order. */
 const STEPS = ['reads from disk', 'new subscriptions', 'appends of clients with low priority', 'appends'] as const;
 export type ShedWork = (typeof STEPS)[number];
 
 const STEP_MS = 1_000;
-/** Between two turns of the event loop, on average over a step. */
+/** The longest tolerated event-loop tick, on average over a step. */
 const TURN_MS_MAX = 100;
-/** Of the bytes of appends in flight, or of the memory. */
+/** The highest tolerated use of the limit on bytes in flight, or of the memory. */
 const SHARE_MAX = 0.8;
 
 export interface SheddingParts {
@@ -78,7 +78,7 @@ export class Shedding {
     const { inflightShare, memoryShare } = this.#parts;
     const percent = (share: number): string => `${Math.round(share * 100)} %`;
     return [
-      // A pause of the whole process is one long turn, and is over.
+      // A pause of the whole process is one long event-loop tick, and has ended.
       ...(turnMs > TURN_MS_MAX && this.#turns > 1 ? [`a turn of the event loop takes ${Math.round(turnMs)} ms`] : []),
       ...(inflightShare() > SHARE_MAX ? [`appends in flight use ${percent(inflightShare())} of their limit`] : []),
       ...(memoryShare() > SHARE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),

@@ -49,7 +49,7 @@ export async function appendOnce(log: Log, append: ProducerAppend): Promise<Appe
   throw new LogError('OVERLOADED', 'The stream changed during each attempt.', { details: { retryAfterMs: 100 } });
 }
 
-/** Undefined: the stream or the producer changed meanwhile, and nothing was appended. */
+/** Returns undefined if the stream or the producer changed meanwhile, and nothing was appended. */
 async function tryAppend(log: Log, append: ProducerAppend): Promise<AppendResult | undefined> {
   const { topic, stream, request } = append;
   const chain = await generationsOf(log, append);

@@ -15,7 +15,7 @@ interface Traffic {
   readBytes: number;
 }
 
-/** Of appends, between the last two calls of measure(). */
+/** The rates of appends between the last two calls of measure(). */
 interface Rates {
   recordsPerSecond: number;
   bytesPerSecond: number;
@@ -24,14 +24,14 @@ interface Rates {
 export interface TopicUsage extends Readonly<Traffic & Rates> {
   readonly topicId: number;
   readonly topic: string;
-  /** Of the partitions that this node leads, added up. */
+  /** The sum of the tails of the partitions that this node leads. */
   readonly tail: number;
   readonly earliest: number;
-  /** Of all replicas on this node. */
+  /** The size of all replicas on this node. */
   readonly storedBytes: number;
 }
 
-/** Partitions that are looked at in one turn of the event loop. */
+/** How many partitions are visited in one event-loop tick. */
 const PARTITIONS_AT_ONCE = 2_000;
 
 export class TopicUsages {
@@ -71,7 +71,7 @@ export class TopicUsages {
     this.#measured = measured;
   }
 
-  /** Of the topics that exist; what is known of others is forgotten. */
+  /** Lists the existing topics, and forgets the counters of deleted ones. */
   list(timers: Pick<Timers, 'soon'>): Promise<readonly TopicUsage[]> {
     const topics = this.#host.catalog.topics();
     const ids = new Set(topics.map(({ id }) => id));

@@ -4,7 +4,7 @@
  *
  * The leader of the catalog compares, before it appends the command. It has one such change at a time under way, and
  * has applied all earlier ones. So nothing can come between in the log, and what a command does when it is applied is
- * the same for every version of logdrive. If the leadership ends meanwhile, the entry keeps its place or is gone.
+ * the same for every version of logdrive. If the leadership ends meanwhile, the entry keeps its index or is gone.
  */
 
 import { createHash } from 'node:crypto';
@@ -28,7 +28,7 @@ export function versionOf(row: Row): string {
   return version;
 }
 
-/** By name. */
+/** Returns the version of each row by its name. */
 export function versionsOf(rows: readonly Row[]): Readonly<Record<string, string>> {
   return Object.fromEntries(rows.map((row) => [row.name, versionOf(row)]));
 }

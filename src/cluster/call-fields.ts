@@ -8,46 +8,12 @@ import type { Due } from '../features/later/machine/index.ts';
 import type { Adopted, DeadLetterRef } from '../features/queues/machine/index.ts';
 import type { BootstrapCommand, CatalogCommand, CatalogNode, CatalogOutcome } from '../machines/index.ts';
 import type { EntryId, WantedVersion } from '../partition/index.ts';
-import type {
-  JobInfo,
-  JobRange,
-  JobState,
-  PartlyKnown,
-  PreparedInfo,
-  ProducerTuple,
-  ReadLevel,
-  ReadToken,
-  StartAt,
-  TakeBody,
-  TakenRange,
-} from '../protocol/index.ts';
+import type { PartlyKnown, PreparedInfo, ProducerTuple, ReadLevel, ReadToken, StartAt } from '../protocol/index.ts';
 
 /** Checks one field of the JSON; undefined when it is missing. */
 export type FieldCheck = (value: unknown) => boolean;
 /** Typed by the request, so that a new field does not compile without a check. */
 export type FieldChecks<T> = { readonly [Name in keyof T]-?: FieldCheck };
-
-/** A job without what only the catalog knows. */
-export interface FoundJob extends Omit<JobInfo, 'job' | 'partition' | 'deadLetter'> {
-  readonly copy?: DeadLetterRef | undefined;
-}
-
-/** Which jobs of a partition are to be changed, from an offset on: all that fit. */
-export interface SteeredJobs {
-  /** They are dead, and get workers again in this queue; empty: in their own. Undefined: they end. */
-  readonly to?: string | undefined;
-  /** Undefined, with `offset` alone: any. */
-  readonly state?: JobState | undefined;
-  readonly offset?: number | undefined;
-  /** Their dead letters are in this Raft group, or at this offset of it. */
-  readonly copy?: { readonly group: number; readonly offset?: number | undefined } | undefined;
-  /** A part of the reason. */
-  readonly reason?: string | undefined;
-  readonly olderThanMs?: number | undefined;
-  readonly newerThanMs?: number | undefined;
-  readonly from: number;
-  readonly max: number;
-}
 
 const EPOCH_MAX = 0xffff_ffff;
 
@@ -56,7 +22,7 @@ export const isText: FieldCheck = (value) => typeof value === 'string';
 export const isFlag: FieldCheck = (value) => typeof value === 'boolean';
 /** 16 bytes in hex: the id of a producer, disk or cluster. */
 export const isHexId: FieldCheck = (value) => typeof value === 'string' && /^[0-9a-f]{32}$/.test(value);
-/** Of a producer. */
+/** The epoch of a producer. */
 export const isEpoch: FieldCheck = (value) => isCount(value) && (value as number) <= EPOCH_MAX;
 
 export function optional(check: FieldCheck): FieldCheck {
@@ -91,11 +57,11 @@ export interface NodeAddress {
   readonly peerAddress: string;
 }
 
-/** The types that the rows of calls.ts name. */
+/** The types that the rows of every table of calls can name. */
 export interface CallTypes {
   readonly text: string;
   readonly flag: boolean;
-  /** From 0 on. */
+  /** A non-negative integer. */
   readonly count: number;
   readonly number: number;
   readonly hexId: string;
@@ -125,12 +91,6 @@ export interface CallTypes {
   readonly birth: BootstrapCommand;
   readonly command: CatalogCommand;
   readonly outcome: CatalogOutcome;
-  readonly take: Omit<TakeBody, 'kind' | 'topic' | 'partition' | 'queue'>;
-  readonly takenRange: TakenRange;
-  readonly jobRange: JobRange;
-  readonly listedJobs: { readonly state: JobState; readonly from: number; readonly max: number };
-  readonly foundJob: FoundJob;
-  readonly steeredJobs: SteeredJobs;
   readonly letters: {
     readonly topic: string;
     readonly queue: string;
@@ -202,7 +162,9 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   hexId: isHexId,
   anything: (value) => value !== undefined,
   producer: having<ProducerTuple>({
-    ...{ id: isHexId, epoch: isEpoch, sequence: isCount },
+    id: isHexId,
+    epoch: isEpoch,
+    sequence: isCount,
     countsBatches: optional(isFlag),
   }),
   wantedVersion: (value) =>
@@ -219,7 +181,11 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   address: having<NodeAddress>({ id: isText, peerAddress: isText }),
   leadership: having({ groupId: isCount, term: isCount }),
   groupStatus: having<CallTypes['groupStatus']>({
-    ...{ groupId: isCount, earliest: isCount, tail: isCount, isDamaged: isFlag, cleanOffset: isCount },
+    groupId: isCount,
+    earliest: isCount,
+    tail: isCount,
+    isDamaged: isFlag,
+    cleanOffset: isCount,
     streamsFrom: optional(isCount),
   }),
   birth: having<BootstrapCommand>({
@@ -229,25 +195,29 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   }),
   command: isObject,
   outcome: isText,
-  take: isObject,
-  takenRange: isObject,
-  jobRange: isObject,
-  listedJobs: isObject,
-  foundJob: isObject,
-  steeredJobs: isObject,
   letters: isObject,
   adopted: having<Adopted>({
-    ...{ offset: isCount, timeMs: isCount, deliveries: isCount, share: isCount, reason: isText },
+    offset: isCount,
+    timeMs: isCount,
+    deliveries: isCount,
+    share: isCount,
+    reason: isText,
     copy: having<DeadLetterRef>({ group: isCount, offset: isCount }),
   }),
   decide: isObject,
   acceptLater: having<CallTypes['acceptLater']>({
-    ...{ target: isCount, delayMs: isCount, atMs: optional(isCount) },
+    target: isCount,
+    delayMs: isCount,
+    atMs: optional(isCount),
     producer: optional((value) => CALL_CHECKS.producer(value)),
     isByKey: optional(isFlag),
   }),
   acceptedLater: having<CallTypes['acceptedLater']>({
-    ...{ id: isCount, dueMs: isCount, appendTimeMs: isCount, term: isCount, isDuplicate: isFlag },
+    id: isCount,
+    dueMs: isCount,
+    appendTimeMs: isCount,
+    term: isCount,
+    isDuplicate: isFlag,
   }),
   cancelLater: having<CallTypes['cancelLater']>({
     target: isCount,
@@ -256,20 +226,37 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
     only: optional(having({ topic: isText, patterns: listOf(isText) })),
   }),
   listLater: having<CallTypes['listLater']>({
-    ...{ targets: listOf(isCount), after: isDue, max: isCount, hasBatches: isFlag },
+    targets: listOf(isCount),
+    after: isDue,
+    max: isCount,
+    hasBatches: isFlag,
   }),
   listedLater: having<CallTypes['listedLater']>({
-    ...{ id: isCount, dueMs: isCount, target: isCount, records: isCount },
-    ...{ key: optional(isText), bytes: optional(isCount), isCommitted: optional(isFlag) },
+    id: isCount,
+    dueMs: isCount,
+    target: isCount,
+    records: isCount,
+    key: optional(isText),
+    bytes: optional(isCount),
+    isCommitted: optional(isFlag),
   }),
   resolveLater: having<CallTypes['resolveLater']>({ targets: listOf(isCount), isDropped: isFlag }),
   due: isDue,
   preparing: having<CallTypes['preparing']>({
-    ...{ outbox: isText, id: isText, ref: isText, records: isCount, checkAfterMs: isCount },
+    outbox: isText,
+    id: isText,
+    ref: isText,
+    records: isCount,
+    checkAfterMs: isCount,
   }),
   deciding: having<CallTypes['deciding']>({ outbox: isText, id: isText, isCommit: isFlag }),
   prepared: having<PreparedInfo>({
-    ...{ outbox: isText, id: isText, ref: isText, records: isCount },
-    ...{ preparedMs: isCount, checkMs: isCount, checks: isCount },
+    outbox: isText,
+    id: isText,
+    ref: isText,
+    records: isCount,
+    preparedMs: isCount,
+    checkMs: isCount,
+    checks: isCount,
   }),
 };

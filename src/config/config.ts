@@ -172,14 +172,6 @@ export type ConfigInput = {
     : Config[K];
 };
 
-/** All keys with value and source. */
-export function describeConfig(loaded: LoadedConfig): { key: string; value: unknown; origin: string }[] {
-  return CONFIG_KEYS.map(({ key }) => {
-    const value = key.split('.').reduce<unknown>((at, name) => (at as Record<string, unknown>)[name], loaded.config);
-    return { key, value, origin: loaded.origins.get(key) ?? 'default' };
-  });
-}
-
 /** Splits 'host:port' or '[IPv6]:port', which the schema has validated. */
 export function parseAddress(address: string): { readonly host: string; readonly port: number } {
   const at = address.lastIndexOf(':');

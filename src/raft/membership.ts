@@ -31,11 +31,6 @@ export function peersOf(membership: Membership, self: NodeId): NodeId[] {
   return [...new Set(members)].filter((node) => node !== self);
 }
 
-/** A membership without learners. */
-export function votersOnly(voters: readonly NodeId[]): Membership {
-  return { voters, votersOutgoing: [], learners: [] };
-}
-
 /**
  * The membership in the first entry of a change. Learners do not count, so they change in one step. When the set of
  * voters changes, by one node or by many, decisions need both sets until leaveJoint() is appended.

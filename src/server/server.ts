@@ -144,8 +144,8 @@ export class NodeServer {
       if (this.#broker === undefined) return;
       topics.report(await this.#broker.topicUses());
       const rowsMax = config.metrics.topicsMax;
-      reportLags(this.#metrics, await this.#broker.groupLags(), rowsMax);
-      reportQueues(this.#metrics, await this.#broker.queueUses(), rowsMax);
+      reportLags(this.#metrics, await this.#broker.features.groups.lags(), rowsMax);
+      reportQueues(this.#metrics, await this.#broker.features.queues.uses(), rowsMax);
     });
     const { host } = parseAddress(config.listen);
     const own = [host, ...(config.advertise === undefined ? [] : [parseAddress(config.advertise).host])];

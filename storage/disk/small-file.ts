@@ -68,16 +68,6 @@ export async function readWhole(disk: Disk, path: string): Promise<Uint8Array> {
   }
 }
 
-export async function writeTwin(
-  disk: Disk,
-  directory: string,
-  name: string,
-  kind: EnvelopeKind,
-  body: Uint8Array,
-): Promise<void> {
-  await replaceFile(disk, directory, name, [encodeTwin(kind, body)]);
-}
-
 export function encodeTwin(kind: EnvelopeKind, body: Uint8Array): Uint8Array {
   const copy = encodeEnvelope(kind, body);
   const half = Math.ceil(copy.length / PAGE_BYTES) * PAGE_BYTES;

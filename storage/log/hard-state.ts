@@ -15,7 +15,6 @@ import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
 import type { ByteCount, GroupId, HardState } from '../types.ts';
 
 export const HARD_STATE_NAME = 'hard-state';
-export const HARD_STATE_BYTES: number = 2 * PAGE_BYTES;
 
 const KIND: EnvelopeKind = { magic: 'LDHARDS ', version: 1, bodyBytesMax: 512 };
 const SLOTS: readonly ByteCount[] = [0, PAGE_BYTES];

@@ -18,9 +18,6 @@ export interface LogPoint {
   readonly chain: ChainSum;
 }
 
-/** u64 index, term, next offset, append time; u32 chain high, chain low. */
-export const LOG_POINT_BYTES = 40;
-
 export const START_POINT: LogPoint = Object.freeze({
   index: 0,
   term: 0,

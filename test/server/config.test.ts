@@ -4,8 +4,8 @@ import {
   ConfigError,
   type ConfigSources,
   configOf,
-  describeConfig,
   isLoopback,
+  type LoadedConfig,
   loadConfig,
   parseAddress,
 } from '../../src/config/config.ts';
@@ -30,6 +30,14 @@ function problemsOf(sources: ConfigSources): readonly string[] {
     throw error;
   }
   return [];
+}
+
+/** All keys with value and source. */
+function describeConfig(loaded: LoadedConfig): { key: string; value: unknown; origin: string }[] {
+  return CONFIG_KEYS.map(({ key }) => {
+    const value = key.split('.').reduce<unknown>((at, name) => (at as Record<string, unknown>)[name], loaded.config);
+    return { key, value, origin: loaded.origins.get(key) ?? 'default' };
+  });
 }
 
 describe('sources of values', () => {

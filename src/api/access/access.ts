@@ -217,7 +217,7 @@ function expectName(kind: 'user' | 'issuer', name: string): void {
   if (problem !== undefined) throw new LogError('INVALID', problem);
 }
 
-/** Those whose signatures nodes accept. @throws LogError INVALID if there is none. */
+/** Returns the keys whose signatures nodes accept. @throws LogError INVALID if there is none. */
 function usableKeys(issuer: IssuerSettings): readonly PublicKey[] {
   const { keys, jwksUrl } = issuer;
   if ((keys.length === 0) === (jwksUrl === undefined)) {

@@ -68,11 +68,11 @@ export class Audit {
   }
 
   /**
-   * For what a caller can cause as often as it likes: reported at once, and then once a minute with the number.
+   * Reports an event that a caller can cause at will: at once, and then once per minute with a count.
    * @returns whether it was reported at once.
    */
   count(caller: Identity, event: AuditEvent): boolean {
-    // Without the port, which is another one for each connection.
+    // The port is left out, because it differs for each connection.
     const kind = JSON.stringify([caller.name, caller.address.replace(/:\d+$/, ''), event.action, event.result]);
     const known = this.#counted.get(kind);
     if (known !== undefined) {

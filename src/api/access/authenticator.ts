@@ -30,7 +30,7 @@ const EXPIRY_MS = 500;
 const LEARNING_MS = 200;
 const JSON_WEB_TOKEN = /^[^.]+\.[^.]+\.[^.]*$/;
 
-/** Of the data: this process, and programs that can read its data directory. */
+/** The owner of the data: this process, and programs that can read its data directory. */
 const OWNER: Holder = { name: 'owner', kind: 'owner', rightsIn: () => ALL_RIGHTS };
 
 export class Authenticator implements Present {
@@ -135,7 +135,7 @@ export class Authenticator implements Present {
     }
   }
 
-  /** Undefined: the cluster never had users or issuers, so that no token means anything. */
+  /** Returns undefined if the cluster never had users or issuers, in which case tokens are ignored. */
   #holderOf(token: string): Holder | undefined | Promise<Holder> {
     if (Buffer.byteLength(token) > TOKEN_BYTES_MAX) {
       throw new LogError('UNAUTHENTICATED', `The token is larger than ${TOKEN_BYTES_MAX} bytes.`);
@@ -176,7 +176,7 @@ export class Authenticator implements Present {
     return { name: 'anonymous', kind: 'anonymous', rightsIn };
   }
 
-  /** To delete the last user must not open the node to everybody behind a proxy. */
+  /** Deleting the last user must not open the node to everybody behind a proxy. */
   #isUnused(): boolean {
     return !hasHadUsers(this.#parts.host.catalog) && this.#isCurrent();
   }

@@ -17,7 +17,7 @@ const ADDRESSES_MAX = 10_000;
 
 export class FailedLogins {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** By address: when the latest answers left, or will leave. */
+  /** When the latest answers to each address were sent, or will be. */
   readonly #answersMs = new Map<string, number[]>();
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
@@ -47,7 +47,7 @@ export class FailedLogins {
   }
 }
 
-/** The host; of IPv6 the first half, because a caller usually has all addresses behind it. */
+/** Returns the host, or the /64 prefix for IPv6, because a caller usually controls that whole network. */
 function networkOf(address: string): string {
   const host = address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
   if (!host.includes(':')) return host;

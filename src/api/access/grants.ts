@@ -5,7 +5,7 @@ type Claims = Readonly<Record<string, unknown>>;
 
 const LISTS = [...TOPIC_RIGHTS, 'names'] as const;
 
-/** Of all grants whose conditions the claims meet. */
+/** Returns the permissions of all grants whose conditions the claims meet. */
 export function grantedRights(grants: readonly Grant[], claims: Claims): Rights {
   const fitting = grants.filter(({ when = {} }) =>
     Object.entries(when).every(([path, text]) => valuesAt(claims, path).includes(text)),
@@ -17,7 +17,7 @@ export function grantedRights(grants: readonly Grant[], claims: Claims): Rights 
   };
 }
 
-/** What a condition can name of a claim: its text, true or false, or those in its list. */
+/** The values of a claim that a condition can match: a string, a boolean, or the items of a list. */
 function valuesAt(claims: Claims, path: string): readonly string[] {
   const value = claimAt(claims, path);
   // Only these two hold several values in one text (RFC 8693, 4.2).
@@ -39,7 +39,7 @@ function claimAt(claims: Claims, path: string): unknown {
   return undefined;
 }
 
-/** What both allow. */
+/** Returns the intersection of two sets of permissions. */
 export function commonRights(some: Rights, others: Rights): Rights {
   if (some.admin === true) return others;
   if (others.admin === true) return some;
@@ -56,7 +56,7 @@ function listsOf(namesOf: (right: (typeof LISTS)[number]) => readonly string[]):
     : Object.fromEntries(lists.filter(([, names]) => names.length > 0));
 }
 
-/** Of two patterns that overlap, one covers the other. */
+/** If two patterns overlap, one of them covers the other. */
 function commonNames(some: readonly string[], others: readonly string[]): readonly string[] {
   return some.flatMap((one) =>
     others.flatMap((other) => (includesPattern(one, other) ? [other] : includesPattern(other, one) ? [one] : [])),

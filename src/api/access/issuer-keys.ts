@@ -7,7 +7,7 @@ import type { FetchKeySet } from '../../node/index.ts';
 import { FIELD_CHECKS, type IssuerSettings, LogError, type PublicKey } from '../../protocol/index.ts';
 import { algorithmsOf } from './signatures.ts';
 
-/** Between two requests to a URL: any caller can name an unknown key. */
+/** The shortest interval between two requests to a URL, because any caller can name an unknown key. */
 const PAUSE_MS = 30_000;
 const FRESH_MS = 600_000;
 
@@ -35,7 +35,7 @@ export class IssuerKeys {
     }
   }
 
-  /** Those that this node has now. */
+  /** Returns the keys that this node has now, without fetching any. */
   known({ keys, jwksUrl }: IssuerSettings): readonly PublicKey[] {
     return jwksUrl === undefined ? keys : (this.#published.get(jwksUrl)?.keys ?? []);
   }

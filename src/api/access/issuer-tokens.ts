@@ -27,7 +27,7 @@ interface CheckedToken {
   /** Name of the issuer. */
   readonly issuer: string;
   readonly subject: string;
-  /** By the clock of the issuer, or by that of this node if it had the token earlier. */
+  /** The issue time by the issuer's clock, or by this node's if it saw the token earlier. */
   readonly issuedAtMs: number;
   /** This node accepts it until then. */
   readonly expiresAtMs: number;
@@ -47,7 +47,7 @@ export interface IssuerTokensParts {
 
 export class IssuerTokens {
   readonly #parts: IssuerTokensParts;
-  /** By digest of the token, the oldest first. */
+  /** The verified tokens by digest, the oldest first. */
   readonly #checked = new Map<string, CheckedToken>();
   /** Ends with the last check. There is one at a time, because they run in the threads that also flush the log. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -60,7 +60,7 @@ export class IssuerTokens {
     this.#parts = parts;
   }
 
-  /** Of the keys that nodes fetch: with another one, rightsIn() may have another result. */
+  /** The version of the fetched keys. When it changes, the result of rightsIn() may change. */
   get keysVersion(): number {
     return this.#parts.keys.version;
   }
@@ -84,7 +84,7 @@ export class IssuerTokens {
     };
   }
 
-  /** Undefined: its key was removed, or the tokens of its subject were revoked. */
+  /** Returns undefined if the token's key was removed, or the tokens of its subject were revoked. */
   #rightsIn({ issuers, revocations }: AccessState, token: CheckedToken): Rights | undefined {
     const { subject, issuedAtMs, claims, wanted } = token;
     const issuer = issuers.find(({ name }) => name === token.issuer);

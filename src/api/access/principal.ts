@@ -7,7 +7,7 @@ import type { Identity } from '../../broker/api.ts';
 import type { AccessState, StoredSession, StoredToken } from '../../machines/index.ts';
 import { type CallerInfo, LogError, NO_RIGHTS, type Rights } from '../../protocol/index.ts';
 
-/** What a client shows, and where it shows it. */
+/** The token that a client presents, and the connection on which it does. */
 export interface Credential extends Omit<Identity, 'name'> {
   readonly token: string | undefined;
   /** A proxy has passed it on: the client may be on another machine than the address says. */
@@ -20,13 +20,13 @@ export interface Holder {
   readonly kind: CallerInfo['kind'];
   /** Absent: the credential does not expire. */
   readonly expiresAtMs?: number | undefined;
-  /** Of a user. */
+  /** The stored token or session, if the holder is a user. */
   readonly token?: StoredToken | StoredSession;
-  /** Undefined: the credential is not accepted any more. */
+  /** Returns undefined if the credential is no longer accepted. */
   rightsIn(access: AccessState): Rights | undefined;
 }
 
-/** What a principal needs to know of the present. */
+/** The current state that a principal depends on. */
 export interface Present {
   readonly access: AccessState;
   /** Grows when keys of issuers come or go that are not in `access`. */
@@ -60,12 +60,12 @@ export class Principal {
     return this.#holder.expiresAtMs;
   }
 
-  /** Undefined: it is no user. */
+  /** Undefined if the caller is not a user. */
   get token(): StoredToken | StoredSession | undefined {
     return this.#holder.token;
   }
 
-  /** Undefined: its credential does not expire. */
+  /** Undefined if the credential does not expire. */
   get expiresInMs(): number | undefined {
     const { expiresAtMs } = this.#holder;
     return expiresAtMs === undefined ? undefined : Math.max(1, Math.floor(expiresAtMs - this.#present.nowMs()));
@@ -100,7 +100,7 @@ export class Principal {
     this.#seen = undefined;
   }
 
-  /** For the caller itself. */
+  /** The result of `whoami`. */
   info(): CallerInfo {
     const { name, kind, expiresAtMs } = this.#holder;
     return { name, kind, expiresAtMs, ...this.rights };

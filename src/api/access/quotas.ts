@@ -9,12 +9,12 @@ import { LogError, type Quota } from '../../protocol/index.ts';
 
 export type QuotaRate = Exclude<keyof Quota, 'connectionsMax'>;
 
-/** What was not used in this time may be used at once; and what was used too much in it is still served. */
+/** The burst window: unused quota of this period can be spent at once, and as much debt is tolerated. */
 const BURST_SECONDS = 2;
 const CONNECTION_RETRY_MS = 1_000;
 
 interface Bucket {
-  /** What may be used now; below 0: what was used too early. */
+  /** The balance of the token bucket; negative while the user is in debt. */
   left: number;
   atMs: number;
 }
@@ -55,7 +55,7 @@ export class UserQuota {
     bucket.left -= amount;
   }
 
-  /** For what is known only when it is done. */
+  /** Charges an amount that is known only after the request, without refusing it. */
   useAnyway(rate: QuotaRate, amount: number): void {
     const perSecond = this.#limits()[rate];
     if (perSecond !== undefined) this.#filled(rate, perSecond).left -= amount;

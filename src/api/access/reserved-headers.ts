@@ -15,7 +15,7 @@ import {
 } from '../../protocol/index.ts';
 
 const PREFIX = 'logdrive';
-/** In any topic: it may get streams. */
+/** These markers are reserved in every topic, because it may get streams later. */
 const DELETIONS = ['delete', 'trim', 'clear'];
 
 export interface HeaderRules {
@@ -35,7 +35,7 @@ export function allowedBatch(batch: Uint8Array, rulesOf: () => HeaderRules): Uin
   const records = decodeRecords(batch);
   if (records.some((record) => isReservedMarker(record, hasStreams))) return undefined;
   if (!records.some(({ headers }) => headers.some(({ key }) => ofNodes.includes(key)))) return batch;
-  // Else a damaged batch would get a checksum that is right.
+  // Otherwise a damaged batch would get a valid checksum.
   checkProducedBatch(batch, { batchBytesMax: Number.POSITIVE_INFINITY }, crc32c);
   const allowed = records.map((record) => {
     return { ...record, headers: record.headers.filter(({ key }) => !ofNodes.includes(key)) };

@@ -5,7 +5,7 @@
  */
 import { ISSUER_KEYS_MAX, LogError, type PublicKey, shown } from '../../protocol/index.ts';
 
-/** What a token says of itself. */
+/** The claims of a token. */
 export interface TokenHead {
   readonly iss: unknown;
   readonly alg: unknown;

@@ -19,7 +19,7 @@ const TOKEN = /^ld_([0-9a-f]{16})_[A-Za-z0-9_-]{43}$/;
 const ID_BYTES = 8;
 const SECRET_BYTES = 32;
 const SALT_BYTES = 16;
-/** In front of the name of the user whose salt it is. */
+/** A user's salt is derived from this prefix and the user's name. */
 const SALT_OF = 'logdrive SCRAM salt of ';
 /** RFC 7677 demands it. More would not help: nobody can guess 256 random bits. */
 const SCRAM_ITERATIONS = 4_096;

@@ -23,7 +23,7 @@ export class UserTokens {
     this.#usedAtMs.set('madeWith' in token ? token.madeWith : token.id, nowMs);
   }
 
-  /** Undefined: no user has this token. */
+  /** Returns undefined if no user has this token. */
   holderOf(token: string, access: AccessState): Holder | undefined {
     const id = tokenId(token);
     if (id === undefined) return undefined;

@@ -1,4 +1,4 @@
-import type { GroupLag } from '../../features/groups/groups.ts';
+import type { GroupLag } from '../../features/groups/index.ts';
 import type { NodeOverview, QueueOverview, TopicOverview } from '../../protocol/index.ts';
 
 /** What a node knows of itself. */

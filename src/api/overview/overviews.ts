@@ -14,6 +14,8 @@ import {
   sendCall,
   serveCalls,
 } from '../../cluster/index.ts';
+import type { Groups } from '../../features/groups/index.ts';
+import type { Queues } from '../../features/queues/index.ts';
 import type { MeasureNode, NodeContext, Readiness } from '../../node/index.ts';
 import {
   type ClusterInfo,
@@ -26,7 +28,6 @@ import {
   SERIES_POINTS_MAX,
   type TopicOverview,
 } from '../../protocol/index.ts';
-import type { Groups, Queues } from '../frame-queues.ts';
 import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
 import type { NodeReport } from './node-report.ts';
 import { problemsOf } from './problems.ts';

@@ -8,7 +8,7 @@ import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { expectWriter } from '../../broker/mirrored-topic.ts';
 import { RunningTime } from '../../broker/running-time.ts';
-import type { CatalogChange } from '../../broker/topics.ts';
+import type { CatalogChange } from '../../broker/topic-leader.ts';
 import { type AnswerOf, type CallServer, WithBytes } from '../../cluster/index.ts';
 import type { CatalogQueue, CatalogTopic } from '../../machines/index.ts';
 import type { TopicMachine } from '../../node/index.ts';

@@ -52,7 +52,8 @@ test('millions of bytes of saves leave little, and a node that was away gets the
   await cluster.ready();
   for (const node of ['n1', 'n2']) await cluster.wait(cluster.broker('n3').run('drainNode', { node }));
   // A node has the lag of the groups that it leads.
-  while ((await cluster.wait(cluster.node('n3').broker!.groupLags())).length === 0) await cluster.time.advance(100);
+  while ((await cluster.wait(cluster.node('n3').broker!.features.groups.lags())).length === 0)
+    await cluster.time.advance(100);
   expect(await nextOf(cluster, 'n3')).toEqual([SAVES]);
   for (const id of THREE) expect(await largestLog(cluster.node(id))).toBeLessThan(4 * MiB);
 });

@@ -25,7 +25,7 @@ describe('a work queue', () => {
     const cluster = await withQueue(25);
     await cluster.wait(take(cluster, A));
     await cluster.time.advance(3_000);
-    const uses = await Promise.all(THREE.map((id) => cluster.node(id).broker!.queueUses()));
+    const uses = await Promise.all(THREE.map((id) => cluster.node(id).broker!.features.queues.uses()));
     expect(uses.flat()).toMatchObject([{ topic: 'mails', queue: 'send', postponed: 10, waiting: 15 }]);
     expect(uses.flat()[0]!.oldestSeconds).toBeGreaterThanOrEqual(3);
   });

@@ -2,7 +2,7 @@
  * A cluster in memory for tests and scenarios. Nothing happens by itself: messages wait on the wire, writes wait in the
  * disks, and time stands still.
  */
-import { type NodeId, type RaftOptions, votersOnly } from '../../../src/raft/index.ts';
+import type { NodeId, RaftOptions } from '../../../src/raft/index.ts';
 import { Oracle } from './oracle.ts';
 import { Prng } from './prng.ts';
 import { type Parcel, SimNode } from './sim-node.ts';
@@ -20,7 +20,7 @@ export interface ClusterOptions {
 export function optionsFor(id: NodeId, ids: readonly NodeId[], changes: Partial<RaftOptions> = {}): RaftOptions {
   return {
     id,
-    membership: votersOnly(ids),
+    membership: { voters: ids, votersOutgoing: [], learners: [] },
     electionTicksMin: 20,
     electionTicksMax: 40,
     heartbeatTicks: 4,
