@@ -32,6 +32,7 @@ import {
   serveCalls,
 } from '../cluster/index.ts';
 import { Groups } from '../features/groups/index.ts';
+import { DelayedRecords } from '../features/later/index.ts';
 import { Queues } from '../features/queues/index.ts';
 import { Streams } from '../features/streams/index.ts';
 import { CATALOG_GROUP, type Catalog, type CatalogCommand, type CatalogOutcome } from '../machines/index.ts';
@@ -67,7 +68,6 @@ import { OwnerSessions } from './access/owner-sessions.ts';
 import { Quotas } from './access/quotas.ts';
 import type { BrokerApi } from './broker-api.ts';
 import type { ApiContext } from './context.ts';
-import { createLater } from './frame-later.ts';
 import { Guard } from './guard.ts';
 import { LatestCatalog } from './latest-catalog.ts';
 import { OperationLog } from './operation-log.ts';
@@ -79,7 +79,7 @@ function createFeatures(context: Context): Features {
   const streams = new Streams(context);
   return {
     queues: new Queues(context, streams),
-    later: createLater(context),
+    later: new DelayedRecords(context),
     streams,
     groups: new Groups(context),
   };

@@ -4,6 +4,7 @@ import type { Context } from '../broker/feature.ts';
 import type { NodeOperations } from '../broker/nodes.ts';
 import type { TopicUsages } from '../broker/topic-usage.ts';
 import type { Groups } from '../features/groups/index.ts';
+import type { DelayedRecords } from '../features/later/index.ts';
 import type { Queues } from '../features/queues/index.ts';
 import type { Streams } from '../features/streams/index.ts';
 import type { Readiness } from '../node/index.ts';
@@ -12,7 +13,6 @@ import type { Audit } from './access/audit.ts';
 import type { Authenticator } from './access/authenticator.ts';
 import type { FailedLogins } from './access/failed-logins.ts';
 import type { Quotas } from './access/quotas.ts';
-import type { Laters } from './frame-later.ts';
 import type { LatestCatalog } from './latest-catalog.ts';
 import type { OperationLog } from './operation-log.ts';
 import type { Overviews } from './overview/overviews.ts';
@@ -22,7 +22,7 @@ export interface ApiContext extends Context {
   readonly features: {
     readonly queues: Queues;
     readonly groups: Groups;
-    readonly later: Laters;
+    readonly later: DelayedRecords;
     readonly streams: Streams;
   };
   readonly nodes: NodeOperations;

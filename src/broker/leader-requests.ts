@@ -5,14 +5,11 @@ import { sleep } from '../base/sleep.ts';
 import {
   type AnswerOf,
   type AnyCalls,
-  CALLS,
   type Call,
   type CallOf,
   type CallServer,
-  type ClusterCalls,
   type Decoded,
   encodeCall,
-  type PeerMethod,
   readAnswer,
 } from '../cluster/index.ts';
 import type { CatalogPartition } from '../machines/index.ts';
@@ -46,20 +43,15 @@ export interface PartialAnswer<T> {
   readonly missing: readonly MissingPartition[];
 }
 
-export class LeaderRequests<Calls extends AnyCalls = ClusterCalls> {
+export class LeaderRequests<Calls extends AnyCalls> {
   readonly #parts: LeaderRequestsParts;
-  readonly #answerHere: (method: PeerMethod, body: Uint8Array) => Promise<readonly Uint8Array[]>;
+  readonly #server: CallServer;
   readonly #calls: Calls;
 
   /** @param server Answers when this node is the leader. */
-  constructor(
-    parts: LeaderRequestsParts,
-    server: CallServer | ((method: PeerMethod, body: Uint8Array) => Promise<readonly Uint8Array[]>),
-    calls: Calls = CALLS as AnyCalls as Calls,
-  ) {
+  constructor(parts: LeaderRequestsParts, server: CallServer, calls: Calls) {
     this.#parts = parts;
-    this.#answerHere =
-      typeof server === 'function' ? server : (method, body) => server[method]!.answer(parts.nodeId, body);
+    this.#server = server;
     this.#calls = calls;
   }
 
@@ -104,7 +96,7 @@ export class LeaderRequests<Calls extends AnyCalls = ClusterCalls> {
       const body = encodeCall(request, bytes);
       try {
         if (leader === nodeId) {
-          const asked = this.#answerHere(method, Buffer.concat(body));
+          const asked = this.#server[method]!.answer(nodeId, Buffer.concat(body));
           const answer = await withDeadline(env.timers, leftMs, asked, () => new LogError('TIMEOUT'));
           return Buffer.concat(answer);
         }

@@ -4,11 +4,9 @@
  * Unknown fields are ignored.
  */
 import { MalformedBytes } from '../base/byte-fields.ts';
-import type { Due } from '../features/later/machine/index.ts';
-import type { Adopted, DeadLetterRef } from '../features/queues/machine/index.ts';
 import type { BootstrapCommand, CatalogCommand, CatalogNode, CatalogOutcome } from '../machines/index.ts';
 import type { EntryId, WantedVersion } from '../partition/index.ts';
-import type { PartlyKnown, PreparedInfo, ProducerTuple, ReadLevel, ReadToken, StartAt } from '../protocol/index.ts';
+import type { PartlyKnown, ProducerTuple, ReadLevel, ReadToken, StartAt } from '../protocol/index.ts';
 
 /** Checks one field of the JSON; undefined when it is missing. */
 export type FieldCheck = (value: unknown) => boolean;
@@ -91,56 +89,6 @@ export interface CallTypes {
   readonly birth: BootstrapCommand;
   readonly command: CatalogCommand;
   readonly outcome: CatalogOutcome;
-  readonly letters: {
-    readonly topic: string;
-    readonly queue: string;
-    /** Of the jobs. */
-    readonly partition: number;
-    readonly from: number;
-  };
-  readonly adopted: Adopted;
-  readonly decide: { readonly queue: string; readonly isDropped: boolean };
-  /** The Raft groups of their targets. */
-  readonly acceptLater: {
-    readonly target: number;
-    readonly delayMs: number;
-    readonly atMs?: number | undefined;
-    readonly producer?: ProducerTuple | undefined;
-    readonly isByKey?: boolean | undefined;
-  };
-  readonly acceptedLater: {
-    readonly id: number;
-    readonly dueMs: number;
-    readonly appendTimeMs: number;
-    readonly term: number;
-    readonly isDuplicate: boolean;
-  };
-  readonly cancelLater: {
-    readonly target: number;
-    readonly id: number;
-    readonly minute: number;
-    /** The permissions of a caller who may cancel only records of some streams. */
-    readonly only?: { readonly topic: string; readonly patterns: readonly string[] } | undefined;
-  };
-  readonly listLater: {
-    readonly targets: readonly number[];
-    readonly after: Due;
-    readonly max: number;
-    readonly hasBatches: boolean;
-  };
-  readonly listedLater: Due & {
-    readonly target: number;
-    readonly records: number;
-    readonly key?: string | undefined;
-    /** Of its batch, if that is wanted. */
-    readonly bytes?: number | undefined;
-    readonly isCommitted?: boolean | undefined;
-  };
-  readonly resolveLater: { readonly targets: readonly number[]; readonly isDropped: boolean };
-  readonly due: Due;
-  readonly preparing: Pick<PreparedInfo, 'outbox' | 'id' | 'ref' | 'records'> & { readonly checkAfterMs: number };
-  readonly deciding: Pick<PreparedInfo, 'outbox' | 'id'> & { readonly isCommit: boolean };
-  readonly prepared: PreparedInfo;
 }
 
 const STARTS: Readonly<Record<StartAt['kind'], FieldCheck>> = {
@@ -152,7 +100,6 @@ const STARTS: Readonly<Record<StartAt['kind'], FieldCheck>> = {
 };
 const LEVELS: Readonly<Record<ReadLevel, true>> = { any: true, atLeast: true, linearizable: true, lease: true };
 export const isObject: FieldCheck = (value) => typeof value === 'object' && value !== null;
-const isDue = having<Due>({ dueMs: isCount, id: isCount });
 
 export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   text: isText,
@@ -195,68 +142,4 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
   }),
   command: isObject,
   outcome: isText,
-  letters: isObject,
-  adopted: having<Adopted>({
-    offset: isCount,
-    timeMs: isCount,
-    deliveries: isCount,
-    share: isCount,
-    reason: isText,
-    copy: having<DeadLetterRef>({ group: isCount, offset: isCount }),
-  }),
-  decide: isObject,
-  acceptLater: having<CallTypes['acceptLater']>({
-    target: isCount,
-    delayMs: isCount,
-    atMs: optional(isCount),
-    producer: optional((value) => CALL_CHECKS.producer(value)),
-    isByKey: optional(isFlag),
-  }),
-  acceptedLater: having<CallTypes['acceptedLater']>({
-    id: isCount,
-    dueMs: isCount,
-    appendTimeMs: isCount,
-    term: isCount,
-    isDuplicate: isFlag,
-  }),
-  cancelLater: having<CallTypes['cancelLater']>({
-    target: isCount,
-    id: isCount,
-    minute: isCount,
-    only: optional(having({ topic: isText, patterns: listOf(isText) })),
-  }),
-  listLater: having<CallTypes['listLater']>({
-    targets: listOf(isCount),
-    after: isDue,
-    max: isCount,
-    hasBatches: isFlag,
-  }),
-  listedLater: having<CallTypes['listedLater']>({
-    id: isCount,
-    dueMs: isCount,
-    target: isCount,
-    records: isCount,
-    key: optional(isText),
-    bytes: optional(isCount),
-    isCommitted: optional(isFlag),
-  }),
-  resolveLater: having<CallTypes['resolveLater']>({ targets: listOf(isCount), isDropped: isFlag }),
-  due: isDue,
-  preparing: having<CallTypes['preparing']>({
-    outbox: isText,
-    id: isText,
-    ref: isText,
-    records: isCount,
-    checkAfterMs: isCount,
-  }),
-  deciding: having<CallTypes['deciding']>({ outbox: isText, id: isText, isCommit: isFlag }),
-  prepared: having<PreparedInfo>({
-    outbox: isText,
-    id: isText,
-    ref: isText,
-    records: isCount,
-    preparedMs: isCount,
-    checkMs: isCount,
-    checks: isCount,
-  }),
 };

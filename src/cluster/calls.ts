@@ -130,50 +130,6 @@ const ROWS = {
   transfer: { fields: { groupId: 'count', to: 'text' }, answer: {}, isRepeatable: false },
   trim: { fields: { groupId: 'count', before: 'number' }, answer: {}, isRepeatable: false },
   snapshot: { fields: { groupId: 'count' }, answer: { index: 'count', nextOffset: 'count' }, isRepeatable: false },
-  relay: {
-    fields: { groupId: 'count', decide: 'decide?', letters: 'letters?' },
-    answer: { records: 'count' },
-    isRepeatable: false,
-  },
-  // Dead letters that are no rows of the queue that they come from.
-  letters: {
-    method: 'relay',
-    fields: { groupId: 'count', letters: 'letters' },
-    answer: { dead: 'adopted[]', next: 'count?' }, // the next offset to look at; absent: that was all
-    isRepeatable: true,
-  },
-  // Bytes: the record batch that is to wait. Bytes of the answer: those of a list, if they are wanted.
-  later: {
-    fields: {
-      groupId: 'count',
-      accept: 'acceptLater?',
-      cancel: 'cancelLater?',
-      list: 'listLater?',
-      resolve: 'resolveLater?',
-    },
-    answer: {
-      accepted: 'acceptedLater?',
-      isCancelled: 'flag?',
-      listed: 'listedLater[]?',
-      until: 'due?', // of a list: it may go on behind it
-      trouble: 'text[]?', // of a list: why records that are due wait, by target; empty: they do not
-      records: 'count?', // of a decision
-    },
-    isRepeatable: false,
-  },
-  // For the leader of a partition of `.later`. Bytes: the prepared records.
-  outbox: {
-    fields: {
-      groupId: 'count',
-      prepare: 'preparing?',
-      decide: 'deciding?',
-      waitMs: 'count?', // with a commit: how long to wait for the delivery of its records
-      check: 'text?', // the name of an outbox, whose transactions are to be checked
-      list: 'text?', // the same; empty: all
-    },
-    answer: { prepared: 'prepared[]?', delivery: 'text?' },
-    isRepeatable: true,
-  },
 } as const;
 
 export type ClusterCalls = CallTable<typeof ROWS>;
