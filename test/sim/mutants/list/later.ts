@@ -1,4 +1,4 @@
-/** Mistakes with records for later: in the leader's side, and in what is sent from there. */
+/** Mistakes in the delivery of delayed records and outbox transactions. */
 import type { TestedMutant } from '../mutant.ts';
 
 const LEADER = 'src/features/later/leader.ts';
@@ -12,7 +12,7 @@ const outboxTest = 'test/features/later/outbox-steps.test.ts';
 export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'later-not-awaited',
-    mistake: 'A round reads a minute while records that are due in it are still being appended.',
+    mistake: 'A round reads a bucket while records that are due in it are still being appended.',
     test,
     edits: [{ file: LEADER, from: '.filter(([, dueMs]) => dueMs <= closedMs)', to: '.slice(0, 0)' }],
   },
@@ -24,7 +24,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
   },
   {
     id: 'later-half-a-minute',
-    mistake: 'A lot is chosen from a minute of which a part is still to be read.',
+    mistake: 'A batch is chosen from a bucket of which a part is still to be read.',
     test,
     edits: [
       {
@@ -53,7 +53,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
   },
   {
     id: 'later-relayed-first',
-    mistake: 'A lot counts as sent before the topic has it.',
+    mistake: 'A batch counts as sent before the topic has it.',
     test,
     edits: [
       {
@@ -74,13 +74,13 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
   },
   {
     id: 'later-old-choice',
-    mistake: 'A lot that was chosen before the clock went back hides what is accepted after that.',
+    mistake: 'A batch that was chosen before the clock went back hides what is accepted after that.',
     test,
     edits: [{ file: MACHINE, from: 'command.rewinds !== this.#rewinds || ', to: '' }],
   },
   {
     id: 'later-deleted-too-soon',
-    mistake: 'A minute is deleted while a lot of it is under way.',
+    mistake: 'A bucket is deleted while a batch of it is in flight.',
     test,
     edits: [{ file: LEADER, from: 'bucket < current - KEPT_BUCKETS && isDone(bucket)', to: 'bucket < current' }],
   },
@@ -101,6 +101,12 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A batch overtakes a blocked one with the same key.',
     test: 'test/features/later/streams-full.test.ts',
     edits: [{ file: 'src/features/later/blocked-keys.ts', from: 'if (isBlocked) this.block(delayed);', to: '' }],
+  },
+  {
+    id: 'outbox-unknown-while-recovering',
+    mistake: 'A node that is still recovering reports a prepared transaction as missing.',
+    test: 'test/features/later/outbox-recovery.test.ts',
+    edits: [{ file: 'src/features/later/outbox/outboxes.ts', from: 'routes.expectMember();', to: '' }],
   },
   {
     id: 'outbox-two-batches',
