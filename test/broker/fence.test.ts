@@ -15,7 +15,13 @@ async function withTopic(): Promise<SimCluster> {
 }
 
 /** Sends a batch of two records. */
-function send(cluster: SimCluster, on: string, epoch: number, sequence: number, isFence = false): Promise<AppendResult> {
+function send(
+  cluster: SimCluster,
+  on: string,
+  epoch: number,
+  sequence: number,
+  isFence = false,
+): Promise<AppendResult> {
   const producer = { id: PRODUCER, epoch, sequence };
   const request = { topic: { name: 'orders' }, partition: 0, redirect: false, batch: batchOf(['a', 'b']) };
   return cluster.wait(cluster.broker(on).append({ ...request, producer, isFence }));

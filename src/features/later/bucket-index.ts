@@ -1,6 +1,6 @@
 /**
- * The time buckets of a partition of `.later` that hold records, so that a list costs time only for those. The log can only
- * be asked for one bucket at a time: a leader asks for each one once, and adds those that it appends to.
+ * The time buckets of a partition of `.later` that hold records, so that a list costs time only for those. The log can
+ * only be asked for one bucket at a time: a leader asks for each one once, and adds those that it appends to.
  */
 import type { Timers } from '../../base/env.ts';
 

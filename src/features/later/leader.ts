@@ -363,7 +363,9 @@ export class LaterLeader {
     return true;
   }
 
-  /** Whether a batch is in flight or delivered out of order, which neither a watermark nor this leader's clock shows. */
+  /**
+   * Whether a batch is in flight or delivered out of order, which neither a watermark nor this leader's clock shows.
+   */
   async #hasOvertaken({ target, id, dueMs }: DelayedBatch): Promise<boolean> {
     const { log, machine } = this.#parts;
     const { inFlight } = machine.stateOf(target);

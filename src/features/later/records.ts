@@ -1,6 +1,6 @@
 /**
- * The records of `.later`. Each time bucket is a stream, named after its number. A delayed batch is stored as one record,
- * so that it is canceled and delivered as a whole. The first byte of the value is the kind:
+ * The records of `.later`. Each time bucket is a stream, named after its number. A delayed batch is stored as one
+ * record, so that it is canceled and delivered as a whole. The first byte of the value is the kind:
  *
  *   1   delayed batch     target, due time, the producer's record batch as bareBatch() returns it
  *   2   cancellation      the id of the batch; with the header `delivered` it is a delivery mark

@@ -1,6 +1,6 @@
 /**
- * Keeps the log of `.later` short. The log is trimmed only from its start, so one batch that is delayed for months would
- * retain the remains of every batch since. Once an hour, the leader therefore relocates what is older than a day:
+ * Keeps the log of `.later` short. The log is trimmed only from its start, so one batch that is delayed for months
+ * would retain the remains of every batch since. Once an hour, the leader therefore relocates what is older than a day:
  *
  *   1. That part of the log is read once. Batches that are due in more than two minutes are appended again under their
  *      ids, and so are cancellations. Canceled batches, and those of deleted topics, are left to the trim.

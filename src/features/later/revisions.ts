@@ -5,7 +5,7 @@
  * All records of a revision go into one batch of `.later`, which the log has whole or not at all:
  *
  *   - What moves becomes a new delayed batch of the other partition. It is due at once and cannot be canceled.
- *   - What stays becomes a copy under the old id and due time. A bucket takes the newest copy, so it keeps its position.
+ *   - What stays becomes a copy under the old id and due time. A bucket uses the newest copy, at the same position.
  *   - If nothing stays, the old id is canceled.
  *
  * After a crash the next leader therefore finds either the old batch, and revises it, or the result.

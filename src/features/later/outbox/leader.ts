@@ -4,7 +4,7 @@
  * append:
  *
  *   prepare    the records, in a stream of their own, and a row in one of the lists of open transactions
- *   commit     the records as batches that are due now (../leader.ts), and the deletion of their stream, with the verdict
+ *   commit     the records as due batches (../leader.ts), and the deletion of their stream, with the verdict
  *   rollback   the deletion alone
  *
  * After a crash at any point:

@@ -1,6 +1,7 @@
 /**
- * The delivery of dead letters between two logs in memory: its source, with the state machine of work queues, and the topic of dead
- * letters, with the producer table of a partition. Each request can fail, or be the last one of its process.
+ * The delivery of dead letters between two logs in memory: its source, with the state machine of work queues, and the
+ * topic of dead letters, with the producer table of a partition. Each request can fail, or be the last one of its
+ * process.
  */
 import type { AppendRequest } from '../../../../../src/api/index.ts';
 import { DeadLetterLeader } from '../../../../../src/features/queues/dead-letters/leader.ts';
