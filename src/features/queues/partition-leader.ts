@@ -189,8 +189,8 @@ export class PartitionLeader implements Leader {
       });
     }
     for (const queue of topic.queues ?? []) {
-      if (this.#queues.has(queue.name) || this.#adopting.has(queue.name)) continue;
-      if (this.#closing.has(queue.name)) this.#reconciledVersion = undefined;
+      if (this.#queues.has(queue.name)) continue;
+      if (this.#closing.has(queue.name) || this.#adopting.has(queue.name)) this.#reconciledVersion = undefined;
       else this.#open(topic, queue);
     }
   }

@@ -1,6 +1,8 @@
-/** A node that loses the leadership of a partition and regains it must not finish the work of its earlier term. */
+/** The opening and closing of queues while slow work of the partition's leader is in progress, on simulated nodes. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { EarlierLetters } from '../../../src/features/queues/dead-letters/earlier-letters.ts';
+import { Relays } from '../../../src/features/queues/dead-letters/relays.ts';
+import { LogError } from '../../../src/protocol/index.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { A, acked, leaderOf, take, withQueue } from './workers.ts';
@@ -30,4 +32,21 @@ test('a deletion from an earlier term does not close the next queue of that name
   resume!();
   await cluster.time.advance(500);
   expect((await cluster.wait(take(cluster, A))).values).toEqual(['m1']);
+});
+
+test('a queue whose rules change while a list of dead jobs scans for letters starts again', {
+  tags: 'slow',
+}, async () => {
+  // A restored queue has to scan its dead-letter topic, and runs although the first attempts fail.
+  const scan = vi.spyOn(Relays.prototype, 'lettersOf').mockRejectedValue(new LogError('NO_LEADER'));
+  onTestFinished(() => scan.mockRestore());
+  const cluster = await withQueue(1, { firstOffsets: [0] });
+  const broker = cluster.broker(await leaderOf(cluster));
+  const queue = { topic: 'mails', queue: 'send' };
+  const scanned = (): Promise<never> =>
+    new Promise((resolve) => void cluster.time.add(1_000, undefined, () => resolve({ dead: [] } as never)));
+  scan.mockImplementation(scanned);
+  const listed = broker.run('listJobs', { ...queue, state: 'dead' });
+  await cluster.wait(Promise.all([listed, broker.run('setQueue', { ...queue, order: 'key' })]));
+  expect((await cluster.wait(take(cluster, A))).values).toEqual(['m0']);
 });
