@@ -1,4 +1,4 @@
-/** Attempts, postponed jobs, and what people see and steer, on simulated nodes. */
+/** Attempts, postponed jobs, and how operators list, redrive and drop jobs, on simulated nodes. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LeaderRequests } from '../../../src/broker/leader-requests.ts';
 import { changeJobs } from '../../../src/features/queues/job-changes.ts';

@@ -6,7 +6,7 @@ import { crc32cPortable, encodeRecordBatch, QUEUE_AHEAD_MAX } from '../../../src
 const GIVEN = QUEUE_AHEAD_MAX - 1;
 const RECORDS = 2 * GIVEN + 2;
 
-/** @param keys Of the records in the log. */
+/** @param keys The keys of the records in the log. */
 async function candidatesOf(
   queue: Queue,
   keys: readonly string[],
@@ -16,7 +16,9 @@ async function candidatesOf(
   const records = keys.map((key) => ({ key: bytes(key), value: bytes('x') }));
   const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
   const reads = {
-    ...{ tail: records.length, earliest: 0, markersFrom: 0 },
+    tail: records.length,
+    earliest: 0,
+    markersFrom: 0,
     read: async () => ({ kind: 'batches', batches: [batch], nextOffset: records.length }),
   };
   const candidates = new KeyedCandidates({
@@ -30,7 +32,7 @@ async function candidatesOf(
   return candidates;
 }
 
-/** Every second record was given. @param keys How many keys the others have. */
+/** Every second record was dispatched. @param keys How many keys the others have. */
 function candidatesWith(keys: number): Promise<KeyedCandidates> {
   const queue = new Queue('q', 1, 0);
   queue.skip(Array.from({ length: GIVEN + 1 }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
@@ -83,7 +85,7 @@ describe('a key whose job is postponed', () => {
   });
 });
 
-test('a job that is due twice takes one place of its key', async () => {
+test('a job that is due twice counts once against the limit of its key', async () => {
   const queue = new Queue('q', 1, 0);
   const candidates = await candidatesOf(queue, ['a', 'a', 'a'], { isOrdered: false, perKey: 2 });
   const chosen = candidates.takeNew(1);

@@ -1,4 +1,4 @@
-/** Work queues whose records go out by key. */
+/** Work queues that dispatch records by key. */
 import { afterEach, expect, test } from 'vitest';
 import { crc32cPortable, encodeRecordBatch, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -9,7 +9,7 @@ afterEach(crashAll);
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** Each text is a record, and its first letter the key. A dash: it has none. A word behind a space: a marker. */
+/** Each string is a record. Its first letter is the key, or a dash for none. A word after a space is a marker. */
 async function appendKeyed(cluster: SimCluster, texts: readonly string[], partition = 0): Promise<void> {
   const records = texts.map((text) => {
     const [value, marker] = text.split(' ');
@@ -115,7 +115,7 @@ async function fail(cluster: SimCluster, texts: readonly string[]): Promise<void
 }
 
 test.each([{}, { share: 'key' }, { order: 'key' }, { perKey: 1 }])(
-  'jobs that are due again and new ones share the places: %o',
+  'jobs that are due again and new ones share the free handlers: %o',
   async (settings) => {
     const cluster = await withQueue(0, { ...settings, backoffMs: [1_000] });
     const keys = [...'abcdefghij'];

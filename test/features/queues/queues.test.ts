@@ -235,7 +235,7 @@ describe('a work queue', () => {
     expect(await valuesOn(cluster, 'n1', 'mails.dead')).toEqual(['0:m0']);
   });
 
-  test('gives a worker one such record at a time, and the next after a hold', async () => {
+  test('gives a worker one suspected poison job at a time, and the next after a lease period', async () => {
     const cluster = await withQueue(3, { holdMs: 1_000 });
     for (const lost of ['1', '2']) {
       expect((await cluster.wait(take(cluster, lost.repeat(32)))).values).toEqual(['m0', 'm1', 'm2']);

@@ -14,29 +14,32 @@ interface Jobs {
 async function jobsOf(rateIn: (second: number) => number, seconds: number, leaders = 3): Promise<Jobs> {
   const time = new SimTime();
   const { clock, timers } = simEnv(time, 1, []);
-  const giver = new SlotAllocator(clock.monotonicMs());
+  const allocator = new SlotAllocator(clock.monotonicMs());
   const bySecond = Array.from({ length: seconds }, () => 0);
   const byLeader = Array.from({ length: leaders }, () => 0);
   const beganMs = clock.monotonicMs();
   const second = (): number => Math.floor((clock.monotonicMs() - beganMs) / 1_000);
   const rate = (): number => rateIn(second());
   for (let leader = 0; leader < leaders; leader += 1) {
-    const giveOut = (): void => {
+    const dispatch = (): void => {
       const count = limit.allowed;
       if (count === 0 || second() >= seconds) return;
       bySecond[second()]! += count;
       byLeader[leader]! += count;
       limit.use(count);
-      timers.after(1, giveOut);
+      timers.after(1, dispatch);
     };
     const limit = new RateLimit({
-      ...{ clock, timers, rate, onSlots: giveOut },
+      clock,
+      timers,
+      rate,
+      onSlots: dispatch,
       ask: async () => {
         if (leader > 0) await new Promise<void>((resolve) => timers.after(1, resolve));
-        return giver.allocate(rate(), clock.monotonicMs());
+        return allocator.allocate(rate(), clock.monotonicMs());
       },
     });
-    giveOut();
+    dispatch();
   }
   await time.advance(seconds * 1_000);
   return { bySecond, byLeader };

@@ -19,7 +19,7 @@ afterEach(crashAll);
 type How = Omit<JobSettlement, 'first' | 'last' | 'grant'>;
 
 const DELAY_MS = 10_000;
-/** As a worker of 0.3.0 waits. */
+/** The settlement with which a worker of 0.3.0 waits. */
 const pollingFor = (...names: string[]): How => ({ how: 'return', delayMs: DELAY_MS, reason: waitingReasonOf(names) });
 const waitingFor = (...names: string[]): How => ({ ...pollingFor(...names), isUntilAnswered: true });
 

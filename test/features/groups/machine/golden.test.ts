@@ -49,7 +49,7 @@ const COMMANDS: readonly CoordinatorCommand[] = [
   { kind: 'forget-topics', topicIds: [2 ** 40] },
 ];
 
-/** Of feature level 8. */
+/** The commands of feature level 8. */
 const OF_EXPIRY: readonly CoordinatorCommand[] = [
   { kind: 'set-expiry', group: 'billing', afterMs: 86_400_000 },
   { kind: 'set-expiry', group: 'report', afterMs: 1_000 },

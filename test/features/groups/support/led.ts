@@ -34,7 +34,7 @@ class Topics implements KnownTopics {
     return this.#deleted.has(topicId);
   }
 
-  /** Of the first topic. */
+  /** The tails of the partitions of the first topic. */
   tails: (number | undefined)[] = [];
 
   async tailsOf(): Promise<readonly (number | undefined)[]> {
@@ -50,7 +50,7 @@ export const TOPIC = 1;
 
 export interface LedOptions {
   readonly machine?: Coordinator;
-  /** Of the topic. */
+  /** The number of partitions of the topic. */
   readonly partitions?: number;
 }
 
@@ -63,7 +63,7 @@ export class Led {
   readonly leader: CoordinatorLeader;
   /** Commands in the log. */
   entries = 0;
-  /** Pieces of work that waited for a turn of their own. */
+  /** How often the leader yielded to the event loop. */
   turns = 0;
   /** Rounds that asked a majority. */
   rounds = 0;

@@ -45,8 +45,8 @@ function rejected(): Log {
   return log;
 }
 
-describe('a route', () => {
-  test('has one lot at a time, each with the sequence after the one before', () => {
+describe('the delivery to a target', () => {
+  test('has one batch in flight at a time, each with the sequence after the one before', () => {
     const log = rejected();
     log.begin(0, 0, 0, 2);
     log.begin(0, 3, 3, 5);
@@ -61,7 +61,7 @@ describe('a route', () => {
     expect(log.delivery).toEqual({ epoch: 0, sequence: 3, inFlight: undefined, sinceMs: 6_000 });
   });
 
-  test('takes only rejected records, all of a lot or none', () => {
+  test('takes only rejected records, all of a batch or none', () => {
     const log = rejected();
     log.begin(0, 0, 4, 6);
     expect([log.delivery, log.unsent]).toEqual([undefined, [0, 1, 2, 3, 4, 5]]);
@@ -77,7 +77,7 @@ describe('a route', () => {
     expect(log.delivery).toMatchObject({ epoch: 1, sequence: 0, inFlight: [{ first: 1, last: 1 }] });
   });
 
-  test('gives a recalled lot back, to be sent under a later epoch', () => {
+  test('sends an aborted batch again under a later epoch', () => {
     const log = rejected();
     log.begin(0, 0, 0, 5);
     log.apply({ kind: 'abort', queue: 'mails', target: TARGET, epoch: 1 });

@@ -13,7 +13,7 @@ import { encodeMachine, restoreMachine } from '../../../machines/support/machine
 
 const [A, B] = ['a1'.repeat(16), 'b2'.repeat(16)];
 const queue = 'mails';
-const place = { queue, target: 12, epoch: 0, sequence: 0 };
+const batch = { queue, target: 12, epoch: 0, sequence: 0 };
 
 function settle(settlement: Settlement, first: number, last = first): QueueCommand {
   return { kind: 'settle', queue, grant: 2, settlement, ranges: [{ first, last }] };
@@ -41,16 +41,16 @@ const COMMANDS: readonly QueueCommand[] = [
   settle({ kind: 'reject', reason: 'zu spät' }, 2 ** 40 + 2, 2 ** 40 + 6),
   settle({ kind: 'return' }, 2 ** 40 + 7),
   { kind: 'skip', queue, ranges: [{ first: 2 ** 40 + 10, last: 2 ** 40 + 12 }] },
-  { kind: 'begin-batch', ...place, ranges: [{ first: 2 ** 40 + 2, last: 2 ** 40 + 3 }] },
-  { kind: 'delivered', ...place },
-  { kind: 'begin-batch', ...place, sequence: 2, ranges: [{ first: 2 ** 40 + 4, last: 2 ** 40 + 4 }] },
+  { kind: 'begin-batch', ...batch, ranges: [{ first: 2 ** 40 + 2, last: 2 ** 40 + 3 }] },
+  { kind: 'delivered', ...batch },
+  { kind: 'begin-batch', ...batch, sequence: 2, ranges: [{ first: 2 ** 40 + 4, last: 2 ** 40 + 4 }] },
   { kind: 'abort', queue, target: 13, epoch: 1 },
   { kind: 'lose', queue, worker: B },
   { kind: 'open', queue: 'other', next: 0 },
   { kind: 'close', queue: 'other' },
 ];
 
-/** Those of feature level 7. */
+/** The commands of feature level 7. */
 const NEW_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue, next: 0 },
   { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 9, keyHash: 2 ** 50, after: -1 }] },
@@ -58,8 +58,8 @@ const NEW_COMMANDS: readonly QueueCommand[] = [
   settle({ kind: 'fail', dueMs: 1_700_000_000_001, error: 'zu spät', worker: 'host-1' }, 1),
   settle({ kind: 'refuse', reason: 'no address', worker: 'host-1' }, 2, 4),
   settle({ kind: 'wait', dueMs: 1_700_000_000_002, error: 'waits for "approval"', worker: 'host-1' }, 5),
-  { kind: 'begin-batch', ...place, ranges: [{ first: 2, last: 4 }] },
-  { kind: 'dead-lettered', ...place, copies: [{ first: 70, last: 72 }] },
+  { kind: 'begin-batch', ...batch, ranges: [{ first: 2, last: 4 }] },
+  { kind: 'dead-lettered', ...batch, copies: [{ first: 70, last: 72 }] },
   { kind: 'skip', queue, ranges: [{ first: 10, last: 20 }] },
   {
     kind: 'adopt',
@@ -74,7 +74,7 @@ const NEW_COMMANDS: readonly QueueCommand[] = [
   { kind: 'forget', queue, group: 12, before: 72, ranges: [{ first: 2, last: 4 }] },
 ];
 
-/** Those of feature level 10. */
+/** The commands of feature level 10. */
 const WAIT_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue, next: 0 },
   { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 3, keyHash: 0, after: -1 }] },

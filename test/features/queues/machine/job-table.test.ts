@@ -124,11 +124,11 @@ describe('a job', () => {
 
   test('is dead once its copy is written, and gets workers again without a second record', () => {
     const log = new Log();
-    const place = { queue, target: 9, epoch: 0, sequence: 0 };
+    const batch = { queue, target: 9, epoch: 0, sequence: 0 };
     log.settle(log.take(0, 3), { kind: 'refuse', reason: 'no address', worker: 'host-1' }, 1, 2);
-    log.apply({ kind: 'begin-batch', ...place, ranges: [{ first: 1, last: 2 }] });
+    log.apply({ kind: 'begin-batch', ...batch, ranges: [{ first: 1, last: 2 }] });
     for (let times = 0; times < 2; times += 1) {
-      log.apply({ kind: 'dead-lettered', ...place, copies: [{ first: 40, last: 41 }] });
+      log.apply({ kind: 'dead-lettered', ...batch, copies: [{ first: 40, last: 41 }] });
     }
     expect([...log.queue.dead.from()]).toMatchObject(
       [1, 2].map((offset) => ({ offset, copy: { offset: 39 + offset } })),

@@ -91,7 +91,7 @@ describe('a queue', () => {
     expect(settle(log.index, 'ack', [9, 9])).toHaveLength(1);
   });
 
-  test('gives records by key only in order, and as many of a share as allowed', () => {
+  test('leases the records of a key only in order, and only as many as allowed', () => {
     const log = opened();
     const row = (offset: number, after: number): WantedRange => ({ first: offset, last: offset, keyHash: 7, after });
     expect(log.take(A, [row(0, -1), row(4, 0)], 1)).toEqual([{ first: 0, last: 0, deliveries: 1 }]);
@@ -157,8 +157,8 @@ describe('a queue', () => {
   });
 });
 
-/** The next place of a lot on a route, that of the lot under way, and a wrong one. */
-function places(log: Log): BatchId[] {
+/** The id of the next batch, that of the in-flight batch, and a wrong one. */
+function batchIds(log: Log): BatchId[] {
   const { epoch = 0, sequence = 0 } = log.machine.get('mails')!.targets.get(7) ?? {};
   const place = { queue: 'mails', target: 7, epoch, sequence };
   return [place, { ...place, epoch: epoch + 1, sequence: 0 }, { ...place, sequence: sequence + 1 }];
@@ -168,7 +168,7 @@ function unsentOf(log: Log): OffsetRange[] {
   return [...log.machine.get('mails')!.unsent].slice(0, 3).map((offset) => ({ first: offset, last: offset }));
 }
 
-/** Those of feature level 7. */
+/** The commands of feature level 7. */
 function newCommands(
   random: Prng,
   log: Log,
@@ -185,7 +185,7 @@ function newCommands(
     () => settle({ kind: 'fail', dueMs: random.below(99), error: 'no', worker: 'w' }),
     () => settle({ kind: 'refuse', reason: 'no', worker: 'w' }),
     () => ({ kind: 'lost', queue: 'mails', worker, ahead: range }),
-    () => ({ kind: 'dead-lettered', ...random.pick(places(log)), copies }),
+    () => ({ kind: 'dead-lettered', ...random.pick(batchIds(log)), copies }),
     () => ({ kind: 'reopen', queue: 'mails', to: '', ranges: range }),
     () => ({ kind: 'adopt', queue: 'mails', isLast: random.chance(0.1), dead: [] }),
     () => ({ kind: 'used', queue: 'mails' }),
@@ -226,8 +226,8 @@ test('replicas have the same bytes, also one that began with a snapshot, and eve
         () => ({ kind: 'settle', queue: 'mails', grant, settlement: { kind: 'return' }, ranges: range }),
         () => ({ kind: 'skip', queue: 'mails', ranges: random.chance(0.2) ? range : [] }),
         () => ({ kind: 'lose', queue: 'mails', worker }),
-        () => ({ kind: 'begin-batch', ...random.pick(places(log)), ranges: unsentOf(log) }),
-        () => ({ kind: 'delivered', ...random.pick(places(log)) }),
+        () => ({ kind: 'begin-batch', ...random.pick(batchIds(log)), ranges: unsentOf(log) }),
+        () => ({ kind: 'delivered', ...random.pick(batchIds(log)) }),
         () => ({ kind: 'abort', queue: 'mails', target: 7, epoch: random.below(3) }),
         ...(seed % 2 === 0 ? [] : newCommands(random, log, worker, grant, range)),
       ])();
@@ -239,9 +239,9 @@ test('replicas have the same bytes, also one that began with a snapshot, and eve
       }
       const queue = log.machine.get('mails')!;
       const opened = [...queue.open.keys()];
-      const underWay = [...queue.targets.values()].flatMap(({ inFlight = [] }) => offsetsOf(inFlight));
+      const sending = [...queue.targets.values()].flatMap(({ inFlight = [] }) => offsetsOf(inFlight));
       const rejected = opened.filter((offset) => queue.open.get(offset)!.reason !== undefined);
-      const leaves = [...queue.unsent, ...underWay.filter((offset) => queue.open.has(offset))];
+      const leaves = [...queue.unsent, ...sending.filter((offset) => queue.open.has(offset))];
       if (leaves.sort().join() !== rejected.sort().join()) throw new Error(`seed ${seed}: what leaves`);
       for (const { offset } of queue.dead.from()) if (!queue.isSettled(offset)) throw new Error(`seed ${seed}: dead`);
       // A dead letter that was sent back.
