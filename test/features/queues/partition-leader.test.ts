@@ -1,7 +1,6 @@
 /** The opening and closing of queues while slow work of the partition's leader is in progress, on simulated nodes. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { EarlierLetters } from '../../../src/features/queues/dead-letters/earlier-letters.ts';
-import { Relays } from '../../../src/features/queues/dead-letters/relays.ts';
+import { DeadJobArchive, DeadLetters } from '../../../src/features/queues/dead-letters/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -16,7 +15,7 @@ test('a deletion from an earlier term does not close the next queue of that name
   const leader = await leaderOf(cluster);
   // The archive waits for a redrive in progress, which may be scanning a dead-letter topic without a leader.
   let resume: (() => void) | undefined;
-  const archive = vi.spyOn(EarlierLetters.prototype, 'archive').mockImplementationOnce(
+  const archive = vi.spyOn(DeadJobArchive.prototype, 'archive').mockImplementationOnce(
     () =>
       new Promise((resolve) => {
         resume = resolve;
@@ -38,7 +37,7 @@ test('a queue whose rules change while a list of dead jobs scans for letters sta
   tags: 'slow',
 }, async () => {
   // A restored queue has to scan its dead-letter topic, and runs although the first attempts fail.
-  const scan = vi.spyOn(Relays.prototype, 'lettersOf').mockRejectedValue(new LogError('NO_LEADER'));
+  const scan = vi.spyOn(DeadLetters.prototype, 'scan').mockRejectedValue(new LogError('NO_LEADER'));
   onTestFinished(() => scan.mockRestore());
   const cluster = await withQueue(1, { firstOffsets: [0] });
   const broker = cluster.broker(await leaderOf(cluster));
