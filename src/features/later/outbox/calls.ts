@@ -8,14 +8,30 @@ interface Types {
   readonly preparedInfo: PreparedInfo;
 }
 
-const listing = { method: 'outbox', answer: { prepared: 'preparedInfo[]' }, isRepeatable: true } as const;
-
 const ROWS = {
   // The prepared records follow the request.
-  prepare: { ...listing, form: 'prepare', fields: { groupId: 'count', prepare: 'transaction' } },
+  prepare: {
+    method: 'outbox',
+    form: 'prepare',
+    fields: { groupId: 'count', prepare: 'transaction' },
+    answer: { prepared: 'preparedInfo[]' },
+    isRepeatable: true,
+  },
   // `check` and `list` name an outbox. An empty `list` means all.
-  'take-checks': { ...listing, form: 'check', fields: { groupId: 'count', check: 'text' } },
-  list: { ...listing, form: 'list', fields: { groupId: 'count', list: 'text' } },
+  'take-checks': {
+    method: 'outbox',
+    form: 'check',
+    fields: { groupId: 'count', check: 'text' },
+    answer: { prepared: 'preparedInfo[]' },
+    isRepeatable: true,
+  },
+  list: {
+    method: 'outbox',
+    form: 'list',
+    fields: { groupId: 'count', list: 'text' },
+    answer: { prepared: 'preparedInfo[]' },
+    isRepeatable: true,
+  },
   // `waitMs` is how long to wait for the delivery of a commit.
   decide: {
     method: 'outbox',
