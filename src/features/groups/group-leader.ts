@@ -75,6 +75,8 @@ export class GroupLeader {
   readonly #background: Background;
   readonly #added: AddedPartitions;
   readonly #sessions = new Map<string, Session>();
+  /** The eviction that is proposed and not applied yet. */
+  #eviction: { readonly consumers: ReadonlySet<string>; readonly applied: Promise<void> } | undefined;
   /** Consumers whose first command is not applied yet. */
   #joining = 0;
   #assigned: Assigned | undefined;
@@ -102,6 +104,8 @@ export class GroupLeader {
 
   async sync(request: SyncRequest): Promise<SyncAnswer> {
     const { consumer: id, seen, released } = request;
+    // Until the eviction is applied, the state still shows a session that must not be confirmed.
+    if (this.#eviction?.consumers.has(id) === true) await this.#eviction.applied;
     const known = this.#consumer(id);
     if (known === undefined && seen > 0) throw fenced(request, this.#group);
     const isJoining = known === undefined || hasChanged(known, request);
@@ -261,7 +265,11 @@ export class GroupLeader {
   async #evict(consumers: readonly string[]): Promise<void> {
     const { name, env } = this.#parts;
     env.logger.warn({ consumerGroup: name, consumers }, 'consumers were silent for too long');
-    await this.remove(consumers);
+    const applied = this.remove(consumers).finally(() => {
+      this.#eviction = undefined;
+    });
+    this.#eviction = { consumers: new Set(consumers), applied };
+    await applied;
   }
 
   /** Partitions that their owners did not release in time. */

@@ -493,6 +493,30 @@ describe('a lock', () => {
     expect((await one.wait(c, 3_000)).ahead).toBe(0);
   });
 
+  test('is not confirmed to an owner whose eviction waits for its commit', async () => {
+    const one = led();
+    const { rows } = await one.wait(one.sync('a', { ...lock, sessionMs: 1_000 }));
+    await one.wait(one.sync('b', lock));
+    one.commitMs = 1_000;
+    await one.time.advance(1_600);
+    expect(one.lines).toMatchObject([{ message: 'consumers were silent for too long' }]);
+    expect(one.machine.group('l')!.consumers.has('a')).toBe(true);
+    const renewal = one.sync('a', { ...lock, sessionMs: 1_000, seen: rows[0]!.grant });
+    await expect(one.wait(renewal)).rejects.toMatchObject({ code: 'CONSUMER_FENCED' });
+  });
+
+  test('puts a waiting process back in line if its request meets its eviction', async () => {
+    const one = led();
+    await one.wait(one.sync('a', lock));
+    await one.wait(one.sync('b', { ...lock, sessionMs: 1_000 }));
+    await one.wait(one.sync('c', lock));
+    one.commitMs = 1_000;
+    await one.time.advance(1_600);
+    one.commitMs = 1;
+    const waiting = one.sync('b', { ...lock, sessionMs: 1_000, waitMs: 900 });
+    expect(await one.wait(waiting)).toMatchObject({ ahead: 2, rows: [] });
+  });
+
   test('that is free costs nothing', async () => {
     const one = led();
     for (let turn = 0; turn < 5; turn += 1) {

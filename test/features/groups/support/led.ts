@@ -70,6 +70,8 @@ export class Led {
   /** What becomes of commands; undefined: they are applied. */
   refusal: Exclude<AppendOutcome, { kind: 'appended' }> | undefined;
   isReplaced = false;
+  /** How long a command takes to commit. */
+  commitMs = 1;
 
   constructor({ machine = new Coordinator(), partitions = 4 }: LedOptions = {}) {
     this.machine = machine;
@@ -88,7 +90,7 @@ export class Led {
       },
       log: {
         propose: async (command) => {
-          await this.#delay(1);
+          await this.#delay(this.commitMs);
           if (this.refusal !== undefined) return this.refusal;
           this.entries += 1;
           const at = { index: this.entries, appendTimeMs: this.time.nowMs };
