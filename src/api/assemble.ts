@@ -5,6 +5,7 @@
 
 import { Admission } from '../broker/admission.ts';
 import type { Caller } from '../broker/api.ts';
+import { Balancing } from '../broker/balancing/balancing.ts';
 import type { Context, Feature } from '../broker/feature.ts';
 import { Fetch } from '../broker/fetch.ts';
 import { IncomingCalls } from '../broker/incoming-calls.ts';
@@ -75,13 +76,14 @@ import { operationTable } from './operations.ts';
 import { Overviews } from './overview/overviews.ts';
 
 /** The list of features. They are ticked in this order. */
-function createFeatures(context: Context): Features {
+function createFeatures(context: Context, stalledMs: Reassignment['stalledMs']): Features {
   const streams = new Streams(context);
   return {
     queues: new Queues(context, streams),
     later: new DelayedRecords(context),
     streams,
     groups: new Groups(context),
+    balancing: new Balancing(context, stalledMs),
   };
 }
 
@@ -215,6 +217,7 @@ export class Broker {
       members: () => this.#nodeOperations.addresses(),
       onMembers: (nodes) => this.#nodeOperations.heardOf(nodes),
       isDeleted: (groupId) => host.catalog.isDeleted(groupId),
+      followedLeader: (groupId) => host.get(groupId)?.leader,
     });
     const gossip = this.#gossip;
     const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
@@ -223,7 +226,7 @@ export class Broker {
     this.#topics = topics;
     const removalClock = new RemovalClock(removal.env.clock);
     const context: Context = { ...node, options, levels, topics, produce, fetch, admission, shedding, removalClock };
-    this.features = createFeatures(context);
+    this.features = createFeatures(context, (groupId) => this.#reassignment.stalledMs(groupId));
     this.#featureList = Object.values(this.features);
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
@@ -243,6 +246,8 @@ export class Broker {
       routes,
       clusterId,
       change,
+      tryRaiseLevel: (level) => this.#topics.tryRaiseLevel(level),
+      isFull: (node) => (node === nodeId ? isFull() : gossip.isFull(node) === true),
     });
     this.#bootstrap = new Bootstrap({ nodeId, nodeIds, segmentBytes, env, directory, peers });
     this.#heartbeats = NodeHeartbeats.of(options, peers, host);
@@ -361,7 +366,7 @@ export class Broker {
   }
 
   #reconcile(): void {
-    this.#host.reconcile((groupId) => this.#replicaCreation.mayOpen(groupId));
+    this.#host.reconcile(this.#replicaCreation);
   }
 
   #tick(): void {

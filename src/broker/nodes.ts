@@ -16,13 +16,22 @@ import {
   removalOf,
   urlFor,
 } from '../cluster/index.ts';
-import { CATALOG_GROUP, type CatalogCommand, type CatalogOutcome, isPlacedOn, MEMBERS_MAX } from '../machines/index.ts';
+import {
+  BALANCING_LEVEL,
+  CATALOG_GROUP,
+  type Catalog,
+  type CatalogCommand,
+  type CatalogOutcome,
+  isPlacedOn,
+  MEMBERS_MAX,
+} from '../machines/index.ts';
 import type { Host, Routes } from '../node/index.ts';
 import {
   type ClusterInfo,
   type FieldsOf,
   type Handlers,
   LogError,
+  type MemberInfo,
   type NODE_OPERATIONS,
   type NodeInfo,
   nodeIdProblem,
@@ -38,6 +47,10 @@ export interface NodeOperationsParts {
   readonly routes: Routes;
   clusterId(): string | undefined;
   change(command: CatalogCommand): Promise<CatalogOutcome>;
+  /** See Topics. */
+  tryRaiseLevel(level: number): Promise<boolean>;
+  /** Whether a node has reported that it has no space for appends. */
+  isFull(node: string): boolean;
 }
 
 /** A node that is to be added must answer within this. */
@@ -107,6 +120,8 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
       throw invalid(`"${peerAddress}" is no address of a node: give host:port, as in its --peers.`);
     }
     if (host.catalog.node(id) !== undefined || host.catalog.isGone(id)) throw this.#exists(id);
+    // A removal may be waiting for disk space, which the new node brings.
+    if (host.catalog.nodes.some(({ state }) => state === 'leaving')) await this.#parts.tryRaiseLevel(BALANCING_LEVEL);
     if (this.#invited.has(id)) throw busy(`Node "${id}" is being added already.`);
     this.#expectIdle();
     this.#invited.add(id);
@@ -194,12 +209,14 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     };
   }
 
-  #describeNode(node: Omit<NodeInfo, 'partitionsLed' | 'state'>): NodeInfo {
+  #describeNode(node: Omit<NodeInfo, 'partitionsLed' | 'state'>): MemberInfo {
     const { host, leaders } = this.#parts;
     const member = host.catalog.node(node.id);
     const state =
       member === undefined ? 'unknown' : member.isDrained && member.state === 'member' ? 'drained' : member.state;
-    return { ...node, state, partitionsLed: node.isUp ? leaders.ledBy(node.id).length : 0 };
+    const { zone, machine, isEmptied } = member ?? {};
+    const placement = { ...(zone && { zone }), ...(machine && { machine }), ...(isEmptied && { isEmptied }) };
+    return { ...node, state, partitionsLed: node.isUp ? leaders.ledBy(node.id).length : 0, ...placement };
   }
 
   /** After a change of the catalog: connects to new members, and forgets removed ones. */
@@ -243,7 +260,8 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
   }
 
   async #remove(id: string, by: string | undefined): Promise<void> {
-    const outcome = await this.#parts.change({ kind: 'remove-node', id, by });
+    const isDown = !this.#isUp(id) && this.#parts.host.catalog.level >= BALANCING_LEVEL;
+    const outcome = await this.#parts.change({ kind: 'remove-node', id, by, ...(isDown && { isDown }) });
     if (outcome !== 'done') throw this.#refusal(outcome, id);
   }
 
@@ -263,9 +281,16 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     if (by !== undefined && !this.#isUp(by)) throw new LogError('NODE_DOWN', `Node "${by}" is down.`);
     for (const { name, partitions } of host.catalog.topics()) {
       for (const placed of partitions) {
-        if (!isPlacedOn(placed, id) || routes.leader(placed.groupId) !== undefined) continue;
+        if (!isPlacedOn(placed, id)) continue;
         const which = `Partition ${placed.partition} of topic "${name}"`;
-        throw new LogError('NODE_DOWN', `${which} has no leader, and so cannot be moved off "${id}".`);
+        if (routes.leader(placed.groupId) === undefined) {
+          throw new LogError('NODE_DOWN', `${which} has no leader, and so cannot be moved off "${id}".`);
+        }
+        const free = staying.map((other) => other.id).filter((other) => !placed.replicas.includes(other));
+        const targets = by !== undefined && free.includes(by) ? [by] : free;
+        if (!placed.replicas.includes(id) || targets.length === 0 || !targets.every(this.#parts.isFull)) continue;
+        const lack = `${which} can only move to a full disk (${targets.join(', ')})`;
+        throw new LogError('STORAGE_FULL', `${lack}: free space or add a node before "${id}" is removed.`);
       }
     }
   }
@@ -276,7 +301,8 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
 
   #expectIdle(): void {
     const { host, routes } = this.#parts;
-    const other = host.catalog.nodes.find(({ state }) => state !== 'member');
+    const mayLeave = host.catalog.level >= BALANCING_LEVEL;
+    const other = host.catalog.nodes.find(({ state }) => state === 'joining' || (state === 'leaving' && !mayLeave));
     if (other === undefined) return;
     // That may be over by now. A node without a connection to the others would not know: another one knows more.
     if (routes.leader(CATALOG_GROUP) === undefined) throw routes.noLeader('This node knows no leader of the catalog.');
@@ -330,8 +356,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
   }
 
   #notFound(id: string): LogError {
-    const ids = this.#parts.host.catalog.nodes.map((node) => node.id).join(', ');
-    return new LogError('NODE_NOT_FOUND', `There is no node "${id}"; the members are ${ids}.`);
+    return nodeNotFound(this.#parts.host.catalog, id);
   }
 
   #refusal(outcome: CatalogOutcome, id: string): LogError {
@@ -351,6 +376,11 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
         return invalid(`The catalog refused the change of node "${id}": ${outcome}.`);
     }
   }
+}
+
+export function nodeNotFound({ nodes }: Catalog, id: string): LogError {
+  const ids = nodes.map((node) => node.id).join(', ');
+  return new LogError('NODE_NOT_FOUND', `There is no node "${id}"; the members are ${ids}.`);
 }
 
 function invalid(what: string): LogError {

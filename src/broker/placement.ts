@@ -1,14 +1,24 @@
 /**
- * Keeps new replicas off nodes that cannot take them. The catalog places replicas by rules that all versions share, and
- * they know nothing of which nodes are up; but drained nodes are left out as long as there are enough others. So its
- * leader drains the nodes that are down, or want no leaderships, while it has replicas placed.
+ * Places new partitions. From BALANCING_LEVEL on, the catalog's leader chooses their nodes by zone, machine and load,
+ * and writes them into the command.
+ *
+ * Below that level it can only keep them off nodes that cannot take them. The catalog places replicas by rules that all
+ * versions share, and they know nothing of which nodes are up; but drained nodes are left out as long as there are
+ * enough others. So its leader drains the nodes that are down, or want no leaderships, while it has replicas placed.
  *
  * These drains are marked. A leader that fails in between may leave one behind, and the next one ends it; a drain that
  * an operator asked for has no mark, and stays.
  */
 
-import { type Catalog, type CatalogCommand, COMMAND_TRAITS } from '../machines/index.ts';
+import {
+  BALANCING_LEVEL,
+  type Catalog,
+  type CatalogCommand,
+  COMMAND_TRAITS,
+  chooseReplicas,
+} from '../machines/index.ts';
 import type { AppendOutcome, Partition } from '../partition/index.ts';
+import { PARTITIONS_PER_TOPIC_MAX } from '../protocol/index.ts';
 
 type Log = Pick<Partition, 'proposeCommand' | 'isReadyLeader'>;
 
@@ -49,13 +59,32 @@ export class Placement {
 
   /** All at once, so that the entries reach disks and followers together. */
   async #place(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
+    const { makesRoom } = COMMAND_TRAITS[command.kind];
+    if (this.#parts.host.catalog.level >= BALANCING_LEVEL)
+      return log.proposeCommand(this.#withNodes(command), makesRoom);
     const nodes = this.#unfit(command);
     const drain = (id: string): CatalogCommand => ({ kind: 'drain-node', id, isDrained: true, isPassing: true });
-    const { makesRoom } = COMMAND_TRAITS[command.kind];
     const drains = nodes.map((id) => log.proposeCommand(drain(id), makesRoom));
     const placed = log.proposeCommand(command, makesRoom);
     await Promise.all([...drains, ...endOf(log, nodes)]);
     return placed;
+  }
+
+  /** A command that the catalog will refuse is left as it is. */
+  #withNodes(command: CatalogCommand): CatalogCommand {
+    if (!('partitions' in command)) return command;
+    const { host, isUp, isWilling } = this.#parts;
+    const { catalog } = host;
+    const candidates = catalog.nodes
+      .filter(({ state }) => state === 'member')
+      .map(({ id, zone, machine, isDrained, isEmptied }) => {
+        const reluctance = isEmptied ? 4 : isDrained ? 3 : !isUp(id) ? 2 : isWilling(id) ? 0 : 1;
+        return { id, zone, machine, reluctance, ...catalog.loadOf(id) };
+      });
+    const present = command.kind === 'set-partitions' ? (catalog.topic(command.name)?.partitions.length ?? 0) : 0;
+    const { partitions, replicas } = command;
+    const isPossible = partitions <= PARTITIONS_PER_TOPIC_MAX && replicas >= 1 && replicas <= candidates.length;
+    return isPossible ? { ...command, nodes: chooseReplicas(candidates, partitions - present, replicas) } : command;
   }
 
   /** Nodes to be left out. With too few others the catalog would take any: as many of these stay as are needed. */

@@ -9,6 +9,7 @@ import { sleep } from '../base/sleep.ts';
 import { type AnswerOf, ask, CALLS, type CallServer, type ClusterCalls, type Leaders } from '../cluster/index.ts';
 import {
   areFirstOffsets,
+  BALANCING_LEVEL,
   CATALOG_GROUP,
   type CatalogCommand,
   type CatalogOutcome,
@@ -52,6 +53,7 @@ const REPLICAS_DEFAULT = 3;
 /** For a whole operation: finding the leader, the change, and for a new topic its first elections. */
 export const OPERATION_TIMEOUT_MS = 10_000;
 const RAISE_MS = 500;
+const PREFER_MS = 2_000;
 const RETRY_MS = 50;
 /** That are described in one turn of the event loop: each may have hundreds of partitions. */
 const TOPICS_AT_ONCE = 100;
@@ -219,7 +221,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (replicas > most) throw invalid(`The cluster has ${most} nodes: no topic can have ${replicas} replicas.`);
     const fewest = Math.max(...partitions.map((placed) => replicasAfterMove(placed).length));
     throw invalid(
-      `Topic "${topic}" has ${fewest} replicas, and none is taken from a node that stays: not ${replicas}.`,
+      `Topic "${topic}" has ${fewest} replicas, and none is taken from a node that stays: not ${replicas}. Use reduceReplicas.`,
     );
   }
 
@@ -295,9 +297,24 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       const wasLeader = routes.leader(groupId) === to;
       // The new leader is asked once more: it then keeps the leadership.
       await this.#requests.send(groupId, 'transfer', { groupId, to }, deadlineMs);
-      if (wasLeader && routes.leader(groupId) === to) return { topic, partition, leader: to };
+      if (wasLeader && routes.leader(groupId) === to) break;
       if (this.#now() >= deadlineMs) throw new LogError('TIMEOUT', `Node "${to}" did not take over in time.`);
       await sleep(env.timers, RETRY_MS);
+    }
+    if (host.catalog.level >= BALANCING_LEVEL && replicas[0] !== to) await this.#preferLeader(groupId, to);
+    return { topic, partition, leader: to };
+  }
+
+  /** Makes a transfer outlast restarts. The transfer itself needs no majority in the catalog, and stands without it. */
+  async #preferLeader(groupId: number, node: string): Promise<void> {
+    try {
+      await this.change({ kind: 'prefer-leaders', leaders: [{ groupId, node }] }, this.#now() + PREFER_MS);
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      this.#parts.env.logger.warn(
+        { group: groupId, err: error },
+        'a transferred leadership lasts only until a restart',
+      );
     }
   }
 
@@ -376,9 +393,10 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   }
 
   #description(topic: CatalogTopic, known: ReadonlyMap<number, StatusOf>): TopicInfo {
-    const partitions = topic.partitions.map(({ partition, groupId, replicas, streamsFrom }): PartitionInfo => {
+    const partitions = topic.partitions.map((placed): PartitionInfo => {
+      const { partition, groupId, replicas, streamsFrom, move } = placed;
       const leadership = this.#parts.leaders.get(groupId);
-      const status = known.get(groupId) ?? this.statusOf(groupId);
+      const status = known.get(groupId) ?? (this.#parts.routes.isHosted(placed) ? this.statusOf(groupId) : undefined);
       // A replica that is behind may not know where they begin: not before its end.
       const switchedFrom = topic.streams && (status?.streamsFrom ?? status?.tail);
       const from = topic.wasSwitched === true ? switchedFrom : streamsFrom;
@@ -387,6 +405,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         leader: leadership?.leader,
         term: leadership?.term ?? 0,
         replicas,
+        ...(move && { move: { from: move.from, to: move.to } }),
         earliest: status?.earliest ?? 0,
         tail: status?.tail ?? 0,
         state: status === undefined ? 'unknown' : status.isDamaged ? 'damaged' : 'ok',

@@ -29,9 +29,11 @@ export interface GossipParts {
   /** The members in the catalog of a peer. */
   onMembers(nodes: readonly NodeAddress[]): void;
   isDeleted(groupId: number): boolean;
+  /** The leader that this node's own replica of a group follows. */
+  followedLeader(groupId: number): string | undefined;
 }
 
-type Status = Pick<CallOf<'status'>, 'leads' | 'mayLead' | 'isFull' | 'members' | 'clockMs'>;
+type Status = Pick<CallOf<'status'>, 'leads' | 'mayLead' | 'isFull' | 'members' | 'clockMs' | 'isNews'>;
 
 const PERIOD_MS = 5_000;
 const CALL_TIMEOUT_MS = 2_000;
@@ -106,7 +108,8 @@ export class Gossip {
   async exchange(peer: string, call: CallOf<'status'> = this.call()): Promise<void> {
     const { peers, env } = this.#parts;
     try {
-      this.learnFrom(peer, (await ask(peers, peer, 'status', call, { timeoutMs: CALL_TIMEOUT_MS })).head);
+      const { head } = await ask(peers, peer, 'status', call, { timeoutMs: CALL_TIMEOUT_MS });
+      this.learnFrom(peer, { ...head, isNews: call.isNews });
     } catch (error) {
       if (!LogError.is(error)) throw error;
       const isNews = error.code === 'INTERNAL' && !this.#incompatible.has(peer);
@@ -131,13 +134,23 @@ export class Gossip {
     return { leads, ...own, groups: [], members: members() };
   }
 
-  learnFrom(peer: string, { leads, mayLead, isFull, members, clockMs }: Status): void {
+  learnFrom(peer: string, { leads, mayLead, isFull, members, clockMs, isNews }: Status): void {
     if (clockMs !== undefined) this.#parts.clock.learn(peer, clockMs);
     if (members !== undefined) this.#parts.onMembers(members);
     if (mayLead) this.#unwilling.delete(peer);
     else this.#unwilling.add(peer);
     if (isFull !== undefined) this.#full.set(peer, isFull);
     for (const { groupId, term } of leads) this.learn(groupId, { term, leader: peer });
+    if (isNews !== true) this.#endUnlisted(peer, new Set(leads.map(({ groupId }) => groupId)));
+  }
+
+  /** A leader that steps down without a successor is replaced by no report. Only its whole status shows the end. */
+  #endUnlisted(peer: string, listed: ReadonlySet<number>): void {
+    const { leaders, followedLeader } = this.#parts;
+    for (const { groupId } of leaders.ledBy(peer)) {
+      // A replica may have heard of the leadership after the status was sent.
+      if (!listed.has(groupId) && followedLeader(groupId) !== peer) leaders.lost(groupId, peer);
+    }
   }
 
   /** Ignores deleted groups, because a status sent before the deletion may arrive after it. */

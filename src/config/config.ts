@@ -29,6 +29,8 @@ import {
 export interface Config {
   readonly nodeId: string;
   readonly nodeIdRenew: boolean;
+  readonly zone?: string;
+  readonly machine?: string;
   readonly dataDir: string;
   readonly storage: 'disk' | 'memory';
   readonly listen: string;

@@ -27,6 +27,18 @@ const schema = group({
     false,
     'A node that lost its disk takes the next id, such as `n1.2`, and waits until it replaces its former one.',
   ),
+  zone: Type.Optional(
+    Type.String({
+      pattern: NODE_ID,
+      description: 'Availability zone of this node. The replicas of a partition are placed in different zones.',
+    }),
+  ),
+  machine: Type.Optional(
+    Type.String({
+      pattern: NODE_ID,
+      description: 'Machine of this node. Replicas are placed on different machines. Default: the host name.',
+    }),
+  ),
   dataDir: text('./data', 'Data directory of this node.', PATH),
   storage: Type.Enum(['disk', 'memory'] as const, {
     default: 'disk',
@@ -116,7 +128,7 @@ const schema = group({
       64 * MiB,
       1 * MiB,
       65_536 * MiB,
-      'Bandwidth for sending snapshots, for the whole node.',
+      'Bandwidth for sending snapshots and filling new replicas, for the whole node.',
     ),
     uncommittedBytesMax: integer(32 * MiB, 8 * MiB, 256 * MiB, 'Maximum size of uncommitted entries per partition.'),
   }),

@@ -156,11 +156,13 @@ export class CompactionDriver {
 
   /** The offset that every replica has reached; 0 if any of them does not respond. */
   async #reachedByAll(partition: Partition): Promise<number> {
-    const { nodeId, peers, gossip, env } = this.#parts;
+    const { nodeId, peers, gossip, env, host } = this.#parts;
     const { groupId, cleaner } = partition;
     let reached = cleaner.cleanOffset;
     const { voters, votersOutgoing, learners } = partition.membership.current;
-    for (const peer of new Set([...voters, ...votersOutgoing, ...learners])) {
+    // A replica that the group has removed comes back with its old log if its move is canceled.
+    const listed = host.catalog.holdersOf(groupId) ?? [];
+    for (const peer of new Set([...voters, ...votersOutgoing, ...learners, ...listed])) {
       if (peer === nodeId) continue;
       try {
         const { head } = await ask(peers, peer, 'status', gossip.about([groupId]), { timeoutMs: CALL_TIMEOUT_MS });

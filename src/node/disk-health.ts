@@ -59,6 +59,7 @@ export class DiskHealth implements DiskSpace {
   readonly #parts: DiskHealthParts;
   readonly flushes: SlowDiskDetector;
   #level: SpaceLevel = 'ok';
+  #space = { freeBytes: 0, totalBytes: 0 };
   #dueMs = 0;
   #refillDueMs = 0;
   #isMeasuring = false;
@@ -84,6 +85,19 @@ export class DiskHealth implements DiskSpace {
 
   get isFull(): boolean {
     return this.#level === 'full';
+  }
+
+  /** As last measured. */
+  get space(): { readonly freeBytes: number; readonly totalBytes: number } {
+    return this.#space;
+  }
+
+  /** The bytes that can be stored before appends are refused. */
+  get spareBytes(): number {
+    const { rejectBelowBytes, rejectBelowPercent } = this.#parts.options.space;
+    const { freeBytes, totalBytes } = this.#space;
+    const keptBytes = Math.min(rejectBelowBytes, Math.ceil((totalBytes * rejectBelowPercent) / 100));
+    return this.isFull ? 0 : Math.max(0, freeBytes - keptBytes);
   }
 
   isMajorityFull(nodes: readonly string[]): boolean {
@@ -131,6 +145,7 @@ export class DiskHealth implements DiskSpace {
     this.#isMeasuring = true;
     try {
       const { freeBytes, totalBytes } = await directory.space();
+      this.#space = { freeBytes, totalBytes };
       metrics.set('logdrive_disk_free_bytes', freeBytes);
       metrics.set('logdrive_disk_total_bytes', totalBytes);
       const level = this.#levelAt(freeBytes, totalBytes);

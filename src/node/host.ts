@@ -1,7 +1,7 @@
 /**
  * Hosts the partitions of this node: opens and closes them according to the catalog, and ticks them. A partition that
  * cannot be opened is reported and left as it is, and the others continue: data is deleted only after a committed
- * delete.
+ * delete or move. docs/raft.md, "Returning to a node", has the rules for creating and removing logs.
  */
 
 import type { Logger } from '../base/env.ts';
@@ -60,6 +60,9 @@ export interface HostEvents {
   onRejoining(groupId: number, isRejoining: boolean): void;
 }
 
+/** The reason in the marker of a log that a move created. Nothing was lost, so it is not reported as damage. */
+export const ARRIVING = 'the partition is moving to this node, which may have had a replica before';
+
 export class Host {
   readonly #options: BrokerOptions;
   readonly #dependencies: BrokerDependencies;
@@ -95,13 +98,21 @@ export class Host {
     this.#events = events;
     const { env, metrics, directory, peers: transport } = dependencies;
     const { bytesPerSecond = Number.POSITIVE_INFINITY, chunkBytes } = options.snapshots ?? {};
-    const snapshotPace = new SnapshotPace(bytesPerSecond, env.clock, chunkBytes);
+    const rate = (): number => this.catalog.balance?.bytesPerSecond ?? bytesPerSecond;
+    const snapshotPace = new SnapshotPace(rate, env.clock, chunkBytes);
     const shared = { env, metrics, directory, transport, cacheBudget, snapshotPace };
     this.#partitionDependencies = { ...shared, diskSpace: diskHealth, fetchEntry };
     const { logger } = env;
     const remove = (groupId: number): Promise<void> => this.#remove(groupId);
     const isStopping = (): boolean => this.#isClosed;
-    this.#orphanedLogs = new OrphanedLogs({ directory, logger, catalog: () => this.catalog, remove, isStopping });
+    this.#orphanedLogs = new OrphanedLogs({
+      nodeId: options.nodeId,
+      directory,
+      logger,
+      catalog: () => this.catalog,
+      remove,
+      isStopping,
+    });
     this.#countStopped();
   }
 
@@ -269,11 +280,19 @@ export class Host {
     return this.#open(CATALOG_GROUP, []);
   }
 
+  /** Those of these groups of which this node has no file, and none that is being created or removed. */
+  async vacantAmong(groups: readonly number[]): Promise<number[]> {
+    const isIdle = (groupId: number): boolean => !this.#hosted.has(groupId) && !this.#work.has(groupId);
+    const idle = groups.filter(isIdle);
+    const onDisk = new Set(idle.length === 0 ? [] : await this.#dependencies.directory.groups());
+    return idle.filter((groupId) => !onDisk.has(groupId) && isIdle(groupId));
+  }
+
   /**
-   * Opens the groups that the catalog places on this node, as far as `mayOpen` allows, and removes all others. Returns
-   * as soon as that work has started.
+   * Opens the groups that the catalog places on this node, and removes all others, as far as the age of the catalog
+   * allows (ReplicaCreation). Returns as soon as that work has started.
    */
-  reconcile(mayOpen: (groupId: number) => boolean): void {
+  reconcile(creation: { readonly isCurrent: boolean; mayOpen(groupId: number): boolean }): void {
     if (this.#isClosed) return;
     const wanted = new Set<number>([CATALOG_GROUP]);
     for (const topic of this.catalog.topics()) {
@@ -282,12 +301,16 @@ export class Host {
         const { groupId, replicas, founders = replicas } = placed;
         wanted.add(groupId);
         // The log begins with its initial replicas, and holds all later changes.
-        if (!this.#hosted.has(groupId) && mayOpen(groupId)) void this.#open(groupId, founders);
+        if (!this.#hosted.has(groupId) && creation.mayOpen(groupId)) void this.#open(groupId, founders);
       }
     }
-    for (const groupId of this.#hosted.keys()) if (!wanted.has(groupId)) void this.#remove(groupId);
+    for (const groupId of this.#hosted.keys()) {
+      // A catalog that is being replayed may show that a partition left, and only later that it came back.
+      const isKnown = creation.isCurrent || this.catalog.isDeleted(groupId);
+      if (!wanted.has(groupId) && isKnown) void this.#remove(groupId);
+    }
     this.#earlyMessages.dropIf((groupId) => this.catalog.hasAssigned(groupId) && !wanted.has(groupId));
-    this.#orphanedLogs.look();
+    this.#orphanedLogs.look(creation.isCurrent);
   }
 
   /** Resolves when nothing is being opened or closed. */
@@ -311,11 +334,14 @@ export class Host {
     // The group was removed, or the node is stopping.
     const isGivenUp = (): boolean => this.#isClosed || this.#hosted.get(groupId) !== opening;
     let isToGo = lost !== undefined;
+    const placed = this.catalog.partitionOf(groupId);
+    const mayBeReturning = placed?.movedAt !== undefined && !placed.replicas.includes(this.#options.nodeId);
     const open = async (): Promise<void> => {
       if (isGivenUp()) return;
       if (lost !== undefined && isToGo) await this.#setLogAside(groupId, lost);
       // Only once. Later attempts, for example after a full disk, open the new log.
       isToGo = false;
+      if (mayBeReturning) await this.#markIfNew(groupId);
       const newMachine = (): Catalog | undefined =>
         groupId === CATALOG_GROUP ? this.#currentCatalog.replaying() : undefined;
       let machine = newMachine();
@@ -340,6 +366,12 @@ export class Host {
       this.#start(partition, voters);
     };
     return this.#enqueue(groupId, open, isGivenUp);
+  }
+
+  /** This node may have removed an earlier log of the group, and with it its votes: the new one has to rejoin. */
+  async #markIfNew(groupId: number): Promise<void> {
+    const { directory, env } = this.#dependencies;
+    if (!(await directory.groups()).includes(groupId)) await directory.mark(groupId, newMarker(env, ARRIVING));
   }
 
   /** The catalog's voters are an entry of its own log. Until that is there, any configured node may send it. */

@@ -45,8 +45,8 @@ export class Maintenance {
   readonly #upSinceMs = new Map<string, number>();
   /** Transfers that were started, by group, until another node leads it. */
   readonly #transfers = new Map<number, { retryMs: number; dueMs: number }>();
-  /** Groups that this node leads because a client requested it. */
-  readonly #kept = new Set<number>();
+  /** Groups that this node leads because a client requested it, with their preferred leader at that time. */
+  readonly #kept = new Map<number, string | undefined>();
   #retentionDueMs = 0;
   /** Partitions that retention has still to check in this round. */
   #round: Iterator<Partition> | undefined;
@@ -67,9 +67,9 @@ export class Maintenance {
     this.#upSinceMs.delete(peer);
   }
 
-  /** The group stays here as long as this node leads it, whatever its preferred leader is. */
+  /** The group stays here as long as this node leads it, until it gets another preferred leader. */
   keepLeadership(groupId: number): void {
-    this.#kept.add(groupId);
+    this.#kept.set(groupId, this.#parts.host.catalog.replicasOf(groupId)?.[0]);
   }
 
   tick(): void {
@@ -145,12 +145,13 @@ export class Maintenance {
     const led = [...this.#led()];
     const groups = new Set(led.map(({ partition }) => partition.groupId));
     for (const groupId of this.#transfers.keys()) if (!groups.has(groupId)) this.#transfers.delete(groupId);
-    for (const groupId of this.#kept) if (!groups.has(groupId)) this.#kept.delete(groupId);
+    for (const groupId of this.#kept.keys()) if (!groups.has(groupId)) this.#kept.delete(groupId);
     let left = BALANCE_TURN_TRANSFERS;
     for (const { placed, partition } of led) {
       if (left === 0) return;
-      if (this.#kept.has(partition.groupId)) continue;
       const preferred = placed.replicas[0]!;
+      if (this.#kept.get(partition.groupId) === preferred) continue;
+      this.#kept.delete(partition.groupId);
       const upSinceMs = this.#upSinceMs.get(preferred);
       if (preferred === nodeId || upSinceMs === undefined || nowMs - upSinceMs < SETTLED_MS) continue;
       if (mayLead(preferred) && partition.isInStep(preferred) && this.#transfer(partition, preferred, nowMs)) left -= 1;

@@ -29,6 +29,9 @@ export interface BrokerOptions extends ClientUrls {
   /** Whether this node may start a new cluster if it is the first of `nodeIds`. */
   readonly bootstrap: boolean;
   readonly version: string;
+  /** Replicas of a partition are spread over zones, and then over machines. */
+  readonly zone?: string | undefined;
+  readonly machine?: string | undefined;
   /** Address for peers, host:port. */
   readonly peerAddress: string;
   /**
@@ -52,7 +55,7 @@ export interface BrokerOptions extends ClientUrls {
   readonly inflightBytesMax: number;
   readonly uncommittedBytesMax: number;
   readonly cacheBytesMax: number;
-  /** Limits for outgoing snapshots. Absent: chunks of the default size, as fast as followers accept them. */
+  /** Limits for snapshots and for entries to learners. Absent: chunks of the default size, at any rate. */
   readonly snapshots?: { readonly bytesPerSecond: number; readonly chunkBytes?: number };
   /** Levels of free space (DiskHealth): each is the lesser of its bytes and its share of the disk. */
   readonly space: {

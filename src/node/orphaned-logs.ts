@@ -1,45 +1,51 @@
 /**
- * Removes logs of deleted groups that this node does not host. A node that was away when a topic was deleted may start
- * with a catalog that does not know the topic yet, and then learn of its creation and deletion at once. It never opens
- * the log, which stays on the disk. So such logs are searched for after every deletion, not only at the start.
+ * Removes logs that this node never opened, because their topic was deleted or their partition moved away while it was
+ * down. Such a node may learn of the creation and the deletion of a topic at once. So the disk is searched after every
+ * deletion, and once more when the catalog has become current.
  */
 import type { Logger } from '../base/env.ts';
-import type { Catalog } from '../machines/index.ts';
+import { type Catalog, isPlacedOn } from '../machines/index.ts';
 import type { DataDirectory } from '../partition/index.ts';
 
 export interface OrphanedLogsParts {
+  readonly nodeId: string;
   readonly directory: Pick<DataDirectory, 'groups'>;
   readonly logger: Logger;
-  catalog(): Pick<Catalog, 'deletedGroups' | 'isDeleted'>;
+  catalog(): Pick<Catalog, 'deletedGroups' | 'isDeleted' | 'partitionOf'>;
   remove(groupId: number): Promise<void>;
   isStopping(): boolean;
 }
 
+const UNSWEPT = { deletedGroups: 0, isCurrent: false };
+
 export class OrphanedLogs {
   readonly #parts: OrphanedLogsParts;
-  /** Catalog.deletedGroups at the last search. */
-  #sweptGroups = 0;
+  /** The state of the catalog at the last search. */
+  #swept = UNSWEPT;
   #sweep: Promise<void> = Promise.resolve();
 
   constructor(parts: OrphanedLogsParts) {
     this.#parts = parts;
   }
 
-  /** To be called after each change of the catalog. */
-  look(): void {
-    const { directory, logger, catalog, remove, isStopping } = this.#parts;
+  /** To be called after each change of the catalog. @param isCurrent See ReplicaCreation. */
+  look(isCurrent: boolean): void {
+    const { nodeId, directory, logger, catalog, remove, isStopping } = this.#parts;
     const { deletedGroups } = catalog();
-    if (deletedGroups === this.#sweptGroups) return;
-    this.#sweptGroups = deletedGroups;
+    if (deletedGroups === this.#swept.deletedGroups && isCurrent === this.#swept.isCurrent) return;
+    this.#swept = { deletedGroups, isCurrent };
+    const isOrphaned = (groupId: number): boolean => {
+      const placed = catalog().partitionOf(groupId);
+      return placed === undefined ? catalog().isDeleted(groupId) : isCurrent && !isPlacedOn(placed, nodeId);
+    };
     this.#sweep = this.#sweep
       .then(async () => {
         if (isStopping()) return;
-        const strays = (await directory.groups()).filter((groupId) => catalog().isDeleted(groupId));
-        for (const groupId of strays) await remove(groupId);
+        for (const groupId of await directory.groups()) if (isOrphaned(groupId)) await remove(groupId);
       })
       .catch((error: unknown) => {
         // Repeats the search at the next change of the catalog.
-        this.#sweptGroups = 0;
+        this.#swept = UNSWEPT;
         logger.error({ err: error }, 'looking for logs of deleted topics failed');
       });
   }

@@ -9,7 +9,7 @@ import { type Peers, troubleOf } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { type DataDirectory, describeLostEntry } from '../partition/index.ts';
 import type { ErrorCode } from '../protocol/index.ts';
-import type { Host } from './host.ts';
+import { ARRIVING, type Host } from './host.ts';
 import type { ReplicaCreation } from './replica-creation.ts';
 
 export interface HealthCheck {
@@ -95,7 +95,9 @@ export class Readiness {
 function damageReport(host: Host): string {
   const open = [...host.open()].map(({ groupId, status }) => ({ groupId, ...status }));
   const damaged = open.filter(({ damage }) => damage.length > 0).map(({ groupId }) => groupId);
-  const rejoining = open.flatMap(({ groupId, rejoining: why }) => (why === undefined ? [] : `${groupId} (${why})`));
+  const rejoining = open.flatMap(({ groupId, rejoining: why = ARRIVING }) =>
+    why === ARRIVING ? [] : `${groupId} (${why})`,
+  );
   const elsewhere = [...host.open()].flatMap(({ groupId, rejoining }) =>
     rejoining.lostPeers.map((peer) => `${groupId} (${peer})`),
   );

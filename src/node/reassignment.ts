@@ -1,5 +1,5 @@
 /**
- * Moves replicas when nodes join, leave or are replaced. The memberships follow the catalog, one partition after the
+ * Carries out the moves of replicas that the catalog lists. The memberships follow the catalog, one partition after the
  * other: the new replica is first a learner, then the membership changes, then the catalog is notified that the old
  * replica can be removed.
  *
@@ -15,7 +15,6 @@
 import type { Env } from '../base/env.ts';
 import {
   CATALOG_GROUP,
-  type Catalog,
   type CatalogCommand,
   type CatalogOutcome,
   isPlacedOn,
@@ -47,9 +46,8 @@ export class Reassignment {
   /** Commands to the catalog without an answer yet, as JSON: each is sent once at a time. */
   readonly #unanswered = new Set<string>();
   #dueMs = 0;
-  /** Whether any partition moves in this version of the catalog, since there may be thousands to check. */
-  #moving: { readonly catalog: Catalog; readonly version: number; readonly isAny: boolean } | undefined;
-
+  /** The moves that this node leads, by group: how far each is, and since when. */
+  #steps: ReadonlyMap<number, { readonly step: string; readonly sinceMs: number }> = new Map();
   /** Partitions that this node led, with the term, when its catalog was last confirmed to be up to date. */
   #confirmed: ReadonlyMap<number, number> = new Map();
   #isConfirming = false;
@@ -63,35 +61,35 @@ export class Reassignment {
     if (nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + PERIOD_MS;
     const { catalog } = this.#parts.host;
-    if (this.#isAnyMoving()) this.#movePartitions();
+    this.#movePartitions(nowMs);
     if (catalog.nodes.some(({ state }) => state !== 'member')) this.#moveCatalog();
     if (catalog.node(this.#parts.nodeId)?.isDrained === true) this.#parts.leadershipTransfer.attempt();
   }
 
-  #isAnyMoving(): boolean {
-    const { catalog } = this.#parts.host;
-    const { version } = catalog;
-    if (this.#moving?.catalog !== catalog || this.#moving.version !== version) {
-      const isAny = catalog.topics().some(({ partitions }) => partitions.some(({ move }) => move !== undefined));
-      this.#moving = { catalog, version, isAny };
-    }
-    return this.#moving.isAny;
+  /** How long the move of a partition has not advanced. Undefined: this node does not lead such a move. */
+  stalledMs(groupId: number): number | undefined {
+    const known = this.#steps.get(groupId);
+    return known && Math.round(this.#parts.env.clock.monotonicMs() - known.sinceMs);
   }
 
-  #movePartitions(): void {
+  #movePartitions(nowMs: number): void {
     const { host } = this.#parts;
     const led = new Map<number, number>();
-    for (const { partitions } of host.catalog.topics()) {
-      for (const placed of partitions) {
-        const { move, groupId } = placed;
-        const partition = move === undefined ? undefined : host.get(groupId);
-        if (move === undefined || partition?.isReadyLeader !== true) continue;
-        led.set(groupId, partition.term);
-        if (this.#confirmed.get(groupId) !== partition.term) continue;
-        if (advance(partition, replicasAfterMove(placed)))
-          this.#notifyCatalog({ kind: 'moved', groupId, ...move }, groupId);
-      }
+    const steps = new Map<number, { step: string; sinceMs: number }>();
+    for (const placed of host.catalog.moving) {
+      const { move, groupId } = placed;
+      const partition = host.get(groupId);
+      if (move === undefined || partition?.isReadyLeader !== true) continue;
+      const step = `${move.id} ${move.to && partition.membership.matchOf(move.to)}`;
+      const before = this.#steps.get(groupId);
+      steps.set(groupId, before?.step === step ? before : { step, sinceMs: nowMs });
+      led.set(groupId, partition.term);
+      if (this.#confirmed.get(groupId) !== partition.term || !advance(partition, replicasAfterMove(placed))) continue;
+      // The other voters can commit the change without the new one, and the old log is removed after the report.
+      if (move.to === undefined || partition.membership.isHeldBy(move.to))
+        this.#notifyCatalog({ kind: 'moved', groupId, ...move }, groupId);
     }
+    this.#steps = steps;
     const isNew = [...led].some(([groupId, term]) => this.#confirmed.get(groupId) !== term);
     if (isNew && !this.#isConfirming) void this.#confirmCatalog(led);
   }

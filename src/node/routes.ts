@@ -99,11 +99,14 @@ export class Routes {
     return { topic, partition: found };
   }
 
-  /** Whether this node has a replica that votes: one that is still a learner may not have caught up. */
+  /**
+   * Whether this node has a replica that votes: a learner may not have caught up. Nor has a replica that returns to
+   * this node, although it finds itself among the voters in the old part of its log.
+   */
   isHosted({ groupId, replicas }: CatalogPartition): boolean {
-    return (
-      replicas.includes(this.#nodeId) || this.#host.get(groupId)?.membership.voters.includes(this.#nodeId) === true
-    );
+    if (replicas.includes(this.#nodeId)) return true;
+    const partition = this.#host.get(groupId);
+    return partition?.membership.voters.includes(this.#nodeId) === true && partition.rejoining.reason === undefined;
   }
 
   /** The known leader of a group. */

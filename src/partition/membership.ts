@@ -43,6 +43,21 @@ export class PartitionMembership {
     return this.#parts.state.membership ?? this.#parts.initial;
   }
 
+  /** Leader: whether every voter lacks no more than the entries of a moment. */
+  get areVotersUpToDate(): boolean {
+    return this.voters.every((node) => this.#parts.raft.isUpToDate(node));
+  }
+
+  /** Leader: whether a member stores the log up to the entry of the membership in force. */
+  isHeldBy(node: string): boolean {
+    return this.#parts.raft.holdsMembership(node);
+  }
+
+  /** Leader: the last entry that another member is known to store. */
+  matchOf(node: string): number | undefined {
+    return this.#parts.raft.progressOf(node)?.match;
+  }
+
   /**
    * Leader: begins a change. 'begun' means that the entry is in this log, no more; the end of the change shows in
    * `committed`, on this replica or on the next leader. It is safe to repeat the call.

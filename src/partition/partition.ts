@@ -131,7 +131,7 @@ export class Partition implements Replica {
       yieldLeadership,
       onTrouble,
     });
-    const parts = { groupId, raft, log, cache, transport, membershipOf, timers, pace, run, onReadFailure };
+    const parts = { groupId, raft, log, cache, transport, membershipOf, timers, pace, run, isClosed, onReadFailure };
     const replicator = new Replicator(parts);
     this.#replicator = replicator;
     this.#drive = new Drive({

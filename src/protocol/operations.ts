@@ -8,6 +8,7 @@
  * have messages of their own.
  */
 import type { CallerInfo, ExportedUser, IssuerSettings, NewToken, UserInfo } from './access.ts';
+import type { BalancePlan, BalanceStatus } from './balance.ts';
 import { LogError } from './errors.ts';
 import { checkNames, FIELD_CHECKS, type Fields, type FieldTypes } from './fields.ts';
 import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts';
@@ -82,6 +83,8 @@ interface ResultTypes {
   readonly topics: { readonly topics: readonly TopicInfo[] };
   readonly cluster: ClusterInfo;
   readonly overview: Overview;
+  readonly balance: BalanceStatus;
+  readonly balancePlan: BalancePlan;
   /** The last log index that it covers, and the offset after the last one. */
   readonly snapshot: { readonly index: number; readonly nextOffset: number };
   readonly assignment: Assignment;
@@ -305,6 +308,79 @@ export const NODE_OPERATIONS = {
     fields: { node: 'text', drained: 'flag?' },
     result: 'done',
     sentence: 'Move all leaderships away from a node, or allow them again.',
+  },
+} as const;
+
+export const BALANCE_OPERATIONS = {
+  planBalance: {
+    http: 'GET /v1/cluster/balance/plan',
+    status: 200,
+    effect: 'none',
+    permission: 'admin',
+    fields: { bytesPerSecond: 'count?' },
+    result: 'balancePlan',
+    level: 10,
+    sentence: 'Show what balancing would move.',
+  },
+  startBalance: {
+    http: 'POST /v1/cluster/balance',
+    status: 202,
+    effect: 'idempotent',
+    permission: 'admin',
+    fields: { bytesPerSecond: 'count?' },
+    result: 'done',
+    level: 10,
+    sentence: 'Spread replicas and leaders evenly over nodes, zones and machines, once.',
+  },
+  stopBalance: {
+    http: 'DELETE /v1/cluster/balance',
+    status: 202,
+    effect: 'idempotent',
+    permission: 'admin',
+    fields: {},
+    result: 'done',
+    level: 10,
+    sentence: 'Stop balancing, and take back the moves under way.',
+  },
+  describeBalance: {
+    http: 'GET /v1/cluster/balance',
+    status: 200,
+    effect: 'none',
+    permission: 'monitor',
+    fields: {},
+    result: 'balance',
+    level: 10,
+    sentence: 'Describe the load of each node and the replicas that move.',
+  },
+  emptyNode: {
+    http: 'POST /v1/cluster/nodes/:node/empty',
+    status: 202,
+    effect: 'idempotent',
+    permission: 'admin',
+    fields: { node: 'text' },
+    result: 'done',
+    level: 10,
+    sentence: 'Drain a node and move its replicas away. It stays a member.',
+  },
+  moveReplica: {
+    http: 'POST /v1/topics/:topic/partitions/:partition/move',
+    status: 202,
+    effect: 'once',
+    permission: 'admin',
+    fields: { topic: 'text', partition: 'number', from: 'text', to: 'text' },
+    result: 'done',
+    level: 10,
+    sentence: 'Move a replica to another node.',
+  },
+  reduceReplicas: {
+    http: 'POST /v1/topics/:topic/replicas/reduce',
+    status: 202,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: { topic: 'text', replicas: 'count', force: 'flag?' },
+    result: 'done',
+    level: 10,
+    sentence: 'Reduce the number of replicas of a topic. Below 3 it needs `force`.',
   },
 } as const;
 
@@ -889,6 +965,7 @@ export const ACCESS_OPERATIONS = {
 
 type Tables = typeof TOPIC_OPERATIONS &
   typeof NODE_OPERATIONS &
+  typeof BALANCE_OPERATIONS &
   typeof GROUP_OPERATIONS &
   typeof QUEUE_OPERATIONS &
   typeof STREAM_OPERATIONS &
@@ -906,6 +983,7 @@ export type OperationsWith<Needed extends Permission> = {
 export const OPERATIONS: { readonly [Name in OperationName]: OperationRow } = {
   ...TOPIC_OPERATIONS,
   ...NODE_OPERATIONS,
+  ...BALANCE_OPERATIONS,
   ...GROUP_OPERATIONS,
   ...QUEUE_OPERATIONS,
   ...STREAM_OPERATIONS,

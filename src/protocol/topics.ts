@@ -1,4 +1,5 @@
 /** Topics and the cluster, as requests and results have them. */
+import type { ReplicaMove } from './balance.ts';
 import type { NodeInfo } from './messages.ts';
 
 /** undefined: no bound. */
@@ -23,6 +24,8 @@ export interface PartitionInfo {
   readonly leader: string | undefined;
   readonly term: number;
   readonly replicas: readonly string[];
+  /** Absent: no replica is moving. */
+  readonly move?: ReplicaMove;
   readonly earliest: number;
   readonly tail: number;
   readonly state: 'ok' | 'damaged' | 'unknown';
@@ -63,11 +66,19 @@ export interface TopicInfo {
   readonly mirror?: MirrorMark | undefined;
 }
 
+export interface MemberInfo extends NodeInfo {
+  /** Both are known from feature level 10 on. */
+  readonly zone?: string | undefined;
+  readonly machine?: string | undefined;
+  /** The node is drained, and its replicas move away too. */
+  readonly isEmptied?: true | undefined;
+}
+
 export interface ClusterInfo {
   /** undefined until the cluster is formed. */
   readonly clusterId: string | undefined;
   readonly nodeId: string;
-  readonly nodes: readonly NodeInfo[];
+  readonly nodes: readonly MemberInfo[];
   readonly catalogLeader: string | undefined;
   /** In force; undefined: a node of the first release answered. */
   readonly featureLevel?: number | undefined;

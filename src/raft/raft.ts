@@ -470,4 +470,17 @@ export class Raft {
     const { match, next, state, standing } = progress;
     return { match, next, state, standing, isActive: replication.isActive(this.#state, peer) };
   }
+
+  /** Leader: whether a member lacks no more than the entries of a moment. */
+  isUpToDate(node: NodeId): boolean {
+    const { leading, options } = this.#state;
+    return leading !== undefined && (node === options.id || reconfiguration.isInStep(this.#state, leading, node));
+  }
+
+  /** Leader: whether a member stores the log durably up to the entry of the membership in force. */
+  holdsMembership(node: NodeId): boolean {
+    const { leading, memberships, options, flushed } = this.#state;
+    const held = node === options.id ? flushed : (leading?.progress.get(node)?.countedMatch ?? 0);
+    return held >= memberships.effectiveIndex;
+  }
 }

@@ -64,14 +64,16 @@ function refused(reason: Exclude<Refusal['reason'], 'learner-behind'>): Refusal 
 
 /**
  * Whether the node is up to date, except for entries in flight: as a voter it would delay commits for no longer than an
- * election timeout (thesis 4.2.1). The lag may be a few entries, or those of a short time, which may be thousands under
- * steady load.
+ * election timeout (thesis 4.2.1). It may lack the entries of a short time, which are thousands under steady load, or
+ * a few entries that fit into one message. Their number alone says little, because an entry may have megabytes.
  */
-function isInStep({ options, commit }: RaftState, leading: Leading, node: NodeId): boolean {
+export function isInStep({ options, commit }: RaftState, leading: Leading, node: NodeId): boolean {
   const progress = leading.progress.get(node);
   if (progress?.state !== 'replicate' || progress.isLost) return false;
   const { older = Number.POSITIVE_INFINITY } = leading.commitMarks;
-  return commit - progress.countedMatch <= options.learnerLagMax || progress.countedMatch >= older;
+  if (progress.countedMatch >= Math.min(older, commit)) return true;
+  const isRestInFlight = progress.next > commit && progress.inflightBytes <= options.appendBytesMax;
+  return isRestInFlight && commit - progress.countedMatch <= options.learnerLagMax;
 }
 
 function appendMembership(state: RaftState, membership: Membership, bytes: ByteCount): number {

@@ -7,6 +7,7 @@
  * order of its own: readiness off, leaderships transferred, clients notified, listeners closed, logs flushed and
  * closed, lock released. Correctness never depends on any of it: kill -9 is a legal stop.
  */
+import { hostname } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { crc32c, DataDirectory, type Disk, isStorageError, MemoryDisk, NodeDisk } from '../../storage/index.ts';
 import {
@@ -472,6 +473,8 @@ export class NodeServer {
       inflightBytesMax: raft.inflightBytesMax,
       uncommittedBytesMax: raft.uncommittedBytesMax,
       cacheBytesMax: limits.cacheBytesMax,
+      zone: this.#config.zone,
+      machine: this.#config.machine ?? (hostname() || undefined),
       snapshots: { bytesPerSecond: raft.snapshotBytesPerSecond },
       space: disk,
       scrub: { periodMs: scrub.periodMs, bytesPerSecond: scrub.ioBytesPerSecond },

@@ -2,6 +2,7 @@
 import { test } from 'vitest';
 import {
   ACCESS_OPERATIONS,
+  BALANCE_OPERATIONS,
   GROUP_OPERATIONS,
   LATER_OPERATIONS,
   NODE_OPERATIONS,
@@ -28,6 +29,7 @@ function operationsText(operations: Readonly<Record<string, OperationRow>>): str
 test.each([
   ['topics', TOPIC_OPERATIONS],
   ['nodes', NODE_OPERATIONS],
+  ['balance', BALANCE_OPERATIONS],
   ['groups', GROUP_OPERATIONS],
   ['queues', QUEUE_OPERATIONS],
   ['streams', STREAM_OPERATIONS],

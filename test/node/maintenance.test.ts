@@ -52,6 +52,7 @@ function bench(): Bench {
         catalog: {
           topics: () => [topic],
           topicOfGroup: () => topic,
+          replicasOf: () => topic.partitions[0]!.replicas,
         },
       },
       mayLead: () => made.isWilling,

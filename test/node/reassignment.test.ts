@@ -24,6 +24,8 @@ class Bench {
   readonly catalogAt = { leader: 3, here: 3 };
   /** Whether a majority still takes n1 for the leader. */
   isConfirmed = true;
+  /** Whether the new replica stores the entry of the membership. */
+  isHeld = true;
   readonly #time = new SimTime();
   readonly #reassignment: Reassignment;
 
@@ -40,6 +42,8 @@ class Bench {
     const moving = Object.assign(this.partition, {
       membership: Object.assign(this.#membership, {
         change: (target: MembershipTarget) => this.asked.push(target),
+        isHeldBy: () => this.isHeld,
+        matchOf: () => 0,
       }),
     });
     const { catalogAt } = this;
@@ -101,6 +105,10 @@ test('a partition is reported as moved only when its new membership is committed
     await bench.next(MOVED, committed);
     expect([asked, said]).toEqual([[], []]);
   }
+  bench.isHeld = false;
+  await bench.next(MOVED, MOVED);
+  expect(said).toEqual([]);
+  bench.isHeld = true;
   await bench.next(MOVED, MOVED);
   expect(said).toEqual([{ kind: 'moved', groupId: 1, from: 'n3', to: 'n4' }]);
 });

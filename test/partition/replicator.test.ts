@@ -52,6 +52,7 @@ function bench(cached: readonly LogEntry[]): Bench {
       groupId: 1,
       cache,
       timers: time,
+      isClosed: () => false,
       membershipOf: () => ({ voters: ['n1', 'n2'], votersOutgoing: [], learners: [] }),
       log: {
         lastIndex: 4,

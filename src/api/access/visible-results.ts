@@ -37,7 +37,7 @@ export const VISIBLE: {
   cluster: (result, rights) => {
     if (maySeeAll(rights)) return result;
     // With the id of its disk, a stranger could pose as a node.
-    return { ...result, nodes: result.nodes.map((node) => ({ ...node, diskUuid: undefined })) };
+    return { ...result, nodes: result.nodes.map((node) => ({ ...node, diskUuid: undefined, machine: undefined })) };
   },
 };
 

@@ -29,6 +29,7 @@ import {
   type MemberCommand,
   placeable,
 } from './members.ts';
+import { type Applying, applyToMoves, BALANCING_LEVEL, isMoveCommandSound, type MoveCommand } from './moves.ts';
 import {
   boundsOf,
   type CatalogState,
@@ -38,7 +39,9 @@ import {
   policyOf,
   queueInOrder,
 } from './state.ts';
+import { TopicIndex } from './topic-index.ts';
 import type {
+  BalanceRun,
   BootstrapCall,
   BootstrapCommand,
   CatalogNode,
@@ -66,6 +69,9 @@ export const CATALOG_GROUP = 0;
 /** The feature level at which a queue stores when its `expiresAfterMs` was changed. */
 export const EXPIRY_START_LEVEL = 10;
 
+/** The nodes of each new partition, as the catalog's leader chose them. Needs BALANCING_LEVEL. */
+type NewReplicas = readonly (readonly string[])[];
+
 export type CatalogCommand =
   | BootstrapCommand
   | {
@@ -73,6 +79,7 @@ export type CatalogCommand =
       readonly name: string;
       readonly partitions: number;
       readonly replicas: number;
+      readonly nodes?: NewReplicas;
       /** One a partition; absent: every partition begins at 0. */
       readonly firstOffsets?: readonly number[] | undefined;
       readonly retention: Partial<Retention>;
@@ -94,6 +101,7 @@ export type CatalogCommand =
       readonly name: string;
       readonly partitions: number;
       readonly replicas: number;
+      readonly nodes?: NewReplicas;
     }
   /** Begins a work queue, or changes the settings of one. */
   | { readonly kind: 'set-queue'; readonly topic: string; readonly queue: Omit<CatalogQueue, 'partitions'> }
@@ -112,12 +120,14 @@ export type CatalogCommand =
       readonly name: string;
       readonly partitions: number;
       readonly replicas: number;
+      readonly nodes?: NewReplicas;
       readonly streams?: true | undefined;
     }
   /** Comes first and alone: what needs the level is written once this is committed. */
   | { readonly kind: 'raise-level'; readonly level: number }
   | AccessCommand
-  | MemberCommand;
+  | MemberCommand
+  | MoveCommand;
 
 /** What the catalog's leader considers before it proposes a command. */
 interface CommandTraits {
@@ -157,6 +167,11 @@ export const COMMAND_TRAITS: Readonly<Record<CatalogCommand['kind'], CommandTrai
   moved: { makesRoom: true },
   'node-gone': { makesRoom: true },
   'drain-node': {},
+  'move-replicas': { level: BALANCING_LEVEL, makesRoom: true },
+  'cancel-moves': { level: BALANCING_LEVEL, makesRoom: true },
+  'prefer-leaders': { level: BALANCING_LEVEL, makesRoom: true },
+  'describe-node': { level: BALANCING_LEVEL },
+  'set-balance': { level: BALANCING_LEVEL, makesRoom: true },
 };
 
 export class Catalog implements StateMachine {
@@ -168,11 +183,12 @@ export class Catalog implements StateMachine {
     topics: [],
     members: [],
     gone: [],
+    balance: undefined,
     access: NO_ACCESS,
   };
-  readonly #byName = new Map<string, CatalogTopic>();
-  readonly #byId = new Map<number, CatalogTopic>();
-  readonly #byGroup = new Map<number, CatalogTopic>();
+  #index = new TopicIndex();
+  /** See MembersApplying. It only saves work, so it is not part of the state. */
+  #isPlanned = false;
   /** Nodes that were drained for a moment, while replicas were placed. Not part of the state. */
   readonly #passing = new Set<string>();
   /** Grows with each change, so that values derived from the catalog can be updated. */
@@ -210,6 +226,22 @@ export class Catalog implements StateMachine {
     return [...this.#passing].filter((id) => this.node(id)?.state === 'member');
   }
 
+  /** Undefined: no balancing run is on. */
+  get balance(): BalanceRun | undefined {
+    return this.#state.balance;
+  }
+
+  /** The replicas of a node, including those that are being copied to it, and how many are preferred leaders. */
+  loadOf(node: string): { readonly replicas: number; readonly leaders: number } {
+    return { replicas: this.#index.replicas.get(node) ?? 0, leaders: this.#index.leaders.get(node) ?? 0 };
+  }
+
+  /** The partitions with a move under way, in the order of their groups. */
+  get moving(): readonly CatalogPartition[] {
+    const partitions = [...this.#index.moving].flatMap((id) => this.topicById(id)!.partitions);
+    return partitions.filter(({ move }) => move !== undefined).sort((a, b) => a.groupId - b.groupId);
+  }
+
   /** The ids of former members. */
   get gone(): readonly string[] {
     return this.#state.gone;
@@ -231,21 +263,21 @@ export class Catalog implements StateMachine {
   }
 
   topic(name: string): CatalogTopic | undefined {
-    return this.#byName.get(name);
+    return this.#index.byName.get(name);
   }
 
   topicById(id: number): CatalogTopic | undefined {
-    return this.#byId.get(id);
+    return this.#index.byId.get(id);
   }
 
   /** The topic a group belongs to; undefined for the catalog's own group and for groups of deleted topics. */
   topicOfGroup(groupId: number): CatalogTopic | undefined {
-    return this.#byGroup.get(groupId);
+    return this.#index.byGroup.get(groupId);
   }
 
   /** The offset a topic partition's first record has; undefined: 0, or no group of a topic. */
   firstOffsetOf(groupId: number): number | undefined {
-    return this.#partitionOf(groupId)?.firstOffset;
+    return this.partitionOf(groupId)?.firstOffset;
   }
 
   /** Topics whose logs are to begin streams. */
@@ -255,8 +287,8 @@ export class Catalog implements StateMachine {
 
   /** Where the streams of a partition begin that has had them since it was created; undefined: it has not. */
   streamsFromOf(groupId: number): number | undefined {
-    const { streams, wasSwitched } = this.#byGroup.get(groupId) ?? {};
-    return streams === true && wasSwitched !== true ? (this.#partitionOf(groupId)?.streamsFrom ?? 0) : undefined;
+    const { streams, wasSwitched } = this.#index.byGroup.get(groupId) ?? {};
+    return streams === true && wasSwitched !== true ? (this.partitionOf(groupId)?.streamsFrom ?? 0) : undefined;
   }
 
   /**
@@ -264,25 +296,26 @@ export class Catalog implements StateMachine {
    * @param isSoon The topic is about to get them.
    */
   streamPlaceOf(groupId: number, isSoon: boolean): { partition: number; partitions: number } | undefined {
-    const topic = this.#byGroup.get(groupId);
+    const topic = this.#index.byGroup.get(groupId);
     if (topic === undefined || !(isSoon || topic.streams === true || topic.wasSwitched === true)) return undefined;
-    return { partition: this.#partitionOf(groupId)!.partition, partitions: topic.partitions.length };
+    return { partition: this.partitionOf(groupId)!.partition, partitions: topic.partitions.length };
   }
 
   /** The nodes a topic partition is placed on; undefined: no group of a topic. */
   replicasOf(groupId: number): readonly string[] | undefined {
-    return this.#partitionOf(groupId)?.replicas;
+    return this.partitionOf(groupId)?.replicas;
   }
 
   /** The nodes that may hold entries of a topic partition, and others not: its replicas, and those it moves or was to
    *  move to. Undefined: no group of a topic. */
   holdersOf(groupId: number): readonly string[] | undefined {
-    const placed = this.#partitionOf(groupId);
+    const placed = this.partitionOf(groupId);
     return placed && this.#state.members.map(({ id }) => id).filter((id) => isPlacedOn(placed, id));
   }
 
-  #partitionOf(groupId: number): CatalogPartition | undefined {
-    return this.#byGroup.get(groupId)?.partitions.find((one) => one.groupId === groupId);
+  /** Undefined: no group of a topic. */
+  partitionOf(groupId: number): CatalogPartition | undefined {
+    return this.#index.byGroup.get(groupId)?.partitions.find((one) => one.groupId === groupId);
   }
 
   /** Whether the group id was ever used. */
@@ -293,12 +326,12 @@ export class Catalog implements StateMachine {
   /** Whether the group is one of a topic that was deleted: by a committed command. An unknown group is not a deleted
    *  one, so its log is kept. Group ids are never reused. */
   isDeleted(groupId: number): boolean {
-    return groupId !== CATALOG_GROUP && this.hasAssigned(groupId) && !this.#byGroup.has(groupId);
+    return groupId !== CATALOG_GROUP && this.hasAssigned(groupId) && !this.#index.byGroup.has(groupId);
   }
 
   /** How many groups isDeleted() is true of. */
   get deletedGroups(): number {
-    return this.#state.nextGroupId - (CATALOG_GROUP + 1) - this.#byGroup.size;
+    return this.#state.nextGroupId - (CATALOG_GROUP + 1) - this.#index.byGroup.size;
   }
 
   apply(command: unknown, header: AppliedAt): CatalogOutcome {
@@ -308,6 +341,7 @@ export class Catalog implements StateMachine {
     if (problem === 'malformed') return 'invalid';
     const outcome = this.#perform(command as CatalogCommand, header);
     if (outcome === 'done') this.#version += 1;
+    this.#isPlanned = (command as CatalogCommand).kind === 'moved';
     return outcome;
   }
 
@@ -326,7 +360,7 @@ export class Catalog implements StateMachine {
       case 'begin-streams':
         return this.#beginStreams(command.name);
       case 'streams-begun': {
-        const topic = this.#byName.get(command.name);
+        const topic = this.#index.byName.get(command.name);
         if (topic?.wasSwitched !== true) return 'not-found';
         this.#replace(topic, { ...topic, streams: true });
         return 'done';
@@ -341,16 +375,14 @@ export class Catalog implements StateMachine {
         if (!isInternalName(command.name)) return 'invalid';
         return this.#createTopic({ ...command, retention: {} }, header.index);
       case 'delete-topic': {
-        const topic = this.#byName.get(command.name);
+        const topic = this.#index.byName.get(command.name);
         if (topic === undefined) return 'not-found';
         this.#state.topics = this.#state.topics.filter((other) => other !== topic);
-        this.#byName.delete(topic.name);
-        this.#byId.delete(topic.id);
-        for (const { groupId } of topic.partitions) this.#byGroup.delete(groupId);
+        this.#index.delete(topic);
         return 'done';
       }
       case 'set-retention': {
-        const topic = this.#byName.get(command.name);
+        const topic = this.#index.byName.get(command.name);
         if (topic === undefined) return 'not-found';
         this.#replace(topic, { ...topic, retention: boundsOf(command.retention) });
         return 'done';
@@ -371,17 +403,36 @@ export class Catalog implements StateMachine {
         this.#state.access = state;
         return outcome;
       }
+      case 'move-replicas':
+      case 'cancel-moves':
+      case 'prefer-leaders':
+      case 'describe-node':
+      case 'set-balance':
+        return applyToMoves(this.#state, command, this.#applying(header));
       default: {
-        const outcome = applyToMembers(this.#state, command);
+        const { topics } = this.#state;
+        const applying = { ...this.#applying(header), load: this.#index.replicas, isPlanned: this.#isPlanned };
+        const outcome = applyToMembers(this.#state, command, applying);
         if (command.kind === 'drain-node') {
           if (command.isPassing === true) this.#passing.add(command.id);
           else this.#passing.delete(command.id);
         }
-        // Partitions were replaced by others in other places.
-        this.#reindex();
+        if (this.#state.topics !== topics) this.#index = new TopicIndex(this.#state.topics);
         return outcome;
       }
     }
+  }
+
+  #applying({ index }: AppliedAt): Applying {
+    const update: Applying['update'] = (groupId, change) => {
+      const topic = this.topicOfGroup(groupId);
+      const placed = this.partitionOf(groupId);
+      const changed = topic && placed && change(placed, topic);
+      if (topic === undefined || changed === undefined) return false;
+      this.#replace(topic, { ...topic, partitions: topic.partitions.with(changed.partition, changed) });
+      return true;
+    };
+    return { index, update };
   }
 
   #createTopic(
@@ -399,31 +450,40 @@ export class Catalog implements StateMachine {
       replicas <= nodes.length &&
       [firstOffsets, streamsFrom].every((offsets) => offsets === undefined || areFirstOffsets(offsets, partitions));
     if (!isValid) return 'invalid';
-    if (this.#byName.has(name)) return 'exists';
+    if (this.#index.byName.has(name)) return 'exists';
     if (this.#state.topics.length >= TOPICS_MAX) return 'too-many';
     const made = Array.from({ length: partitions }, (_, partition) => {
       const firstOffset = firstOffsets?.[partition] ?? 0;
       const from = streams === true ? (streamsFrom?.[partition] ?? 0) : 0;
       const offsets = { ...(firstOffset > 0 && { firstOffset }), ...(from > 0 && { streamsFrom: from }) };
-      return { ...this.#placed(partition, replicas, nodes), ...offsets };
+      return { ...this.#placed(partition, replicas, nodes, command.nodes?.[partition]), ...offsets };
     });
     const policies = { retention: boundsOf(retention), compaction: policyOf(compaction) };
     const topic = { id: index, name, partitions: made, ...policies, ...(streams === true && { streams }) };
     this.#state.topics.push(topic);
-    this.#index(topic);
+    this.#index.set(topic);
     return 'done';
   }
 
-  #placed(partition: number, replicas: number, nodes: readonly CatalogMember[]): CatalogPartition {
+  /** @param given The leader's choice, which counts if these nodes are still members. */
+  #placed(
+    partition: number,
+    replicas: number,
+    nodes: readonly CatalogMember[],
+    given: readonly string[] = [],
+  ): CatalogPartition {
     const groupId = this.#state.nextGroupId;
     this.#state.nextGroupId += 1;
+    const usable = [...new Set(given)].filter((id) => this.node(id)?.state === 'member');
+    if (usable.length === replicas) return { partition, groupId, replicas: usable };
     // Consecutive groups begin at consecutive nodes: leaders and replicas spread without keeping counts.
     const chosen = Array.from({ length: replicas }, (_, at) => nodes[(groupId - 1 + at) % nodes.length]!.id);
     return { partition, groupId, replicas: chosen };
   }
 
-  #setPartitions({ name, partitions, replicas }: Extract<CatalogCommand, { kind: 'set-partitions' }>): CatalogOutcome {
-    const topic = this.#byName.get(name);
+  #setPartitions(command: Extract<CatalogCommand, { kind: 'set-partitions' }>): CatalogOutcome {
+    const { name, partitions, replicas } = command;
+    const topic = this.#index.byName.get(name);
     if (topic === undefined) return 'not-found';
     const nodes = placeable(this.#state.members, replicas);
     const count = topic.partitions.length;
@@ -431,13 +491,15 @@ export class Catalog implements StateMachine {
     const isFixed = topic.compaction !== undefined || topic.streams === true || topic.wasSwitched === true;
     const isAllowed = !isFixed && partitions >= count && partitions <= PARTITIONS_PER_TOPIC_MAX;
     if (!isAllowed || replicas < 1 || replicas > nodes.length) return 'invalid';
-    const added = Array.from({ length: partitions - count }, (_, at) => this.#placed(count + at, replicas, nodes));
+    const added = Array.from({ length: partitions - count }, (_, at) =>
+      this.#placed(count + at, replicas, nodes, command.nodes?.[at]),
+    );
     this.#replace(topic, { ...topic, partitions: [...topic.partitions, ...added] });
     return 'done';
   }
 
   #beginStreams(name: string): CatalogOutcome {
-    const topic = this.#byName.get(name);
+    const topic = this.#index.byName.get(name);
     if (topic === undefined) return 'not-found';
     if (topic.compaction !== undefined || isInternalName(name)) return 'invalid';
     if (topic.streams !== true) this.#replace(topic, { ...topic, wasSwitched: true });
@@ -445,7 +507,7 @@ export class Catalog implements StateMachine {
   }
 
   #setQueue({ topic: name, queue }: Extract<CatalogCommand, { kind: 'set-queue' }>): CatalogOutcome {
-    const topic = this.#byName.get(name);
+    const topic = this.#index.byName.get(name);
     if (topic === undefined) return 'not-found';
     const { queues = [], partitions, compaction } = topic;
     if (compaction !== undefined) return 'invalid';
@@ -461,7 +523,7 @@ export class Catalog implements StateMachine {
   #deadLettersReach(to: string, from: string): boolean {
     const reached = new Set([from]);
     for (const name of reached) {
-      for (const { deadLetters } of this.#byName.get(name)?.queues ?? []) {
+      for (const { deadLetters } of this.#index.byName.get(name)?.queues ?? []) {
         if (deadLetters !== false) reached.add(deadLetters);
       }
     }
@@ -469,7 +531,7 @@ export class Catalog implements StateMachine {
   }
 
   #deleteQueue({ topic: name, name: queue }: Extract<CatalogCommand, { kind: 'delete-queue' }>): CatalogOutcome {
-    const topic = this.#byName.get(name);
+    const topic = this.#index.byName.get(name);
     const left = topic?.queues?.filter((other) => other.name !== queue);
     if (topic === undefined || left === undefined || left.length === topic.queues?.length) return 'not-found';
     this.#replace(topic, { ...topic, queues: left.length === 0 ? undefined : left });
@@ -477,7 +539,7 @@ export class Catalog implements StateMachine {
   }
 
   #setMirror({ name, mirror, again }: Extract<CatalogCommand, { kind: 'set-mirror' }>): CatalogOutcome {
-    const topic = this.#byName.get(name);
+    const topic = this.#index.byName.get(name);
     if (topic === undefined) return 'not-found';
     if (isInternalName(name)) return 'invalid';
     const { isPromoted, epoch = 0, clusterId } = topic.mirror ?? {};
@@ -490,13 +552,14 @@ export class Catalog implements StateMachine {
   }
 
   #replace(topic: CatalogTopic, changed: CatalogTopic): void {
-    this.#state.topics = this.#state.topics.map((other) => (other === topic ? changed : other));
-    this.#index(changed);
+    const { topics } = this.#state;
+    topics[topics.indexOf(topic)] = changed;
+    this.#index.set(changed);
   }
 
   /** As JSON with every field in one order, a piece for each PIECE_PARTITIONS partitions. */
   freeze(): FrozenState {
-    const { level, founding, nextGroupId, topics, members, gone, access } = this.#state;
+    const { level, founding, nextGroupId, topics, members, gone, balance, access } = this.#state;
     // Topics and members are replaced, never changed: a copy of the lists is a copy of the state.
     return {
       encode: () =>
@@ -507,6 +570,7 @@ export class Catalog implements StateMachine {
           topics: [...topics],
           members: [...members],
           gone: [...gone],
+          balance,
           access,
         }),
     };
@@ -517,21 +581,9 @@ export class Catalog implements StateMachine {
     return () => {
       this.#state = state;
       this.#version += 1;
-      this.#reindex();
+      this.#index = new TopicIndex(state.topics);
+      this.#isPlanned = false;
     };
-  }
-
-  #reindex(): void {
-    this.#byName.clear();
-    this.#byId.clear();
-    this.#byGroup.clear();
-    for (const topic of this.#state.topics) this.#index(topic);
-  }
-
-  #index(topic: CatalogTopic): void {
-    this.#byName.set(topic.name, topic);
-    this.#byId.set(topic.id, topic);
-    for (const { groupId } of topic.partitions) this.#byGroup.set(groupId, topic);
   }
 }
 
@@ -548,6 +600,7 @@ export function mirrorOf({ mirror }: Pick<CatalogTopic, 'mirror'>): MirrorMark |
 export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'raise-level') return command.level;
   // An older node would drop these members, and have another catalog.
+  if (hasBalancingFields(command)) return BALANCING_LEVEL;
   if (command.kind === 'create-topic' && command.streams === true) return 5;
   if (command.kind === 'create-internal-topic' && command.streams === true) return 8;
   if ('retention' in command && command.retention.streamIdleMs !== undefined) return 5;
@@ -561,6 +614,25 @@ export function levelNeededBy(command: CatalogCommand): number {
   if (rights.some(hasStreamRights)) return 6;
   const isBySettlement = 'retention' in command && command.retention.settled === true;
   return isBySettlement ? 3 : (COMMAND_TRAITS[command.kind].level ?? 0);
+}
+
+function hasBalancingFields(command: CatalogCommand): boolean {
+  switch (command.kind) {
+    case 'create-topic':
+    case 'create-internal-topic':
+    case 'set-partitions':
+      return command.nodes !== undefined;
+    case 'moved':
+      return command.id !== undefined;
+    case 'remove-node':
+      return command.isDown !== undefined;
+    case 'drain-node':
+      return command.isEmptied !== undefined;
+    case 'set-replicas':
+      return command.mayReduce !== undefined;
+    default:
+      return false;
+  }
 }
 
 /** Half of all there are: an offset that cannot be counted any more would end every replica, at each start anew. */
@@ -578,6 +650,8 @@ export function areFirstOffsets(values: readonly unknown[], partitions: number):
 export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefined {
   const { kind, name, retention, compaction, nodes, clusterId, level, partitions, replicas, topic, queue, mirror } =
     (value ?? {}) as Record<string, unknown>;
+  const isPlacing = COMMAND_TRAITS[kind as CatalogCommand['kind']]?.places === 'partitions';
+  if (isPlacing && nodes !== undefined && !(Array.isArray(nodes) && nodes.every(Array.isArray))) return 'malformed';
   switch (kind as CatalogCommand['kind']) {
     case 'birth':
       return typeof clusterId === 'string' && Array.isArray(nodes) ? undefined : 'malformed';
@@ -619,6 +693,12 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
     case 'drain-node':
     case 'set-replicas':
       return isMemberCommandSound(value as Record<string, unknown>) ? undefined : 'malformed';
+    case 'move-replicas':
+    case 'cancel-moves':
+    case 'prefer-leaders':
+    case 'describe-node':
+    case 'set-balance':
+      return isMoveCommandSound(value as MoveCommand) ? undefined : 'malformed';
     default:
       return 'unknown';
   }

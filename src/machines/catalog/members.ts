@@ -4,32 +4,42 @@
  *
  *   add-node -> joining -- node-joined --> member -- remove-node --> leaving -- node-gone --> its id is used up
  *
- * One node joins or leaves at a time. reassignment.ts carries out the moves that are planned here, and proposes 'moved'
- * for each partition, then 'node-gone'. A partition with too few replicas gets another one as soon as a node can host
- * it. The id of a removed node is never used again, so a group never returns to a node that may have lost its votes.
+ * One node joins or leaves at a time; from BALANCING_LEVEL on, one may join while another leaves. reassignment.ts
+ * carries out the moves, and proposes 'moved' for each partition, then 'node-gone'. The id of a removed node is never
+ * used again.
+ *
+ * Below BALANCING_LEVEL, replan() chooses the moves for leaving nodes and for partitions with too few replicas.
+ * Released versions apply the same entries, so its results must never change. From that level on, the balancer chooses.
  */
-import type { CatalogNode, CatalogOutcome, CatalogPartition, CatalogTopic } from './types.ts';
+import { type Applying, BALANCING_LEVEL, replicasWanted, withoutTarget } from './moves.ts';
+import type {
+  CatalogMember,
+  CatalogMembers,
+  CatalogNode,
+  CatalogOutcome,
+  CatalogPartition,
+  CatalogTopic,
+} from './types.ts';
 
-export interface CatalogMember extends CatalogNode {
-  /** host:port from the command that added it; undefined for founding members, which are in --peers. */
-  readonly peerAddress: string | undefined;
-  /** 'joining': follows the catalog and does not vote in it yet. 'leaving': its replicas move away. */
-  readonly state: 'joining' | 'member' | 'leaving';
-  /** Leads nothing and is given no new replicas while others can take them. */
-  readonly isDrained: boolean;
-  /** While leaving: the node that replaces it. */
-  readonly replacedBy: string | undefined;
-}
+export type { CatalogMember, CatalogMove };
 
 export type MemberCommand =
   | { readonly kind: 'add-node'; readonly id: string; readonly diskUuid: string; readonly peerAddress: string }
   | { readonly kind: 'node-joined'; readonly id: string }
-  | { readonly kind: 'remove-node'; readonly id: string; readonly by?: string | undefined }
+  | {
+      readonly kind: 'remove-node';
+      readonly id: string;
+      readonly by?: string | undefined;
+      /** The node is down, so another removal may be waiting for it. Needs BALANCING_LEVEL. */
+      readonly isDown?: true | undefined;
+    }
   | {
       readonly kind: 'moved';
       readonly groupId: number;
       readonly from?: string | undefined;
       readonly to?: string | undefined;
+      /** The id of the move, if it has one. */
+      readonly id?: number | undefined;
     }
   | { readonly kind: 'node-gone'; readonly id: string }
   | {
@@ -38,14 +48,22 @@ export type MemberCommand =
       readonly isDrained: boolean;
       /** The cluster drains the node itself, for a short time: see placement.ts. Changes nothing for the members. */
       readonly isPassing?: true;
+      /** Needs BALANCING_LEVEL. */
+      readonly isEmptied?: true;
     }
-  | { readonly kind: 'set-replicas'; readonly name: string; readonly replicas: number };
+  | {
+      readonly kind: 'set-replicas';
+      readonly name: string;
+      readonly replicas: number;
+      /** The number may be below the present one. Needs BALANCING_LEVEL. */
+      readonly mayReduce?: true;
+    };
 
-export interface CatalogMembers {
-  members: CatalogMember[];
-  /** Ids of nodes that left; never used again. */
-  gone: string[];
-  topics: CatalogTopic[];
+export interface MembersApplying extends Applying {
+  /** Replicas by node, including those that are being copied to it. */
+  readonly load: ReadonlyMap<string, number>;
+  /** Only 'moved' was applied since the last replan(), so no other partition can be waiting for a move. */
+  readonly isPlanned: boolean;
 }
 
 /** Every member votes in the group of the catalog, so their number is limited. */
@@ -75,36 +93,42 @@ export function replicasAfterMove({ replicas, move }: CatalogPartition): readonl
   return from === undefined ? [...replicas, ...comes] : replicas.flatMap((node) => (node !== from ? [node] : comes));
 }
 
-export function applyToMembers(catalog: CatalogMembers, command: MemberCommand): CatalogOutcome {
+export function applyToMembers(
+  catalog: CatalogMembers,
+  command: MemberCommand,
+  applying: MembersApplying,
+): CatalogOutcome {
   switch (command.kind) {
     case 'add-node':
       return addNode(catalog, command);
     case 'node-joined':
       return nodeJoined(catalog, command.id);
     case 'remove-node':
-      return removeNode(catalog, command.id, command.by);
+      return removeNode(catalog, command, applying.index);
     case 'moved':
-      return moved(catalog, command);
+      return moved(catalog, command, applying);
     case 'node-gone':
       return nodeGone(catalog, command.id);
     case 'drain-node':
-      return update(catalog, command.id, 'member', { isDrained: command.isDrained });
+      return drainNode(catalog, command);
     case 'set-replicas':
-      return setReplicas(catalog, command.name, command.replicas);
+      return setReplicas(catalog, command);
     default:
       return command satisfies never;
   }
 }
 
 function addNode(
-  { members, gone }: CatalogMembers,
+  { members, gone, level }: CatalogMembers,
   { id, diskUuid, peerAddress }: Extract<MemberCommand, { kind: 'add-node' }>,
 ): CatalogOutcome {
   if (gone.includes(id)) return 'used-up';
   if (members.some((member) => member.id === id)) return 'exists';
   // Two names on one disk would be counted as two copies of what is there once.
   if (members.some((member) => member.diskUuid === diskUuid)) return 'invalid';
-  if (members.some(({ state }) => state !== 'member')) return 'busy';
+  // A removal may be waiting for the disk space of the new node.
+  const mayLeave = level >= BALANCING_LEVEL;
+  if (members.some(({ state }) => state === 'joining' || (state === 'leaving' && !mayLeave))) return 'busy';
   if (members.length >= MEMBERS_MAX) return 'too-many';
   members.push({ id, diskUuid, peerAddress, state: 'joining', isDrained: false, replacedBy: undefined });
   return 'done';
@@ -129,7 +153,19 @@ function update(
   return 'done';
 }
 
-function removeNode(catalog: CatalogMembers, id: string, by: string | undefined): CatalogOutcome {
+/** A node stays emptied until its drain ends. */
+function drainNode(catalog: CatalogMembers, command: Extract<MemberCommand, { kind: 'drain-node' }>): CatalogOutcome {
+  const { id, isDrained, isEmptied } = command;
+  const wasEmptied = catalog.members.find((member) => member.id === id)?.isEmptied;
+  const change = (isEmptied ?? wasEmptied) && { isEmptied: isDrained || undefined };
+  return update(catalog, id, 'member', { isDrained, ...change });
+}
+
+function removeNode(
+  catalog: CatalogMembers,
+  { id, by, isDown }: Extract<MemberCommand, { kind: 'remove-node' }>,
+  index: number,
+): CatalogOutcome {
   const { members, topics } = catalog;
   const member = members.find((other) => other.id === id);
   if (member === undefined) return 'not-found';
@@ -140,10 +176,11 @@ function removeNode(catalog: CatalogMembers, id: string, by: string | undefined)
   // A node that cannot finish joining or taking replicas must be removable, because other changes wait for it.
   const isAwaited = member.state === 'joining' || topics.some(({ partitions }) => partitions.some(isMovingTo(id)));
   const isBusy = members.some((other) => other.id !== id && other.state !== 'member');
-  if (isBusy && !isAwaited) return 'busy';
+  if (isBusy && !isAwaited && isDown !== true) return 'busy';
   update(catalog, id, member.state, { state: 'leaving', replacedBy: by });
   replan(catalog, (placed) => {
     if (placed.move?.to !== id) return placed;
+    if (catalog.level >= BALANCING_LEVEL) return withoutTarget(placed, id, index);
     return { ...placed, move: undefined, formerTargets: [...(placed.formerTargets ?? []), id] };
   });
   return 'done';
@@ -155,30 +192,49 @@ function isMovingTo(id: string): (placed: CatalogPartition) => boolean {
 
 function moved(
   catalog: CatalogMembers,
-  { groupId, from, to }: Extract<MemberCommand, { kind: 'moved' }>,
+  { groupId, from, to, id }: Extract<MemberCommand, { kind: 'moved' }>,
+  { index, update, load, isPlanned }: MembersApplying,
 ): CatalogOutcome {
-  let isFound = false;
-  replan(catalog, (placed) => {
+  const isBalancing = catalog.level >= BALANCING_LEVEL;
+  const finished = (placed: CatalogPartition): CatalogPartition | undefined => {
     const { move } = placed;
-    if (placed.groupId !== groupId || move === undefined || move.from !== from || move.to !== to) return placed;
-    isFound = true;
+    if (placed.groupId !== groupId || move === undefined || move.from !== from || move.to !== to) return undefined;
+    // The same nodes may be named by a later move, which a late report of the earlier one must not end.
+    if (move.id !== id) return undefined;
     return {
       ...placed,
       founders: placed.founders ?? placed.replicas,
       replicas: replicasAfterMove(placed),
       move: undefined,
       formerTargets: undefined,
+      ...(isBalancing && { movedAt: index }),
     };
-  });
+  };
+  let isFound = false;
+  if (isBalancing) isFound = update(groupId, finished);
+  else if (isPlanned) {
+    isFound = update(groupId, (placed, topic) => {
+      const after = finished(placed);
+      return after && withMove(after, topic, catalog, new Map(load));
+    });
+  } else {
+    replan(catalog, (placed) => {
+      const after = finished(placed);
+      isFound ||= after !== undefined;
+      return after ?? placed;
+    });
+  }
   // Another leader of the partition has reported this move already, or the target has changed since.
   return isFound ? 'done' : 'not-found';
 }
 
-/** The number can only grow, because a group never returns to a node that it has left. */
-function setReplicas(catalog: CatalogMembers, name: string, replicas: number): CatalogOutcome {
+function setReplicas(
+  catalog: CatalogMembers,
+  { name, replicas, mayReduce }: Extract<MemberCommand, { kind: 'set-replicas' }>,
+): CatalogOutcome {
   const topic = catalog.topics.find((other) => other.name === name);
   if (topic === undefined) return 'not-found';
-  const fewest = Math.max(...topic.partitions.map((placed) => replicasAfterMove(placed).length));
+  const fewest = mayReduce ? 1 : Math.max(...topic.partitions.map((placed) => replicasAfterMove(placed).length));
   const most = catalog.members.filter(({ state }) => state === 'member').length;
   if (replicas < fewest || replicas > most) return 'invalid';
   catalog.topics = catalog.topics.map((other) => (other === topic ? { ...topic, replicas } : other));
@@ -196,7 +252,10 @@ function nodeGone({ members, gone, topics }: CatalogMembers, id: string): Catalo
   return 'done';
 }
 
-/** Changes partitions, then sees to it that each one with a replica on a leaving node, or with too few, has a move. */
+/**
+ * Changes partitions. Below BALANCING_LEVEL, each one that has a replica on a leaving node, or too few replicas, then
+ * gets a move.
+ */
 function replan(catalog: CatalogMembers, change = (placed: CatalogPartition): CatalogPartition => placed): void {
   const load = new Map<string, number>();
   for (const { partitions } of catalog.topics) {
@@ -208,19 +267,21 @@ function replan(catalog: CatalogMembers, change = (placed: CatalogPartition): Ca
   }
   catalog.topics = catalog.topics.map((topic) => ({
     ...topic,
-    partitions: topic.partitions.map((placed) => withMove(change(placed), topic, catalog, load)),
+    partitions: topic.partitions
+      .map(change)
+      .map((placed) => (catalog.level >= BALANCING_LEVEL ? placed : withMove(placed, topic, catalog, load))),
   }));
 }
 
 function withMove(
   placed: CatalogPartition,
-  { replicas: count = (placed.founders ?? placed.replicas).length }: CatalogTopic,
+  topic: CatalogTopic,
   { members }: CatalogMembers,
   load: Map<string, number>,
 ): CatalogPartition {
   if (placed.move !== undefined) return placed;
   const leaving = members.find(({ id, state }) => state === 'leaving' && placed.replicas.includes(id));
-  const isShort = leaving === undefined && placed.replicas.length < count;
+  const isShort = leaving === undefined && placed.replicas.length < replicasWanted(placed, topic);
   const to = leaving !== undefined || isShort ? targetFor(placed, leaving, members, load) : undefined;
   // A former target may be a voter by now, so its group must remove it even when no other node replaces it. The move
   // names it, so that a late report of another move does not match this one.

@@ -12,15 +12,19 @@ import type { Pieces } from '../../base/pieces.ts';
 import { type Compaction, FEATURE_LEVEL, type MirrorMark, type Retention } from '../../protocol/index.ts';
 import { UnsupportedEntry } from '../machine.ts';
 import { type AccessState, NO_ACCESS, type Revocation, type StoredUser } from './access.ts';
-import type { CatalogMember, CatalogMembers } from './members.ts';
-import type { BootstrapCall, CatalogPartition, CatalogQueue, CatalogTopic } from './types.ts';
+import type {
+  BootstrapCall,
+  CatalogMember,
+  CatalogMembers,
+  CatalogPartition,
+  CatalogQueue,
+  CatalogTopic,
+} from './types.ts';
 
 export interface CatalogState extends CatalogMembers {
   /** The cluster's first entry; it names cluster and founding members. */
   founding: BootstrapCall | undefined;
   nextGroupId: number;
-  /** The feature level in force; 0: only what the first release understands was ever written. */
-  level: number;
   access: AccessState;
 }
 
@@ -42,12 +46,12 @@ const USERS: LongList = { before: '"access":{"users":[', behind: '],"revocations
 const REVOCATIONS: LongList = { before: '"revocations":[', behind: '],"issuers":[', between: ',{"issuer":' };
 
 export function* encodeState(state: CatalogState): Pieces<Uint8Array> {
-  const { level, founding, nextGroupId, topics, members, gone, access } = state;
+  const { level, founding, nextGroupId, topics, members, gone, balance, access } = state;
   const version = level === 0 ? { v: FIRST_VERSION } : { v: VERSION_WITH_LEVEL, level };
   const parts = [
     JSON.stringify({ ...version, founding, nextGroupId }).slice(0, -1),
     `,"topics":[${yield* rowsToJson(topics, topicInOrder)}],`,
-    JSON.stringify({ members, gone }).slice(1, -1),
+    JSON.stringify({ members: members.map(memberInOrder), gone, balance }).slice(1, -1),
   ];
   if (access !== NO_ACCESS) {
     const users = yield* rowsToJson(access.users);
@@ -81,14 +85,15 @@ export function* decodeState(bytes: Uint8Array): Pieces<CatalogState> {
   const users = yield* takeRows<StoredUser>(topics.rest, USERS);
   const revocations = yield* takeRows<Revocation>(users.rest, REVOCATIONS);
   const around = JSON.parse(revocations.rest) as Omit<CatalogState, 'access'> & { readonly access?: AccessState };
-  const { founding, nextGroupId, gone } = around;
+  const { founding, nextGroupId, gone, balance } = around;
   return {
     level: level!,
     founding,
     nextGroupId,
     topics: topics.rows.map(topicFromJson),
-    members: around.members.map(memberFromJson),
+    members: around.members.map(memberInOrder),
     gone,
+    balance,
     access:
       around.access === undefined ? NO_ACCESS : { ...around.access, users: users.rows, revocations: revocations.rows },
   };
@@ -147,14 +152,15 @@ export function queueInOrder(queue: CatalogQueue): InOrder<CatalogQueue> & Catal
 }
 
 function partitionInOrder(placed: CatalogPartition): InOrder<CatalogPartition> {
-  const { partition, groupId, replicas, founders, firstOffset, streamsFrom, move, formerTargets } = placed;
-  return { partition, groupId, replicas, founders, firstOffset, streamsFrom, move, formerTargets };
+  const { partition, groupId, replicas, founders, firstOffset, streamsFrom, move, formerTargets, movedAt } = placed;
+  return { partition, groupId, replicas, founders, firstOffset, streamsFrom, move, formerTargets, movedAt };
 }
 
 function topicFromJson(topic: CatalogTopic): CatalogTopic {
   return { ...topic, retention: boundsOf(topic.retention), compaction: policyOf(topic.compaction) };
 }
 
-function memberFromJson({ id, diskUuid, peerAddress, state, isDrained, replacedBy }: CatalogMember): CatalogMember {
-  return { id, diskUuid, peerAddress, state, isDrained, replacedBy };
+function memberInOrder(member: CatalogMember): InOrder<CatalogMember> & CatalogMember {
+  const { id, diskUuid, peerAddress, state, isDrained, replacedBy, isEmptied, zone, machine } = member;
+  return { id, diskUuid, peerAddress, state, isDrained, replacedBy, isEmptied, zone, machine };
 }

@@ -7,6 +7,38 @@ export interface CatalogNode {
   readonly diskUuid: string;
 }
 
+export interface CatalogMember extends CatalogNode {
+  /** host:port from the command that added it; undefined for founding members, which are in --peers. */
+  readonly peerAddress: string | undefined;
+  /** 'joining': follows the catalog and does not vote in it yet. 'leaving': its replicas move away. */
+  readonly state: 'joining' | 'member' | 'leaving';
+  /** Leads nothing and is given no new replicas while others can take them. */
+  readonly isDrained: boolean;
+  /** While leaving: the node that replaces it. */
+  readonly replacedBy: string | undefined;
+  /** The node is drained, and its replicas move away too. */
+  readonly isEmptied?: true | undefined;
+  readonly zone?: string | undefined;
+  readonly machine?: string | undefined;
+}
+
+/** A balancing run. The catalog stores no plan: each leader makes its own. */
+export interface BalanceRun {
+  /** Replaces `raft.snapshotBytesPerSecond` on all nodes while the run lasts. */
+  readonly bytesPerSecond?: number | undefined;
+}
+
+export interface CatalogMembers {
+  members: CatalogMember[];
+  /** Ids of nodes that left; never used again. */
+  gone: string[];
+  topics: CatalogTopic[];
+  /** The feature level in force; 0: only what the first release understands was ever written. */
+  level: number;
+  /** Undefined: no balancing run is on. */
+  balance: BalanceRun | undefined;
+}
+
 /** The cluster's first command; it names the cluster and its founding members. */
 export interface BootstrapCommand {
   readonly kind: 'birth';
@@ -31,12 +63,22 @@ export interface CatalogPartition {
   readonly firstOffset?: number;
   /** A restored partition: only markers of streams from there on count, as in the saved one. Absent: all count. */
   readonly streamsFrom?: number;
-  /** The replica on `from` goes, and one on `to` comes in its place; without `to`, one replica less is left, and
-   *  without `from`, there is one more. When `from` is a former target alone, the replicas stay, and it lets go. */
-  readonly move?: { readonly from?: string | undefined; readonly to?: string | undefined } | undefined;
-  /** Nodes the move was to end at until they had to leave themselves. They may be voters by now, and so keep their
-   *  replica until the move is done. */
+  readonly move?: CatalogMove | undefined;
+  /** Targets of canceled moves. They may be voters by now, so they keep their logs until the present move is done. */
   readonly formerTargets?: readonly string[] | undefined;
+  /** The index of the entry that ended its last move, from BALANCING_LEVEL on. Absent: it left no node that stayed. */
+  readonly movedAt?: number | undefined;
+}
+
+/**
+ * A replica on `to` replaces the one on `from`. Without `to` a replica is removed, and without `from` one is added. If
+ * `from` is a former target, the replicas stay as they are, and the former targets are removed.
+ */
+export interface CatalogMove {
+  readonly from?: string | undefined;
+  readonly to?: string | undefined;
+  /** The index of the entry that began it. Absent: it began below BALANCING_LEVEL. */
+  readonly id?: number | undefined;
 }
 
 export interface CatalogTopic {
@@ -77,7 +119,7 @@ export type CatalogOutcome =
   | 'invalid'
   /** Dead letters would come back to the topic that they left. */
   | 'cycle'
-  /** The leader did not append the command: its queue no longer has the version that the caller read. */
+  /** The command was made for a state that has changed since: another version of a queue, or other replicas. */
   | 'changed'
   /** Another node is coming or going. */
   | 'busy'

@@ -2,6 +2,8 @@
  * Sends entries and snapshots to followers. The core decides which (SendRequest); the bytes come from the tail cache,
  * or from disk, with one read per peer at a time. After a read the core decides again, because it alone knows whether
  * this node still leads and the follower still needs that range.
+ *
+ * Entries for a learner wait for the node's rate limit. Those for a voter never do, because commits may depend on it.
  */
 
 import {
@@ -15,10 +17,11 @@ import {
 import type { Timers } from '../../base/env.ts';
 import type { InstallSnapshot, LogIndex, Membership, Message, NodeId, Raft } from '../../raft/index.ts';
 import type { SnapshotWanted } from '../snapshots/snapshot-codec.ts';
-import type { SnapshotPace } from '../snapshots/snapshot-pace.ts';
+import { SNAPSHOT_CHUNK_BYTES, type SnapshotPace } from '../snapshots/snapshot-pace.ts';
 import { SnapshotSender } from '../snapshots/snapshot-sender.ts';
 import type { TailCache } from '../state/tail-cache.ts';
 import { CommitNotices } from './commit-notices.ts';
+import { LearnerPace } from './learner-pace.ts';
 import { encodePeerMessage } from './peer-codec.ts';
 import type { Lane, Transport } from './transport.ts';
 
@@ -34,6 +37,7 @@ export interface ReplicatorParts {
   membershipOf(snapshot: Snapshot): Membership;
   /** Runs the drive loop after a change of the core. */
   run(): void;
+  isClosed(): boolean;
   /** A read for a follower found damage. The partition repairs it, and the follower requests the entries again. */
   onReadFailure(error: unknown): void;
 }
@@ -58,6 +62,8 @@ export class Replicator {
 
   readonly #chunks: SnapshotSender;
   readonly #notices: CommitNotices;
+  /** Created for the first learner: most partitions never have one. */
+  #learnerPace: LearnerPace | undefined;
 
   constructor(parts: ReplicatorParts) {
     this.#parts = parts;
@@ -84,7 +90,12 @@ export class Replicator {
   }
 
   sendEntries(peer: NodeId, from: LogIndex, bytesMax: number): void {
-    const { log, cache } = this.#parts;
+    const { log, cache, raft, pace } = this.#parts;
+    if (pace !== undefined && raft.membership.learners.includes(peer)) {
+      this.#learnerPace ??= new LearnerPace(pace, log);
+      this.#sendPaced(peer, from, bytesMax, this.#learnerPace).catch((error: unknown) => this.#failed(peer, error));
+      return;
+    }
     const chain = this.#chainBefore(from);
     const cached = cache.slice(from, log.lastIndex, bytesMax);
     if (chain !== undefined && cached !== undefined) {
@@ -102,6 +113,21 @@ export class Replicator {
     run();
   }
 
+  async #sendPaced(peer: NodeId, from: LogIndex, bytesMax: number, pace: LearnerPace): Promise<void> {
+    const { log, cache, raft, timers, run, isClosed } = this.#parts;
+    const { term } = raft;
+    const chunkBytes = Math.min(bytesMax, SNAPSHOT_CHUNK_BYTES);
+    const cached = cache.slice(from, log.lastIndex, chunkBytes);
+    // The await also keeps the drive loop from being entered from within itself.
+    const chain = await (this.#chainBefore(from) ?? log.chainBefore(from));
+    const entries = cached ?? (await log.read(from, chunkBytes));
+    const delayMs = pace.delayMs(peer, bytesOf(entries));
+    if (delayMs >= 1) await new Promise<void>((resolve) => timers.after(delayMs, resolve));
+    if (isClosed() || raft.term !== term) return;
+    this.#sendNow(peer, from, entries, chain);
+    run();
+  }
+
   #sendNow(peer: NodeId, from: LogIndex, entries: readonly LogEntry[], previousChain: ChainSum): void {
     const { raft } = this.#parts;
     const last = entries.at(-1)?.header.index;
@@ -114,10 +140,8 @@ export class Replicator {
       raft.sendFailed(peer);
       return;
     }
-    let bytes = 0;
-    for (const entry of entries) bytes += entryBytes(entry);
     this.#notices.commitSent(peer, message.commit);
-    raft.sent(peer, last, bytes);
+    raft.sent(peer, last, bytesOf(entries));
   }
 
   /** Sends the snapshot just below the first stored entry, never a later one: the entries that are stored follow it. */
@@ -155,6 +179,7 @@ export class Replicator {
   /** Role or term changed: earlier offers are void. */
   reset(): void {
     this.#chunks.reset();
+    this.#learnerPace = undefined;
     this.#notices.drop();
   }
 
@@ -178,6 +203,12 @@ export class Replicator {
   #send(peer: NodeId, message: Message, chunks: readonly Uint8Array[]): boolean {
     return this.#parts.transport.send(peer, LANES[message.kind], this.#parts.groupId, chunks);
   }
+}
+
+function bytesOf(entries: readonly LogEntry[]): number {
+  let bytes = 0;
+  for (const entry of entries) bytes += entryBytes(entry);
+  return bytes;
 }
 
 /** Whether the bytes read are still the entries of the request: the log may have been cut during the read. */

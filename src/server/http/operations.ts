@@ -22,7 +22,13 @@ import { expectNoVersion, Preconditions, unquoted } from './preconditions.ts';
 import { numberOf } from './values.ts';
 
 /** These have a meaning without a body; for the others an empty one is more likely a mistake. */
-const WITHOUT_BODY: ReadonlySet<OperationName> = new Set(['drainNode', 'createToken', 'createSession']);
+const WITHOUT_BODY: ReadonlySet<OperationName> = new Set([
+  'drainNode',
+  'emptyNode',
+  'startBalance',
+  'createToken',
+  'createSession',
+]);
 
 /** Earlier versions ignored the body of these operations, so it is only read if it names one of their fields. */
 const OPTIONAL_BODY: ReadonlySet<OperationName> = new Set(['closeStream', 'deleteStream', 'cancelLater']);

@@ -51,6 +51,7 @@ const METHODS: readonly PeerMethod[] = [
   'overview',
   'later',
   'outbox',
+  'inventory',
 ];
 
 interface PendingCall {

@@ -1,0 +1,218 @@
+/**
+ * Begins moves, on the leader of the catalog and from BALANCING_LEVEL on. It moves replicas only where the catalog
+ * records a request: a run is on, a node is removed or emptied, or a topic is to have more or fewer replicas.
+ *
+ * The plan lives in memory, and a few of its moves are proposed for each receiving node at a time. It is made again
+ * regularly and by every new leader, from the replicas as they will be after the moves under way.
+ */
+import { overTurns } from '../../base/pieces.ts';
+import {
+  BALANCING_LEVEL,
+  CATALOG_GROUP,
+  type Catalog,
+  isMovable,
+  type PlannedMove,
+  type WantedMove,
+} from '../../machines/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import type { Context } from '../feature.ts';
+import type { Backlog, Inventories, Inventory } from './inventory.ts';
+import { hasWork, obstacleToRun, survey } from './survey.ts';
+
+/** Moves to one node at a time: at least the first number, and up to the second while they are small. */
+const MOVES_MIN = 4;
+const MOVES_MAX = 64;
+const SMALL_BYTES = 64 * 1024 * 1024;
+/** Queued moves to one node that are looked at in one step. */
+const LOOKED_AT_MAX = 256;
+const LEADERS_PER_COMMAND = 1_000;
+/** The time between two plans grows with the cluster, so that planning takes a small share of a core. */
+const REPLAN_MS = 1_000;
+const REPLAN_MS_PER_PARTITION = 0.5;
+/** The queue of the moves that only remove a replica. */
+const NO_NODE = '';
+
+interface Schedule {
+  /** What the plan assumes about the members and the run. */
+  readonly premises: string;
+  readonly expiresAtMs: number;
+  /** By receiving node. */
+  readonly queues: ReadonlyMap<string, PlannedMove[]>;
+  readonly sizes: ReadonlyMap<number, number>;
+  /** Some moves could not be planned, for this reason. */
+  readonly obstacle: string | undefined;
+  /** Why the moves of the last step did not begin. */
+  delay: string | undefined;
+}
+
+export class Balancer {
+  readonly #context: Pick<Context, 'env' | 'peers' | 'host' | 'topics'>;
+  readonly #inventories: Inventories;
+  #schedule: Schedule | undefined;
+  #isStepping = false;
+  /** The catalog in which there was nothing to do. */
+  #idle: { readonly catalog: Catalog; readonly version: number } | undefined;
+
+  constructor(context: Pick<Context, 'env' | 'peers' | 'host' | 'topics'>, inventories: Inventories) {
+    this.#context = context;
+    this.#inventories = inventories;
+  }
+
+  /** Undefined: this node has no plan. */
+  get backlog(): Backlog | undefined {
+    if (this.#schedule?.premises !== this.#premises()) return undefined;
+    const { queues, obstacle, delay } = this.#schedule;
+    if (obstacle !== undefined) return { waitsFor: obstacle };
+    const queued = [...queues].map(([node, moves]) => ({ node, moves: moves.length, bytes: bytesOf(moves) }));
+    return { queued, waitsFor: delay };
+  }
+
+  tick(): void {
+    if (this.#isStepping) return;
+    if (!this.#isLeading() || this.#isIdle()) {
+      this.#schedule = undefined;
+      return;
+    }
+    this.#isStepping = true;
+    this.#step()
+      .catch((error: unknown) => {
+        // The next tick tries again. Any other error is a broken invariant.
+        if (!LogError.is(error)) throw error;
+        this.#schedule = undefined;
+        this.#context.env.logger.debug({ err: error }, 'beginning to move replicas failed; retrying');
+      })
+      .finally(() => {
+        this.#isStepping = false;
+      });
+  }
+
+  #isLeading(): boolean {
+    const { host } = this.#context;
+    return host.catalog.level >= BALANCING_LEVEL && host.get(CATALOG_GROUP)?.isReadyLeader === true;
+  }
+
+  #isIdle(): boolean {
+    const { catalog } = this.#context.host;
+    if (this.#idle?.catalog === catalog && this.#idle.version === catalog.version) return true;
+    this.#idle = hasWork(catalog) ? undefined : { catalog, version: catalog.version };
+    return this.#idle !== undefined;
+  }
+
+  #premises(): string {
+    const { host, peers } = this.#context;
+    const { nodes, balance } = host.catalog;
+    return JSON.stringify([balance !== undefined, nodes, nodes.map(({ id }) => peers.isUp(id))]);
+  }
+
+  async #step(): Promise<void> {
+    const { env } = this.#context;
+    if (this.#schedule?.premises !== this.#premises() || env.clock.monotonicMs() >= this.#schedule.expiresAtMs) {
+      this.#schedule = await this.#plan();
+    }
+    if (this.#isLeading() && this.#schedule?.premises === this.#premises()) await this.#begin(this.#schedule);
+  }
+
+  /** Makes a plan, and does at once what copies nothing. Undefined: that changed the catalog. */
+  async #plan(): Promise<Schedule | undefined> {
+    const { env, host, topics } = this.#context;
+    const premises = this.#premises();
+    const inventories = await this.#inventories.ofAll();
+    if (!this.#isLeading() || (await this.#cancelMovesToFullDisks(inventories))) return undefined;
+    const { catalog } = host;
+    const runObstacle = catalog.balance && obstacleToRun(catalog, inventories);
+    const isRun = catalog.balance !== undefined && runObstacle === undefined;
+    const isAnyMoving = catalog.moving.length > 0;
+    const { moves, leaders, unplaced, sizes } = await overTurns(survey(catalog, inventories, isRun), env.timers);
+    if (!this.#isLeading() || premises !== this.#premises()) return undefined;
+    if (isRun && moves.length === 0 && !isAnyMoving) {
+      for (let at = 0; at < leaders.length; at += LEADERS_PER_COMMAND) {
+        await topics.change({ kind: 'prefer-leaders', leaders: leaders.slice(at, at + LEADERS_PER_COMMAND) });
+      }
+      await topics.change({ kind: 'set-balance' });
+      env.logger.info({ leaders: leaders.length }, 'balancing has ended');
+      return undefined;
+    }
+    const queues = new Map<string, PlannedMove[]>();
+    for (const move of moves) {
+      const node = move.to ?? NO_NODE;
+      if (!queues.has(node)) queues.set(node, []);
+      queues.get(node)!.push(move);
+    }
+    const noRoom = `No node that is up has room for ${unplaced} replicas: start one, free disk space, or add a node.`;
+    const expiresAtMs = env.clock.monotonicMs() + REPLAN_MS + sizes.size * REPLAN_MS_PER_PARTITION;
+    return { premises, expiresAtMs, queues, sizes, obstacle: unplaced > 0 ? noRoom : runObstacle, delay: undefined };
+  }
+
+  /** Such a move would never end. A required one is planned again, to another node. */
+  async #cancelMovesToFullDisks(inventories: ReadonlyMap<string, Inventory>): Promise<boolean> {
+    const { env, host, topics } = this.#context;
+    const targets = host.catalog.moving.flatMap(({ groupId, move }) =>
+      move?.to !== undefined && inventories.get(move.to)?.isFull === true ? [{ groupId, node: move.to }] : [],
+    );
+    if (targets.length === 0) return false;
+    const nodes = [...new Set(targets.map(({ node }) => node))];
+    env.logger.warn({ moves: targets.length, nodes }, 'moves of replicas are canceled: their target has a full disk');
+    await topics.change({ kind: 'cancel-moves', targets });
+    return true;
+  }
+
+  async #begin(schedule: Schedule): Promise<void> {
+    const { host, topics } = this.#context;
+    const due = this.#takeDue(schedule);
+    if (due.length === 0) return;
+    const inventories = await this.#inventories.ofAll(due.map(({ groupId }) => groupId));
+    const logs = [...inventories.values()].flatMap((inventory) => inventory.logs);
+    const inSync = new Set(logs.filter(({ isInSync }) => isInSync).map(({ groupId }) => groupId));
+    const moves: WantedMove[] = [];
+    schedule.delay = undefined;
+    for (const move of due) {
+      const { groupId, from, to, isRequired } = move;
+      const target = to === undefined ? undefined : inventories.get(to);
+      // An old log would bring back records that were compacted or erased since. A former target has kept up its own.
+      const hasNoOldLog = target?.vacant.includes(groupId) || host.catalog.holdersOf(groupId)?.includes(to!);
+      const isTargetReady = to === undefined || hasNoOldLog === true;
+      if (isTargetReady && (isRequired || inSync.has(groupId))) {
+        moves.push({ groupId, from, to, vacantAt: target?.appliedIndex, reason: isRequired ? 'required' : 'run' });
+        continue;
+      }
+      schedule.queues.get(to ?? NO_NODE)!.push(move);
+      const topic = `topic "${host.catalog.topicOfGroup(groupId)?.name}"`;
+      schedule.delay = isTargetReady
+        ? `A partition of ${topic} has no leader, or a replica that is out of sync.`
+        : `Node "${to}" has not confirmed that its old replica of ${topic} is removed.`;
+    }
+    // A move that the catalog skips is part of the next plan, if it is still needed.
+    if (moves.length > 0 && this.#isLeading()) await topics.change({ kind: 'move-replicas', moves });
+  }
+
+  /** Takes as many moves from each queue as its node has room for, at most one for each partition. */
+  #takeDue({ queues, sizes }: Schedule): PlannedMove[] {
+    const { catalog } = this.#context.host;
+    const { moving } = catalog;
+    const due = new Map<number, PlannedMove>();
+    for (const [node, queue] of queues) {
+      const underWay = moving.filter(({ move }) => (move?.to ?? NO_NODE) === node);
+      let count = node === NO_NODE ? 0 : underWay.length;
+      let bytes = node === NO_NODE ? 0 : underWay.reduce((sum, { groupId }) => sum + (sizes.get(groupId) ?? 0), 0);
+      for (let left = Math.min(queue.length, LOOKED_AT_MAX); left > 0; left -= 1) {
+        if (count >= MOVES_MIN && (count >= MOVES_MAX || bytes + queue[0]!.bytes > SMALL_BYTES)) break;
+        const move = queue.shift()!;
+        const placed = catalog.partitionOf(move.groupId);
+        if (placed === undefined) continue;
+        // Only a required move may overtake the removal of a former target, which may be waiting for a dead node.
+        if (due.has(move.groupId) || !(move.isRequired ? isMovable(placed) : placed.move === undefined)) {
+          queue.push(move);
+          continue;
+        }
+        due.set(move.groupId, move);
+        count += 1;
+        bytes += move.bytes;
+      }
+    }
+    return [...due.values()];
+  }
+}
+
+export function bytesOf(moves: readonly PlannedMove[]): number {
+  return moves.reduce((sum, { bytes }) => sum + bytes, 0);
+}

@@ -1,0 +1,133 @@
+/** What a node reports about its disk and its logs, for planning moves and for showing their progress. */
+import {
+  type AnswerType,
+  type CallServer,
+  type CallTable,
+  defineCalls,
+  having,
+  isCount,
+  isFlag,
+  isText,
+  listOf,
+  optional,
+  sendCall,
+  serveCalls,
+} from '../../cluster/index.ts';
+import { BALANCING_LEVEL, CATALOG_GROUP } from '../../machines/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import type { Context } from '../feature.ts';
+
+export interface LogReport {
+  readonly groupId: number;
+  readonly bytes: number;
+  /** From the leader only: whether all voters are up to date. */
+  readonly isInSync?: boolean | undefined;
+  /** From the leader only: how long the move of the partition has not advanced. */
+  readonly stalledMs?: number | undefined;
+}
+
+/** The part of the balancer's plan that has not begun. */
+export interface Backlog {
+  /** By receiving node; the empty name stands for replicas that are removed. Absent: there is no complete plan. */
+  readonly queued?: readonly { readonly node: string; readonly moves: number; readonly bytes: number }[] | undefined;
+  readonly waitsFor?: string | undefined;
+}
+
+const ROWS = {
+  inventory: {
+    fields: { groups: 'count[]?' }, // absent: all that the node hosts
+    answer: {
+      zone: 'text?',
+      machine: 'text?',
+      appliedIndex: 'count', // of its catalog
+      storedBytes: 'count', // of all its partitions
+      spareBytes: 'count', // that it can store before it refuses appends
+      diskFreeBytes: 'count',
+      diskTotalBytes: 'count',
+      isFull: 'flag',
+      logs: 'log[]',
+      vacant: 'count[]', // those of `groups` of which it had no log after it had applied `appliedIndex`
+      backlog: 'backlog?', // from the leader of the catalog
+    },
+    isRepeatable: true,
+  },
+} as const;
+
+interface Types {
+  readonly log: LogReport;
+  readonly backlog: Backlog;
+}
+
+const CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof ROWS, Types>(ROWS, {
+  log: having<LogReport>({
+    groupId: isCount,
+    bytes: isCount,
+    isInSync: optional(isFlag),
+    stalledMs: optional(isCount),
+  }),
+  backlog: having<Backlog>({
+    queued: optional(listOf(having({ node: isText, moves: isCount, bytes: isCount }))),
+    waitsFor: optional(isText),
+  }),
+});
+
+export type Inventory = AnswerType<typeof CALLS.inventory>;
+
+export interface InventoriesParts extends Pick<Context, 'nodeId' | 'options' | 'env' | 'peers' | 'host'> {
+  /** See Reassignment. */
+  stalledMs(groupId: number): number | undefined;
+  backlog(): Backlog | undefined;
+}
+
+const ANSWER_MS = 2_000;
+
+export class Inventories {
+  readonly calls: CallServer = serveCalls(CALLS, { inventory: ({ groups }) => this.#own(groups) });
+  readonly #parts: InventoriesParts;
+
+  constructor(parts: InventoriesParts) {
+    this.#parts = parts;
+  }
+
+  /** By node. Members that are down, too old or too slow are left out. */
+  async ofAll(groups?: readonly number[]): Promise<ReadonlyMap<string, Inventory>> {
+    const ids = this.#parts.host.catalog.nodes.map(({ id }) => id);
+    const answers = await Promise.all(ids.map((id) => this.of(id, groups)));
+    return new Map(answers.flatMap((answer, at) => (answer === undefined ? [] : [[ids[at]!, answer] as const])));
+  }
+
+  async of(node: string, groups?: readonly number[]): Promise<Inventory | undefined> {
+    const { nodeId, peers, env } = this.#parts;
+    const { isUp = false, featureLevel = 0 } = peers.list.find(({ id }) => id === node) ?? {};
+    if (node !== nodeId && (!isUp || featureLevel < BALANCING_LEVEL)) return undefined;
+    try {
+      if (node === nodeId) return await this.#own(groups);
+      return (await sendCall(peers, node, CALLS.inventory, { groups }, { timeoutMs: ANSWER_MS })).head;
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      env.logger.debug({ peer: node, err: error }, 'a node did not report its logs');
+      return undefined;
+    }
+  }
+
+  async #own(groups: readonly number[] | undefined): Promise<Inventory> {
+    const { options, host, stalledMs, backlog } = this.#parts;
+    const appliedIndex = host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
+    const vacant = await host.vacantAmong(groups ?? []).catch((cause: unknown) => {
+      throw new LogError('NOT_YET', 'The node cannot list its logs at the moment.', { cause });
+    });
+    const wanted = groups && new Set(groups);
+    const logs: LogReport[] = [];
+    let storedBytes = 0;
+    for (const { groupId, status, isReadyLeader, membership } of host.open()) {
+      if (groupId === CATALOG_GROUP) continue;
+      storedBytes += status.bytes;
+      if (wanted?.has(groupId) === false) continue;
+      const ofLeader = isReadyLeader && { isInSync: membership.areVotersUpToDate, stalledMs: stalledMs(groupId) };
+      logs.push({ groupId, bytes: status.bytes, ...ofLeader });
+    }
+    const { space, spareBytes, isFull } = host.diskHealth;
+    const disk = { storedBytes, spareBytes, diskFreeBytes: space.freeBytes, diskTotalBytes: space.totalBytes, isFull };
+    return { zone: options.zone, machine: options.machine, appliedIndex, ...disk, logs, vacant, backlog: backlog() };
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * Decides how long entries for a learner wait. The rate limit applies to its backlog only. Bytes by which the log grows
+ * meanwhile are free, or a partition that is written faster than the limit could never move.
+ */
+import type { Log } from '../../../storage/index.ts';
+import type { SnapshotPace } from '../snapshots/snapshot-pace.ts';
+
+/** So few bytes are counted and sent at once: a learner that has caught up must not queue behind other backlogs. */
+const UNDELAYED_BYTES = 4096;
+/** Free bytes are saved up to this amount, which limits the burst after a pause. */
+const FREE_BYTES_MAX = 8 * 1024 * 1024;
+
+export class LearnerPace {
+  readonly #pace: SnapshotPace;
+  readonly #log: Pick<Log, 'bytes'>;
+  /** By learner: the size of the log at the last send, and the growth that it has not used. */
+  readonly #accounts = new Map<string, { readonly logBytes: number; readonly freeBytes: number }>();
+
+  constructor(pace: SnapshotPace, log: Pick<Log, 'bytes'>) {
+    this.#pace = pace;
+    this.#log = log;
+  }
+
+  /** How long `bytes` for a learner have to wait. From then on they count as sent. */
+  delayMs(learner: string, bytes: number): number {
+    const logBytes = this.#log.bytes;
+    const account = this.#accounts.get(learner) ?? { logBytes, freeBytes: 0 };
+    const freeBytes = account.freeBytes + Math.max(0, logBytes - account.logBytes);
+    this.#accounts.set(learner, { logBytes, freeBytes: Math.min(FREE_BYTES_MAX, Math.max(0, freeBytes - bytes)) });
+    const backlogBytes = bytes - freeBytes;
+    if (backlogBytes <= 0) return 0;
+    const delayMs = this.#pace.delayMs(backlogBytes);
+    return backlogBytes <= UNDELAYED_BYTES ? 0 : delayMs;
+  }
+}
