@@ -6,6 +6,8 @@ import { Leaders } from '../../src/cluster/leaders.ts';
 import type { PeerDescription, Peers } from '../../src/cluster/peers.ts';
 import { SimTime, simEnv } from '../broker/support/sim-env.ts';
 
+/** The group in which a replica of this node follows b. */
+const FOLLOWED = 5_003;
 const GROUPS = 1_000;
 
 /** Node a, which leads a thousand groups and has reported all of them to b. */
@@ -32,6 +34,7 @@ async function told(): Promise<{ gossip: Gossip; leaders: Leaders; time: SimTime
     members: () => [],
     onMembers: () => undefined,
     isDeleted: () => false,
+    followedLeader: (groupId) => (groupId === FOLLOWED ? 'b' : undefined),
   });
   await time.advance(10);
   gossip.tick();
@@ -73,4 +76,18 @@ describe('gossip', () => {
     gossip.tick();
     expect(calls.map(({ leads }) => leads.length)).toEqual([GROUPS]);
   });
+});
+
+test('a whole status ends the leaderships that it does not list, and news end none', async () => {
+  const { gossip, leaders } = await told();
+  const status = (groups: number[]) => ({ leads: groups.map((groupId) => ({ groupId, term: 2 })), mayLead: true });
+  const led = (): number[] => leaders.ledBy('b').map(({ groupId }) => groupId);
+  gossip.learnFrom('b', status([5_001, 5_002, FOLLOWED]));
+  gossip.learnFrom('b', { ...status([]), isNews: true });
+  await gossip.exchange('b', gossip.news());
+  expect(led()).toEqual([5_001, 5_002, FOLLOWED]);
+  gossip.learnFrom('b', status([5_001]));
+  expect(led()).toEqual([5_001, FOLLOWED]);
+  await gossip.exchange('b');
+  expect(led()).toEqual([FOLLOWED]);
 });

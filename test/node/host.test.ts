@@ -126,7 +126,7 @@ async function bench(disk: Disk = new MemoryDisk()): Promise<Bench> {
         (host.catalog as Catalog).apply(command, { index, appendTimeMs: 1 });
         index += 1;
       }
-      host.reconcile(() => true);
+      host.reconcile({ isCurrent: true, mayOpen: () => true });
     },
     stop: async () => {
       if (fatal.length > 0) return;
