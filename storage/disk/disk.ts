@@ -74,6 +74,8 @@ export interface File {
   close(): Promise<void>;
 }
 
+export type ReadableFile = Pick<File, 'bytes' | 'read' | 'close'>;
+
 /** Maximum number of buffers in one vectored write (IOV_MAX of Linux). */
 export const CHUNKS_MAX = 1024;
 

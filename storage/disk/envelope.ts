@@ -76,6 +76,11 @@ export function claimedEnd(kind: EnvelopeKind, start: Uint8Array): number | unde
   return length > kind.bodyBytesMax ? undefined : ENVELOPE_BYTES + length;
 }
 
+/** The unchecked version of the envelope that begins with `start`. */
+export function versionOf(start: Uint8Array): number | undefined {
+  return start.length < ENVELOPE_BYTES ? undefined : new DataView(start.buffer, start.byteOffset).getUint32(8, true);
+}
+
 /** Whether the envelope that begins with `start` has the checksum `sum`. Throws UNSUPPORTED as decodeEnvelope does. */
 export function isSoundEnvelope(kind: EnvelopeKind, start: Uint8Array, sum: number, file: string): boolean {
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);

@@ -68,6 +68,11 @@ export class FieldReader {
   }
 }
 
+/** Whether a FieldReader threw this: for a missing or oversized field, or for invalid UTF-8. */
+export function isMalformed(error: unknown): boolean {
+  return error instanceof RangeError || (error as { code?: unknown }).code === 'ERR_ENCODING_INVALID_ENCODED_DATA';
+}
+
 /**
  * Writes fields one after the other into a growing buffer. For files that are written seldom; entries have their own
  * encoder.

@@ -25,6 +25,21 @@ export interface WindowOptions {
 /** No valid magic, length or version begins with it. */
 const FILLER = 0xee;
 
+/** The bytes at `position`; none when the disk cannot read them, so that they fail every check. */
+export async function readOrNothing(
+  file: Pick<File, 'read'>,
+  position: ByteCount,
+  length: ByteCount,
+): Promise<Uint8Array> {
+  const bytes = new Uint8Array(length);
+  try {
+    return bytes.subarray(0, await file.read(position, bytes));
+  } catch (error) {
+    if (isUnreadable(error)) return bytes.subarray(0, 0);
+    throw error;
+  }
+}
+
 export class FileWindow {
   readonly #file: Pick<File, 'read'>;
   /** Exclusive end of the view. Nothing behind it is read. */

@@ -4,11 +4,15 @@
  */
 
 import assert from 'node:assert/strict';
-import { type Disk, type File, parentPath } from './disk.ts';
+import { parentPath, type ReadableFile } from './disk.ts';
 import { isOutOfHandles } from './errors.ts';
 
+interface Opener {
+  open(path: string, mode: 'read'): Promise<ReadableFile>;
+}
+
 interface Handle {
-  readonly opening: Promise<File>;
+  readonly opening: Promise<ReadableFile>;
   /** Number of current readers. */
   users: number;
   /** Dropped while in use: the last reader closes it. */
@@ -16,13 +20,13 @@ interface Handle {
 }
 
 export class HandleCache {
-  readonly #disk: Disk;
+  readonly #disk: Opener;
   readonly #openMax: number;
   /** Least recently used first. */
   readonly #handles = new Map<string, Handle>();
   #isClosed = false;
 
-  constructor(disk: Disk, openMax: number) {
+  constructor(disk: Opener, openMax: number) {
     assert(openMax >= 1, `open handles: ${openMax}`);
     this.#disk = disk;
     this.#openMax = openMax;
@@ -33,7 +37,7 @@ export class HandleCache {
   }
 
   /** Runs `read` on the file. The handle stays open until it settles. */
-  async use<T>(path: string, read: (file: File) => Promise<T>): Promise<T> {
+  async use<T>(path: string, read: (file: ReadableFile) => Promise<T>): Promise<T> {
     const handle = this.#take(path);
     try {
       return await read(await handle.opening);
@@ -79,7 +83,7 @@ export class HandleCache {
   }
 
   /** When no file handle is free, closes all unused files and tries once more. */
-  async #open(path: string): Promise<File> {
+  async #open(path: string): Promise<ReadableFile> {
     try {
       return await this.#disk.open(path, 'read');
     } catch (error) {
@@ -106,7 +110,7 @@ async function close(handle: Handle): Promise<void> {
   await (await handle.opening).close();
 }
 
-async function isRejected(opening: Promise<File>): Promise<boolean> {
+async function isRejected(opening: Promise<ReadableFile>): Promise<boolean> {
   return opening.then(
     () => false,
     () => true,

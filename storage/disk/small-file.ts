@@ -16,6 +16,10 @@ export function isTemporary(name: string): boolean {
   return name.endsWith(TEMPORARY_SUFFIX);
 }
 
+export function temporaryOf(path: string): string {
+  return path + TEMPORARY_SUFFIX;
+}
+
 export function replaceFile(
   disk: Disk,
   directory: string,
@@ -39,7 +43,7 @@ export async function replaceFileBy(
   sync: () => Promise<void> = () => disk.syncDirectory(directory),
 ): Promise<void> {
   const path = joinPath(directory, name);
-  const temporary = path + TEMPORARY_SUFFIX;
+  const temporary = temporaryOf(path);
   if ((await disk.stat(temporary)) !== undefined) await disk.remove(temporary);
   const file = await disk.open(temporary, 'create');
   try {

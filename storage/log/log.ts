@@ -34,7 +34,8 @@ import type { LogContext } from './log-context.ts';
 import type { LogPoint } from './log-point.ts';
 import { LogReader, type PayloadPlace } from './log-reader.ts';
 import { LogState } from './log-state.ts';
-import { type LogOptions, limitsOf } from './options.ts';
+import { type LogEvent, type LogOptions, limitsOf } from './options.ts';
+import { mayPack, type Packed } from './pack.ts';
 import { eventsOf, type Recovered } from './recovery.ts';
 import { repairEntry, repairFrameHeaders } from './repair.ts';
 import { type RewritePlan, Rewriter, type Rewritten } from './rewrite.ts';
@@ -114,7 +115,8 @@ export class Log {
       merged: () => writing(this.#base.dropInnerSnapshots()),
       writing,
     });
-    this.scrub = (pace) => scrub(parts, { assertOpen, observe: (event) => options.observe?.(event) }, pace);
+    const observe = (event: LogEvent): void => options.observe?.(event);
+    this.scrub = (pace) => scrub(parts, { assertOpen, observe, pack: (index) => this.pack(index, pace) }, pace);
     for (const event of eventsOf(recovered)) options.observe?.(event);
   }
 
@@ -192,9 +194,14 @@ export class Log {
     return this.#full.size > 0;
   }
 
-  /** Bytes on disk. */
+  /** Plain size of the segments, which does not depend on packing. */
   get bytes(): ByteCount {
     return this.#segments.bytes;
+  }
+
+  /** Size of the segments on disk. */
+  get diskBytes(): ByteCount {
+    return this.#segments.diskBytes;
   }
 
   /** Bytes of accepted entries that are not flushed. */
@@ -360,12 +367,13 @@ export class Log {
 
   /**
    * Writes a damaged entry again at its place; the entries of a damaged region come in index order. OUT_OF_RANGE when
-   * it does not fit index, size or chain of its neighbours; IO when the disk cannot read that place, so that rewrite()
-   * has to store it elsewhere. Flushed and read back when it resolves.
+   * it does not fit index, size or chain of its neighbours; IO when the disk cannot read that place or the segment is
+   * packed, so that rewrite() has to store it elsewhere. Flushed and read back when it resolves.
    */
   async repair(entry: LogEntry): Promise<void> {
     this.#assertNotClosed();
-    const refused = await this.#commit.step(0, () => repairEntry({ ...this.#context, damage: this.#damage }, entry));
+    const context = { ...this.#context, damage: this.#damage, segments: this.#segments };
+    const refused = await this.#commit.step(0, () => repairEntry(context, entry));
     this.#reader.layoutChanged();
     if (refused !== undefined) throw refused;
     this.#state.repaired(entry.header);
@@ -375,6 +383,17 @@ export class Log {
   /** See Rewriter. */
   rewrite(first: LogIndex, last: LogIndex, plan: RewritePlan): Promise<Rewritten | undefined> {
     return this.#rewriter.rewrite(first, last, plan);
+  }
+
+  /** The last indexes of the plain segments that pack() would accept now, oldest first. */
+  packable(): LogIndex[] {
+    const plain = this.#segments.sealed.filter(({ packedBytes }) => packedBytes === undefined);
+    return plain.filter((segment) => mayPack(segment, this.commitHint, this.#damage)).map(({ last }) => last.index);
+  }
+
+  /** Compresses the sealed segment that contains `index`. See pack.ts. */
+  pack(index: LogIndex, pace: Throttle): Promise<Packed | undefined> {
+    return this.#rewriter.pack(index, pace);
   }
 
   /** Resolves when everything accepted so far is durable. */
@@ -448,7 +467,7 @@ export class Log {
   async #repairFrameHeaders(segment: StoredSegment, fault: Fault): Promise<boolean> {
     if (this.#commit.isFull || this.#commit.hasFailed) return false;
     const isRepaired = await this.#commit.step(0, async () => {
-      if (!this.#segments.isListed(segment)) return false;
+      if (!this.#segments.isListed(segment) || this.#segments.isPacked(segment.segmentId)) return false;
       const file = await this.#context.disk.open(segment.path, 'write');
       try {
         return await repairFrameHeaders(this.#context, file, { segmentId: segment.segmentId, fault });

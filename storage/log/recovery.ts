@@ -22,9 +22,11 @@ import { IndexTable } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogPoint, pointAfter, START_POINT, samePoint } from './log-point.ts';
 import { createManifest, loadManifest, type Manifest, storeManifest } from './manifest.ts';
+import { openWithFirstPage, withSegment } from './open-segment.ts';
 import type { LogEvent } from './options.ts';
+import { PackedFile } from './packed-file.ts';
 import { repairFrameHeaders } from './repair.ts';
-import { hasOwnHeader, type KnownHeader, SEGMENT_HEADER_BYTES, writeHeader } from './segment-header.ts';
+import { hasOwnHeader, isOwnHeader, type KnownHeader, SEGMENT_HEADER_BYTES, writeHeader } from './segment-header.ts';
 import { type Fault, type ScanResult, scanProven, scanSegment } from './segment-scan.ts';
 import { makeSegment, type SealedFile, Segments } from './segments.ts';
 import { listSnapshots, loadSnapshot, pointOfSnapshot, snapshotName } from './snapshot.ts';
@@ -241,16 +243,18 @@ async function checkSealed(
       damage.note({ segmentId, path, isSealed: true }, [allOf(summary)]);
       continue;
     }
-    const file = await context.disk.open(path, 'read');
+    const { file, firstPage } = await openWithFirstPage(context.disk, path);
     try {
+      const packed = file instanceof PackedFile ? file : undefined;
       const header = { path, segmentId, before };
-      const isHeaderSound = await hasOwnHeader(context, file, header);
-      if (!isHeaderSound) badHeaders.push(header);
+      const isHeaderSound = isOwnHeader(context.own, firstPage, header);
+      // A packed file is never written. The scrub replaces it.
+      if (!isHeaderSound && packed === undefined) badHeaders.push(header);
       const fileBytes = await file.bytes();
-      files.push({ summary, fileBytes });
+      files.push({ summary, fileBytes, packedBytes: packed?.diskBytes });
       // With a wrong header, the rest may belong to another segment as well. Otherwise the entries are checked when
       // they are read.
-      if (fileBytes < summary.dataEnd || !isHeaderSound) {
+      if (fileBytes < summary.dataEnd || packed?.isTruncated || !isHeaderSound) {
         const scan = await scanProven(file, context.own, { ...summary, path }, () => undefined);
         damage.note({ segmentId, path, isSealed: true }, scan.faults);
       }
@@ -375,12 +379,9 @@ async function collectTail(
   for (const summary of above) {
     const path = segmentPath(context.directory, summary.segmentId);
     if (!missing.some(({ segmentId }) => segmentId === summary.segmentId)) {
-      const file = await context.disk.open(path, 'read');
-      try {
-        await scanProven(file, context.own, { ...summary, path }, (header) => tail.push(pointAfter(header)));
-      } finally {
-        await file.close();
-      }
+      await withSegment(context.disk, path, (file) =>
+        scanProven(file, context.own, { ...summary, path }, (header) => tail.push(pointAfter(header))),
+      );
     }
     if (tail.last.index < summary.last.index) tail.push(summary.last);
   }

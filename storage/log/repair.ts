@@ -25,9 +25,11 @@ import { encodeFrameHeader, FRAME_HEADER_BYTES, frameSeed } from './frame.ts';
 import type { LogContext } from './log-context.ts';
 import { pointAfter, samePoint, whyNotAfter } from './log-point.ts';
 import type { Fault } from './segment-scan.ts';
+import type { Segments } from './segments.ts';
 
 export interface RepairContext extends LogContext {
   readonly damage: DamageList;
+  readonly segments: Pick<Segments, 'isPacked'>;
 }
 
 /** Repairs one entry. Returns the reason when it was refused. */
@@ -38,6 +40,9 @@ export async function repairEntry(context: RepairContext, entry: LogEntry): Prom
   const { fault } = found;
   const reason = whyUnfit(context, fault, entry);
   if (reason !== undefined) return refuse(reason, header.index);
+  if (context.segments.isPacked(found.segmentId)) {
+    return new StorageError('IO', 'a packed segment cannot be repaired in place', { index: header.index });
+  }
   const position = placeOf(fault);
   const end = position + entryBytes(entry);
   const file = await context.disk.open(found.path, 'write');

@@ -19,6 +19,8 @@ import type { GroupCommit } from './group-commit.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogPoint, pointAfter, samePoint, whyNotAfter } from './log-point.ts';
 import type { LogReader } from './log-reader.ts';
+import { type Packed, type PackLog, pack } from './pack.ts';
+import type { Throttle } from './scrub.ts';
 import { scanProven } from './segment-scan.ts';
 import { createSegment, type SealedFile, type Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
@@ -53,15 +55,11 @@ export interface RewriterParts {
   readonly damage: DamageList;
 }
 
-export interface RewriterLog {
-  commitHint(): LogIndex;
-  assertOpen(): void;
+export interface RewriterLog extends PackLog {
   /** A damaged entry was repaired. */
   supplied(header: EntryHeader): void;
   /** Several segments were merged into one. */
   merged(): Promise<void>;
-  /** Runs writes. A full disk fails only them; any other failure ends the log. */
-  writing<T>(work: Promise<T>): Promise<T>;
 }
 
 export class Rewriter {
@@ -84,9 +82,18 @@ export class Rewriter {
    *   fit its neighbours, FULL when the disk is full.
    */
   rewrite(first: LogIndex, last: LogIndex, plan: RewritePlan): Promise<Rewritten | undefined> {
-    const rewriting = this.#work.then(() => this.#rewrite(first, last, plan));
-    this.#work = rewriting.catch(() => undefined);
-    return rewriting;
+    return this.#enqueue(() => this.#rewrite(first, last, plan));
+  }
+
+  /** See pack.ts. It shares the queue with rewrites, so that no copy of erased records appears after their erasure. */
+  pack(index: LogIndex, pace: Throttle): Promise<Packed | undefined> {
+    return this.#enqueue(() => pack(this.#parts, this.#log, index, pace));
+  }
+
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
+    const running = this.#work.then(work);
+    this.#work = running.catch(() => undefined);
+    return running;
   }
 
   async #rewrite(first: LogIndex, last: LogIndex, plan: RewritePlan): Promise<Rewritten | undefined> {

@@ -7,16 +7,19 @@
  * meanwhile, and leaves those sealed after its start to the next pass, so that it ends.
  */
 
-import type { File } from '../disk/disk.ts';
-import { StorageError } from '../disk/errors.ts';
-import type { ByteCount, EntryHeader } from '../types.ts';
+import type { ReadableFile } from '../disk/disk.ts';
+import { canPass, StorageError } from '../disk/errors.ts';
+import type { ByteCount, EntryHeader, LogIndex } from '../types.ts';
 import type { DamageList } from './damage.ts';
 import { readFooter } from './footer.ts';
 import type { GroupCommit } from './group-commit.ts';
 import { IndexTable } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogReader } from './log-reader.ts';
+import { openSegment } from './open-segment.ts';
 import type { LogEvent } from './options.ts';
+import { PackedFile } from './packed-file.ts';
+import { needsRepacking } from './segment-copy.ts';
 import { hasOwnHeader, writeHeader } from './segment-header.ts';
 import { scanProven } from './segment-scan.ts';
 import type { Segments } from './segments.ts';
@@ -39,6 +42,8 @@ export interface ScrubParts {
 export interface ScrubLog {
   assertOpen(): void;
   observe(event: LogEvent): void;
+  /** Packs the segment with this entry. Undefined when nothing was replaced. */
+  pack(index: LogIndex): Promise<object | undefined>;
 }
 
 /**
@@ -70,14 +75,14 @@ export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): P
 async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSegment, pace: Throttle): Promise<number> {
   const { context, segments, reader, damage } = parts;
   // A separate handle, so that the pass does not evict the handles of readers from the cache.
-  const file = await context.disk.open(segment.path, 'read');
+  const file = await openSegment(context.disk, segment.path);
   try {
     const paced = throttledFile(file, async (bytes) => {
       await pace(bytes);
       log.assertOpen();
       if (!segments.isListed(segment)) throw new StorageError('TRIMMED', 'the segment is gone', { file: segment.path });
     });
-    if (!(await hasOwnHeader(context, paced, segment)))
+    if (!(file instanceof PackedFile) && !(await hasOwnHeader(context, paced, segment)))
       await rewriteDerived(parts, log, segment, () => writeHeader(context, segment));
     const marks = new IndexTable();
     const note = (header: EntryHeader, position: ByteCount, frame: number): void => marks.add(header, position, frame);
@@ -87,11 +92,23 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
       await reader.checkSegment(segment);
       return Math.max(0, damage.countIn(segment.segmentId) - known);
     }
-    if ((await readFooter(paced, segment)) === undefined)
+    if (file instanceof PackedFile) {
+      if (await needsRepacking(file, { own: context.own, segment })) await repack(log, segment);
+    } else if ((await readFooter(paced, segment)) === undefined) {
       await rewriteDerived(parts, log, segment, () => segments.rewriteFooter(segment, marks.marks));
+    }
     return 0;
   } finally {
     await file.close();
+  }
+}
+
+/** Repairs the derived data of a packed file by packing it again. A full disk leaves that to the next pass. */
+async function repack(log: ScrubLog, { path, last }: StoredSegment): Promise<void> {
+  try {
+    if ((await log.pack(last.index)) !== undefined) log.observe({ kind: 'repaired', file: path });
+  } catch (error) {
+    if (!canPass(error)) throw error;
   }
 }
 
@@ -105,7 +122,8 @@ async function rewriteDerived(
   const { commit, segments } = parts;
   if (commit.isFull || commit.hasFailed) return;
   const isRewritten = await commit.step(0, async () => {
-    if (!segments.isListed(segment)) return false;
+    // It may have been packed since the pass opened it.
+    if (!segments.isListed(segment) || segments.isPacked(segment.segmentId)) return false;
     await write();
     return true;
   });
@@ -114,7 +132,7 @@ async function rewriteDerived(
 }
 
 /** Reads as `file` does, in small reads with a pause after each. */
-function throttledFile(file: File, pace: Throttle): Pick<File, 'read' | 'bytes'> {
+function throttledFile(file: ReadableFile, pace: Throttle): Pick<ReadableFile, 'read' | 'bytes'> {
   return {
     bytes: () => file.bytes(),
     read: async (position, into) => {

@@ -11,20 +11,26 @@
  *     40B   log point before the first entry: first index - 1, its term, first offset, time and chain
  *     text  chain algorithm
  *   then zeros up to byte 4096, where the first frame begins
+ *
+ * Version 2 is the header of a packed segment (packed-format.ts).
  */
 
 import { type Disk, type File, PAGE_BYTES } from '../disk/disk.ts';
-import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
-import { isUnreadable, StorageError } from '../disk/errors.ts';
-import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
+import { decodeEnvelope, type EnvelopeKind, encodeEnvelope, versionOf } from '../disk/envelope.ts';
+import { isStorageError, StorageError } from '../disk/errors.ts';
+import { FieldReader, FieldWriter, fromHex, isMalformed, toHex } from '../disk/fields.ts';
+import { readOrNothing } from '../disk/file-window.ts';
 import type { GroupId } from '../types.ts';
 import { CHAIN_ALGORITHM } from './chain.ts';
 import { type LogPoint, readPoint, samePoint, writePoint } from './log-point.ts';
+import { segmentIdIn } from './stored-segment.ts';
 
 /** Where the first frame begins. */
 export const SEGMENT_HEADER_BYTES: number = PAGE_BYTES;
 
 const KIND: EnvelopeKind = { magic: 'LDSEGMT ', version: 1, bodyBytesMax: 1024 };
+/** The same magic, so that releases without packing refuse the file. They would overwrite any other first page. */
+export const PACKED_HEADER_KIND: EnvelopeKind = { ...KIND, version: 2 };
 
 /** Identifies a log: cluster, group and disk. */
 export interface LogIdentity {
@@ -39,11 +45,14 @@ export interface SegmentHeader extends LogIdentity {
   readonly before: LogPoint;
 }
 
-export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
-  const body = new FieldWriter().text(header.clusterId).u32(header.groupId).bytes(fromHex(header.diskUuid, 16));
-  body.u64(header.segmentId);
+export function writeHeaderFields(body: FieldWriter, header: SegmentHeader): FieldWriter {
+  body.text(header.clusterId).u32(header.groupId).bytes(fromHex(header.diskUuid, 16)).u64(header.segmentId);
   writePoint(body, header.before);
-  body.text(CHAIN_ALGORITHM);
+  return body.text(CHAIN_ALGORITHM);
+}
+
+export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
+  const body = writeHeaderFields(new FieldWriter(), header);
   const block = new Uint8Array(SEGMENT_HEADER_BYTES);
   block.set(encodeEnvelope(KIND, body.finish()));
   return block;
@@ -51,9 +60,29 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
 
 /** The header in the first page of a file, or undefined when it fails its check. */
 export function decodeSegmentHeader(block: Uint8Array, file: string): SegmentHeader | undefined {
-  const body = decodeEnvelope(KIND, block, file);
-  if (body === undefined) return undefined;
-  const fields = new FieldReader(body);
+  // A packed file that this build can read shows the header of the plain segment (open-segment.ts).
+  if (versionOf(block) === PACKED_HEADER_KIND.version && isHeaderOf(file, block)) {
+    throw new StorageError('UNSUPPORTED', 'LDSEGMT format version 2 with an unknown codec or layout', { file });
+  }
+  return decodeCommonFields(block, file);
+}
+
+/** False when the header is damaged or has the id of another file. One of an unknown format counts as this file's. */
+export function isHeaderOf(file: string, block: Uint8Array): boolean {
+  try {
+    return decodeCommonFields(block, file)?.segmentId === segmentIdIn(file);
+  } catch (error) {
+    if (isStorageError(error, 'UNSUPPORTED') || isMalformed(error)) return true;
+    throw error;
+  }
+}
+
+function decodeCommonFields(block: Uint8Array, file: string): SegmentHeader | undefined {
+  const body = decodeEnvelope(versionOf(block) === PACKED_HEADER_KIND.version ? PACKED_HEADER_KIND : KIND, block, file);
+  return body && readHeaderFields(new FieldReader(body), file);
+}
+
+export function readHeaderFields(fields: FieldReader, file: string): SegmentHeader {
   const header: SegmentHeader = {
     clusterId: fields.text(),
     groupId: fields.u32(),
@@ -97,25 +126,19 @@ export interface KnownHeader {
 
 /** Whether the header is sound and belongs at this place. @throws StorageError FOREIGN for a segment of another log. */
 export async function hasOwnHeader(
-  context: HeaderContext,
+  context: Pick<HeaderContext, 'own'>,
   file: Pick<File, 'read'>,
-  { path, segmentId, before }: KnownHeader,
+  known: KnownHeader,
 ): Promise<boolean> {
-  const header = decodeSegmentHeader(await readHeader(file), path);
-  if (header === undefined) return false;
-  assertOwn(header, context.own, path);
-  return isInPlace(header, segmentId, before);
+  return isOwnHeader(context.own, await readOrNothing(file, 0, SEGMENT_HEADER_BYTES), known);
 }
 
-/** The bytes of the header; none when the disk cannot read them, which is treated like damage. */
-async function readHeader(file: Pick<File, 'read'>): Promise<Uint8Array> {
-  const block = new Uint8Array(SEGMENT_HEADER_BYTES);
-  try {
-    return block.subarray(0, await file.read(0, block));
-  } catch (error) {
-    if (isUnreadable(error)) return block.subarray(0, 0);
-    throw error;
-  }
+/** As hasOwnHeader, for a first page that was read already. */
+export function isOwnHeader(own: LogIdentity, page: Uint8Array, { path, segmentId, before }: KnownHeader): boolean {
+  const header = decodeSegmentHeader(page, path);
+  if (header === undefined) return false;
+  assertOwn(header, own, path);
+  return isInPlace(header, segmentId, before);
 }
 
 /** Durable when it resolves. */

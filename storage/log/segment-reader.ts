@@ -6,7 +6,7 @@
  * end of each read is remembered, so that a sequential reader continues without a lookup. Sparse indexes of sealed
  * segments are loaded on first use; a missing or damaged one is created again by a scan.
  */
-import type { File } from '../disk/disk.ts';
+import type { ReadableFile } from '../disk/disk.ts';
 import { isStorageError, isUnreadable, StorageError } from '../disk/errors.ts';
 import { FileWindow, type WindowOptions } from '../disk/file-window.ts';
 import type { ByteCount, ChainSum, EntryHeader, LogEntry, LogIndex, Offset } from '../types.ts';
@@ -248,7 +248,7 @@ export function isBefore(header: EntryHeader, { field, least }: Sought): boolean
  *  read them, they are not written again at that place: a write of less than a page reads the page first. */
 async function readIndex(
   segment: StoredSegment,
-  file: File,
+  file: ReadableFile,
 ): Promise<{ readonly marks: readonly Mark[] | undefined; readonly isUnreadable: boolean }> {
   try {
     return { marks: await readFooter(file, segment), isUnreadable: false };
@@ -285,7 +285,7 @@ class Walk {
   constructor(
     segment: StoredSegment,
     context: LogContext,
-    file: File,
+    file: ReadableFile,
     { position, frame = 0 }: { readonly position: ByteCount; readonly frame?: number },
     window: Omit<WindowOptions, 'isProven'>,
   ) {

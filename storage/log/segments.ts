@@ -10,6 +10,7 @@
 import assert from 'node:assert/strict';
 import { totalBytes } from '../disk/disk.ts';
 import { canPass } from '../disk/errors.ts';
+import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
 import { encodeFooter, type SegmentSummary, sameSummary } from './footer.ts';
@@ -17,6 +18,7 @@ import type { Mark } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogPoint, samePoint } from './log-point.ts';
 import { type Manifest, storeManifest } from './manifest.ts';
+import { type CopySizes, removeCopy } from './segment-copy.ts';
 import { encodeSegmentHeader } from './segment-header.ts';
 import { infoOf, type SegmentInfo, type StoredSegment, segmentPath } from './stored-segment.ts';
 
@@ -32,6 +34,7 @@ export interface CutPosition {
 export interface SealedFile {
   readonly summary: SegmentSummary;
   readonly fileBytes: ByteCount;
+  readonly packedBytes?: ByteCount | undefined;
 }
 
 export class Segments {
@@ -41,11 +44,13 @@ export class Segments {
   #active: ActiveSegment;
   /** Files that are no longer listed and could not be removed yet. */
   #unlisted: string[] = [];
+  /** Paths of segments whose unfinished copy could not be removed. */
+  readonly #withCopy = new Set<string>();
 
   constructor(context: LogContext, manifest: Manifest, sealed: readonly SealedFile[], active: ActiveSegment) {
     this.#context = context;
     this.#manifest = manifest;
-    this.#sealed = sealed.map(({ summary, fileBytes }) => this.#stored(summary, fileBytes));
+    this.#sealed = sealed.map(({ summary, fileBytes, packedBytes }) => this.#stored(summary, fileBytes, packedBytes));
     this.#active = active;
   }
 
@@ -76,9 +81,19 @@ export class Segments {
     return infos;
   }
 
-  /** Size of all files; the active one counts up to its flushed end. */
+  /** Plain size of all files; the active one counts up to its flushed end. */
   get bytes(): ByteCount {
     return this.#sealed.reduce((sum, segment) => sum + segment.fileBytes, this.#active.dataEnd);
+  }
+
+  /** As `bytes`, but packed segments count with the size of their files. */
+  get diskBytes(): ByteCount {
+    return this.#sealed.reduce((sum, one) => sum + (one.packedBytes ?? one.fileBytes), this.#active.dataEnd);
+  }
+
+  /** Nothing may write into a packed file. Writers check this within their step, since packing is a step too. */
+  isPacked(segmentId: number): boolean {
+    return this.#sealed.some((segment) => segment.segmentId === segmentId && segment.packedBytes !== undefined);
   }
 
   /** The segment that contains a flushed entry. */
@@ -240,6 +255,24 @@ export class Segments {
     return true;
   }
 
+  /** Renames the packed copy of a committed segment over it. The caller flushes the directory. */
+  async replaceByPacked(segment: StoredSegment, { plainBytes, diskBytes }: CopySizes): Promise<void> {
+    const { disk, handles } = this.#context;
+    const commitHint = segment.last.index;
+    if (this.#manifest.commitHint < commitHint) {
+      await this.#storeManifest({ sealed: this.#summaries(), active: this.#active, commitHint });
+    }
+    await disk.rename(temporaryOf(segment.path), segment.path);
+    const packed = this.#stored(segment, plainBytes, diskBytes);
+    this.#sealed = this.#sealed.map((other) => (other.segmentId === segment.segmentId ? packed : other));
+    await handles.drop(segment.path);
+  }
+
+  /** The unfinished copy of a segment could not be removed. It goes with the segment, whose records it contains. */
+  removeCopyLater({ path }: StoredSegment): void {
+    this.#withCopy.add(path);
+  }
+
   /** Replaces all segments by an empty one that begins behind `point`. */
   async restartAt(point: LogPoint, onListed: () => void): Promise<void> {
     const old = this.all();
@@ -255,7 +288,7 @@ export class Segments {
 
   /** Writes the footer of a sealed segment again. It is derived data, and lies behind all entries. */
   async rewriteFooter(segment: StoredSegment, marks: readonly Mark[]): Promise<void> {
-    if (this.isListed(segment)) await this.#writeEnd(segment, marks);
+    if (this.isListed(segment) && !this.isPacked(segment.segmentId)) await this.#writeEnd(segment, marks);
   }
 
   /** Whether a segment is still listed and not shorter: it may have been cut or trimmed since the caller looked. */
@@ -279,6 +312,7 @@ export class Segments {
   /** Cuts a sealed segment's file behind its entries and writes its footer. Without marks the next reader creates
    *  them. */
   async #writeEnd(segment: StoredSegment, marks: readonly Mark[] | undefined): Promise<void> {
+    assert(!this.isPacked(segment.segmentId), 'a packed file is never written');
     const footer = marks === undefined ? [] : encodeFooter(summaryOf(segment), marks, this.#context.own.diskUuid);
     const file = await this.#context.disk.open(segment.path, 'write');
     try {
@@ -307,9 +341,9 @@ export class Segments {
     return { ...this.#active.summary(), path, fileBytes, marks, isSealed: false };
   }
 
-  #stored(summary: SegmentSummary, fileBytes: ByteCount): StoredSegment {
+  #stored(summary: SegmentSummary, fileBytes: ByteCount, packedBytes?: ByteCount): StoredSegment {
     const path = segmentPath(this.#context.directory, summary.segmentId);
-    return { ...summaryOf(summary), path, fileBytes, marks: undefined, isSealed: true };
+    return { ...summaryOf(summary), path, fileBytes, packedBytes, marks: undefined, isSealed: true };
   }
 
   /** Position of the last sealed segment that begins below `index`. */
@@ -365,6 +399,8 @@ export class Segments {
     if (this.#unlisted.length === 0) return;
     try {
       for (let path = this.#unlisted[0]; path !== undefined; path = this.#unlisted[0]) {
+        if (this.#withCopy.has(path)) await removeCopy(disk, path);
+        this.#withCopy.delete(path);
         await disk.remove(path);
         this.#unlisted.shift();
         // Only after the removal: a read that began earlier may open the file until then, and its handle would keep the

@@ -1,13 +1,15 @@
 /** Two views of a segment: StoredSegment for readers, SegmentInfo for retention and compaction. */
-import { joinPath } from '../disk/disk.ts';
+import { baseName, joinPath } from '../disk/disk.ts';
 import type { ByteCount, LogIndex, Ms, Offset } from '../types.ts';
 import type { SegmentSummary } from './footer.ts';
 import type { IndexTable } from './index-table.ts';
 
 export interface StoredSegment extends SegmentSummary {
   readonly path: string;
-  /** Size of the file, including the footer. */
+  /** Size of the plain file, including the footer. */
   readonly fileBytes: ByteCount;
+  /** Size of the file if it is packed. */
+  readonly packedBytes?: ByteCount | undefined;
   /** The sparse index, if it is in memory, as that of the active segment is. */
   readonly marks: IndexTable | undefined;
   readonly isSealed: boolean;
@@ -25,12 +27,20 @@ export function segmentIdOf(name: string): number | undefined {
   return match === null ? undefined : Number(match[1]);
 }
 
+/** The id in the path of a segment, or of its temporary copy. */
+export function segmentIdIn(path: string): number {
+  return Number.parseInt(baseName(path), 10);
+}
+
 export interface SegmentInfo {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly firstOffset: Offset;
   readonly nextOffset: Offset;
+  /** Plain size, which is the same whether or not the segment is packed. */
   readonly bytes: ByteCount;
+  /** Size of the file if it is packed. */
+  readonly packedBytes?: ByteCount | undefined;
   /** Append time of the first entry; for a sealed segment a lower bound. */
   readonly firstAppendTimeMs: Ms;
   readonly lastAppendTimeMs: Ms;
@@ -43,6 +53,7 @@ export function infoOf({
   marks,
   isSealed,
   fileBytes,
+  packedBytes,
   dataEnd,
 }: Omit<StoredSegment, 'path' | 'segmentId' | 'frames' | 'termRuns'>): SegmentInfo {
   return {
@@ -51,6 +62,7 @@ export function infoOf({
     firstOffset: before.nextOffset,
     nextOffset: last.nextOffset,
     bytes: isSealed ? fileBytes : dataEnd,
+    packedBytes,
     firstAppendTimeMs: marks?.marks[0]?.appendTimeMs ?? before.appendTimeMs,
     lastAppendTimeMs: last.appendTimeMs,
     isSealed,

@@ -4,7 +4,7 @@
  * node the result may be outdated at once.
  */
 
-import { type Disk, type File, joinPath } from '../disk/disk.ts';
+import { type Disk, joinPath, type ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../disk/errors.ts';
 import { readWhole } from '../disk/small-file.ts';
 import { groupIdOf, logsPath } from '../log/data-directory.ts';
@@ -15,6 +15,8 @@ import { IDENTITY_NAME, type Identity, loadIdentity } from '../log/identity.ts';
 import type { Mark } from '../log/index-table.ts';
 import type { LogPoint } from '../log/log-point.ts';
 import { decodeManifest, MANIFEST_NAME, type Manifest } from '../log/manifest.ts';
+import { openSegment, withSegment } from '../log/open-segment.ts';
+import { PackedFile } from '../log/packed-file.ts';
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../log/segment-header.ts';
 import { type Fault, scanFrames } from '../log/segment-scan.ts';
 import { decodeSnapshot, snapshotIndexOf } from '../log/snapshot.ts';
@@ -36,7 +38,10 @@ export interface SegmentReport {
   readonly before: LogPoint;
   /** The end of a sealed segment, from the manifest. That of the active segment is found by reading it. */
   readonly end: { readonly last: LogPoint; readonly dataEnd: ByteCount; readonly frames: number } | undefined;
+  /** Size of the plain file. */
   readonly fileBytes: ByteCount;
+  /** Size of the file if it is packed. */
+  readonly packedBytes: ByteCount | undefined;
 }
 
 export interface SnapshotReport {
@@ -104,7 +109,7 @@ export async function* inspectSegment(
   disk: Disk,
   segment: SegmentReport,
 ): AsyncGenerator<SegmentItem, void, undefined> {
-  const file = await disk.open(segment.path, 'read');
+  const file = await openSegment(disk, segment.path);
   try {
     const { path, diskUuid, groupId, segmentId, before, end } = segment;
     const fileEnd = end?.dataEnd ?? (await file.bytes());
@@ -128,12 +133,7 @@ export async function* inspectSegment(
 export async function inspectMarks(disk: Disk, segment: SegmentReport): Promise<readonly Mark[] | undefined> {
   const { path, end } = segment;
   if (end === undefined) return undefined;
-  const file = await disk.open(path, 'read');
-  try {
-    return await recordProblems([], path, () => readFooter(file, { ...segment, ...end }));
-  } finally {
-    await file.close();
-  }
+  return withSegment(disk, path, (file) => recordProblems([], path, () => readFooter(file, { ...segment, ...end })));
 }
 
 async function inspectLog(disk: Disk, path: string, groupId: GroupId): Promise<LogReport> {
@@ -155,15 +155,11 @@ async function inspectLog(disk: Disk, path: string, groupId: GroupId): Promise<L
   const segments: SegmentReport[] = [];
   for (const { segmentId, before, end } of listed) {
     const segment = segmentPath(path, segmentId);
-    const stat = await disk.stat(segment);
-    if (stat === undefined) {
+    if ((await disk.stat(segment)) === undefined) {
       problems.push({ file: segment, what: 'the manifest lists this segment, and it is missing' });
       continue;
     }
-    if (end !== undefined && stat.bytes < end.dataEnd) {
-      problems.push({ file: segment, what: `it has ${stat.bytes} bytes, its entries end at ${end.dataEnd}` });
-    }
-    await inspectHeader(disk, segment, problems);
+    const sizes = await withSegment(disk, segment, (file) => inspectFile(file, segment, end?.dataEnd, problems));
     const { diskUuid } = manifest;
     segments.push({
       path: segment,
@@ -173,7 +169,7 @@ async function inspectLog(disk: Disk, path: string, groupId: GroupId): Promise<L
       isSealed: end !== undefined,
       before,
       end,
-      fileBytes: stat.bytes,
+      ...sizes,
     });
   }
   for (const name of names) {
@@ -195,18 +191,27 @@ async function inspectManifest(disk: Disk, path: string, problems: Problem[]): P
   return decoded?.manifest;
 }
 
-async function inspectHeader(disk: Disk, path: string, problems: Problem[]): Promise<void> {
-  const file: File = await disk.open(path, 'read');
-  try {
-    const block = new Uint8Array(SEGMENT_HEADER_BYTES);
-    const count = await file.read(0, block);
-    const header = await recordProblems(problems, path, async () =>
-      decodeSegmentHeader(block.subarray(0, count), path),
-    );
-    if (header === undefined) problems.push({ file: path, what: 'its header is damaged; a start restores it' });
-  } finally {
-    await file.close();
+/** Checks the size and the header of a segment. */
+async function inspectFile(
+  file: ReadableFile,
+  path: string,
+  dataEnd: ByteCount | undefined,
+  problems: Problem[],
+): Promise<Pick<SegmentReport, 'fileBytes' | 'packedBytes'>> {
+  const fileBytes = await file.bytes();
+  if (dataEnd !== undefined && fileBytes < dataEnd) {
+    problems.push({ file: path, what: `it has ${fileBytes} bytes, its entries end at ${dataEnd}` });
   }
+  if (file instanceof PackedFile) {
+    const position = await recordProblems(problems, path, () => file.findDerivedDamage());
+    if (position !== undefined) problems.push({ file: path, what: 'its header, block table or trailer is damaged' });
+    return { fileBytes, packedBytes: file.diskBytes };
+  }
+  const block = new Uint8Array(SEGMENT_HEADER_BYTES);
+  const count = await file.read(0, block);
+  const header = await recordProblems(problems, path, async () => decodeSegmentHeader(block.subarray(0, count), path));
+  if (header === undefined) problems.push({ file: path, what: 'its header is damaged; a start restores it' });
+  return { fileBytes, packedBytes: undefined };
 }
 
 async function inspectSnapshots(

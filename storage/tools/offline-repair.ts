@@ -8,7 +8,6 @@
 
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { isStorageError } from '../disk/errors.ts';
-import { HandleCache } from '../disk/handle-cache.ts';
 import { SpaceReserve } from '../disk/space-reserve.ts';
 import { groupName, logsPath, removeLeftovers, standingPath } from '../log/data-directory.ts';
 import { FlushScheduler } from '../log/flush-scheduler.ts';
@@ -16,11 +15,16 @@ import { readFooter } from '../log/footer.ts';
 import { IDENTITY_NAME, type Identity, loadIdentity, storeIdentity } from '../log/identity.ts';
 import { IndexTable } from '../log/index-table.ts';
 import type { LogContext } from '../log/log-context.ts';
+import { segmentHandles, withSegment } from '../log/open-segment.ts';
+import { PackedFile } from '../log/packed-file.ts';
 import { type Recovered, recover } from '../log/recovery.ts';
-import { type ScanResult, scanProven } from '../log/segment-scan.ts';
+import { needsRepacking } from '../log/segment-copy.ts';
+import { type Fault, scanProven } from '../log/segment-scan.ts';
+import type { Segments } from '../log/segments.ts';
 import type { StoredSegment } from '../log/stored-segment.ts';
 import type { ByteCount, GroupId } from '../types.ts';
 import { needsOf, type Unmended } from './file-report.ts';
+import { replaceByCopy } from './unpack.ts';
 import { findLoss, groupsIn } from './verify-standings.ts';
 
 /** Repairs the directory, or one log of it. Returns the damage that it could not repair. */
@@ -100,7 +104,7 @@ function contextOf(disk: Disk, path: string, identity: Identity, groupId: GroupI
     disk,
     directory: joinPath(logsPath(path), groupName(groupId)),
     own: { clusterId: identity.clusterId ?? '', groupId, diskUuid: identity.diskUuid },
-    handles: new HandleCache(disk, 1),
+    handles: segmentHandles(disk, 1),
     scheduler: new FlushScheduler(1),
     reserve: new SpaceReserve(disk, path),
   };
@@ -109,13 +113,7 @@ function contextOf(disk: Disk, path: string, identity: Identity, groupId: GroupI
 async function repairRecovered(context: LogContext, { segments, damage }: Recovered): Promise<Unmended[]> {
   for (const segment of segments.all()) {
     // Recovery has already checked the whole active segment.
-    if (!segment.isSealed) continue;
-    const marks = new IndexTable();
-    const scan = await scanSealed(context, segment, marks);
-    damage.note(segment, scan.faults);
-    // The marks of damaged entries would be missing, so the index waits until these are repaired.
-    if (scan.faults.length > 0 || (await hasFooter(context, segment))) continue;
-    await segments.rewriteFooter(segment, marks.marks);
+    if (segment.isSealed) damage.note(segment, await repairSealed(context, segments, segment));
   }
   return damage.list().map(({ file, position, firstIndex, lastIndex }) => ({
     file,
@@ -127,21 +125,21 @@ async function repairRecovered(context: LogContext, { segments, damage }: Recove
   }));
 }
 
-async function scanSealed({ disk, own }: LogContext, segment: StoredSegment, marks: IndexTable): Promise<ScanResult> {
-  const file = await disk.open(segment.path, 'read');
-  try {
-    return await scanProven(file, own, segment, (header, position, frame) => marks.add(header, position, frame));
-  } finally {
-    await file.close();
-  }
-}
-
-/** Whether the footer is sound and belongs to this state of the segment. */
-async function hasFooter({ disk }: LogContext, segment: StoredSegment): Promise<boolean> {
-  const file = await disk.open(segment.path, 'read');
-  try {
-    return (await readFooter(file, segment)) !== undefined;
-  } finally {
-    await file.close();
-  }
+/** Scans a sealed segment, and restores its derived data if its entries are intact. Returns the damage. */
+async function repairSealed(
+  { disk, own }: LogContext,
+  segments: Segments,
+  segment: StoredSegment,
+): Promise<readonly Fault[]> {
+  return withSegment(disk, segment.path, async (file) => {
+    const marks = new IndexTable();
+    const { faults } = await scanProven(file, own, segment, (...found) => marks.add(...found));
+    // The marks of damaged entries would be missing, so the index waits until these are repaired.
+    if (faults.length > 0) return faults;
+    if (file instanceof PackedFile) {
+      const copy = { disk, own, segment, source: file, form: 'packed' } as const;
+      if (await needsRepacking(file, copy)) await replaceByCopy(copy);
+    } else if ((await readFooter(file, segment)) === undefined) await segments.rewriteFooter(segment, marks.marks);
+    return [];
+  });
 }

@@ -19,12 +19,15 @@ import {
   lostGroupIdOf,
   STANDING_NAME,
 } from '../log/data-directory.ts';
-import { readFooter } from '../log/footer.ts';
+import { readFooter, type SegmentSummary } from '../log/footer.ts';
 import { decodeHardStateSlot, HARD_STATE_NAME } from '../log/hard-state.ts';
 import { decodeIdentity, IDENTITY_NAME, type Identity } from '../log/identity.ts';
 import { decodeIncomingKey, INCOMING_NAME } from '../log/incoming-snapshot.ts';
 import type { LogPoint } from '../log/log-point.ts';
 import { decodeManifest, loadManifest, MANIFEST_NAME, type Manifest } from '../log/manifest.ts';
+import { openSegment } from '../log/open-segment.ts';
+import { PackedFile } from '../log/packed-file.ts';
+import { storedMarks } from '../log/segment-copy.ts';
 import {
   assertOwn,
   decodeSegmentHeader,
@@ -235,11 +238,13 @@ async function verifySegment(
   }
   const findings: Finding[] = [];
   let entries = 0;
-  const file = await disk.open(facts.file, 'read');
+  const file = await openSegment(disk, facts.file);
   try {
     const header = new Uint8Array(SEGMENT_HEADER_BYTES);
     const count = await file.read(0, header);
     findings.push(...checkHeader(header.subarray(0, count), manifest, { segmentId, before }, facts.file));
+    // The rest of a newer format would only look like damage.
+    if (findings[0]?.state === 'unsupported') return reportOn(whole, findings);
     const { diskUuid, groupId } = manifest;
     const target = { file, path: facts.file, diskUuid, groupId, segmentId, before, proven: end };
     const frames = scanFrames({ ...target, end: end?.dataEnd ?? facts.bytes });
@@ -257,7 +262,9 @@ async function verifySegment(
       break;
     }
     if (end !== undefined) {
-      const isOwn = (await readFooter(file, { ...end, path: facts.file })) !== undefined;
+      const segment = { ...end, path: facts.file };
+      if (file instanceof PackedFile) findings.push(...(await checkPacked(file, segment)));
+      const isOwn = file instanceof PackedFile || (await readFooter(file, segment)) !== undefined;
       const what = 'no sound footer and sparse index behind its entries';
       const remedy = 'both are created from the entries at the next read';
       if (!isOwn) findings.push({ state: 'derived', position: end.dataEnd, what, remedy });
@@ -268,6 +275,17 @@ async function verifySegment(
     await file.close();
   }
   return reportOn({ ...whole, entries }, findings);
+}
+
+/** Checks the derived parts of a packed file. Positions of its entries are those in the plain segment. */
+async function checkPacked(file: PackedFile, segment: SegmentSummary & { readonly path: string }): Promise<Finding[]> {
+  const remedy = 'the scrub or `wal repair` packs the segment again';
+  const position = await file.findDerivedDamage();
+  if (position !== undefined) {
+    return [{ state: 'mendable', position, what: 'its header, block table or trailer is damaged', remedy }];
+  }
+  if ((await storedMarks(file, segment)) !== undefined) return [];
+  return [{ state: 'mendable', what: 'its packed footer is damaged', remedy }];
 }
 
 function checkHeader(
