@@ -1,9 +1,15 @@
 /** Used by all `logdrive wal` commands: opens a data directory and selects its logs. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { type DirectoryReport, inspectDirectory, type LogReport, NodeDisk } from '../../storage/index.ts';
+import {
+  type DirectoryReport,
+  type DiskLock,
+  inspectDirectory,
+  type LogReport,
+  NodeDisk,
+} from '../../storage/index.ts';
 import type { Flag, Invocation } from '../cli/command.ts';
-import { UsageError } from '../cli/exit.ts';
+import { EXIT_OTHER, UsageError } from '../cli/exit.ts';
 import { parseCount } from '../cli/values.ts';
 
 export const LOG_FLAG: Flag = { kind: 'text', description: 'Only the log with this number.', placeholder: 'N' };
@@ -22,6 +28,20 @@ export async function openDirectory(invocation: Invocation, path: string): Promi
     invocation.terminal.info(`logdrive: process ${pid} is running on ${path}; the output may already be outdated`);
   }
   return report;
+}
+
+/** @throws UsageError with `advice` if a node is running on the directory. */
+export async function rejectRunning(disk: NodeDisk, path: string, advice: string): Promise<void> {
+  const pid = await disk.lockHolder(join(path, 'lock'));
+  if (pid !== undefined) throw new UsageError(`process ${pid} is running on ${path}: ${advice}`);
+}
+
+/** Takes the lock for a command that changes files. The process ends if the lock is lost. */
+export function lockDirectory({ terminal }: Invocation, disk: NodeDisk, path: string): Promise<DiskLock> {
+  return disk.lock(join(path, 'lock'), ({ message }) => {
+    terminal.warn(`logdrive: ${message}`);
+    process.exit(EXIT_OTHER);
+  });
 }
 
 /** The log given by --log, or all. @throws UsageError if --log does not exist. */
