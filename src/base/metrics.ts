@@ -54,6 +54,7 @@ export type MetricName =
   | 'logdrive_wal_repairs_total'
   | 'logdrive_wal_lost_logs_total'
   | 'logdrive_raft_lost_acks_total'
+  | 'logdrive_wal_packed_segments_total'
   | 'logdrive_compaction_runs_total'
   | 'logdrive_compaction_reclaimed_bytes_total'
   | 'logdrive_compaction_opaque_batches_total'
@@ -76,6 +77,7 @@ export type MetricName =
   | 'logdrive_topic_tail'
   | 'logdrive_topic_log_start'
   | 'logdrive_topic_stored_bytes'
+  | 'logdrive_topic_disk_bytes'
   | 'logdrive_operations_total'
   | 'logdrive_group_lag_records'
   | 'logdrive_group_changes_total'
@@ -152,6 +154,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_wal_repairs_total: { kind: 'counter', help: 'Damaged entries that were repaired from a peer.', labels: [] },
   logdrive_wal_lost_logs_total: { kind: 'counter', help: 'Logs that could not be opened and were set aside, to be recreated from the other replicas.', labels: [] },
   logdrive_raft_lost_acks_total: { kind: 'counter', help: 'Times a leader on this node detected that a follower had lost acknowledged entries.', labels: ['peer'] },
+  logdrive_wal_packed_segments_total: { kind: 'counter', help: 'Sealed segments that were compressed (`wal.packAfterMs`).', labels: [] },
   logdrive_compaction_runs_total: { kind: 'counter', help: 'Passes of key compaction and of erasing deleted streams, by result.', labels: ['result'] },
   logdrive_compaction_reclaimed_bytes_total: { kind: 'counter', help: 'Disk space freed by these passes.', labels: [] },
   logdrive_compaction_opaque_batches_total: { kind: 'counter', help: 'Batches that these passes skipped because their records cannot be decoded.', labels: [] },
@@ -173,7 +176,8 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_topic_read_bytes_total: { kind: 'counter', help: 'Bytes of record batches read from the replicas on this node.', labels: ['topic'] },
   logdrive_topic_tail: { kind: 'gauge', help: 'Sum of the tail offsets of the partitions that this node leads.', labels: ['topic'] },
   logdrive_topic_log_start: { kind: 'gauge', help: 'Sum of the first offsets of the partitions that this node leads.', labels: ['topic'] },
-  logdrive_topic_stored_bytes: { kind: 'gauge', help: 'Size of the replicas on this node.', labels: ['topic'] },
+  logdrive_topic_stored_bytes: { kind: 'gauge', help: 'Size of the replicas on this node, before packing.', labels: ['topic'] },
+  logdrive_topic_disk_bytes: { kind: 'gauge', help: 'Size of the replicas on this node, as they are on disk.', labels: ['topic'] },
   logdrive_operations_total: { kind: 'counter', help: 'Operations on topics and nodes.', labels: ['operation', 'protocol', 'result'] },
   logdrive_group_lag_records: { kind: 'gauge', help: 'Records between the saved positions of a consumer group and the tail. Reported by the node that coordinates the group.', labels: ['group', 'topic'] },
   logdrive_group_changes_total: { kind: 'counter', help: 'Consumers that joined or left a group, or a lock, that this node coordinates.', labels: [] },

@@ -47,6 +47,10 @@ export class Shedding {
     throw new LogError('OVERLOADED', what, { details: { retryAfterMs: STEP_MS } });
   }
 
+  get isShedding(): boolean {
+    return this.#refused > 0;
+  }
+
   check(): HealthCheck {
     const refused = STEPS.slice(0, this.#refused);
     const detail = refused.length === 0 ? 'the node keeps up' : `refused for now: ${refused.join(', ')}`;

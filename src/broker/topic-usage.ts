@@ -27,8 +27,9 @@ export interface TopicUsage extends Readonly<Traffic & Rates> {
   /** The sum of the tails of the partitions that this node leads. */
   readonly tail: number;
   readonly earliest: number;
-  /** The size of all replicas on this node. */
+  /** Plain size of all replicas on this node, and their size on disk. */
   readonly storedBytes: number;
+  readonly diskBytes: number;
 }
 
 /** How many partitions are visited in one event-loop tick. */
@@ -83,11 +84,12 @@ export class TopicUsages {
     const uses: TopicUsage[] = [];
     let left = PARTITIONS_AT_ONCE;
     for (const { id, name, partitions } of topics) {
-      const use = { topicId: id, topic: name, ...this.#of(id), tail: 0, earliest: 0, storedBytes: 0 };
+      const use = { topicId: id, topic: name, ...this.#of(id), tail: 0, earliest: 0, storedBytes: 0, diskBytes: 0 };
       for (const { groupId } of partitions) {
         const status = this.#host.get(groupId)?.status;
         if (status === undefined) continue;
         use.storedBytes += status.bytes;
+        use.diskBytes += status.diskBytes;
         if (status.role !== 'leader') continue;
         use.tail += status.tail;
         use.earliest += status.earliest;

@@ -85,6 +85,9 @@ export interface CallTypes {
     readonly cleanOffset: number;
     /** An entry of its log began streams there. */
     readonly streamsFrom?: number | undefined;
+    /** Plain size of the replica, and its size on disk. Absent before 0.4.0. */
+    readonly storedBytes?: number | undefined;
+    readonly diskBytes?: number | undefined;
   };
   readonly birth: BootstrapCommand;
   readonly command: CatalogCommand;
@@ -134,6 +137,8 @@ export const CALL_CHECKS: { readonly [Type in keyof CallTypes]: FieldCheck } = {
     isDamaged: isFlag,
     cleanOffset: isCount,
     streamsFrom: optional(isCount),
+    storedBytes: optional(isCount),
+    diskBytes: optional(isCount),
   }),
   birth: having<BootstrapCommand>({
     kind: (value) => value === 'birth',

@@ -76,7 +76,8 @@ export function Overview(now: Session): JSX.Element {
               { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
               { title: 'Records/s', cell: (row) => short(row.recordsPerSecond), isNumber: true },
               { title: 'MB/s', cell: (row) => short(row.bytesPerSecond / 1e6), isNumber: true },
-              { title: 'On all disks', cell: (row) => size(row.storedBytes), isNumber: true },
+              { title: 'Size', cell: (row) => size(row.storedBytes), isNumber: true },
+              { title: 'On all disks', cell: (row) => size(row.diskBytes ?? row.storedBytes), isNumber: true },
               {
                 title: 'Furthest behind',
                 cell: ({ furthest }) => (furthest ? `${count(furthest.records)} (${furthest.group})` : '–'),

@@ -13,7 +13,9 @@ export interface PartitionStatus extends RaftStatus {
   readonly lastIndex: LogIndex;
   /** There is a leader, and this replica has applied an entry of its term: it knows everything committed before. */
   readonly hasCaughtUp: boolean;
+  /** Plain size of the segments, and their size on disk. */
   readonly bytes: number;
+  readonly diskBytes: number;
   readonly damage: readonly Damage[];
   /** Why this replica cannot vote or acknowledge until it has rejoined; undefined: it can. */
   readonly rejoining: string | undefined;
@@ -27,7 +29,7 @@ export function statusOf(parts: {
 }): PartitionStatus {
   const { role, term, leader, commit } = parts.raft;
   const { earliest, tail, appliedIndex } = parts.reads;
-  const { lastIndex, bytes, damage } = parts.log;
+  const { lastIndex, bytes, diskBytes, damage } = parts.log;
   const hasCaughtUp = leader !== undefined && parts.log.termAt(appliedIndex) === term;
   const rejoining = parts.rejoining.reason;
   return {
@@ -41,6 +43,7 @@ export function statusOf(parts: {
     lastIndex,
     hasCaughtUp,
     bytes,
+    diskBytes,
     damage,
     rejoining,
   };

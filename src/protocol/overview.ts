@@ -57,8 +57,10 @@ export interface TopicOverview {
   readonly topic: string;
   readonly recordsPerSecond: number;
   readonly bytesPerSecond: number;
-  /** On the disks of all nodes together. */
+  /** Size of all replicas together, before packing. */
   readonly storedBytes: number;
+  /** Their size on disk. Absent: the node that answered is older than 0.4.0. */
+  readonly diskBytes?: number;
   /** The consumer group that has the most left to read. */
   readonly furthest?: { readonly group: string; readonly records: number } | undefined;
 }

@@ -20,6 +20,7 @@ const GAUGES = {
   tail: 'logdrive_topic_tail',
   earliest: 'logdrive_topic_log_start',
   storedBytes: 'logdrive_topic_stored_bytes',
+  diskBytes: 'logdrive_topic_disk_bytes',
 } as const satisfies Partial<Record<keyof TopicUsage, MetricName>>;
 
 type Counter = keyof typeof COUNTERS;
@@ -49,7 +50,7 @@ export class TopicMetrics {
     const ids = new Set(uses.map(({ topicId }) => topicId));
     for (const known of [this.#shown, this.#hidden]) for (const id of known.keys()) if (!ids.has(id)) known.delete(id);
     const rows: Row[] = [];
-    const others = { tail: 0, earliest: 0, storedBytes: 0 };
+    const others = { tail: 0, earliest: 0, storedBytes: 0, diskBytes: 0 };
     for (const use of uses) {
       if (this.#isShown(use.topicId)) {
         rows.push(use);

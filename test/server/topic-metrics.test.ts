@@ -15,6 +15,7 @@ function use(topicId: number, appendedRecords: number): TopicUsage {
     tail: appendedRecords,
     earliest: 0,
     storedBytes: 0,
+    diskBytes: 0,
   };
   return { topicId, topic: `t${topicId}`, appendedRecords, ...rest };
 }

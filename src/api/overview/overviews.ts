@@ -174,8 +174,8 @@ export class Overviews {
     const furthest = new Map(lags.toReversed().map(({ topic, group, records }) => [topic, { group, records }]));
     const topics = uses
       .filter(({ topic }) => !topic.startsWith('.'))
-      .map(({ topic, recordsPerSecond, bytesPerSecond, storedBytes }): TopicOverview => {
-        return { topic, recordsPerSecond, bytesPerSecond, storedBytes, furthest: furthest.get(topic) };
+      .map(({ topic, recordsPerSecond, bytesPerSecond, storedBytes, diskBytes }): TopicOverview => {
+        return { topic, recordsPerSecond, bytesPerSecond, storedBytes, diskBytes, furthest: furthest.get(topic) };
       });
     const report = {
       node: nodeId,
@@ -224,6 +224,8 @@ function joinedTopics(rows: readonly TopicOverview[]): readonly TopicOverview[] 
       recordsPerSecond: sum('recordsPerSecond'),
       bytesPerSecond: sum('bytesPerSecond'),
       storedBytes: sum('storedBytes'),
+      // A node before 0.4.0 reports no size on disk, and packs nothing.
+      diskBytes: (row.diskBytes ?? row.storedBytes) + (known?.diskBytes ?? 0),
       furthest: isFurther ? furthest : known?.furthest,
     });
   }
