@@ -97,6 +97,12 @@ export class HttpReply {
     return this;
   }
 
+  /** Adds a request header to those on which the response depends. */
+  vary(name: string): this {
+    const names = this.#headers.vary?.toString().split(', ') ?? [];
+    return this.header('vary', [...new Set([...names, name])].join(', '));
+  }
+
   type(type: string): this {
     return this.header('content-type', type);
   }
