@@ -5,13 +5,13 @@
 import type { Client, Topic } from '../../src/client/index.ts';
 import { decodeRecords, type LaterInfo } from '../../src/protocol/index.ts';
 import type { BackupCheck, BackupFile } from './reader.ts';
-import { isRefusal } from './refusal.ts';
+import { isOfPartition, isRefusal } from './refusal.ts';
 import type { BackupWriter } from './writer.ts';
 
 const ROWS_MAX = 1_000;
 const TEXT_CHARS_MAX = 4 * 1024 * 1024;
 
-/** Whether anything waits for the topic. */
+/** Whether anything waits for the topic, or may wait in a partition that does not answer. */
 export async function hasLater({ admin }: Pick<Client, 'admin'>, topic: string): Promise<boolean> {
   try {
     for await (const _ of admin.listLater(topic)) return true;
@@ -19,6 +19,8 @@ export async function hasLater({ admin }: Pick<Client, 'admin'>, topic: string):
   } catch (error) {
     // A cluster with older nodes has none.
     if (isRefusal(error, 'UNSUPPORTED')) return false;
+    // saveLater() tries again, and its failure does not keep the other records from being saved.
+    if (isOfPartition(error)) return true;
     throw error;
   }
 }

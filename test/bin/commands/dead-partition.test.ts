@@ -85,6 +85,21 @@ test('a backup names what is missing; --resume adds it, or ends without it if th
   expect(await restored(file)).toEqual({ firstOpen: [2, 2, 2], records: 3 * RECORDS });
 });
 
+test('a backup without a majority saves the records, although it cannot list the delayed ones', async () => {
+  await client.admin.createTopic({ name: 'timers' });
+  const timers = client.topic('timers', utf8);
+  await timers.append({ value: 'now' });
+  await timers.appendLater({ value: 'later' }, { afterMs: 3_600_000 });
+  await broker.advance(1_000);
+  for (const node of ['n2', 'n3']) await broker.kill(node);
+  const file = join(directory, 'backup');
+  const saved = await run('snapshot', 'save', file, '--topic', 'timers', '--without-majority');
+  expect([saved.code, saved.stderr]).toEqual([0, expect.stringContaining('records for later are not saved')]);
+  await using target = await testBroker({ listen: true });
+  await logdriveOk(['snapshot', 'restore', file, '-s', target.url!]);
+  expect(await target.client().admin.describeTopic('timers')).toMatchObject({ partitions: [{ tail: 1 }] });
+});
+
 test('group reset moves what can be reached, and names the others', async () => {
   await client.admin.savePositions(
     'billing',
