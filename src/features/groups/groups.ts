@@ -6,6 +6,7 @@
 import { oneATurn } from '../../base/pieces.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
+import { findInternalTopic } from '../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS, type SendOptions } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import type { CallServer } from '../../cluster/index.ts';
@@ -215,9 +216,8 @@ export class Groups implements Feature {
   }
 
   async listGroups({ partial = false }: FieldsOf<'listGroups'> = {}): Promise<ResultOf<'listGroups'>> {
-    const { routes, host, env } = this.#context;
-    routes.expectMember();
-    const { partitions = [] } = host.catalog.topic(COORDINATOR_TOPIC.name) ?? {};
+    const { env } = this.#context;
+    const { partitions = [] } = (await findInternalTopic(this.#context, COORDINATOR_TOPIC.name, partial)) ?? {};
     const { answers, missing } = await askAll(partitions, env, partial, (target, deadlineMs, options) =>
       this.#send(target, { kind: 'list' }, deadlineMs, options),
     );
@@ -334,12 +334,10 @@ export class Groups implements Feature {
   }
 
   async #ask(request: Exclude<CoordinatorRequest, { kind: 'list' }>, signal?: AbortSignal): Promise<unknown> {
-    const { host, routes, topics } = this.#context;
-    routes.expectMember();
     const mayCreate = request.kind === 'sync' || request.kind === 'save';
     const topic = mayCreate
-      ? await topics.ensureInternal(COORDINATOR_TOPIC)
-      : host.catalog.topic(COORDINATOR_TOPIC.name);
+      ? await this.#context.topics.ensureInternal(COORDINATOR_TOPIC)
+      : await findInternalTopic(this.#context, COORDINATOR_TOPIC.name);
     if (topic === undefined) {
       // No group has ever been created.
       if (request.kind === 'remove') return {};
