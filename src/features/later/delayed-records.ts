@@ -6,6 +6,7 @@
 
 import type { AppendRequest, AppendResult, Caller, When } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
+import { findInternalTopic } from '../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { checkDeferredBatch } from '../../broker/record-check.ts';
@@ -144,7 +145,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const { routes, env } = this.#context;
     const topic = routes.topic({ name });
     const nowMs = env.clock.nowMs();
-    const sources = this.#sources;
+    const sources = await this.#sources(partial);
     const targets = topic.partitions.map((placed) => placed.groupId);
     const { answers: pages, missing } = await askAll(
       sources,
@@ -190,7 +191,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     patterns?: readonly string[],
   ): Promise<{ readonly cancelled: boolean }> {
     const { partition, offset, minute } = parseLaterId(id);
-    const { routes, host, topics } = this.#context;
+    const { routes, topics } = this.#context;
     // Ids are unique within one topic only. An older topic than the caller's means that this node's catalog lags.
     const { id: currentId } = routes.topic({ name });
     if (topicId !== undefined && currentId > topicId) return { cancelled: false };
@@ -203,7 +204,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     }
     const only = patterns && { topic: name, patterns };
     const target = routes.partition({ name }, partition).partition.groupId;
-    const internal = host.catalog.topic(LATER_TOPIC.name);
+    const internal = await findInternalTopic(this.#context, LATER_TOPIC.name);
     if (internal === undefined) return { cancelled: false };
     const call = { groupId: sourceOf(internal, target).groupId, cancel: { target, id: offset, minute, only } };
     const { head } = await this.#leaders.ask(call.groupId, 'cancel', call, this.#deadlineMs);
@@ -213,15 +214,16 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   async resolveLater({ topic, drop = false }: FieldsOf<'resolveLater'>): Promise<{ readonly records: number }> {
     const targets = this.#context.routes.topic({ name: topic }).partitions.map(({ groupId }) => groupId);
     const resolve = { targets, isDropped: drop };
+    const sources = await this.#sources();
     const answers = await Promise.all(
-      this.#sources.map(({ groupId }) => this.#leaders.ask(groupId, 'resolve', { groupId, resolve }, this.#deadlineMs)),
+      sources.map(({ groupId }) => this.#leaders.ask(groupId, 'resolve', { groupId, resolve }, this.#deadlineMs)),
     );
     return { records: answers.reduce((sum, { head }) => sum + head.records, 0) };
   }
 
   /** The partitions of `.later`: committed transactions wait in any of them. */
-  get #sources(): readonly CatalogPartition[] {
-    return this.#context.host.catalog.topic(LATER_TOPIC.name)?.partitions ?? [];
+  async #sources(isPartial = false): Promise<readonly CatalogPartition[]> {
+    return (await findInternalTopic(this.#context, LATER_TOPIC.name, isPartial))?.partitions ?? [];
   }
 
   get #deadlineMs(): number {

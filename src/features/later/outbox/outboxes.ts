@@ -5,6 +5,7 @@
 
 import { recordOfJson } from '../../../base/json.ts';
 import type { Context } from '../../../broker/feature.ts';
+import { findInternalTopic } from '../../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../../broker/leaders.ts';
 import { checkDeferredBatch, checkRecordSize } from '../../../broker/record-check.ts';
@@ -132,9 +133,9 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
         details: { limitBytes: PREPARED_BYTES_MAX, actualBytes: bytes.length },
       });
     }
-    await topics.ensureInternal(LATER_TOPIC);
+    const internal = await topics.ensureInternal(LATER_TOPIC);
     const transaction = { outbox, id, ref, records: records.length, checkAfterMs };
-    const call = { groupId: this.#groupOf(outbox), prepare: transaction };
+    const call = { groupId: groupOf(internal, outbox), prepare: transaction };
     const { head } = await this.#leaders.ask(call.groupId, 'prepare', call, this.#deadlineMs, { bytes: [bytes] });
     return head.prepared[0]!;
   }
@@ -181,7 +182,9 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     }
     if (!isVerdict(verdict)) throw new LogError('INVALID', `verdict must be one of ${VERDICTS.join(', ')}`);
     const decide = { outbox, id, isCommit: verdict === 'commit' };
-    const call = { groupId: this.#groupOf(outbox), decide };
+    const internal = await findInternalTopic(this.#context, LATER_TOPIC.name);
+    if (internal === undefined) throw new LogError('NOT_FOUND');
+    const call = { groupId: groupOf(internal, outbox), decide };
     await this.#leaders.ask(call.groupId, 'decide', call, this.#deadlineMs);
     if (waitMs === undefined || !decide.isCommit) return { verdict };
     return { verdict, delivery: await this.#deliveryOf(call, waitMs) };
@@ -201,17 +204,19 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   }
 
   async takeChecks({ outbox }: FieldsOf<'takeChecks'>): Promise<PreparedList> {
-    if (this.#laterTopic() === undefined) return { prepared: [] };
-    const groupId = this.#groupOf(outbox);
+    // Checks are polled, so a node whose catalog lags only delays them.
+    const internal = await findInternalTopic(this.#context, LATER_TOPIC.name, true);
+    if (internal === undefined) return { prepared: [] };
+    const groupId = groupOf(internal, outbox);
     const { head } = await this.#leaders.ask(groupId, 'take-checks', { groupId, check: outbox }, this.#deadlineMs);
     return { prepared: head.prepared };
   }
 
   async listPrepared({ outbox, partial = false }: FieldsOf<'listPrepared'>): Promise<PreparedList> {
-    const internal = this.#laterTopic();
+    const internal = await findInternalTopic(this.#context, LATER_TOPIC.name, partial);
     if (internal === undefined) return { prepared: [] };
     const isWanted = ({ groupId }: CatalogPartition): boolean =>
-      outbox === undefined || groupId === this.#groupOf(outbox);
+      outbox === undefined || groupId === groupOf(internal, outbox);
     const { answers, missing } = await askAll(
       internal.partitions.filter(isWanted),
       this.#context.env,
@@ -222,23 +227,6 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     );
     const prepared = answers.flatMap((answer) => answer.prepared);
     return { prepared: prepared.sort((a, b) => a.preparedMs - b.preparedMs), ...(missing.length > 0 && { missing }) };
-  }
-
-  /**
-   * The topic `.later`. Undefined: nothing was ever prepared.
-   * @throws LogError NO_LEADER on a node that is still recovering, whose catalog is empty.
-   */
-  #laterTopic(): CatalogTopic | undefined {
-    const { host, routes } = this.#context;
-    routes.expectMember();
-    return host.catalog.topic(LATER_TOPIC.name);
-  }
-
-  /** The partition of `.later` that has the transactions of an outbox. @throws LogError NOT_FOUND, NO_LEADER */
-  #groupOf(outbox: string): number {
-    const partitions = this.#laterTopic()?.partitions;
-    if (partitions === undefined) throw new LogError('NOT_FOUND');
-    return partitions[partitionOfKey(Buffer.from(outbox), partitions.length)]!.groupId;
   }
 
   get #deadlineMs(): number {
@@ -254,4 +242,9 @@ function expectNames(outbox: string, id: string): void {
   const problem = nameProblem('outbox', outbox);
   if (problem !== undefined) throw new LogError('INVALID', problem);
   if (!ID.test(id)) throw new LogError('INVALID', 'id has 1 to 64 characters of A-Z, a-z, 0-9, underscore and hyphen');
+}
+
+/** The partition of `.later` that has the transactions of an outbox. */
+function groupOf({ partitions }: CatalogTopic, outbox: string): number {
+  return partitions[partitionOfKey(Buffer.from(outbox), partitions.length)]!.groupId;
 }
