@@ -4,14 +4,18 @@ import type { AnswerOf } from '../../cluster/index.ts';
 import type { CatalogPartition } from '../../machines/index.ts';
 import type { QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
-import type { QueuePartition } from './queue-log.ts';
+import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { queueIn } from './settings.ts';
 import { queueVersionOf } from './versions.ts';
 
-/** Deletes an expired queue, unless any partition has used it after `sinceMs`. */
+/**
+ * Deletes an expired queue, unless any partition has used it after `sinceMs`.
+ * @param log The caller's log, which ends before another queue of this name is created.
+ */
 export async function deleteIfUnused(
   context: QueueContext,
   { topicId, name: queue }: QueuePartition,
+  log: Pick<QueueLog, 'isEnded'>,
   sinceMs: number,
 ): Promise<void> {
   const { env, host, topics } = context;
@@ -20,7 +24,7 @@ export async function deleteIfUnused(
   if (topic === undefined || expirySetAtMs > sinceMs) return;
   const answers = await describeAll(context, topic.partitions, queue);
   const isUnused = answers.every(({ workers, usedAtMs = 0 }) => workers.length === 0 && usedAtMs <= sinceMs);
-  if (!isUnused) return;
+  if (!isUnused || log.isEnded) return;
   // The period may have been changed or removed while the partitions were asked.
   const command = { kind: 'delete-queue', topic: topic.name, name: queue } as const;
   if ((await topics.change(command, undefined, queueVersionOf(topic, queue))) !== 'done') return;

@@ -141,7 +141,8 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     deadlineMs: number,
   ): Promise<QueueSettings | undefined> {
     const { topic: name, queue, firstOffsets } = fields;
-    const topic = this.#context.routes.topic({ name });
+    const { env, host, routes, jobsLevel } = this.#context;
+    const topic = routes.topic({ name });
     if (topic.compaction !== undefined) {
       throw new LogError('INVALID', `Topic "${name}" is compacted: records that wait for a worker could be removed.`);
     }
@@ -155,8 +156,11 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     }
     this.#checkDeadLetters(settings.deadLetters);
     await this.#closeDeleted(topic, queue);
-    await this.#context.jobsLevel.raiseForFirstQueue();
-    return (await this.#compareAndSet(topic, { ...settings, firstOffsets }, deadlineMs)) ? settings : undefined;
+    await jobsLevel.raiseForFirstQueue();
+    // The time gives the queue a version of its own, so that a late expiry of an earlier queue cannot delete it.
+    const hasPeriod = settings.expiresAfterMs !== undefined && host.catalog.level >= EXPIRY_START_LEVEL;
+    const created = { ...settings, firstOffsets, ...(hasPeriod && { expirySetAtMs: env.clock.nowMs() }) };
+    return (await this.#compareAndSet(topic, created, deadlineMs)) ? settings : undefined;
   }
 
   /**

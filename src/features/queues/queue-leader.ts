@@ -82,7 +82,7 @@ export class QueueLeader {
     this.#expiry = new Expiry({
       clock: removalClock,
       noteUse: () => log.propose({ kind: 'used', queue: name }),
-      end: partition === 0 ? (sinceMs) => deleteIfUnused(context, queue, sinceMs) : undefined,
+      end: partition === 0 ? (sinceMs) => deleteIfUnused(context, queue, log, sinceMs) : undefined,
     });
     this.#slots = new SlotAllocator(env.clock.monotonicMs());
     this.#completed = new Meter(env.clock.monotonicMs());

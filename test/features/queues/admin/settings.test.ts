@@ -1,7 +1,9 @@
 /** Concurrent changes of a queue's settings, and its expiry, on simulated nodes. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RemovalClock } from '../../../../src/broker/removal-clock.ts';
+import { Topics } from '../../../../src/broker/topics.ts';
 import { Expiry } from '../../../../src/features/queues/expiry.ts';
+import { PartitionLeader } from '../../../../src/features/queues/partition-leader.ts';
 import type { QueueSettings } from '../../../../src/protocol/index.ts';
 import { THREE } from '../../../broker/support/clients.ts';
 import { crashAll } from '../../../broker/support/endings.ts';
@@ -114,5 +116,58 @@ describe('the period of expiry', () => {
     expect(tickAfter(9_999)).toBeUndefined();
     await tickAfter(1);
     expect(events).toEqual(['note', 'note', 'end']);
+  });
+});
+
+describe('expiry spares a queue that is recreated with equal settings', { tags: 'slow' }, () => {
+  const SETTINGS = { holdMs: 2_000, expiresAfterMs: 10_000 };
+
+  function gate(): { readonly promise: Promise<void>; readonly resolve: () => void } {
+    let resolve = (): void => undefined;
+    const promise = new Promise<void>((open) => {
+      resolve = open;
+    });
+    return { promise, resolve };
+  }
+
+  /** Waits until expiry is held up, recreates the queue, and lets expiry continue. */
+  async function expectSpared(cluster: SimCluster, isHeldUp: () => boolean, resume: () => void): Promise<void> {
+    await cluster.time.advance(9_000);
+    await cluster.until(isHeldUp, 'expiry has begun');
+    await cluster.wait(call(cluster, 'n1', 'deleteQueue'));
+    await cluster.wait(call(cluster, 'n1', 'createQueue', SETTINGS));
+    resume();
+    await cluster.time.advance(1_000);
+    expect(await queuesOf(cluster)).toHaveLength(1);
+    await cluster.time.advance(15_000);
+    expect(await queuesOf(cluster)).toEqual([]);
+  }
+
+  test('while the partitions are asked', async () => {
+    const cluster = await withQueue(0, SETTINGS);
+    const { promise, resolve } = gate();
+    const original = PartitionLeader.prototype.describe;
+    const spy = vi.spyOn(PartitionLeader.prototype, 'describe');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementationOnce(function (this: PartitionLeader, name) {
+      return original.call(this, name).finally(() => promise);
+    });
+    await expectSpared(cluster, () => spy.mock.calls.length > 0, resolve);
+  });
+
+  test('while the deletion is on its way to the catalog', async () => {
+    const cluster = await withQueue(0, { holdMs: 2_000 });
+    // This raises the feature level. The queue that expires first is a new one too.
+    await set(cluster, SETTINGS);
+    await cluster.wait(call(cluster, 'n1', 'deleteQueue'));
+    await cluster.wait(call(cluster, 'n1', 'createQueue', SETTINGS));
+    const { promise, resolve } = gate();
+    const original = Topics.prototype.change;
+    const spy = vi.spyOn(Topics.prototype, 'change');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementationOnce(function (this: Topics, ...parameters) {
+      return promise.then(() => original.apply(this, parameters));
+    });
+    await expectSpared(cluster, () => spy.mock.calls.some(([{ kind }]) => kind === 'delete-queue'), resolve);
   });
 });
