@@ -10,7 +10,7 @@ export interface Stored {
   readonly version: number;
 }
 
-/** A last record that is not the state of a schedule. */
+/** A stream that is empty, or whose last record is not the state of a schedule. */
 export interface Unreadable {
   readonly state: undefined;
   readonly version: number;
@@ -37,6 +37,7 @@ export class ScheduleStore {
       const { version, isDeleted, records } = await this.#stream.info();
       if (isDeleted) return undefined;
       this.#records = records;
+      if (records === 0) return { state: undefined, version };
       let last: Stored | Unreadable | undefined;
       const after = version === 0 ? undefined : version - 1;
       for await (const { value, offset } of this.#stream.read({ after, follow: false })) {

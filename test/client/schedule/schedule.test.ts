@@ -255,6 +255,14 @@ test.each(['no JSON', 'null', '{}', '{"id":"a","runs":0,"cron":"@daily","afterMs
   },
 );
 
+test('a schedule whose stream was trimmed to nothing is created again', async () => {
+  await (await client.schedule('s', HOURLY, RECORD)).stop();
+  const stream = client.topic('.schedules', utf8).stream('s');
+  await stream.trim((await stream.info()).version + 1);
+  await client.schedule('s', HOURLY, RECORD);
+  expect(await listed()).toMatchObject([{ name: 's' }]);
+});
+
 test.runIf(hasReleased)('processes of 0.3.0 and of today share schedules', { tags: 'slow' }, async () => {
   const released = await (await Released.build('0.3.0')).client();
   const [old, today] = [await released.connect(broker.url!), await connect(broker.url!)];
