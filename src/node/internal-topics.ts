@@ -3,10 +3,10 @@
  * the leader's side, such as timers and waiting requests. Some also hold records. Clients neither see nor reach them.
  */
 import type { StateMachine } from '../machines/index.ts';
-import type { AppendOutcome, ProducerVerdict, Reads } from '../partition/index.ts';
+import type { AppendOutcome, Partition, ProducerVerdict, Reads } from '../partition/index.ts';
 import type { BatchHeader, ProducerTuple } from '../protocol/index.ts';
 
-/** The log of a partition, for the node that leads it. */
+/** The log of a partition, for the node that leads it. It refuses all writes once that term has ended. */
 export interface InternalLog {
   /** Appends a command. The outcome has what the machine returned for it. */
   propose(command: Uint8Array): Promise<AppendOutcome>;
@@ -52,6 +52,26 @@ export interface InternalTopic {
    * @returns what ends it: another node leads, or this one stops.
    */
   lead(partition: number, machine: StateMachine, log: StreamLog): () => void;
+}
+
+const NOT_LEADER = Promise.resolve({ kind: 'not-leader' } as const);
+
+/**
+ * The log for the current term of a partition that this node leads. The node may lead again while work from this term
+ * is still in progress. That work has not seen what happened in between, so it must not reach the log.
+ */
+export function logOfTerm(partition: Partition): StreamLog {
+  const { term, reads } = partition;
+  const isCurrent = (): boolean => partition.term === term;
+  return {
+    reads,
+    append: (batch, header, producer) =>
+      isCurrent() ? partition.append(batch, header, producer, { isAnywhere: true }) : NOT_LEADER,
+    checkProducer: (producer) => partition.checkProducer(producer),
+    trim: (before) => (isCurrent() ? partition.proposeTrim(before) : NOT_LEADER),
+    propose: (command) => (isCurrent() ? partition.proposeCommand(command, true) : NOT_LEADER),
+    isLeading: async () => isCurrent() && (await partition.readIndex(true)).kind === 'confirmed',
+  };
 }
 
 /** The leader's sides that run on this node, by group. */
