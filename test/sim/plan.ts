@@ -13,7 +13,7 @@ import type { Fault } from './faults/fault.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import { brokerOptions, compactionSettings, FEATURES, type Feature, featureOptions } from './node-features.ts';
 import { WORKLOADS } from './workloads/all.ts';
-import type { Workload } from './workloads/workload.ts';
+import type { Shape, Workload } from './workloads/workload.ts';
 import type { ClusterSettings } from './world/cluster.ts';
 
 export interface PlanOptions {
@@ -81,7 +81,8 @@ export class Plan {
     const without = [...(options.without ?? []), ...this.workloads.flatMap(({ workload }) => workload.excludes ?? [])];
     const random = new Prng(seed);
     this.random = random;
-    const size = random.pick([3, 3, 3, 3, 5]);
+    const shape: Shape = Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.shape?.(random)));
+    const size = Math.max(random.pick([3, 3, 3, 3, 5]), shape.nodesMin ?? 0);
     const nodeIds = Array.from({ length: Math.min(size, options.nodes ?? size) }, (_, at) => `n${at + 1}`);
     // Features that were added later use streams of their own, so that older seeds stay the same runs where these are
     // off.
@@ -137,12 +138,13 @@ export class Plan {
       .filter((name) => !without.includes(name))
       // Owners of a lock and workers measure their silence themselves.
       .filter((name) => name === 'groups' || name === 'streams' || !hasDrift);
-    const chaosMs = random.pick([1_500, 3_000, 6_000]);
+    const chaosMs = Math.max(random.pick([1_500, 3_000, 6_000]), shape.chaosMsMin ?? 0);
     this.chaosMs = options.chaosMs ?? chaosMs;
     this.paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
     this.clusterSeed = random.below(2 ** 31);
     this.cluster = {
       nodeIds,
+      zones: shape.zones,
       broker: {
         ...brokerOptions(random),
         ...featureOptions(features, later),

@@ -75,6 +75,9 @@ export function newVotersAreUpToDate(): Invariant {
   const reached = ({ id, replicas }: GroupView, node: string): number =>
     Math.max(durable.get(`${id}/${node}`) ?? 0, replicas.get(node)?.durableIndex ?? 0);
   return {
+    removing(node, groupId) {
+      durable.delete(`${groupId}/${node}`);
+    },
     flushed({ id }, { node }, { index }) {
       const key = `${id}/${node}`;
       durable.set(key, Math.max(durable.get(key) ?? 0, index));

@@ -61,6 +61,7 @@ export class Violation extends Error {
 /** One rule. Its methods are called after the view was updated, and throw a Violation. */
 export interface Invariant {
   opened?(group: GroupView, replica: ReplicaView, before: ReplicaView | undefined): void;
+  coreCreated?(group: GroupView, replica: ReplicaView, state: Readonly<RaftState>): void;
   /** A log is about to be removed, because its group was deleted or moved. */
   removing?(node: string, groupId: number): void;
   /** The log was removed durably. */
@@ -98,6 +99,7 @@ function rulesOf(invariants: readonly Invariant[]): Rules {
     invariants.flatMap((invariant) => invariant[kind] ?? []);
   return {
     opened: all('opened'),
+    coreCreated: all('coreCreated'),
     removing: all('removing'),
     removed: all('removed'),
     appended: all('appended'),
@@ -301,10 +303,11 @@ export class View implements ObserverEvents {
   }
 
   coreCreated(observed: Observed, state: Readonly<RaftState>): void {
-    const [, replica] = this.#find(observed);
+    const [group, replica] = this.#find(observed);
     if (replica === undefined) return;
     replica.membership = state.memberships.effective;
     replica.core = state;
+    this.#check(this.#rules.coreCreated, group, replica, state);
   }
 
   stepped(observed: Observed, state: Readonly<RaftState>): void {

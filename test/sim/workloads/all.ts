@@ -1,7 +1,8 @@
+import { BALANCING } from '../balancing/workload.ts';
 import { DELAYED } from '../delayed/workload.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import type { Workload } from './workload.ts';
 
 /** All workloads. Each has a random stream of its own, so a new one does not change the runs without it. */
-export const WORKLOADS: readonly Workload[] = [DELAYED, OUTBOX_WORKLOAD, ...JOB_WORKLOADS];
+export const WORKLOADS: readonly Workload[] = [DELAYED, OUTBOX_WORKLOAD, ...JOB_WORKLOADS, BALANCING];

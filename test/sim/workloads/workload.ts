@@ -14,10 +14,19 @@ export interface Workload {
   readonly excludes?: readonly string[];
   /** Time limit for run() after `world.isOver` is set, if the usual 40 simulated seconds are too few. */
   readonly settleMs?: number;
+  /** What the workload needs of the cluster and of the run. */
+  shape?(random: Prng): Shape;
   /** Node options that the workload needs. */
   options?(random: Prng): Partial<BrokerOptions>;
   /** Called once per run, before the nodes start. */
   create(context: WorkloadContext): WorkloadRun;
+}
+
+export interface Shape {
+  readonly nodesMin?: number;
+  /** The nodes are assigned to so many zones in turn. 0: they have none. */
+  readonly zones?: number;
+  readonly chaosMsMin?: number;
 }
 
 export interface WorkloadContext {

@@ -68,6 +68,8 @@ export interface ClusterEvents {
 
 export interface ClusterSettings {
   readonly nodeIds: readonly string[];
+  /** The nodes are assigned to so many zones in turn. Absent or 0: they have none. */
+  readonly zones?: number | undefined;
   readonly broker: Partial<BrokerOptions>;
   readonly latencyMs: number;
   readonly flushMs: number;
@@ -395,8 +397,10 @@ export class SimCluster {
   }
 
   #brokerOptions(id: string): BrokerOptions {
+    const { zones = 0 } = this.#settings;
     return {
       nodeId: id,
+      zone: zones === 0 ? undefined : `z${Number(id.slice(1)) % zones}`,
       nodeIds: [...new Set([...this.#settings.nodeIds, id])],
       bootstrap: this.#settings.nodeIds.includes(id),
       version: '0.0.0-sim',

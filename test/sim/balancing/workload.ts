@@ -1,0 +1,131 @@
+/**
+ * An operator balances, stops, empties nodes, moves replicas away and back, and changes their number. Every partition
+ * of the run takes part, so the oracles of the other workloads check queues, streams and delayed records on the move.
+ */
+import { hasWork } from '../../../src/broker/balancing/survey.ts';
+import { isInternalName } from '../../../src/machines/index.ts';
+import type { FieldsOf, OperationName } from '../../../src/protocol/index.ts';
+import { failure, type SimClient } from '../clients/client-world.ts';
+import { retry } from '../clients/operators.ts';
+import { type View, Violation } from '../invariants/view.ts';
+import type { Workload } from '../workloads/workload.ts';
+import { MoveOracle } from './move-oracle.ts';
+
+const NAME = 'balancing';
+/** A topic of one or two replicas, in which no majority covers a mistake. */
+const SMALL = 'wandering';
+const SETTLE_MS = 60_000;
+
+export const BALANCING: Workload = {
+  name: NAME,
+  chance: 0.12,
+  // These changes bypass the catalog.
+  excludes: ['direct-changes'],
+  settleMs: 2 * SETTLE_MS,
+  shape: (random) => ({ nodesMin: 4, zones: random.pick([0, 0, 2, 3]), chaosMsMin: 6_000 }),
+  create({ random, kinds, view }) {
+    const oracle = new MoveOracle(view);
+    const run = async (it: SimClient): Promise<void> => {
+      const operator = new Operator(it, oracle, view(), kinds.includes('member-changes'));
+      // Without an operator, zones and a raised feature level must move nothing.
+      if (random.chance(0.9)) await operator.work();
+      await it.waitFor(() => it.world.isOver, Number.POSITIVE_INFINITY);
+      await operator.finish();
+    };
+    return { invariants: [oracle.invariant], run };
+  },
+};
+
+class Operator {
+  readonly #it: SimClient;
+  readonly #oracle: MoveOracle;
+  readonly #view: View;
+  /** An emptied node may be the only one that could take the replicas of a leaving one. */
+  readonly #hasMemberChanges: boolean;
+  /** By group: the node that its last move left. */
+  readonly #left = new Map<number, string>();
+
+  constructor(it: SimClient, oracle: MoveOracle, view: View, hasMemberChanges: boolean) {
+    this.#it = it;
+    this.#oracle = oracle;
+    this.#view = view;
+    this.#hasMemberChanges = hasMemberChanges;
+  }
+
+  async work(): Promise<void> {
+    const { random, world, sdk } = this.#it;
+    // The feature level is raised only while all nodes are up, which may not last.
+    this.#start();
+    await retry(this.#it, ['TOPIC_EXISTS'], () => sdk.admin.createTopic({ name: SMALL, replicas: 1 }));
+    const acts = [
+      () => this.#move(),
+      () => this.#move(),
+      () => this.#move(SMALL),
+      () => this.#move(SMALL),
+      () => this.#start(),
+      () => this.#ask('stopBalance', {}),
+      () => this.#empty(),
+      () => this.#changeReplicas(),
+    ];
+    while (!world.isHealed) {
+      random.pick(acts)();
+      await this.#it.sleep(20 + random.below(250));
+    }
+  }
+
+  /** All that was asked for must come to an end, once every node may take replicas again. */
+  async finish(): Promise<void> {
+    const { scheduler } = this.#it.process;
+    for (const endMs = scheduler.nowMs + SETTLE_MS; ; await this.#it.sleep(200)) {
+      const { catalog } = this.#view;
+      const emptied = catalog.nodes.filter(({ isEmptied, state }) => isEmptied && state === 'member');
+      if (emptied.length === 0 && !hasWork(catalog)) break;
+      for (const { id } of emptied) this.#ask('drainNode', { node: id, drained: false });
+      if (scheduler.nowMs > endMs)
+        throw new Violation(`moves do not end: ${JSON.stringify([catalog.balance, catalog.moving])}`);
+    }
+    for (const [effect, count] of Object.entries(this.#oracle.effects)) this.#it.world.done[effect] = count;
+  }
+
+  #start(): void {
+    this.#oracle.runRequested();
+    this.#ask('startBalance', {});
+  }
+
+  #move(name?: string): void {
+    const { random } = this.#it;
+    const { catalog } = this.#view;
+    const topic = catalog.topic(name ?? '') ?? random.pick(catalog.topics().filter((one) => !isInternalName(one.name)));
+    const { partition, groupId, replicas } = random.pick(topic.partitions);
+    const free = catalog.nodes.map(({ id }) => id).filter((id) => !replicas.includes(id));
+    if (free.length === 0) return;
+    const from = random.pick(replicas);
+    const back = free.find((id) => id === this.#left.get(groupId));
+    const to = back !== undefined && random.chance(0.7) ? back : random.pick(free);
+    this.#left.set(groupId, from);
+    this.#oracle.moveRequested(groupId, from, to);
+    this.#ask('moveReplica', { topic: topic.name, partition, from, to });
+  }
+
+  #empty(): void {
+    if (this.#hasMemberChanges) return;
+    const { nodes } = this.#view.catalog;
+    const emptied = nodes.find(({ isEmptied }) => isEmptied);
+    if (emptied === undefined) this.#ask('emptyNode', { node: this.#it.random.pick(nodes).id });
+    else if (this.#it.random.chance(0.4)) this.#ask('drainNode', { node: emptied.id, drained: false });
+  }
+
+  #changeReplicas(): void {
+    if (this.#it.random.chance(0.3)) this.#ask('setReplicas', { topic: SMALL, replicas: 2 });
+    else this.#ask('reduceReplicas', { topic: SMALL, replicas: 1, force: true });
+  }
+
+  /** Asks any node in its own process, and does not wait: requests overlap, as those of several operators would. */
+  #ask<Name extends OperationName>(name: Name, fields: FieldsOf<Name>): void {
+    const running = [...this.#it.world.cluster.running()];
+    if (running.length === 0) return;
+    const { process, broker } = this.#it.random.pick(running);
+    this.#it.countOperation();
+    process?.in(0, 'client', () => void broker.api.run(name, fields).then(() => this.#it.count(name), failure));
+  }
+}
