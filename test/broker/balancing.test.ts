@@ -169,6 +169,22 @@ describe('one replica', () => {
     expect([await cluster.replicas(), await cluster.missing('n3')]).toEqual([[['n1', 'n2', 'n3']], []]);
   });
 
+  test('does not return to a node that still has its old log, on request or for a removal', async () => {
+    const cluster = await Growing.of(4, { replicas: 3 });
+    const directory = cluster.node('n3').directory!;
+    const removeLog = directory.removeLog.bind(directory);
+    const removals: (() => void)[] = [];
+    directory.removeLog = (groupId) => new Promise((resolve) => removals.push(() => resolve(removeLog(groupId))));
+    await move(cluster, 'n3', 'n4');
+    await cluster.done();
+    await expect(move(cluster, 'n4', 'n3')).rejects.toThrow('still removing');
+    await cluster.run('removeNode', { node: 'n4' });
+    expect((await cluster.status(({ waitsFor }) => waitsFor?.includes('old replica') === true)).moves).toEqual([]);
+    for (const remove of removals) remove();
+    await cluster.done();
+    expect(await cluster.replicas()).toEqual([['n1', 'n2', 'n3']]);
+  });
+
   test('is refused with the reason', async () => {
     const cluster = await large(RESERVE);
     await expect(move(cluster, 'n4', 'n1')).rejects.toThrow('has no replica');

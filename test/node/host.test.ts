@@ -180,6 +180,25 @@ describe('a topic', () => {
   });
 });
 
+test('a log whose partition has moved away is removed only by a current catalog', async () => {
+  const { host, directory, command } = await bench();
+  command(create('t'), { kind: 'raise-level', level: 10 });
+  await host.settled();
+  const replayed = [
+    { kind: 'add-node', id: 'other', diskUuid: 'other', peerAddress: 'other:1' },
+    { kind: 'node-joined', id: 'other' },
+    { kind: 'move-replicas', moves: [{ groupId: 1, from: host.catalog.replicasOf(1)![0], to: 'other' }] },
+  ];
+  for (const [at, entry] of replayed.entries()) host.catalog.apply(entry, { index: 100 + at, appendTimeMs: 1 });
+  const moved = { kind: 'moved', groupId: 1, ...host.catalog.partitionOf(1)!.move };
+  expect(host.catalog.apply(moved, { index: 110, appendTimeMs: 1 })).toBe('done');
+  for (const isCurrent of [false, true]) {
+    host.reconcile({ isCurrent, mayOpen: () => true });
+    await host.settled();
+    expect([await directory.groups(), await host.vacantAmong([1])]).toEqual(isCurrent ? [[0], [1]] : [[0, 1], []]);
+  }
+});
+
 test('a log of a deleted topic is looked for again when it could not be looked for', async () => {
   const made = await bench();
   const log = await made.directory.openLog(1, {

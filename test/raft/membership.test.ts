@@ -168,6 +168,28 @@ describe('learners', () => {
     expect(promotedUnderLoad(6)).toBe(true);
   });
 
+  test.each([
+    { entryBytes: 100, outcome: 'accepted' },
+    { entryBytes: 900, outcome: 'refused' },
+  ])('that lack three entries of $entryBytes bytes are $outcome as voters', ({ entryBytes, outcome }) => {
+    const solo = new Solo().lead();
+    const ack = (from: string, index: number): void => {
+      solo.step({ kind: 'append-reply', from, term: 1, accepted: true, index, hint: at(0, 0), lastIndex: index });
+    };
+    solo.serve('n2');
+    ack('n2', 1);
+    solo.do((raft) => raft.proposeMembership({ voters: ['n1', 'n2', 'n3'], learners: ['n4'] }, 100));
+    solo.serve('n4');
+    ack('n4', 2);
+    solo.do((raft) => raft.propose([entryBytes, entryBytes, entryBytes]));
+    solo.flush();
+    solo.serve('n2');
+    ack('n2', 5);
+    solo.do((raft) => raft.sent('n4', 5, 3 * entryBytes));
+    expect(solo.raft.commit).toBe(5);
+    expect(solo.do((raft) => raft.proposeMembership(voters('n1', 'n2', 'n4'), 100)).kind).toBe(outcome);
+  });
+
   test('do not become voters while they lag by more than an election timeout', () => {
     expect(promotedUnderLoad(25)).toBe(false);
   });

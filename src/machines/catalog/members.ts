@@ -15,6 +15,7 @@ import { type Applying, BALANCING_LEVEL, replicasWanted, withoutTarget } from '.
 import type {
   CatalogMember,
   CatalogMembers,
+  CatalogMove,
   CatalogNode,
   CatalogOutcome,
   CatalogPartition,

@@ -1,4 +1,5 @@
 /** All mutants, in the order of results.md. */
+import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
@@ -19,6 +20,7 @@ import type { Mutant, TestedMutant } from './mutant.ts';
 /** Those that a test finds. */
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...OTHER_TESTED_MUTANTS,
+  ...TESTED_BALANCING_MUTANTS,
   ...TESTED_GROUP_MUTANTS,
   ...TESTED_LATER_MUTANTS,
 ];
@@ -28,6 +30,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
   ...RAFT_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
+  ...BALANCING_MUTANTS,
   ...READ_MUTANTS,
   ...PARTITION_MUTANTS,
   ...BROKER_MUTANTS,
