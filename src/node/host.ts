@@ -30,7 +30,7 @@ import { LogError } from '../protocol/index.ts';
 import type { DiskHealth } from './disk-health.ts';
 import { EarlyMessages } from './early-messages.ts';
 import { ElectionLimit } from './election-limit.ts';
-import { MachineLeaders, type StreamLog } from './internal-topics.ts';
+import { logOfTerm, MachineLeaders } from './internal-topics.ts';
 import { reportLogEvent } from './log-events.ts';
 import { type BrokerDependencies, type BrokerOptions, ERASE_MS } from './options.ts';
 import { OrphanedLogs } from './orphaned-logs.ts';
@@ -482,15 +482,8 @@ export class Host {
       },
       onLeading: (term) => {
         if (groupId === CATALOG_GROUP || live === undefined) return;
-        const log: StreamLog = {
-          reads: opened!.reads,
-          append: (batch, header, producer) => opened!.append(batch, header, producer, { isAnywhere: true }),
-          checkProducer: (producer) => opened!.checkProducer(producer),
-          trim: (before) => opened!.proposeTrim(before),
-          propose: (command) => opened!.proposeCommand(command, true),
-          isLeading: async () => (await opened!.readIndex(true)).kind === 'confirmed',
-        };
         const begin = (): (() => void) => {
+          const log = logOfTerm(opened!);
           if (internal === undefined) return topicMachine!.lead(groupId, live, log);
           const { partition } = topic!.partitions.find((placed) => placed.groupId === groupId)!;
           return internal.lead(partition, live, log);
