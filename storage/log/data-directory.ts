@@ -292,6 +292,8 @@ export class DataDirectory {
 
   /** Durable when it resolves. From then on this replica takes no part, whatever happens to its files. */
   async mark(groupId: GroupId, marker: Marker): Promise<void> {
+    // The files of an earlier, removed log must not reappear after a power cut: the next open would drop the marker.
+    await this.#logsSync.sync();
     await this.#storeStanding(groupId, marker);
   }
 
