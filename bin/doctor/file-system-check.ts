@@ -119,6 +119,10 @@ export function checkSpace({ freeBytes, totalBytes }: SpaceReadings): Finding {
   if (freeBytes < limitBytes)
     return failure(check, found, 'appends would fail with STORAGE_FULL: free some space first');
   if (freeBytes < 2 * limitBytes)
-    return warning(check, found, 'little space is left: set retention, trim topics, or use a larger disk');
+    return warning(
+      check,
+      found,
+      'little space is left: set retention, trim topics, compress with --wal-pack-after-ms 10m, or use a larger disk',
+    );
   return ok(check, found);
 }

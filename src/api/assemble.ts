@@ -47,6 +47,7 @@ import {
   LeadershipTransfer,
   Maintenance,
   type NodeContext,
+  Packing,
   Readiness,
   ReadLevels,
   Reassignment,
@@ -105,6 +106,7 @@ export class Broker {
   #featuresDueMs = 0;
   readonly #maintenance: Maintenance;
   readonly #compaction: CompactionDriver;
+  readonly #packing: Packing;
   readonly #bootstrap: Bootstrap;
   readonly #gossip: Gossip;
   readonly #rejoins: Rejoins;
@@ -232,6 +234,7 @@ export class Broker {
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
     this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, mayLead, scrubber });
     this.#compaction = CompactionDriver.of(options, removal, host, gossip);
+    this.#packing = new Packing({ env, metrics, host, options, isOverloaded: () => shedding.isShedding });
     const { peerAddress, clientUrl, clientTlsUrl, version } = options;
     const { diskUuid } = directory;
     const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.#topics.change(command);
@@ -381,6 +384,7 @@ export class Broker {
     this.#topics.tick();
     this.#tickFeatures();
     this.#compaction.tick();
+    this.#packing.tick();
     this.#gossip.tick();
     this.#rejoins.tick();
     this.#authenticator.tick();

@@ -268,7 +268,15 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     // Made at its first use, as all topics of the cluster itself.
     if (name === SCHEDULES.name) await this.ensureInternal(SCHEDULES);
     const topic = this.#parts.routes.topic({ name });
-    return this.#description(topic, await this.requestStatus(topic.partitions));
+    const known = await this.requestStatus(topic.partitions);
+    const description = this.#description(topic, known);
+    const partitions = description.partitions.map((partition, at) => {
+      const { storedBytes, diskBytes } = known.get(topic.partitions[at]!.groupId) ?? {};
+      return storedBytes === undefined || diskBytes === undefined
+        ? partition
+        : { ...partition, storedBytes, diskBytes };
+    });
+    return { ...description, partitions };
   }
 
   /** Offsets are as this node's replicas know them; 0 where it has none. */
@@ -426,12 +434,21 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       return { groupId, earliest, tail, isDamaged: true, cleanOffset: 0 };
     }
     if (partition === undefined) return undefined;
-    const { earliest, tail, damage, rejoining } = partition.status;
+    const { earliest, tail, damage, rejoining, bytes: storedBytes, diskBytes } = partition.status;
     // The files of a log that was lost are kept until the replica has rejoined.
     const cleanOffset = rejoining === undefined ? partition.cleaner.cleanOffset : 0;
     // One that rejoins begins at 0: called sound, that would look like an emptied topic.
     const isDamaged = damage.length > 0 || rejoining !== undefined;
-    return { groupId, earliest, tail, isDamaged, cleanOffset, streamsFrom: partition.streamsFrom };
+    return {
+      groupId,
+      earliest,
+      tail,
+      isDamaged,
+      cleanOffset,
+      streamsFrom: partition.streamsFrom,
+      storedBytes,
+      diskBytes,
+    };
   }
 
   #now(): number {

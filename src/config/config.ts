@@ -54,7 +54,7 @@ export interface Config {
     readonly snapshotBytesPerSecond: number;
     readonly uncommittedBytesMax: number;
   };
-  readonly wal: { readonly segmentBytes: number };
+  readonly wal: { readonly segmentBytes: number; readonly packAfterMs?: number };
   readonly disk: {
     readonly warnBelowBytes: number;
     readonly warnBelowPercent: number;

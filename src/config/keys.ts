@@ -139,6 +139,15 @@ const schema = group({
       1024 * MiB,
       'Size at which a segment file is sealed and a new one is started.',
     ),
+    packAfterMs: Type.Optional(
+      Type.Integer({
+        minimum: 0,
+        maximum: 365 * 86_400_000,
+        description:
+          'Compress a sealed segment once its last record is this old. Default: never. Releases before 0.4.0 need ' +
+          '`logdrive wal unpack` to open packed segments.',
+      }),
+    ),
   }),
   disk: group({
     warnBelowBytes: integer(4 * GiB, 0, 64 * 1024 * GiB, 'Below this free space the node logs a warning.'),
@@ -175,7 +184,7 @@ const schema = group({
       32 * MiB,
       64 * KiB,
       4096 * MiB,
-      'Bandwidth of key compaction (reads and writes), for the whole node.',
+      'Bandwidth of key compaction (reads and writes), for the whole node. Packing reads at a quarter of it.',
     ),
     mapBytes: integer(
       16 * MiB,

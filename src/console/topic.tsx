@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { TopicInfo } from '../client/browser.ts';
-import { count, counted, dateTime, kept, visible } from './format.ts';
+import { count, counted, dateTime, kept, size, visible } from './format.ts';
 import { Later } from './later.tsx';
 import { useList, usePolled, useRows } from './polled.ts';
 import { Records } from './records.tsx';
@@ -92,6 +92,16 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
         { title: 'Replicas', cell: ({ replicas }) => replicas.join(', ') },
         { title: 'First', cell: ({ earliest }) => count(earliest), isNumber: true },
         { title: 'Next', cell: ({ tail }) => count(tail), isNumber: true },
+        {
+          title: 'Size',
+          cell: ({ storedBytes }) => (storedBytes === undefined ? '–' : size(storedBytes)),
+          isNumber: true,
+        },
+        {
+          title: 'On disk',
+          cell: ({ diskBytes }) => (diskBytes === undefined ? '–' : size(diskBytes)),
+          isNumber: true,
+        },
         { title: 'State', cell: ({ state }) => state },
         {
           title: 'Move the leadership',

@@ -9,6 +9,7 @@ export type { InternalLog, InternalTopic, StreamLog, TopicLog, TopicMachine } fr
 export { LeadershipTransfer } from './leadership-transfer.ts';
 export { Maintenance } from './maintenance.ts';
 export type { BrokerDependencies, BrokerOptions, FetchKeySet, MeasureNode } from './options.ts';
+export { Packing } from './packing.ts';
 export { notYet, ReadLevels } from './read-levels.ts';
 export { type HealthCheck, Readiness } from './readiness.ts';
 export { Reassignment } from './reassignment.ts';

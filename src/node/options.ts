@@ -67,6 +67,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly scrub: ScrubOptions;
   /** Bytes a second that compaction reads and writes, for all partitions of this node together. */
   readonly compactionBytesPerSecond: number;
+  /** Age at which a sealed segment is packed. Absent: never. */
+  readonly packAfterMs?: number | undefined;
   /** Memory for the table of keys of one pass. */
   readonly compactionMapBytes: number;
   /** The topic of the Durable Streams, which end by themselves. Absent: none. */

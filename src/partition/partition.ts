@@ -502,6 +502,16 @@ export class Partition implements Replica {
     return this.#log.scrub(pace);
   }
 
+  /** See Log. */
+  packable(): ReturnType<Log['packable']> {
+    return this.#log.packable();
+  }
+
+  /** See Log. */
+  pack(...request: Parameters<Log['pack']>): ReturnType<Log['pack']> {
+    return this.#log.pack(...request);
+  }
+
   segments(): ReturnType<Log['segments']> {
     return this.#log.segments();
   }

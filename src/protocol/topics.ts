@@ -31,6 +31,10 @@ export interface PartitionInfo {
   readonly state: 'ok' | 'damaged' | 'unknown';
   /** The topic was switched to streams: records before this one close or delete none. Absent: all may. */
   readonly streamsFrom?: number;
+  /** Size of the leader's replica before packing, as retention counts it. Only describeTopic() reports it. */
+  readonly storedBytes?: number;
+  /** Size of that replica on disk. Both are absent when no leader answered, or one before 0.4.0. */
+  readonly diskBytes?: number;
 }
 
 /** A partition that did not answer, for a caller that asks for the answer of the others (`partial`). */

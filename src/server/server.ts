@@ -466,6 +466,7 @@ export class NodeServer {
       },
       lease: raft.leaseReads ? { driftPercent: raft.leaseDriftPercent } : undefined,
       segmentBytes: wal.segmentBytes,
+      packAfterMs: wal.packAfterMs,
       recordBytesMax: limits.recordBytesMax,
       batchBytesMax: limits.batchBytesMax,
       delayedBytesMax: limits.delayedBytesMax,

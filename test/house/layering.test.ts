@@ -53,6 +53,7 @@ const MODULES: readonly Module[] = [
     homes: {
       'disk/node-disk.ts': ['node:fs', 'node:path'],
       'disk/lock.ts': ['node:fs'],
+      'log/packed-format.ts': ['node:zlib'],
       'disk/lock-socket.ts': ['node:fs', 'node:net'],
       'disk/process-stamp.ts': ['node:fs'],
       // The optional native checksum is looked for at run time.
