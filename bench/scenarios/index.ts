@@ -17,6 +17,7 @@ import { latency } from './latency.ts';
 import { limit } from './limit.ts';
 import { memory } from './memory.ts';
 import { mixed } from './mixed.ts';
+import { pack } from './pack.ts';
 import { peers } from './peers.ts';
 import { produce } from './produce.ts';
 import { raftCore } from './raft-core.ts';
@@ -50,6 +51,7 @@ export const SCENARIOS: readonly Scenario[] = [
   start,
   recovery,
   growth,
+  pack,
   topics,
   groups,
   streams,

@@ -59,7 +59,7 @@ export const latency: Scenario = defineScenario({
   },
 });
 
-async function oneAfterTheOther(send: (n: number) => Promise<unknown>, seconds: number): Promise<number[]> {
+export async function oneAfterTheOther(send: (n: number) => Promise<unknown>, seconds: number): Promise<number[]> {
   const samples: number[] = [];
   const untilMs = performance.now() + seconds * 1_000;
   let nowMs = performance.now();
