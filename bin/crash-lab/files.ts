@@ -17,11 +17,14 @@ export async function segmentsOf(dataDir: string, log: number): Promise<string[]
     .map((name) => join(path, name));
 }
 
-/** Size of the written data. Segment files are allocated in advance, so trailing zeros are not counted. */
+/** Plain size of the written data. Segment files are allocated in advance, so trailing zeros are not counted. */
 export async function writtenBytes(dataDir: string, log: number): Promise<number> {
+  const { logs } = await inspectDirectory(new NodeDisk(), dataDir);
+  const listed = logs.find(({ groupId }) => groupId === log)?.segments ?? [];
   let sum = 0;
   for (const file of await segmentsOf(dataDir, log)) {
-    sum += (await readFile(file)).findLastIndex((byte) => byte !== 0) + 1;
+    const sealed = listed.find(({ path, isSealed }) => isSealed && path === file);
+    sum += sealed?.fileBytes ?? (await readFile(file)).findLastIndex((byte) => byte !== 0) + 1;
   }
   return sum;
 }

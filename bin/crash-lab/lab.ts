@@ -26,10 +26,12 @@ const FLAGS = [
   ...['--wal-segment-bytes', '1MiB'],
   ...['--limits-batch-bytes-max', '256KiB'],
   ...['--limits-record-bytes-max', '64KiB'],
-  // Slow enough that faults can hit a running compaction.
-  ...['--compaction-io-bytes-per-second', '1048576'],
   ...['--log-level', 'info', '--log-pretty', 'no'],
 ];
+/** Slow enough that faults can hit a running compaction. */
+const PLAIN_FLAGS = ['--compaction-io-bytes-per-second', '1048576'];
+/** Packing a segment takes two seconds. */
+const PACKING_FLAGS = ['--compaction-io-bytes-per-second', '4194304', '--wal-pack-after-ms', '0'];
 const RECOVERED_WITHIN_MS = 30_000;
 const ACKS_AFTER_RECOVERY = 100;
 const LOG_CHARS = 8_000;
@@ -43,6 +45,7 @@ export interface LabPlan {
   readonly disk: DiskKind;
   readonly network: NetworkKind;
   readonly recordsMax: number;
+  readonly isPacking?: boolean;
 }
 
 export interface LabNode {
@@ -85,7 +88,10 @@ export class Lab implements AsyncDisposable {
     this.load = load;
   }
 
-  static async create(random: Prng, { executable, disk: diskKind, network, recordsMax }: LabPlan): Promise<Lab> {
+  static async create(
+    random: Prng,
+    { executable, disk: diskKind, network, recordsMax, isPacking }: LabPlan,
+  ): Promise<Lab> {
     const dir = await mkdtemp(join(tmpdir(), 'logdrive-lab-'));
     const namespaces = network === 'namespaces' ? await Namespaces.create(IDS) : undefined;
     const ports = await freePorts(2 * IDS.length);
@@ -103,7 +109,7 @@ export class Lab implements AsyncDisposable {
       }
       const paths = { dataDir: disk.dataDir, clientPort: ports[at]!, peerPort: peerPort(at) };
       const isolation = namespaces && { host: namespaces.hostOf(id), launcher: namespaces.launcherOf(id) };
-      const flags = [...FLAGS, ...(namespaces ? ['--insecure'] : [])];
+      const flags = [...FLAGS, ...(namespaces ? ['--insecure'] : []), ...(isPacking ? PACKING_FLAGS : PLAIN_FLAGS)];
       const node = new NodeProcess({ executable, id, ...paths, ...isolation, peers: addresses.join(','), flags });
       nodes.push({ node, disk, relays });
     }

@@ -30,6 +30,8 @@ export interface LabOptions {
   readonly groups: readonly FaultGroup[];
   /** Only faults whose name contains this text. */
   readonly fault: string;
+  /** The nodes pack their segments as soon as they are sealed. */
+  readonly isPacking: boolean;
   readonly goals: Goals;
   /** With goals: minimum number of acknowledged records. */
   readonly acks: number;
@@ -52,7 +54,7 @@ export async function runLab(options: LabOptions): Promise<LabReport> {
   for (const [group, reason] of Object.entries(notRun)) log(`NOT RUN: ${group}: ${reason}`);
   const faults = FAULTS.filter(
     ({ group, name }) => options.groups.includes(group) && notRun[group] === undefined && name.includes(options.fault),
-  );
+  ).filter(({ needsPacking }) => options.isPacking || needsPacking !== true);
   if (faults.length === 0) throw new Error('none of the selected faults can run on this machine');
   mkdirSync(options.out, { recursive: true });
   const startMs = performance.now();
@@ -81,6 +83,7 @@ export async function runLab(options: LabOptions): Promise<LabReport> {
       network,
       faults: selected,
       recordsMax: RECORDS_MAX,
+      isPacking: options.isPacking,
       log: (line) => log(`  ${line}`),
       onLab: (lab) => {
         running = lab;

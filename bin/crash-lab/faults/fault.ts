@@ -29,6 +29,8 @@ export interface Fault {
   readonly group: FaultGroup;
   /** Requires disk images, which can lose power or fill up. */
   readonly needsImages: boolean;
+  /** Runs only if the nodes pack their segments. */
+  readonly needsPacking?: boolean;
   /** Number of events, for example three if all nodes are killed. */
   readonly events: number;
   /** Returns after the fault has ended. The lab restarts nodes that are still stopped. */

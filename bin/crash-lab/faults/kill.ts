@@ -69,7 +69,8 @@ export const KILLS: readonly Fault[] = [
       }
     },
   },
-  atMoment('while it rolls a segment', /\.segment/),
+  atMoment('while it rolls a segment', /\.segment$/),
+  { ...atMoment('while it packs a segment', /\.segment\.new$/), needsPacking: true },
   atMoment('while it writes a snapshot', /snapshot/),
   {
     name: 'SIGKILL while leadership is transferred',
