@@ -3,8 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { mustRaise } from '../../src/broker/feature-level.ts';
 import { encodeCall } from '../../src/cluster/index.ts';
 import { Catalog } from '../../src/machines/index.ts';
-import type { InternalTopic } from '../../src/node/index.ts';
-import type { AppendOutcome } from '../../src/partition/index.ts';
+import type { InternalTopic, StreamLog } from '../../src/node/index.ts';
 import { Sum } from '../machines/support/sum.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -12,10 +11,9 @@ import { SimCluster } from './support/sim-cluster.ts';
 
 afterEach(crashAll);
 
-interface Leader {
+interface Leader extends StreamLog {
   readonly node: string;
   readonly machine: Sum;
-  propose(command: Uint8Array): Promise<AppendOutcome>;
 }
 
 /** The topic as a node has it; `leaders` are those that lead a partition now. */
@@ -25,8 +23,8 @@ function sumsOn(node: string, leaders = new Map<number, Leader>()): InternalTopi
     partitions: 2,
     level: 1,
     createMachine: () => new Sum(),
-    lead(partition, machine, { propose }) {
-      const leader = { node, machine: machine as Sum, propose };
+    lead(partition, machine, log) {
+      const leader = { ...log, node, machine: machine as Sum };
       leaders.set(partition, leader);
       return () => {
         if (leaders.get(partition) === leader) leaders.delete(partition);
@@ -59,6 +57,28 @@ describe('an internal topic', () => {
     const second = leaders.get(1)!;
     expect(await cluster.wait(second.propose(Uint8Array.of(2)))).toMatchObject({ result: 7 });
     expect(second.machine).not.toBe(first.machine);
+  });
+
+  test('refuses the work of an earlier term when the same node leads again', async () => {
+    const leaders = new Map<number, Leader>();
+    const cluster = new SimCluster(THREE);
+    endLater(cluster);
+    for (const id of THREE) await cluster.start(id, { internalTopics: [sumsOn(id, leaders)] });
+    await cluster.ready();
+    await createSums(cluster);
+    await cluster.until(() => leaders.size === 2, 'both partitions are led');
+    const first = leaders.get(1)!;
+    // The catalog is group 0, and this is the first topic.
+    const groupId = 2;
+    for (const to of [THREE.find((id) => id !== first.node)!, first.node]) {
+      const body = Buffer.concat(encodeCall({ groupId, to }));
+      await cluster.wait(cluster.network.node(leaders.get(1)!.node)!.handler.onCall('n1', 'transfer', body));
+      await cluster.until(() => leaders.get(1)?.node === to, `${to} leads`);
+    }
+    expect(await cluster.wait(first.propose(Uint8Array.of(5)))).toEqual({ kind: 'not-leader' });
+    expect(await cluster.wait(first.trim(0))).toEqual({ kind: 'not-leader' });
+    expect(await cluster.wait(first.isLeading())).toBe(false);
+    expect(await cluster.wait(leaders.get(1)!.propose(Uint8Array.of(2)))).toMatchObject({ result: 2 });
   });
 
   test('is copied to nodes that join a cluster of one', async () => {

@@ -30,8 +30,6 @@ import {
 import { QueueLeader } from './queue-leader.ts';
 import { queueIn } from './settings.ts';
 
-const NOT_LEADER = Promise.resolve({ kind: 'not-leader' } as const);
-
 export class PartitionLeader implements Leader {
   readonly groupId: number;
   readonly machine: QueueMachine;
@@ -53,9 +51,7 @@ export class PartitionLeader implements Leader {
     this.#context = context;
     this.groupId = groupId;
     this.machine = machine;
-    // The log also accepts commands in a later term of this node, when they may concern another queue of the same name.
-    const propose: TopicLog['propose'] = (command) => (this.#isEnded ? NOT_LEADER : log.propose(command));
-    this.log = batchingLog({ ...log, propose }, env.timers);
+    this.log = batchingLog(log, env.timers);
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
     this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan });
     this.#endDeadLetters = deadLetters.lead(groupId, machine, this.log);
