@@ -17,12 +17,12 @@ import {
   type DecodedRecord,
   decodeRecords,
   GONE_HEADER,
-  IndexedBatch,
   type KeyedRecord,
   readBatchHeader,
   statedBy,
   thinBatch,
 } from '../protocol/index.ts';
+import { IndexedBatch } from './indexed-batch.ts';
 import { CommitFeed, type FeedWaiter, type WakeReason } from './state/commit-feed.ts';
 import type { PartitionState } from './state/partition-state.ts';
 import type { ReadBatch } from './state/read-cache.ts';

@@ -13,7 +13,6 @@ export * from './feature-level.ts';
 export * from './fields.ts';
 export * from './frame.ts';
 export * from './groups.ts';
-export * from './indexed-batch.ts';
 export * from './key-partition.ts';
 export * from './later.ts';
 export * from './limits.ts';

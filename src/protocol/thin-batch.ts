@@ -101,30 +101,6 @@ export function partsOf(batch: Uint8Array, bytesMin: number): readonly BatchPart
 }
 
 /**
- * A batch with some parts of another one, whose other records look as if compaction had removed them.
- * @param head Its first BATCH_OVERHEAD_BYTES.
- */
-export function batchOfParts(
-  head: Uint8Array,
-  parts: readonly Uint8Array[],
-  recordCount: number,
-  crc32c: Crc32c,
-): Uint8Array {
-  const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-  const batch = new Uint8Array(BATCH_OVERHEAD_BYTES + bytes);
-  batch.set(head);
-  let at = BATCH_OVERHEAD_BYTES;
-  for (const part of parts) {
-    batch.set(part, at);
-    at += part.length;
-  }
-  // The latest time of all its records: that of the parts is not later.
-  const { maxTimestampMs } = readBatchHeader(head);
-  correctBatchHeader(batch, { recordCount, maxTimestampMs }, crc32c);
-  return batch;
-}
-
-/**
  * The batch without its first `count` records, as if its producer had made it so: offset deltas begin at 0. All else
  * of a record keeps its bytes.
  * @throws LogError INVALID when the batch is malformed.

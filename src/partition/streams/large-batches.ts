@@ -11,7 +11,13 @@ import {
   type PayloadPlace,
   StorageError,
 } from '../../../storage/index.ts';
-import { BATCH_OVERHEAD_BYTES, batchOfParts, hasPlainRecords, partsOf, readBatchHeader } from '../../protocol/index.ts';
+import {
+  BATCH_OVERHEAD_BYTES,
+  correctBatchHeader,
+  hasPlainRecords,
+  partsOf,
+  readBatchHeader,
+} from '../../protocol/index.ts';
 import type { ReadBatch } from '../state/read-cache.ts';
 
 /** Smaller batches are read as a whole. */
@@ -78,7 +84,7 @@ export class LargeBatches {
       found.push(part);
       recordCount += parts[at + 3]!;
     }
-    return { batch: batchOfParts(head, found, recordCount, crc32c), appendTimeMs, nextOffset };
+    return { batch: batchOfParts(head, found, recordCount), appendTimeMs, nextOffset };
   }
 
   async #fill(place: PayloadPlace, start: number, into: Uint8Array): Promise<boolean> {
@@ -106,4 +112,23 @@ export class LargeBatches {
     }
     return low;
   }
+}
+
+/**
+ * Builds a batch from some parts of another one, whose other records look as if compaction had removed them.
+ * @param head The first BATCH_OVERHEAD_BYTES of the other batch.
+ */
+function batchOfParts(head: Uint8Array, parts: readonly Uint8Array[], recordCount: number): Uint8Array {
+  const bytes = parts.reduce((sum, part) => sum + part.length, 0);
+  const batch = new Uint8Array(BATCH_OVERHEAD_BYTES + bytes);
+  batch.set(head);
+  let at = BATCH_OVERHEAD_BYTES;
+  for (const part of parts) {
+    batch.set(part, at);
+    at += part.length;
+  }
+  // The whole batch's latest timestamp is an upper bound for the parts.
+  const { maxTimestampMs } = readBatchHeader(head);
+  correctBatchHeader(batch, { recordCount, maxTimestampMs }, crc32c);
+  return batch;
 }

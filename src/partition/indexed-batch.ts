@@ -2,10 +2,14 @@
  * A stored batch out of which a few records are copied at a time: it is walked once, whatever is taken then. Some of
  * its records may have been removed.
  */
-import type { Crc32c } from './crc32c.ts';
-import { LogError } from './errors.ts';
-import { BATCH_OVERHEAD_BYTES, correctBatchHeader, readBatchHeader } from './record-batch.ts';
-import { Cursor } from './records.ts';
+import {
+  BATCH_OVERHEAD_BYTES,
+  type Crc32c,
+  Cursor,
+  correctBatchHeader,
+  LogError,
+  readBatchHeader,
+} from '../protocol/index.ts';
 
 export class IndexedBatch {
   /** Offsets of the first record and of the last one. */

@@ -1,13 +1,7 @@
 /** Copying single records out of a batch, of which some may have been removed. */
 import { expect, test } from 'vitest';
-import {
-  crc32cPortable,
-  decodeRecords,
-  encodeRecordBatch,
-  IndexedBatch,
-  thinBatch,
-  verifyBatch,
-} from '../../src/protocol/index.ts';
+import { IndexedBatch } from '../../src/partition/index.ts';
+import { crc32cPortable, decodeRecords, encodeRecordBatch, thinBatch, verifyBatch } from '../../src/protocol/index.ts';
 
 test('records of any ranges are copied, also out of a batch that lost some', () => {
   const records = Array.from({ length: 8 }, (_, at) => ({ value: Buffer.from(`v${at}`) }));
