@@ -17,6 +17,7 @@ const BATCH_RECORDS = 100;
 const RUN_LINES = 500;
 /** Enough for the code to be optimized. The file is repeated; its copies are too far apart to help the codec. */
 const BATCHES_BYTES = 20 * MB;
+const PACKED_WITHIN_MS = 30_000;
 const SEGMENT_BYTES = 8 * 1024 * 1024;
 /** Plain bytes that a node packs per second at the default rate, which counts the read and the read-back. */
 const PACKED_BYTES_PER_SECOND = 4.2 * MB;
@@ -36,6 +37,7 @@ export const pack: Scenario = defineScenario({
     const lines = text.split(/\r?\n/).flatMap((line) => (line === '' ? [] : [Buffer.from(line)]));
     if (lines.length === 0) throw new Error(`${file} has no lines`);
     const figures = await measureFiles(context, lines, singles);
+    for (const { name, median, unit } of figures) context.log(`${name}: ${median.toFixed(2)} ${unit}`);
     if (repeats > 0) figures.push(...(await measureAppends(context, lines, { seconds, nodes, repeats })));
     const bytes = lines.reduce((sum, { length }) => sum + length, 0);
     return {
@@ -104,7 +106,9 @@ async function measureAppends(
     const before = await packedSegments();
     await cluster.createTopic('backlog');
     await appendBatches(client, 'backlog', lines, 3 * SEGMENT_BYTES + seconds * PACKED_BYTES_PER_SECOND);
-    while ((await packedSegments()) === before) await delay(20);
+    for (const untilMs = performance.now() + PACKED_WITHIN_MS; (await packedSegments()) === before; await delay(20)) {
+      if (performance.now() > untilMs) throw new Error('the node packed no segment');
+    }
     beside.push(await p99());
     // This ends the packing of the rest.
     await client.admin.deleteTopic('backlog');
