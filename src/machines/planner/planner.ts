@@ -72,31 +72,35 @@ export function* plan(nodes: readonly PlanNode[], partitions: Iterable<PlanParti
     layout.add(partition);
     if (layout.worked(ITEM_STEPS)) yield;
   }
-  const before = loadsOf(layout);
+  const before = yield* loadsOf(layout);
   let unplaced = 0;
   for (const item of layout.items) {
-    if (item.of.isMoving === true || !needsMove(item)) continue;
-    unplaced += makeRequiredMoves(layout, item);
-    if (layout.worked(nodes.length)) yield;
+    const isDue = item.of.isMoving !== true && needsMove(item);
+    if (isDue) unplaced += makeRequiredMoves(layout, item);
+    if (layout.worked(isDue ? nodes.length : 1)) yield;
   }
   // A step may free the disk space that an earlier one lacked. Repeating them leaves nothing for a second run.
   for (let hasMoved = isRun; hasMoved; ) {
     const counts = [yield* spread(layout), yield* relieve(layout), yield* evenReplicas(layout)];
     hasMoved = counts.some((count) => count > 0);
   }
-  const moves: PlannedMove[] = [];
+  const required: PlannedMove[] = [];
+  const optional: PlannedMove[] = [];
   for (const item of layout.items) {
-    moves.push(...movesOf(item));
+    for (const planned of movesOf(item)) (planned.isRequired ? required : optional).push(planned);
     if (layout.worked(ITEM_STEPS)) yield;
   }
   const leaders = isRun ? yield* evenLeaders(layout) : [];
-  const inOrder = [...moves.filter(({ isRequired }) => isRequired), ...moves.filter(({ isRequired }) => !isRequired)];
-  return { moves: inOrder, leaders, unplaced, before, after: loadsOf(layout) };
+  return { moves: required.concat(optional), leaders, unplaced, before, after: yield* loadsOf(layout) };
 }
 
-function loadsOf({ sites, items }: Layout): ReadonlyMap<string, PlannedLoad> {
+function* loadsOf(layout: Layout): Pieces<ReadonlyMap<string, PlannedLoad>> {
+  const { sites, items } = layout;
   const loads = new Map(sites.map(({ node, size, bytes }) => [node.id, { replicas: size, leaders: 0, bytes }]));
-  for (const item of items) loads.get(item.sites[0]!.node.id)!.leaders += 1;
+  for (const item of items) {
+    loads.get(item.sites[0]!.node.id)!.leaders += 1;
+    if (layout.worked(1)) yield;
+  }
   return loads;
 }
 
