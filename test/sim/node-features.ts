@@ -54,6 +54,20 @@ export function compactionSettings(random: Prng): CompactionSettings | undefined
   return { topics, tombstoneRetentionMs, options };
 }
 
+/**
+ * Options with which nodes seal and pack often; undefined: this run does not pack.
+ * @param random A stream of its own.
+ */
+export function packingOptions(random: Prng): Partial<BrokerOptions> | undefined {
+  if (!random.chance(0.25)) return undefined;
+  return {
+    packAfterMs: random.pick([0, 0, 400]),
+    segmentBytes: random.pick([8 * 1024, 16 * 1024]),
+    compactionBytesPerSecond: random.pick([1024 * 1024, 8 * 1024 * 1024]),
+    compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 },
+  };
+}
+
 /** Whether tombstones can be removed within a run. */
 export function dropsTombstones({ tombstoneRetentionMs }: { readonly tombstoneRetentionMs: number }): boolean {
   return tombstoneRetentionMs < NEVER_MS;

@@ -11,7 +11,14 @@ import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operator
 import { FAULT_GENERATIONS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
-import { brokerOptions, compactionSettings, FEATURES, type Feature, featureOptions } from './node-features.ts';
+import {
+  brokerOptions,
+  compactionSettings,
+  FEATURES,
+  type Feature,
+  featureOptions,
+  packingOptions,
+} from './node-features.ts';
 import { WORKLOADS } from './workloads/all.ts';
 import type { Shape, Workload } from './workloads/workload.ts';
 import type { ClusterSettings } from './world/cluster.ts';
@@ -37,7 +44,7 @@ export const KINDS: readonly string[] = [
   ...[...OPERATIONS, 'create-topics', ...LATER_OPERATIONS, ...NEW_OPERATIONS],
   ...FEATURES,
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
-  ...['scrub', 'compaction', 'interrupted-change'],
+  ...['scrub', 'compaction', 'packing', 'interrupted-change'],
   ...COORDINATED,
   ...WORKLOADS.map(({ name }) => name),
 ];
@@ -149,6 +156,7 @@ export class Plan {
         ...brokerOptions(random),
         ...featureOptions(features, later),
         ...(isScrubbed && SCRUB),
+        ...(!without.includes('packing') && packingOptions(namedStream(seed, 'packing'))),
         ...(this.coordinated.includes('streams') && new Prng(seed * 64 + 54).chance(0.5) && ERASING),
         ...compaction?.options,
         ...Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.options?.(random))),
@@ -163,8 +171,9 @@ export class Plan {
   get kinds(): readonly string[] {
     const faults = this.faults.map(({ fault }) => fault.name);
     const compaction = this.topics.some((topic) => topic.compaction !== undefined) ? ['compaction'] : [];
+    const packing = this.cluster.broker?.packAfterMs === undefined ? [] : ['packing'];
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
-    return [...faults, ...this.operations, ...this.features, ...clients, ...compaction, ...interruption];
+    return [...faults, ...this.operations, ...this.features, ...clients, ...compaction, ...packing, ...interruption];
   }
 }

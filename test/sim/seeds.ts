@@ -170,6 +170,7 @@ const EFFECTS = [
   'compaction abandoned',
   'compaction interrupted',
   'record compacted',
+  'segment packed',
   'tombstone removed',
   'segment rewritten for repair',
   'entry forged',

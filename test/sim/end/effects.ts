@@ -3,7 +3,7 @@ import type { View } from '../invariants/view.ts';
 import type { SimCluster } from '../world/cluster.ts';
 
 /** Effects on replicas. */
-export function effectsOf({ installs, quiescences, compaction, forgeries }: View): Record<string, number> {
+export function effectsOf({ installs, quiescences, compaction, packed, forgeries }: View): Record<string, number> {
   const { begun, ended, rewritten, givenUp, rewrittenForRepair } = compaction;
   return {
     'snapshot installed': installs,
@@ -12,6 +12,7 @@ export function effectsOf({ installs, quiescences, compaction, forgeries }: View
     'compaction abandoned': givenUp,
     'compaction interrupted': begun - ended,
     'segment rewritten for repair': rewrittenForRepair,
+    'segment packed': packed,
     'entry forged': forgeries.taken,
     'forged log rebuilt': forgeries.rebuilt,
   };

@@ -146,6 +146,8 @@ export class View implements ObserverEvents {
   installs = 0;
   /** How often a replica became quiescent. */
   quiescences = 0;
+  /** The number of segments that were packed. */
+  packed = 0;
   readonly compaction: CompactionCount = { begun: 0, ended: 0, rewritten: 0, givenUp: 0, rewrittenForRepair: 0 };
   /** Forged entries by node and group, until that log is rebuilt. The invariants ignore exactly these entries. */
   readonly #forgeries = new Map<string, Forgery>();
@@ -386,6 +388,10 @@ export class View implements ObserverEvents {
 
   rewritingForRepair(): void {
     this.compaction.rewrittenForRepair += 1;
+  }
+
+  packing(): void {
+    this.packed += 1;
   }
 
   offering(observed: Observed, message: InstallSnapshot): void {

@@ -26,6 +26,7 @@ import {
   type ProducerTuple,
   type Snapshot,
 } from '../../../storage/index.ts';
+import { Segments } from '../../../storage/log/segments.ts';
 
 /** The replica of a group in one process of a node. */
 export interface Observed {
@@ -78,6 +79,8 @@ export interface ObserverEvents {
   compacting(): (outcome: CompactionOutcome) => void;
   /** A segment is about to be rewritten to repair an entry that the peers have compacted. */
   rewritingForRepair(): void;
+  /** A packed copy is about to replace its segment. */
+  packing(): void;
   /** A snapshot is about to be offered to a follower, with its membership. */
   offering(replica: Observed, message: InstallSnapshot): void;
 }
@@ -433,6 +436,15 @@ function wrapCompaction(): void {
       function (this: Log, first, last, plan) {
         if (plan.supply !== undefined) watch?.events.rewritingForRepair();
         return rewrite.call(this, first, last, plan);
+      },
+  );
+  wrap(
+    Segments.prototype,
+    'replaceByPacked',
+    (replace) =>
+      function (this: Segments, segment, sizes) {
+        watch?.events.packing();
+        return replace.call(this, segment, sizes);
       },
   );
 }

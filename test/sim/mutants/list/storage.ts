@@ -97,6 +97,11 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'packed-copy-not-flushed',
+    mistake: 'A packed copy replaces its segment without a flush.',
+    edits: [{ file: 'storage/log/segment-copy.ts', from: '      await this.#file.flush();\n', to: '' }],
+  },
+  {
     id: 'payload-check-skipped',
     mistake: 'Payloads are accepted without their checksum.',
     edits: [
