@@ -23,8 +23,8 @@ export interface WantedMove {
   /** The catalog index that `to` had applied when it reported that it has no log of the partition. */
   readonly vacantAt?: number | undefined;
   /**
-   * The request that the balancer planned it for: a run, or a change of a node or of the number of replicas. The move is
-   * skipped if that request was withdrawn meanwhile. Absent: an operator asked for this very move.
+   * The request that the balancer planned it for: a run, or a change of a node or of the number of replicas. The move
+   * is skipped if that request was withdrawn meanwhile. Absent: an operator asked for this very move.
    */
   readonly reason?: 'run' | 'required' | undefined;
 }
