@@ -19,7 +19,7 @@ import { compareReplicas } from './end/compare-replicas.ts';
 import { describeCluster, lineText } from './end/describe-cluster.ts';
 import { effectsOf, effectsOn } from './end/effects.ts';
 import { hasMajorities, interruptChange, isFinished } from './end/interrupted-change.ts';
-import { type CompactedGroup, cleanRecords, isCompacted } from './end/is-compacted.ts';
+import { type CompactedGroup, cleanRecords, isCompacted, passesMs } from './end/is-compacted.ts';
 import { isConverged } from './end/is-converged.ts';
 import { isPlaced } from './end/is-placed.ts';
 import type { Fault } from './faults/fault.ts';
@@ -337,6 +337,7 @@ class Simulation {
         return [...cluster.nodes.keys()];
       },
       clientNames: this.#clientNames,
+      needsClocks: this.#plan.workloads.some(({ workload }) => workload.excludes?.includes('clock-jump')),
       later: (ms: number, act: () => void) => {
         scheduler.in(ms, 'world', undefined, () => {
           if (this.#isChaos) act();
@@ -500,7 +501,11 @@ class Simulation {
     while (!isDone()) {
       const clean = cleanRecords(this.#cluster, groups);
       const isOn = (): boolean => isDone() || cleanRecords(this.#cluster, groups) > clean;
-      this.#until(isOn, 'every log is compacted', RECOVERY_MS);
+      this.#until(
+        isOn,
+        'every log is compacted',
+        RECOVERY_MS + passesMs(this.#cluster, groups, this.#plan.cluster.broker),
+      );
     }
   }
 

@@ -1,4 +1,5 @@
 /** Whether every replica of a compacted topic has removed all records that can be removed. */
+import type { BrokerOptions } from '../../../src/api/index.ts';
 import type { CompactionPolicy } from '../../../src/partition/compactor.ts';
 import type { SimCluster } from '../world/cluster.ts';
 
@@ -16,6 +17,21 @@ export function isCompacted(cluster: SimCluster, { group, compaction, mayBeStuck
     if (mayBeStuck(id, partition.status.damage.length > 0)) return true;
     return !partition.compactor.isDue(compaction, process!.env.clock.nowMs());
   });
+}
+
+/** A pass reads a log to note its keys, to find what it can remove, and to rewrite it, and then writes it. */
+const PASS_IO_PER_BYTE = 4;
+
+/** How long one pass over each of these groups can take on the slowest node. Progress shows only after a pass. */
+export function passesMs(
+  cluster: SimCluster,
+  groups: readonly CompactedGroup[],
+  { compactionBytesPerSecond }: Partial<BrokerOptions>,
+): number {
+  const bytes = [...cluster.running()].map(({ partitions }) =>
+    groups.reduce((sum, { group }) => sum + (partitions.get(group)?.status.bytes ?? 0), 0),
+  );
+  return Math.ceil((1_000 * PASS_IO_PER_BYTE * Math.max(...bytes)) / compactionBytesPerSecond!);
 }
 
 /** The progress of the compaction of these groups on all nodes together. */

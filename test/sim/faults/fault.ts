@@ -3,7 +3,7 @@
  * others. This makes it possible to shrink a failing seed.
  */
 import type { Prng } from '../../raft/support/prng.ts';
-import type { SimCluster } from '../world/cluster.ts';
+import type { SimCluster, SimNode } from '../world/cluster.ts';
 import type { Harm } from './harm.ts';
 
 export interface FaultWorld {
@@ -11,6 +11,8 @@ export interface FaultWorld {
   readonly harm: Harm;
   readonly nodeIds: readonly string[];
   readonly clientNames: readonly string[];
+  /** A workload of this run relies on the wall clocks, so no fault may move one. */
+  readonly needsClocks: boolean;
   /** Runs `act` later, unless the faults have ended by then. Healing undoes what is left. */
   later(ms: number, act: () => void): void;
 }
@@ -21,6 +23,13 @@ export interface Fault {
   strike(world: FaultWorld, random: Prng): boolean;
   /** Average time between two faults of this kind, ms. */
   readonly everyMs: number;
+}
+
+/** Sets the error of a node's wall clock, and lets the oracles know. */
+export function jumpClock({ scheduler }: SimCluster, { faults, process }: SimNode, skewMs: number): void {
+  faults.wallSkewMs = skewMs;
+  if (process !== undefined) process.wallSkewMs = skewMs;
+  scheduler.hasClockJumped = true;
 }
 
 /** A random duration, mostly short and sometimes long, ms. */

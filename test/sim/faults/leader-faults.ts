@@ -6,7 +6,7 @@ import type { Partition } from '../../../src/partition/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { framesOf, spareSegments } from './disk-faults.ts';
-import { awhile, type Fault, type FaultWorld } from './fault.ts';
+import { awhile, type Fault, type FaultWorld, jumpClock } from './fault.ts';
 
 /**
  * Delay of the replies to heartbeats. The voters hear nothing more from the leader after the first of them; it still
@@ -101,9 +101,8 @@ const WAYS: Readonly<Record<'silent' | 'noticed' | 'late-answers' | 'transfer' |
   },
   // The leader's wall clock goes back first.
   clock(world, leader, random) {
-    const { faults, process } = leader.node;
-    faults.wallSkewMs -= random.below(HOUR_MS);
-    if (process !== undefined) process.wallSkewMs = faults.wallSkewMs;
+    const skewMs = leader.node.faults.wallSkewMs - random.below(HOUR_MS);
+    if (!world.needsClocks) jumpClock(world.cluster, leader.node, skewMs);
     world.later(100, () => cutOff(world, leader, 'both', 500 + random.below(500)));
   },
 };

@@ -1,6 +1,6 @@
 /** Faults of processes and their clocks. */
 import { CLOCK_ERROR_MS_MAX } from '../world/process.ts';
-import { awhile, type Fault } from './fault.ts';
+import { awhile, type Fault, jumpClock } from './fault.ts';
 
 export const PROCESS_FAULTS: readonly Fault[] = [
   {
@@ -109,10 +109,8 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     name: 'clock-jump',
     everyMs: 600,
     strike({ cluster, nodeIds }, random) {
-      const { process, faults } = cluster.node(random.pick(nodeIds));
-      faults.wallSkewMs = (random.below(3) - 1) * random.below(CLOCK_ERROR_MS_MAX);
-      cluster.scheduler.hasClockJumped = true;
-      if (process !== undefined) process.wallSkewMs = faults.wallSkewMs;
+      const node = cluster.node(random.pick(nodeIds));
+      jumpClock(cluster, node, (random.below(3) - 1) * random.below(CLOCK_ERROR_MS_MAX));
       return true;
     },
   },

@@ -3,7 +3,7 @@ import type { GroupSubscription } from '../../../src/client/consumer/subscriptio
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
-import type { GroupOracle, Start } from './group-oracle.ts';
+import type { GroupOracle } from './group-oracle.ts';
 import type { Work } from './members.ts';
 
 export interface ConsumerParts {
@@ -46,7 +46,7 @@ export class Consumer implements Work {
     });
     const { consumer } = subscription;
     this.#subscription = subscription;
-    oracle.started(consumer, revokeMs === HURRIED_MS, startOf(it));
+    oracle.started(consumer, revokeMs === HURRIED_MS, it.process.scheduler);
     void this.#watch(consumer);
     if (this.#isDraining) this.drain();
     try {
@@ -74,13 +74,6 @@ export class Consumer implements Work {
     const { it, oracle } = this.#parts;
     for await (const { kind } of it.sdk.events()) if (kind === 'unsaved') oracle.unsaved(consumer);
   }
-}
-
-/** A node subtracts the age in a request from its own time, so a late request makes the consumer appear younger. */
-function startOf({ process }: SimClient): Start {
-  const { scheduler } = process;
-  const hasJumped = (): boolean => scheduler.hasClockJumped || scheduler.skippedMs > 0;
-  return { atMs: scheduler.nowMs, errorMs: () => (hasJumped() ? Number.POSITIVE_INFINITY : process.longestDelayMs) };
 }
 
 /** No node answered in time, or another consumer has the partitions or the instance. @throws any other error. */

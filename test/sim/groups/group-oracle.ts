@@ -7,13 +7,13 @@
  *   lost its session. Then it handles one record after the other. So records come again only after such a position.
  * - A consumer that gives a partition up, or leaves, has saved everything that it handled there. So records come again
  *   only after a lost session, a kill or a takeover.
- * - Of two consumers with the same instance, the one that was started last stays, unless the cluster cannot tell which
- *   one that is: a request of the earlier one was late, or clocks have jumped.
+ * - Of two consumers with the same instance, the one that was started last stays (instance-oracle.ts).
  */
 import { decodeCommand } from '../../../src/features/groups/machine/commands.ts';
 import type { GroupPartition } from '../../../src/features/groups/machine/types.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import { type CoordinatorStep, rowsOf } from '../world/observer.ts';
+import { InstanceOracle, type Time } from './instance-oracle.ts';
 
 /** The work of a consumer on a partition, from when it learns that it owns it. */
 interface Tenure {
@@ -25,13 +25,6 @@ interface Tenure {
   isLost: boolean;
   /** The consumer gave the partition up. */
   isReleased: boolean;
-}
-
-/** When a consumer was started, and what may mislead the cluster about that. */
-export interface Start {
-  readonly atMs: number;
-  /** How much later than `atMs` the start can appear to a node. */
-  errorMs(): number;
 }
 
 export class GroupOracle {
@@ -47,15 +40,14 @@ export class GroupOracle {
   readonly #tenures = new Map<string, Tenure>();
   /** Those that could not save what they handled. */
   readonly #unsaved = new Set<string>();
-  readonly #consumers = new Map<string, Start>();
-  /** Who has joined, by the start time that the coordinator has recorded. */
-  readonly #joins = new Map<number, string>();
-  /** Consumers whose first request was placed after the start of another one, however long it had waited in a node. */
-  readonly #takenForNewest = new Set<string>();
+  readonly #instances = new InstanceOracle();
   /** Those that lose a partition when they do not release it in time, as the leader then does. */
   readonly #hurried = new Set<string>();
   readonly counts: { handled: number; again: number } = { handled: 0, again: 0 };
-  readonly invariant: Invariant = { coordinated: ({ id }, step) => this.#coordinated(id, step) };
+  readonly invariant: Invariant = {
+    coordinated: ({ id }, step) => this.#coordinated(id, step),
+    syncing: (side, fields) => this.#instances.syncing(side, fields),
+  };
 
   constructor(group: string) {
     this.#group = group;
@@ -68,8 +60,8 @@ export class GroupOracle {
 
   // What consumers do.
 
-  started(consumer: string, isHurried: boolean, start: Start): void {
-    this.#consumers.set(consumer, start);
+  started(consumer: string, isHurried: boolean, time: Time): void {
+    this.#instances.started(consumer, time);
     if (isHurried) this.#hurried.add(consumer);
   }
 
@@ -114,9 +106,7 @@ export class GroupOracle {
 
   /** The consumer ends because another one has its instance. */
   replaced(consumer: string, heir: string): void {
-    const { atMs, errorMs } = this.#consumers.get(heir)!;
-    if (atMs + errorMs() >= this.#consumers.get(consumer)!.atMs || this.#takenForNewest.has(heir)) return;
-    throw new Violation(`${consumer} is replaced by ${heir}, which was started before it`);
+    this.#instances.replaced(consumer, heir);
   }
 
   // What the coordinator has applied.
@@ -129,7 +119,8 @@ export class GroupOracle {
     if (index < last.index || (index === last.index && at <= last.at)) return;
     this.#applied = { index, at };
     const decoded = decodeCommand(command);
-    if (decoded.kind === 'join' && decoded.group === this.#group) this.#joined(decoded.id, decoded.startedAtMs);
+    const join = decoded.kind === 'join' && decoded.group === this.#group ? decoded : undefined;
+    this.#instances.applied(join, machine.group(this.#group)?.consumers.keys() ?? []);
     const isRelease = decoded.kind === 'release';
     const isOutside = decoded.kind === 'save' && decoded.consumer === '';
     for (const [key, row] of rowsOf(machine).partitions) {
@@ -145,12 +136,6 @@ export class GroupOracle {
       if (row.owner !== undefined) this.#owned(row.owner, partition, next);
       this.#rows.set(partition, row);
     }
-  }
-
-  #joined(consumer: string, startedAtMs: number): void {
-    const previous = this.#joins.get(startedAtMs - 1);
-    if (previous !== undefined && previous !== consumer) this.#takenForNewest.add(consumer);
-    this.#joins.set(startedAtMs, consumer);
   }
 
   #isOwn(key: string): boolean {

@@ -15,7 +15,7 @@ class Scene {
 
   constructor() {
     for (const [at, consumer] of ['a', 'b'].entries()) {
-      this.oracle.started(consumer, false, { atMs: 100 * at, errorMs: () => 99 });
+      this.oracle.started(consumer, false, { nowMs: 100 * at, skippedMs: 0, hasClockJumped: false });
       this.apply(join(consumer));
     }
     this.give('a');

@@ -81,6 +81,7 @@ export interface Invariant {
   committed?(group: GroupView, replica: ReplicaView, state: Readonly<RaftState>): void;
   applied?(group: GroupView, header: EntryHeader, state: PartitionState): void;
   coordinated?(group: GroupView, step: CoordinatorStep): void;
+  syncing?(...request: Parameters<ObserverEvents['syncing']>): void;
   queued?(group: GroupView, step: QueueStep): void;
   /** A snapshot replaced the log; `replica` is in the state before. */
   installed?(group: GroupView, replica: ReplicaView, at: { readonly index: number }): void;
@@ -113,6 +114,7 @@ function rulesOf(invariants: readonly Invariant[]): Rules {
     committed: all('committed'),
     applied: all('applied'),
     coordinated: all('coordinated'),
+    syncing: all('syncing'),
     queued: all('queued'),
     installed: all('installed'),
     answered: all('answered'),
@@ -347,6 +349,10 @@ export class View implements ObserverEvents {
 
   coordinated(groupId: number, step: CoordinatorStep): void {
     this.#check(this.#rules.coordinated, this.#group(groupId), step);
+  }
+
+  syncing(...request: Parameters<ObserverEvents['syncing']>): void {
+    this.#check(this.#rules.syncing, ...request);
   }
 
   queued(groupId: number, step: QueueStep): void {

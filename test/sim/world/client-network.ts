@@ -113,10 +113,7 @@ class Link {
   toServer(chunks: readonly Uint8Array[]): void {
     const process = this.#serverProcess;
     if (this.#isOver || process === undefined) return;
-    const client = this.#clientProcess;
-    const sentMs = client.scheduler.nowMs;
     this.up.send(process, chunks, (bytes) => {
-      client.longestDelayMs = Math.max(client.longestDelayMs, client.scheduler.nowMs - sentMs);
       if (!this.#isOver) this.server.events?.onMessage(bytes);
     });
   }

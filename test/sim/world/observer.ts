@@ -5,6 +5,8 @@
  * runs: wrapping them for each run would discard the compiled code that uses them.
  */
 
+import { Requests } from '../../../src/client/connection/requests.ts';
+import { Groups } from '../../../src/features/groups/groups.ts';
 import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts';
 import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
@@ -15,6 +17,7 @@ import { Partition } from '../../../src/partition/partition.ts';
 import { Replicator } from '../../../src/partition/replication/replicator.ts';
 import { PartitionState } from '../../../src/partition/state/partition-state.ts';
 import { ProducerTable } from '../../../src/partition/state/producer-table.ts';
+import type { FieldsOf } from '../../../src/protocol/index.ts';
 import { type InstallSnapshot, type Message, Raft } from '../../../src/raft/index.ts';
 import type { RaftState } from '../../../src/raft/state.ts';
 import {
@@ -65,6 +68,8 @@ export interface ObserverEvents {
   applied(node: string | undefined, group: number, header: EntryHeader, state: PartitionState): void;
   /** A replica of the coordinator has applied a command. */
   coordinated(group: number, applied: CoordinatorStep): void;
+  /** A consumer issues a request to join or stay, or a node begins to handle it. */
+  syncing(side: 'client' | 'node', fields: FieldsOf<'syncConsumer'>): void;
   /** A replica has applied a command of its work queues, or a trim. */
   queued(group: number, applied: QueueStep): void;
   /** A partition was opened in this process. */
@@ -88,6 +93,8 @@ export interface ObserverEvents {
 export interface AnsweredAppend {
   readonly producer: ProducerTuple | undefined;
   readonly recordCount: number;
+  /** The producer asked to be fenced unless the log has the batch. */
+  readonly isFence: boolean;
   readonly outcome: AppendOutcome;
 }
 
@@ -178,6 +185,7 @@ function wrapAll(): void {
   wrapPartition();
   wrapCompaction();
   wrapRequests();
+  wrapConsumers();
 }
 
 function wrapDataDirectory(): void {
@@ -466,12 +474,12 @@ function wrapRequests(): void {
     Partition.prototype,
     'append',
     (append) =>
-      function (this: Partition, batch, header, producer, ifVersion) {
-        const answer = append.call(this, batch, header, producer, ifVersion);
+      function (this: Partition, batch, header, producer, demands) {
+        const answer = append.call(this, batch, header, producer, demands);
         const mine = watch;
         if (mine === undefined) return answer;
-        const { recordCount } = header;
-        void answer.then((outcome) => mine.events.answered(this.groupId, { producer, recordCount, outcome }));
+        const request = { producer, recordCount: header.recordCount, isFence: demands?.isFence === true };
+        void answer.then((outcome) => mine.events.answered(this.groupId, { ...request, outcome }));
         return answer;
       },
   );
@@ -504,6 +512,27 @@ function wrapRequests(): void {
         const replica = watch?.cores.get(this);
         if (replica !== undefined && message !== undefined) watch?.events.offering(replica, message);
         return message;
+      },
+  );
+}
+
+function wrapConsumers(): void {
+  wrap(
+    Requests.prototype,
+    'run',
+    (run) =>
+      function (this: Requests, name, fields, options) {
+        if (name === 'syncConsumer') watch?.events.syncing('client', fields as FieldsOf<'syncConsumer'>);
+        return run.call(this, name, fields, options);
+      },
+  );
+  wrap(
+    Groups.prototype,
+    'syncConsumer',
+    (sync) =>
+      function (this: Groups, fields, ...others) {
+        watch?.events.syncing('node', fields);
+        return sync.call(this, fields, ...others);
       },
   );
 }

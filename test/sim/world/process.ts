@@ -35,8 +35,6 @@ export class SimProcess {
   onOver: () => void = () => undefined;
   /** The error of the wall clock, ms; it may jump. */
   wallSkewMs = 0;
-  /** The longest time that a message of this client has taken to reach a node. */
-  longestDelayMs = 0;
   /** Local milliseconds in one simulated millisecond. */
   #rate = 1;
   #rateSinceMs = 0;

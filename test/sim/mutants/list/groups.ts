@@ -28,6 +28,11 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'earlier-instance-wins',
+    mistake: 'Of two consumers with one instance, the one that was started first stays.',
+    edits: [{ file: COORDINATOR, from: 'startedAtMs > joined.startedAtMs', to: 'startedAtMs < joined.startedAtMs' }],
+  },
+  {
     id: 'unhandled-saved',
     mistake: 'A save includes the record that the application still works on.',
     edits: [
@@ -42,6 +47,12 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
 
 /** Those that a test finds. */
 export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'renewed-while-evicted',
+    mistake: 'The leader confirms a session whose eviction is proposed and not applied yet.',
+    test: 'test/features/groups/coordinator-leader.test.ts',
+    edits: [{ file: 'src/features/groups/group-leader.ts', from: 'await this.#eviction.applied;', to: ';' }],
+  },
   {
     // Rare in a seed: the owner must be cut off at work while another process waits.
     id: 'kept-in-silence',

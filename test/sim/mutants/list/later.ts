@@ -106,7 +106,13 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'outbox-unknown-while-recovering',
     mistake: 'A node that is still recovering reports a prepared transaction as missing.',
     test: 'test/features/later/outbox-recovery.test.ts',
-    edits: [{ file: 'src/features/later/outbox/outboxes.ts', from: 'routes.expectMember();', to: '' }],
+    edits: [{ file: 'src/broker/find-internal-topic.ts', from: 'routes.expectMember();', to: '' }],
+  },
+  {
+    id: 'outbox-unknown-while-lagging',
+    mistake: 'A node whose catalog lags reports a prepared transaction as missing.',
+    test: 'test/broker/find-internal-topic.test.ts',
+    edits: [{ file: 'src/broker/find-internal-topic.ts', from: 'if (isPartial || ', to: 'if (name !== "" || ' }],
   },
   {
     id: 'outbox-two-batches',
