@@ -47,6 +47,8 @@ export class CompactionDriver {
   readonly #waits = new Map<number, number>();
   /** What all replicas of a group had reached in the last round. */
   readonly #reached = new Map<number, number>();
+  /** The group of the last pass. */
+  #lastGroup: number | undefined;
   #lookDueMs = 0;
   #reportDueMs = 0;
   #isRunning = false;
@@ -88,9 +90,13 @@ export class CompactionDriver {
     const nowMs = env.clock.monotonicMs();
     this.#isRunning = true;
     try {
-      for (const { partition, policy } of this.#cleaned()) {
+      // Round robin, because a partition whose tombstones expire steadily is due again after each pass.
+      const cleaned = [...this.#cleaned()];
+      const next = cleaned.findIndex(({ partition }) => partition.groupId === this.#lastGroup) + 1;
+      for (const { partition, policy } of [...cleaned.slice(next), ...cleaned.slice(0, next)]) {
         const { groupId, cleaner } = partition;
         if ((this.#waits.get(groupId) ?? 0) > nowMs || !(await cleaner.isDue(policy, env.clock.nowMs()))) continue;
+        this.#lastGroup = groupId;
         await this.#compact(partition, policy);
         // Other partitions may be due as well: the next tick looks again.
         this.#lookDueMs = 0;
