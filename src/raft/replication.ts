@@ -99,7 +99,8 @@ export function tickLeader(state: RaftState, ticks: number): TickOutcome {
   const ticksMax = replyTicksMax(state);
   if (!hasQuorum(state.memberships.effective, (voter) => hasRepliedWithin(state, voter, ticksMax))) return 'no-quorum';
   leading.idleTicks += ticks;
-  markCommit(state, leading.commitMarks, ticks);
+  // Before the first commit of its term, a leader's commit index may be of any age.
+  if (state.commit >= leading.firstIndex) markCommit(state, leading.commitMarks, ticks);
   leading.heartbeatElapsed += ticks;
   if (leading.heartbeatElapsed < options.heartbeatTicks) return outcome;
   leading.heartbeatElapsed = 0;

@@ -194,6 +194,23 @@ describe('learners', () => {
     expect(promotedUnderLoad(25)).toBe(false);
   });
 
+  test('are not compared with the commit index that a new leader had before its first commit', () => {
+    const membership = { voters: ['n1', 'n2', 'n3'], votersOutgoing: [], learners: ['n4'] };
+    const solo = new Solo({ raft: { membership, learnerLagMax: 128, uncommittedBytesMax: 1_000_000 } }).lead();
+    const ack = (from: string, index: number): void => {
+      solo.serve(from);
+      solo.step({ kind: 'append-reply', from, term: 1, accepted: true, index, hint: at(0, 0), lastIndex: index });
+    };
+    solo.do((raft) => raft.propose(Array.from({ length: 500 }, () => 100)));
+    solo.flush();
+    ack('n4', 1);
+    for (let tick = 0; tick < solo.raft.inspect().options.electionTicksMin; tick += 1) solo.tick();
+    ack('n2', solo.raft.lastIndex);
+    expect(solo.raft.commit).toBe(501);
+    const refusal = { kind: 'refused', reason: 'learner-behind', node: 'n4' };
+    expect(solo.do((raft) => raft.proposeMembership(voters('n1', 'n2', 'n4'), 100))).toEqual(refusal);
+  });
+
   test('a node that is sent no entries does not become a voter', () => {
     const { leader } = three();
     const refusal = { kind: 'refused', reason: 'learner-behind', node: 'n4' };

@@ -82,12 +82,15 @@ export function newVotersAreUpToDate(): Invariant {
       const key = `${id}/${node}`;
       durable.set(key, Math.max(durable.get(key) ?? 0, index));
     },
-    stepped(group, replica, { memberships: { effective: membership }, role, commit, options }) {
+    stepped(group, replica, { memberships: { effective: membership }, leading, commit, options }) {
       const before = replica.membership;
-      if (role !== 'leader' || before === undefined || before === membership) return;
+      if (leading === undefined || before === undefined || before === membership) return;
+      // It may lack a few entries, or those that this leader has committed in the last election timeout.
+      const { older = commit } = leading.commitMarks;
+      const neededIndex = Math.min(commit - options.learnerLagMax, Math.max(older, leading.firstIndex));
       for (const node of membership.voters) {
         if (before.voters.includes(node) || before.votersOutgoing.includes(node)) continue;
-        if (reached(group, node) >= commit - options.learnerLagMax) continue;
+        if (reached(group, node) >= neededIndex) continue;
         throw new Violation(
           `group ${group.id}: ${node} becomes a voter at commit ${commit}, ` +
             `and holds no more than ${reached(group, node)}`,
