@@ -1,5 +1,7 @@
 /** Topics, nodes, users: what an operator does. Every call is answered by one node, whichever is at hand. */
 import {
+  type BalancePlan,
+  type BalanceStatus,
   type CallerInfo,
   type ClusterInfo,
   checkedFields,
@@ -68,9 +70,21 @@ const LISTED_STATES = ['running', 'postponed', 'dead', 'waiting'] as const satis
 const STEPS_IDLE_MS = 90 * 24 * 3_600_000;
 
 const CALL_OPTIONS: OptionNames<AdminCallOptions> = { signal: true };
+const BALANCE_OPTIONS: OptionNames<BalanceOptions> = { bytesPerSecond: true, signal: true };
 
 interface AdminCallOptions {
   readonly signal?: AbortSignal | undefined;
+}
+
+export interface BalanceOptions extends AdminCallOptions {
+  /** Rate limit of each sending node, at least 1 MiB. Default: its `raft.snapshotBytesPerSecond`. */
+  readonly bytesPerSecond?: number;
+}
+
+export interface MoveOptions extends AdminCallOptions {
+  /** Node ids. */
+  readonly from: string;
+  readonly to: string;
 }
 
 export interface DescribeOptions extends AdminCallOptions {
@@ -227,6 +241,12 @@ export interface Admin {
    * describeTopic() shows when they are there.
    */
   setReplicas(topic: string, replicas: number, options?: AdminCallOptions): Promise<void>;
+  /** As setReplicas(), downward. Fewer than 3 replicas need `force`. */
+  reduceReplicas(
+    topic: string,
+    replicas: number,
+    options?: { readonly force?: boolean } & AdminCallOptions,
+  ): Promise<void>;
   /**
    * Adds partitions to a topic, up to that many: never fewer than now, and none to a compacted topic. Keys move: later
    * records of a key may go to another partition. Resolves once each partition has a leader. @throws LogError
@@ -254,6 +274,18 @@ export interface Admin {
   replaceNode(id: string, by: string, options?: { readonly peerAddress?: string } & AdminCallOptions): Promise<void>;
   /** While drained a node leads nothing and is given no new replicas. */
   drainNode(id: string, isDrained?: boolean, options?: AdminCallOptions): Promise<void>;
+  /** Drains a node and moves its replicas away. It stays a member; `drainNode(id, false)` ends that. */
+  emptyNode(id: string, options?: AdminCallOptions): Promise<void>;
+  /** What startBalance() would move. Changes nothing. @throws LogError NODE_DOWN, CHANGE_IN_FLIGHT */
+  planBalance(options?: BalanceOptions): Promise<BalancePlan>;
+  /** Starts one run that evens out replicas and leaders. During a run it only sets the rate. */
+  startBalance(options?: BalanceOptions): Promise<void>;
+  /** Ends the run and takes back the moves under way, except those off a node that is removed or emptied. */
+  stopBalance(options?: AdminCallOptions): Promise<void>;
+  /** The load of each node, and the replicas that are moving. Poll `isDone` to wait for them. */
+  describeBalance(options?: AdminCallOptions): Promise<BalanceStatus>;
+  /** Resolves when the move has begun. A later run may move the replica again. */
+  moveReplica(topic: string, partition: number, move: MoveOptions): Promise<void>;
   /** Resolves when node `to` leads the partition. */
   transferLeader(topic: string, partition: number, to: string, options?: AdminCallOptions): Promise<void>;
   snapshot(topic: string, partition: number, options?: AdminCallOptions): Promise<SnapshotInfo>;
@@ -343,6 +375,8 @@ export interface Admin {
 }
 
 export type {
+  BalancePlan,
+  BalanceStatus,
   CallerInfo,
   ClusterInfo,
   ExportedUser,
@@ -509,6 +543,15 @@ export class ClientAdmin implements Admin {
     await this.#run('setReplicas', { topic, replicas }, options);
   }
 
+  async reduceReplicas(
+    topic: string,
+    replicas: number,
+    options: { readonly force?: boolean } & AdminCallOptions = {},
+  ): Promise<void> {
+    checkOptions('reduceReplicas()', options, { force: true, signal: true });
+    await this.#run('reduceReplicas', { topic, replicas, force: options.force }, { signal: options.signal });
+  }
+
   async setPartitions(topic: string, partitions: number, options?: AdminCallOptions): Promise<void> {
     this.#directory.forget(topic);
     await this.#run('setPartitions', { topic, partitions }, options);
@@ -547,6 +590,34 @@ export class ClientAdmin implements Admin {
 
   async drainNode(id: string, isDrained = true, options?: AdminCallOptions): Promise<void> {
     await this.#run('drainNode', { node: id, drained: isDrained }, options);
+  }
+
+  async emptyNode(id: string, options?: AdminCallOptions): Promise<void> {
+    await this.#run('emptyNode', { node: id }, options);
+  }
+
+  async planBalance(options: BalanceOptions = {}): Promise<BalancePlan> {
+    checkOptions('planBalance()', options, BALANCE_OPTIONS);
+    return await this.#run('planBalance', { bytesPerSecond: options.bytesPerSecond }, { signal: options.signal });
+  }
+
+  async startBalance(options: BalanceOptions = {}): Promise<void> {
+    checkOptions('startBalance()', options, BALANCE_OPTIONS);
+    await this.#run('startBalance', { bytesPerSecond: options.bytesPerSecond }, { signal: options.signal });
+  }
+
+  async stopBalance(options?: AdminCallOptions): Promise<void> {
+    await this.#run('stopBalance', {}, options);
+  }
+
+  describeBalance(options?: AdminCallOptions): Promise<BalanceStatus> {
+    return this.#run('describeBalance', {}, options);
+  }
+
+  async moveReplica(topic: string, partition: number, move: MoveOptions): Promise<void> {
+    checkOptions('moveReplica()', move, { from: true, to: true, signal: true });
+    const { from, to, signal } = move;
+    await this.#run('moveReplica', { topic, partition, from, to }, { signal });
   }
 
   async transferLeader(topic: string, partition: number, to: string, options?: AdminCallOptions): Promise<void> {

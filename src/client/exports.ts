@@ -11,6 +11,9 @@ export {
 } from '../protocol/index.ts';
 export type {
   Admin,
+  BalanceOptions,
+  BalancePlan,
+  BalanceStatus,
   CallerInfo,
   ClusterInfo,
   DescribeOptions,
@@ -29,6 +32,7 @@ export type {
   ListJobsOptions,
   MirrorMark,
   MissingPartition,
+  MoveOptions,
   NewToken,
   Overview,
   OverviewOptions,

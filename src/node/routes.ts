@@ -114,11 +114,14 @@ export class Routes {
     return this.#leaders.get(groupId)?.leader;
   }
 
-  /** A node with a replica: the leader if it is known and up, else any that is up. */
+  /** A node that is up and has a replica: one in this node's zone if there is any, and among those the leader. */
   replica({ groupId, replicas }: CatalogPartition, except: ReadonlySet<string> = new Set()): string | undefined {
     const mayServe = (node: string): boolean => this.#peers.isUp(node) && !except.has(node);
     const leader = this.leader(groupId);
-    return leader !== undefined && mayServe(leader) ? leader : replicas.find(mayServe);
+    const nodes = (leader === undefined ? replicas : [leader, ...replicas]).filter(mayServe);
+    const { catalog } = this.#host;
+    const zone = catalog.node(this.#nodeId)?.zone;
+    return nodes.find((node) => zone !== undefined && catalog.node(node)?.zone === zone) ?? nodes[0];
   }
 
   /** Resolves when a leader is known, or after `waitMs`. */

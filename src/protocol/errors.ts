@@ -113,7 +113,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   CLOSED_STREAM: row('The stream is closed.', 'Append to another stream, or delete this one first.', false, 'none', 409, 8),
   VERSION_CONFLICT: row('A stream, user or issuer has another version than the request expects.', 'Read what is new, then decide again. For a stream, the error has the version.', false, 'none', 412, 8),
   HAS_FORKS: row('The stream has forks, which are read through it.', 'Delete its forks first.', false, 'none', 409, 8),
-  STREAMS_FULL: row('The node has no memory for the names of more streams.', 'Raise `streams.memoryBytes`, or add nodes and move partitions to them.', false, 'none', 507, 4),
+  STREAMS_FULL: row('The node has no memory for the names of more streams.', 'Raise `streams.memoryBytes`, or add nodes and run `logdrive cluster balance`.', false, 'none', 507, 4),
   PRODUCER_FENCED: row('A producer with this id and a newer epoch has taken over.', 'Stop this producer, or continue with a higher epoch.', false, 'unknown', 403, 8),
   SEQUENCE_GAP: row('The sequence number does not follow the last one of this producer.', 'Send the expected sequence number, or raise the epoch and start at 0.', false, 'none', 409, 8),
   TOO_LARGE: row('The record, batch or message is over the size limit.', 'Send less at once; the error names the limit.', false, 'none', 413, 2),

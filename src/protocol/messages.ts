@@ -221,6 +221,7 @@ export const PARTS = {
     partitionsLed: [6, 'u32'], // as far as the responding node knows
     peerAddress: [7, 'text'], // for other nodes
     state: [8, 'nodeState'], // joining, member, drained, leaving; empty if unknown
+    zone: [9, 'text?'], // its availability zone; empty if it has none
   },
   Failure: {
     code: [1, 'text'], // see errors.md; treat an unknown one as INTERNAL

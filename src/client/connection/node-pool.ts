@@ -37,7 +37,7 @@ const DISCOVERY_PAUSE_MS = 1_000;
 export interface NodePreference {
   /** Node id; undefined: no preference. */
   readonly node?: string | undefined;
-  /** One of these, if `node` is not given or not available. */
+  /** One of these, if `node` is not given or not available. Those in the client's zone come first. */
   readonly oneOf?: readonly string[] | undefined;
   /** Among equally good nodes, this one. */
   readonly preferred?: string | undefined;
@@ -229,6 +229,8 @@ export class NodePool {
   /** All endpoints, the best first. */
   #ranked(preference: NodePreference): Endpoint[] {
     const isUp = new Map(this.#nodes.map((node) => [node.id, node.isUp]));
+    const zone = preference.oneOf && this.#settings.zone;
+    const near = new Set(this.#nodes.flatMap((node) => (zone && node.zone === zone && node.isUp ? node.id : [])));
     const rank = (endpoint: Endpoint): number => {
       const id = endpoint.nodeId;
       let points = 0;
@@ -237,6 +239,7 @@ export class NodePool {
       if (id !== undefined && isUp.get(id) === false) points += 2;
       if (id !== undefined && preference.node === id) points -= 50;
       else if (id !== undefined && preference.oneOf?.includes(id) === true) points -= 20;
+      if (id !== undefined && near.has(id)) points -= 10;
       if (id !== undefined && preference.preferred === id) points -= 1;
       return points;
     };

@@ -42,6 +42,8 @@ export interface ConnectOptions {
   readonly reconnect?: false | ReconnectOptions;
   /** false: connect only to the given servers, not to other nodes of their cluster. */
   readonly discover?: boolean;
+  /** The availability zone of this client. Reads and subscriptions prefer replicas on nodes with the same `zone`. */
+  readonly zone?: string | undefined;
   /** true: after ten temporary failures in a row, appends to a topic fail at once, except for one a second. */
   readonly breaker?: boolean;
 }
@@ -59,6 +61,7 @@ export interface Settings {
   readonly retries: boolean;
   readonly backoff: BackoffOptions;
   readonly discover: boolean;
+  readonly zone: string | undefined;
   readonly breaker: boolean;
 }
 
@@ -86,6 +89,7 @@ const CONNECT_OPTIONS: OptionNames<ConnectOptions> = {
   heartbeatMs: true,
   reconnect: true,
   discover: true,
+  zone: true,
   breaker: true,
 };
 
@@ -93,9 +97,11 @@ const MS_MAX = 24 * 60 * 60 * 1_000;
 
 export function settingsOf(options: ConnectOptions): Settings {
   checkOptions('connect()', options, CONNECT_OPTIONS);
-  const { auth, priority = 'normal', reconnect = {}, breaker = CONNECT_DEFAULTS.breaker } = options;
+  const { auth, zone, priority = 'normal', reconnect = {}, breaker = CONNECT_DEFAULTS.breaker } = options;
   if (priority !== 'normal' && priority !== 'low') throw new LogError('INVALID', "priority is 'normal' or 'low'.");
   if (typeof breaker !== 'boolean') throw new LogError('INVALID', `breaker is true or false, not ${shown(breaker)}.`);
+  if (zone !== undefined && typeof zone !== 'string')
+    throw new LogError('INVALID', `zone is a string, not ${shown(zone)}.`);
   if (auth !== undefined && typeof auth?.token !== 'string' && typeof auth?.token !== 'function') {
     throw new LogError('INVALID', 'auth is an object with a token: text, or a function that returns it.');
   }
@@ -134,6 +140,7 @@ export function settingsOf(options: ConnectOptions): Settings {
       factor: number('reconnect.factor', delays.factor ?? CONNECT_DEFAULTS.factor, 1, 100),
     },
     discover: options.discover ?? CONNECT_DEFAULTS.discover,
+    zone,
     breaker,
   };
 }

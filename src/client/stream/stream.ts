@@ -266,14 +266,15 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     signal?: AbortSignal,
     onMarker?: (marker: string, record: DecodedRecord) => void,
   ): AsyncGenerator<LogRecord<V, string>> {
-    const { topicId: id, partition } = await this.#place();
-    const { requests, platform, turns } = this.#host;
+    const { topic, topicId: id, partition } = await this.#place();
+    const { requests, directory, platform, turns } = this.#host;
+    const prefer = { oneOf: directory.known(topic)?.partitions[partition]?.replicas };
     let steps = 0;
     for (let offset = from; ; ) {
       const start = offset === 0 ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
       const where = { topic: { id }, partition, start, stream: this.name, bytesMax: READ_BYTES, waitMs: 0 };
       const request = { kind: 'read', ...where, level: 'linearizable' } as const;
-      const { body, payload } = await requests.read(request, { signal });
+      const { body, payload } = await requests.read(request, { prefer, signal });
       const data = { ...body, compacted: true, filtered: true };
       const batches = checkData(data, payload, Math.max(offset, body.fromOffset), platform.crc32c);
       for (const batch of batches) {

@@ -304,9 +304,9 @@ describe('arguments', () => {
     [['topic', 'lst'], /did you mean ls\?/],
     [
       ['topic', 'destroy', 'x'],
-      /unknown command 'destroy'; known commands: create, ls, info, set, replicas, retention, rm/,
+      /unknown command 'destroy'; known commands: create, ls, info, set, replicas, move, retention, rm/,
     ],
-    [['topic'], /missing command: one of create, ls, info, set, replicas, retention, rm/],
+    [['topic'], /missing command: one of create, ls, info, set, replicas, move, retention, rm/],
     [[], /missing command/],
     [['consume', 'x', '--patition', '1'], /unknown flag --patition; did you mean --partition\?/],
     [['consume', 'x', '-Z'], /unknown flag -Z/],

@@ -14,6 +14,8 @@ export interface LiveClusterOptions {
   readonly storage: 'memory' | 'disk';
   /** For every node. */
   readonly config?: BrokerConfig;
+  /** By node id. */
+  readonly zones?: Readonly<Record<string, string>>;
 }
 
 const READY_MS = 15_000;
@@ -32,7 +34,7 @@ export class LiveCluster {
 
   /** Resolves once every node serves. */
   static async start(options: LiveClusterOptions): Promise<LiveCluster> {
-    const { nodes, storage, config } = options;
+    const { nodes, storage, config, zones } = options;
     const ports = await freePorts(2 * nodes.length);
     const addresses = new Map(nodes.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
     const peers = nodes.length === 1 ? {} : Object.fromEntries(addresses);
@@ -41,6 +43,7 @@ export class LiveCluster {
       nodeId,
       {
         ...config,
+        ...(zones && { zone: zones[nodeId]! }),
         nodeId,
         storage,
         dataDir: join(directory, nodeId),
