@@ -38,8 +38,10 @@ export class BenchCluster {
   readonly nodes: readonly BenchNode[];
   /** The authority of its certificates, as PEM text; undefined without TLS. */
   readonly ca: string | undefined;
+  readonly #peers: string;
 
-  private constructor(nodes: readonly BenchNode[], ca: string | undefined) {
+  private constructor(nodes: readonly BenchNode[], ca: string | undefined, peers: string) {
+    this.#peers = peers;
     this.nodes = nodes;
     this.ca = ca;
   }
@@ -63,12 +65,23 @@ export class BenchCluster {
           profileDir: context.profileDir === undefined ? undefined : join(context.profileDir, name),
         }),
     );
-    const cluster = new BenchCluster(nodes, certificates?.ca);
+    const cluster = new BenchCluster(nodes, certificates?.ca, peers);
     context.cleanup.defer('the nodes', () => cluster.#end());
     for (const node of nodes) node.start();
     context.log(`nodes run with pids ${nodes.map((node) => node.pid).join(', ')}`);
     await Promise.all(nodes.map((node) => node.ready()));
     return cluster;
+  }
+
+  /** Starts an empty node that knows the members. It is not in `nodes`, and no member until somebody adds it. */
+  async startNewcomer(context: BenchContext, id: string): Promise<{ readonly peerAddress: string }> {
+    const [clientPort, peerPort] = (await freePorts(2)) as [number, number];
+    const peerAddress = `127.0.0.1:${peerPort}`;
+    const peers = `${this.#peers},${id}=${peerAddress}`;
+    const node = new BenchNode({ id, dataDir: join(context.dir, id), clientPort, peerPort, peers });
+    context.cleanup.defer(`node ${id}`, () => node.end());
+    node.start();
+    return { peerAddress };
   }
 
   /** One URL per node. */

@@ -10,6 +10,7 @@ import { durableStreams } from './durable-streams.ts';
 import { failover } from './failover.ts';
 import { fanout } from './fanout.ts';
 import { groups } from './groups.ts';
+import { grow } from './grow.ts';
 import { growth } from './growth.ts';
 import { http } from './http.ts';
 import { idle } from './idle.ts';
@@ -51,6 +52,7 @@ export const SCENARIOS: readonly Scenario[] = [
   start,
   recovery,
   growth,
+  grow,
   pack,
   topics,
   groups,
