@@ -59,7 +59,7 @@ import {
   TopicLogger,
 } from '../node/index.ts';
 import { CacheBudget } from '../partition/index.ts';
-import { FEATURE_LEVEL } from '../protocol/index.ts';
+import { type BalanceStatus, FEATURE_LEVEL } from '../protocol/index.ts';
 import { Access } from './access/access.ts';
 import { Audit } from './access/audit.ts';
 import { Authenticator } from './access/authenticator.ts';
@@ -88,7 +88,7 @@ function createFeatures(context: Context, stalledMs: Reassignment['stalledMs']):
   };
 }
 
-type Features = ApiContext['features'] & Readonly<Record<string, Feature>>;
+type Features = ApiContext['features'] & { readonly balancing: Balancing } & Readonly<Record<string, Feature>>;
 
 export class Broker {
   /** The API for this process itself. Its login() returns one for each connection. */
@@ -280,6 +280,7 @@ export class Broker {
       shedding,
       measure: given.measure,
       cluster: () => this.#nodeOperations.cluster(),
+      balance: () => this.features.balancing.describeBalance(),
       tokenUses: () => this.#authenticator.tokenUses(),
     });
     const { anonymous = 'no', ownerTokenHash } = options;
@@ -322,6 +323,12 @@ export class Broker {
   /** The values of the per-topic metrics. */
   topicUses(): Promise<readonly TopicUsage[]> {
     return this.#topicUsages.list(this.#dependencies.env.timers);
+  }
+
+  /** For metrics. Undefined unless this node leads the catalog. */
+  async balanceIfLeading(): Promise<BalanceStatus | undefined> {
+    const { nodeId, catalogLeader } = this.#nodeOperations.cluster();
+    return nodeId === catalogLeader ? await this.features.balancing.describeBalance() : undefined;
   }
 
   /** Computes the rates of single topics since the last call. */

@@ -33,6 +33,11 @@ export type MetricName =
   | 'logdrive_raft_elections_total'
   | 'logdrive_partitions_resting'
   | 'logdrive_partitions_stopped'
+  | 'logdrive_replicas'
+  | 'logdrive_moves_left'
+  | 'logdrive_move_bytes_left'
+  | 'logdrive_move_stalled_seconds'
+  | 'logdrive_moves_waiting'
   | 'logdrive_streams'
   | 'logdrive_streams_bytes'
   | 'logdrive_streams_to_erase'
@@ -133,6 +138,11 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_raft_elections_total: { kind: 'counter', help: 'Elections in which this node was a candidate.', labels: [] },
   logdrive_partitions_resting: { kind: 'gauge', help: 'Quiescent replicas on this node: their timers are stopped.', labels: [] },
   logdrive_partitions_stopped: { kind: 'gauge', help: 'Stopped partitions on this node: the log cannot be opened, or an entry is damaged on every replica.', labels: [] },
+  logdrive_replicas: { kind: 'gauge', help: 'Replicas of each member, including those being copied to it. Only the leader of the catalog reports this and the next four.', labels: ['member'] },
+  logdrive_moves_left: { kind: 'gauge', help: 'Replicas that the member has yet to receive. Absent while there is no plan.', labels: ['member'] },
+  logdrive_move_bytes_left: { kind: 'gauge', help: 'Bytes that the member has yet to receive for them.', labels: ['member'] },
+  logdrive_move_stalled_seconds: { kind: 'gauge', help: 'Longest time for which a move to the member has not advanced.', labels: ['member'] },
+  logdrive_moves_waiting: { kind: 'gauge', help: '1 while moves cannot begin, otherwise 0. `logdrive cluster info` says why.', labels: [] },
   logdrive_streams: { kind: 'gauge', help: 'Streams in the replicas on this node.', labels: [] },
   logdrive_streams_bytes: { kind: 'gauge', help: 'Size of their index: in the `table` of streams and the `places` of new records, both in memory, and in `files`.', labels: ['where'] },
   logdrive_streams_to_erase: { kind: 'gauge', help: 'Deleted streams whose records are not erased from the disk of this node yet.', labels: [] },

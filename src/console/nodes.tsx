@@ -1,7 +1,8 @@
 /** Each node with its checks, its disk and its certificate. */
 import type { JSX } from 'preact';
-import type { ClusterInfo } from '../client/browser.ts';
-import { counted, dateTime, duration, short, size } from './format.ts';
+import type { BalanceStatus, ClusterInfo } from '../client/browser.ts';
+import { BalanceActions, Moves } from './balance.tsx';
+import { count, counted, dateTime, duration, short, size } from './format.ts';
 import { type NodeFacts, useOverview } from './overview.tsx';
 import { usePolled } from './polled.ts';
 import { maySeeAll } from './rights.ts';
@@ -9,11 +10,18 @@ import type { Session } from './session.ts';
 import { Action, Facts, Heading, Trouble } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
+const WHILE_MOVING_MS = 1_000;
 
 export function Nodes(now: Session): JSX.Element {
   const { client, caller } = now;
   const cluster = usePolled((signal) => client.admin.cluster({ signal }), AGAIN_MS, [client]);
   const overview = useOverview(now, 1, AGAIN_MS);
+  const balance = usePolled(
+    async (signal) => (maySeeAll(caller) ? await client.admin.describeBalance({ signal }) : undefined),
+    (status) => (status?.isDone === false ? WHILE_MOVING_MS : AGAIN_MS),
+    [client],
+  );
+  const status = balance.value;
   const { clusterId, featureLevel, nodes = [], catalogLeader } = cluster.value ?? {};
   return (
     <>
@@ -23,8 +31,12 @@ export function Nodes(now: Session): JSX.Element {
             Cluster {clusterId}, feature level {featureLevel}, catalog led by {catalogLeader ?? 'nobody'}
           </p>
         )}
+        {status && caller.admin === true && (
+          <BalanceActions client={client} status={status} refresh={balance.refresh} />
+        )}
       </Heading>
-      <Trouble text={cluster.problem ?? overview.problem} />
+      <Trouble text={cluster.problem ?? overview.problem ?? balance.problem} />
+      {status?.isDone === false && <Moves status={status} />}
       {!maySeeAll(caller) && <p class="quiet">Checks and measurements need the right “monitor”.</p>}
       <div class="cards wide">
         {nodes.map((node) => (
@@ -32,6 +44,7 @@ export function Nodes(now: Session): JSX.Element {
             key={node.id}
             node={node}
             facts={overview.value?.nodes.find((one) => one.node === node.id)}
+            load={status?.nodes.find((one) => one.node === node.id)}
             actions={
               caller.admin === true && (
                 <Action
@@ -53,10 +66,11 @@ export function Nodes(now: Session): JSX.Element {
 interface NodeCardProps {
   readonly node: ClusterInfo['nodes'][number];
   readonly facts: NodeFacts | undefined;
+  readonly load: BalanceStatus['nodes'][number] | undefined;
   readonly actions: JSX.Element | false;
 }
 
-function NodeCard({ node, facts, actions }: NodeCardProps): JSX.Element {
+function NodeCard({ node, facts, load, actions }: NodeCardProps): JSX.Element {
   const { diskFreeBytes: free, diskTotalBytes: total, certificateExpiresAtMs: expiry, series = {} } = facts ?? {};
   const isKnown = facts !== undefined && facts.missing === undefined;
   const { residentBytes = [], processorShare = [], connections = [] } = series;
@@ -70,7 +84,7 @@ function NodeCard({ node, facts, actions }: NodeCardProps): JSX.Element {
         {node.id}{' '}
         <span class={node.isUp ? 'good' : 'bad'}>
           <span aria-hidden="true">{node.isUp ? '●' : '✖'} </span>
-          {node.isUp ? node.state : 'down'}
+          {node.isUp ? (node.isEmptied && node.state === 'drained' ? 'emptied' : node.state) : 'down'}
         </span>
       </h2>
       <Facts
@@ -78,6 +92,10 @@ function NodeCard({ node, facts, actions }: NodeCardProps): JSX.Element {
           ['Version', node.version ?? '–'],
           ['Clients connect to', node.url ?? '–'],
           ['Other nodes connect to', node.peerAddress],
+          ['Zone', load?.zone ?? node.zone ?? '–'],
+          ['Machine', load?.machine ?? '–'],
+          ['Replicas', load === undefined ? '–' : count(load.replicas)],
+          ['Stored', load?.bytes == null ? '–' : size(load.bytes)],
           ['Leads', counted(node.partitionsLed, 'partition')],
           ['Disk', free == null || total == null ? '–' : `${size(free)} of ${size(total)} free`],
           ['Memory', latest(residentBytes, size)],

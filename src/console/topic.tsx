@@ -89,7 +89,10 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
       columns={[
         { title: 'Partition', cell: ({ partition }) => partition },
         { title: 'Leader', cell: ({ leader }) => leader ?? <span class="bad">✖ none</span> },
-        { title: 'Replicas', cell: ({ replicas }) => replicas.join(', ') },
+        {
+          title: 'Replicas',
+          cell: ({ replicas, move }) => `${replicas.join(', ')}${move?.to ? ` (copying to ${move.to})` : ''}`,
+        },
         { title: 'First', cell: ({ earliest }) => count(earliest), isNumber: true },
         { title: 'Next', cell: ({ tail }) => count(tail), isNumber: true },
         {

@@ -33,6 +33,7 @@ import { Health } from './http/health.ts';
 import type { HttpListener } from './http/listener.ts';
 import { IdRenewal, withRenewedId } from './id-renewal.ts';
 import { createLogger } from './logger.ts';
+import { reportMoves } from './move-metrics.ts';
 import { flushesAtOnce, nodeEnv } from './node-env.ts';
 import { PeerLinks } from './peers/links.ts';
 import { PrometheusMetrics } from './prometheus.ts';
@@ -147,6 +148,7 @@ export class NodeServer {
       const rowsMax = config.metrics.topicsMax;
       reportLags(this.#metrics, await this.#broker.features.groups.lags(), rowsMax);
       reportQueues(this.#metrics, await this.#broker.features.queues.uses(), rowsMax);
+      reportMoves(this.#metrics, await this.#broker.balanceIfLeading());
     });
     const { host } = parseAddress(config.listen);
     const own = [host, ...(config.advertise === undefined ? [] : [parseAddress(config.advertise).host])];

@@ -18,6 +18,7 @@ import type { Groups } from '../../features/groups/index.ts';
 import type { Queues } from '../../features/queues/index.ts';
 import type { MeasureNode, NodeContext, Readiness } from '../../node/index.ts';
 import {
+  type BalanceStatus,
   type ClusterInfo,
   type FieldsOf,
   LogError,
@@ -30,6 +31,7 @@ import {
 } from '../../protocol/index.ts';
 import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
 import type { NodeReport } from './node-report.ts';
+import { placementProblems } from './placement-problems.ts';
 import { problemsOf } from './problems.ts';
 
 export interface OverviewParts extends NodeContext {
@@ -41,6 +43,8 @@ export interface OverviewParts extends NodeContext {
   readonly shedding: Shedding;
   readonly measure: MeasureNode | undefined;
   cluster(): ClusterInfo;
+  /** @throws LogError on a node that belongs to no cluster. */
+  balance(): Promise<BalanceStatus>;
   /** See Authenticator. */
   tokenUses(): Readonly<Record<string, number>>;
 }
@@ -80,19 +84,21 @@ export class Overviews {
     if (points > SERIES_POINTS_MAX) throw new LogError('INVALID', `points is at most ${SERIES_POINTS_MAX}`);
     const { nodeId, host, leaders } = this.#parts;
     const cluster = this.#parts.cluster();
-    const reports = await Promise.all(
-      cluster.nodes.map(({ id, isUp }) => {
+    const [balance, ...reports] = await Promise.all([
+      this.#parts.balance().catch(onLogError(() => undefined)),
+      ...cluster.nodes.map(({ id, isUp }) => {
         if (id === nodeId) return this.#report(points);
         return isUp ? this.#reportOf(id, points) : missing(id, 'it is down');
       }),
-    );
+    ]);
+    const ofPlacement = balance === undefined ? [] : placementProblems(host.catalog, balance);
     const leaderless = host.catalog.topics().flatMap(({ name: topic, partitions }) => {
       const without = partitions.filter(({ groupId }) => leaders.get(groupId)?.leader === undefined);
       return without.map(({ partition }) => ({ topic, partition }));
     });
     const queues = joinedQueues(reports);
     return {
-      problems: problemsOf({ cluster, reports, queues, leaderless, nowMs: this.#parts.env.clock.nowMs() }),
+      problems: problemsOf({ cluster, reports, queues, leaderless, ofPlacement, nowMs: this.#parts.env.clock.nowMs() }),
       nodes: reports.map((report) => shownNode(report)),
       topics: await this.#topics(reports.flatMap((report) => report.topics)),
       queues,

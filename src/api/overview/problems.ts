@@ -7,6 +7,8 @@ interface Facts {
   readonly reports: readonly NodeReport[];
   readonly queues: readonly QueueOverview[];
   readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
+  /** See placement-problems.ts. */
+  readonly ofPlacement: readonly Problem[];
   readonly nowMs: number;
 }
 
@@ -22,7 +24,9 @@ const OF_CLUSTER = ['leaders', 'catalog'];
 
 export function problemsOf(facts: Facts): readonly Problem[] {
   const all = [...ofNodes(facts), ...ofPartitions(facts), ...facts.reports.flatMap((report) => ofNode(report, facts))];
-  const sorted = [...all, ...ofConsumers(facts)].sort((a, b) => ORDER[a.severity] - ORDER[b.severity]);
+  const sorted = [...all, ...facts.ofPlacement, ...ofConsumers(facts)].sort(
+    (a, b) => ORDER[a.severity] - ORDER[b.severity],
+  );
   if (sorted.length <= PROBLEMS_MAX) return sorted;
   const text = `${sorted.length - PROBLEMS_MAX} more problems are not listed.`;
   return [...sorted.slice(0, PROBLEMS_MAX), { severity: 'note', kind: 'more', text }];

@@ -1,0 +1,92 @@
+/** Balancing on the Nodes screen: the preview of a run, and the moves under way. */
+import type { JSX } from 'preact';
+import type { BalancePlan, BalanceStatus, Client } from '../client/browser.ts';
+import { count, counted, duration, size } from './format.ts';
+import { usePolled } from './polled.ts';
+import { Action, type Column, Table, Trouble } from './ui.tsx';
+
+/** A plan may cost a node seconds of CPU time. */
+const PLAN_AGAIN_MS = 60_000;
+
+type PlannedNode = BalancePlan['nodes'][number];
+
+interface BalanceProps {
+  readonly client: Client;
+  readonly status: BalanceStatus;
+  readonly refresh: () => void;
+}
+
+export function BalanceActions({ client, status, refresh }: BalanceProps): JSX.Element {
+  const { admin } = client;
+  return (
+    <div class="buttons">
+      <Action
+        label="Balance"
+        isDisabled={status.isRunning}
+        question={<Preview client={client} />}
+        run={() => admin.startBalance().then(refresh)}
+      />
+      {!status.isDone && (
+        <Action
+          label="Stop"
+          question="Replicas that have arrived stay, and the other moves are taken back. Those off a removed or emptied node go on."
+          run={() => admin.stopBalance().then(refresh)}
+        />
+      )}
+    </div>
+  );
+}
+
+function changeColumn(title: string, field: keyof PlannedNode['after'], format = count): Column<PlannedNode> {
+  return { title, cell: ({ before, after }) => `${format(before[field])} → ${format(after[field])}`, isNumber: true };
+}
+
+const PLAN_COLUMNS: readonly Column<PlannedNode>[] = [
+  { title: 'Node', cell: ({ node }) => node },
+  changeColumn('Replicas', 'replicas'),
+  changeColumn('Leaders', 'leaders'),
+  changeColumn('Stored', 'bytes', size),
+];
+
+function Preview({ client }: Pick<BalanceProps, 'client'>): JSX.Element {
+  const { value: plan, problem } = usePolled((signal) => client.admin.planBalance({ signal }), PLAN_AGAIN_MS, [client]);
+  if (problem !== undefined) return <Trouble text={problem} />;
+  return (
+    <>
+      <Table label="Before and after" columns={PLAN_COLUMNS} rows={plan?.nodes} empty="There are no nodes." />
+      {plan && <p>{summaryOf(plan)}</p>}
+    </>
+  );
+}
+
+function summaryOf({ moves, leaderChanges, bytes, seconds }: BalancePlan): string {
+  if (moves + leaderChanges === 0) return 'Nothing would move.';
+  const copying = moves === 0 ? '' : `: ${size(bytes)} to copy, about ${duration(1_000 * Math.max(1, seconds))}`;
+  return `${counted(moves, 'replica')} and ${counted(leaderChanges, 'leadership')} would move${copying}.`;
+}
+
+const MOVE_COLUMNS: readonly Column<BalanceStatus['moves'][number]>[] = [
+  { title: 'Topic', cell: ({ topic }) => topic },
+  { title: 'Partition', cell: ({ partition }) => partition, isNumber: true },
+  { title: 'From', cell: ({ from }) => from ?? '–' },
+  { title: 'To', cell: ({ to }) => to ?? '–' },
+  {
+    title: 'Copied',
+    cell: ({ bytes, copiedBytes }) => (bytes && copiedBytes != null ? `${size(copiedBytes)} of ${size(bytes)}` : '–'),
+    isNumber: true,
+  },
+];
+
+export function Moves({ status }: Pick<BalanceProps, 'status'>): JSX.Element {
+  const { isRunning, movesLeft, bytesLeft, bytesPerSecond, waitsFor, moves } = status;
+  const left =
+    movesLeft == null || bytesLeft == null ? '' : `: ${counted(movesLeft, 'move')} and ${size(bytesLeft)} left`;
+  const rate = bytesPerSecond == null ? '' : `, at up to ${size(bytesPerSecond)}/s from each node`;
+  return (
+    <>
+      <p>{`${isRunning ? 'Balancing' : 'Moving replicas'}${left}${rate}.`}</p>
+      <Trouble text={waitsFor && `Waiting: ${waitsFor}`} />
+      <Table label="Moves" columns={MOVE_COLUMNS} rows={moves} empty="No move is under way." />
+    </>
+  );
+}
