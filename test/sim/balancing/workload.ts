@@ -54,15 +54,17 @@ class Operator {
 
   async work(): Promise<void> {
     const { random, world, sdk } = this.#it;
+    // A run justifies any move, so some seeds have none.
+    const runOrMove = random.chance(0.6) ? () => this.#start() : () => this.#move();
     // The feature level is raised only while all nodes are up, which may not last.
-    this.#start();
+    runOrMove();
     await retry(this.#it, ['TOPIC_EXISTS'], () => sdk.admin.createTopic({ name: SMALL, replicas: 1 }));
     const acts = [
       () => this.#move(),
       () => this.#move(),
       () => this.#move(SMALL),
       () => this.#move(SMALL),
-      () => this.#start(),
+      runOrMove,
       () => this.#ask('stopBalance', {}),
       () => this.#empty(),
       () => this.#changeReplicas(),
