@@ -1,7 +1,7 @@
 /** Fencing a producer's epoch settles whether its batch is in a partition, also against requests that arrive later. */
 import { afterEach, expect, test } from 'vitest';
 import type { AppendResult } from '../../src/api/index.ts';
-import { PRODUCER, started, THREE } from './support/clients.ts';
+import { append, leaderOf, PRODUCER, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { batchOf, type SimCluster } from './support/sim-cluster.ts';
 
@@ -43,6 +43,30 @@ test('a fenced batch is refused, also after a restart, and the fence takes no of
   await expect(send(cluster, 'n1', 0, 2)).rejects.toMatchObject({ code: 'PRODUCER_FENCED', details: { epoch: 1 } });
   expect(await send(cluster, 'n2', 1, 0)).toMatchObject({ isDuplicate: false, baseOffset: 2 });
   expect(await send(cluster, 'n2', 1, 0)).toMatchObject({ isDuplicate: true, baseOffset: 2 });
+});
+
+test('a fence reaches a follower in a snapshot', { tags: 'slow' }, async () => {
+  const cluster = await started(THREE, { segmentBytes: 65_536 });
+  await cluster.createTopic('orders');
+  const leader = (await leaderOf(cluster, 'orders'))!;
+  const away = THREE.find((id) => id !== leader)!;
+  const where = { topic: 'orders', partition: 0 };
+  await send(cluster, leader, 0, 0);
+  await cluster.crash(away);
+  await send(cluster, leader, 0, 2, true);
+  for (let left = 30; left > 0; left -= 1) {
+    await cluster.wait(append(cluster, 'orders', ['x'.repeat(6_000)], { on: leader }));
+  }
+  await cluster.wait(cluster.broker(leader).run('takeSnapshot', where));
+  await cluster.wait(cluster.broker(leader).run('trim', { ...where, before: 30 }));
+  await cluster.time.advance(500);
+  await cluster.start(away);
+  await cluster.time.advance(3_000);
+  await cluster.wait(cluster.broker(leader).run('transferLeader', { ...where, to: away }));
+  await expect(send(cluster, away, 0, 2)).rejects.toMatchObject({ code: 'PRODUCER_FENCED' });
+  expect(await send(cluster, away, 0, 2, true)).toMatchObject({ isDuplicate: false });
+  expect(await send(cluster, away, 1, 0)).toMatchObject({ isDuplicate: false, baseOffset: 32 });
+  expect(await send(cluster, away, 1, 0)).toMatchObject({ isDuplicate: true, baseOffset: 32 });
 });
 
 test('a fence proves nothing once a later epoch has appended, or after a gap', async () => {

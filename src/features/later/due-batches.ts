@@ -29,7 +29,7 @@ import { BlockedKeys } from './blocked-keys.ts';
 import type { BucketEntry } from './bucket.ts';
 import type { BucketCache } from './bucket-cache.ts';
 import type { CommitWaiters } from './commit-waiters.ts';
-import { ROUTING_LEVEL } from './later-topic.ts';
+import { ROUTING_LEVEL, SKEW_MS_MAX } from './later-topic.ts';
 import {
   BUCKET_MS,
   bucketAt,
@@ -206,10 +206,12 @@ export class DueBatches implements Source<Selection> {
     return undefined;
   }
 
-  begin({ batches, rewinds, isOutOfOrder, scanned }: Selection, id: BatchId): Promise<boolean> {
+  async begin(selection: Selection, id: BatchId): Promise<boolean> {
+    const { batches, rewinds, isOutOfOrder, scanned } = selection;
     const offsets = batches.map(({ offset }) => offset);
     const batch = { offsets, records: recordsIn(batches), last: isOutOfOrder ? BEFORE_ALL : scanned! };
-    return this.#propose({ kind: 'begin-batch', target: this.#target, ...id, rewinds, ...batch });
+    const isBegun = await this.#propose({ kind: 'begin-batch', target: this.#target, ...id, rewinds, ...batch });
+    return isBegun && !(await this.#abortIfEarly(selection));
   }
 
   async read(): Promise<Selection> {
@@ -218,7 +220,9 @@ export class DueBatches implements Source<Selection> {
     const batches = await cache.read(inFlight.offsets);
     assert(batches.length === inFlight.offsets.length, 'a bucket is not deleted before all of it was delivered');
     this.#oldestMs ??= batches[0]!.dueMs;
-    return { batches, rewinds: machine.rewinds, isOutOfOrder: isOutOfOrder(inFlight) };
+    const selection = { batches, rewinds: machine.rewinds, isOutOfOrder: isOutOfOrder(inFlight) };
+    if (await this.#abortIfEarly(selection)) throw new LogError('NOT_YET', 'The clock went back during the delivery.');
+    return selection;
   }
 
   encode({ batches }: Selection, topic: CatalogTopic, isFirst: boolean): Pick<AppendRequest, 'batch' | 'isAnywhere'> {
@@ -363,6 +367,20 @@ export class DueBatches implements Source<Selection> {
     const stall = { error, isInDoubt: false, needsOperator: false };
     if (known === undefined) this.onStall(stall);
     this.#blockage = { keys, rewinds, stall, retryAtMs: this.#partition.env.clock.monotonicMs() + BLOCKED_RETRY_MS };
+  }
+
+  /**
+   * Aborts an out-of-order append that began before its batches were due, because the clock went back after they were
+   * chosen. A cancellation would not look for their delivery marks. Every leader decides this from the same replicated
+   * time before it sends, so the append cannot have arrived.
+   */
+  async #abortIfEarly({ batches, isOutOfOrder }: Selection): Promise<boolean> {
+    if (!isOutOfOrder) return false;
+    if (this.#partition.isEnded()) throw new LogError('NOT_LEADER');
+    const { epoch, sinceMs } = this.state()!;
+    if (sinceMs >= batches.at(-1)!.dueMs - SKEW_MS_MAX) return false;
+    await this.abort(epoch);
+    return true;
   }
 
   /** Commits that the batch in flight is not to be sent again. */

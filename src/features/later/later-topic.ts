@@ -17,3 +17,6 @@ export const LATER_TOPIC: Omit<InternalTopic, 'lead'> = {
   streams: true,
   createMachine: () => new LaterMachine(),
 };
+
+/** A clock that goes back by less causes no rewind, and delays new batches by as much. */
+export const SKEW_MS_MAX = 1_000;

@@ -34,7 +34,7 @@ import { BucketCache } from './bucket-cache.ts';
 import { BucketIndex } from './bucket-index.ts';
 import { CommitWaiters, type Delivery } from './commit-waiters.ts';
 import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
-import { ROUTING_LEVEL } from './later-topic.ts';
+import { ROUTING_LEVEL, SKEW_MS_MAX } from './later-topic.ts';
 import {
   BUCKET_MS,
   bucketAt,
@@ -84,8 +84,6 @@ const LIST_MS = 2_000;
 const LISTING_MS = 10_000;
 /** Lists keep no batches in memory. */
 const NO_BATCHES: CacheUsage = { bytes: Number.POSITIVE_INFINITY };
-/** A clock that goes back by less causes no rewind, and delays new batches by as much. */
-const SKEW_MS_MAX = 1_000;
 /** Delivered buckets are kept for a while, so that a repeated cancellation gets the same answer. */
 const KEPT_BUCKETS = 5;
 const TRIM_MINUTES = 60;
@@ -335,7 +333,9 @@ export class LaterLeader {
     if (id >= log.reads.tail) return false;
     const { rewinds } = machine;
     const [first] = await this.#cache.read([id]);
-    const delayed = first ?? (await this.#copyOf(target, id, bucket));
+    // The log can still have the records of a deleted bucket, but not what says that they were delivered.
+    const isInBucket = first !== undefined && first.offset >= (this.#cache.firstOffsetOf(bucket) ?? log.reads.tail);
+    const delayed = isInBucket ? first : await this.#copyOf(target, id, bucket);
     // A new leader's clock may be behind the time at which the batch was due and moved.
     if (await this.#cache.isMoved(bucket, id)) return false;
     if (typeof delayed === 'boolean') return delayed;
@@ -371,7 +371,7 @@ export class LaterLeader {
     const { inFlight } = machine.stateOf(target);
     const overtaking = inFlight !== undefined && isOutOfOrder(inFlight) ? await this.#cache.read(inFlight.offsets) : [];
     if (overtaking.some((other) => other.id === id)) return true;
-    // Append times never go back, so the bucket has no delivery mark unless the log has reached the due time.
+    // No batch overtakes before the log has reached its due time (due-batches.ts), and append times never go back.
     const { tail } = log.reads;
     const reached = await log.reads.offsetOfTime(dueMs - SKEW_MS_MAX);
     if (reached.kind === 'offset' && reached.offset >= tail) return false;

@@ -63,6 +63,40 @@ test.each(['done', 'killed after'] as const)(
   },
 );
 
+test.each(['done', 'killed after'] as const)(
+  'nothing overtakes if the clock goes back between choosing a batch and beginning it, when that step is %s',
+  async (fate) => {
+    const logs = await full();
+    await settled(logs, logs.acceptKeyed(['new 1'], 10));
+    const { id, dueMs } = await settled(logs, logs.acceptKeyed(['ann 1'], 3_000));
+    logs.fateOf = (step) => {
+      if (step !== 'begin-batch' || logs.nowMs < dueMs) return 'done';
+      logs.life.skewMs = -30_000;
+      return fate;
+    };
+    await logs.time.advance(4_000);
+    logs.fateOf = () => 'done';
+    if (fate !== 'done') logs.elect();
+    await logs.time.advance(2_000);
+    const isCanceled = await settled(logs, logs.leader.cancel(1, id, bucketAt(dueMs)));
+    await logs.time.advance(40_000);
+    expect([isCanceled, logs.valuesOf(1)]).toEqual([true, []]);
+  },
+);
+
+test('a batch that has overtaken is not canceled when the clock goes back after its bucket was deleted', async () => {
+  const logs = await full();
+  await settled(logs, logs.acceptKeyed(['new 1'], 10));
+  const { id, dueMs } = await settled(logs, logs.acceptKeyed(['ann 1'], 1_000));
+  await logs.time.advance(2_000);
+  logs.targets.get(1)!.refusalOf = undefined;
+  await logs.time.advance(8 * 60_000);
+  logs.life.skewMs = -3_600_000;
+  await logs.time.advance(2_000);
+  const isCanceled = await settled(logs, logs.leader.cancel(1, id, bucketAt(dueMs)));
+  expect([isCanceled, logs.valuesOf(1)]).toEqual([false, ['ann 1', 'new 1']]);
+});
+
 test('the refused records are listed, and dropping them frees the keys of their lists', async () => {
   const logs = await full();
   for (const list of [['new 1', 'ann 1'], ['ann 2'], ['bob 1']]) await settled(logs, logs.acceptKeyed(list, 10));

@@ -205,7 +205,8 @@ export class LaterLogs {
         }),
       propose: (bytes) =>
         write(STEPS[bytes[0]!]!, () => {
-          const result = this.machine.apply(bytes, { index: this.#next(), appendTimeMs: this.nowMs });
+          this.#appendTimeMs = Math.max(this.#appendTimeMs, this.nowMs);
+          const result = this.machine.apply(bytes, { index: this.#next(), appendTimeMs: this.#appendTimeMs });
           return appended(this.#tail, this.#index, result);
         }),
     };

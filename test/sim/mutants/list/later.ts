@@ -103,6 +103,14 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: 'src/features/later/blocked-keys.ts', from: 'if (isBlocked) this.block(delayed);', to: '' }],
   },
   {
+    id: 'later-overtakes-early',
+    mistake: 'A batch overtakes although the clock has gone back before its due time, and can still be canceled.',
+    test: 'test/features/later/streams-full.test.ts',
+    edits: [
+      { file: 'src/features/later/due-batches.ts', from: 'if (!isOutOfOrder) return false;', to: 'return false;' },
+    ],
+  },
+  {
     id: 'outbox-unknown-while-recovering',
     mistake: 'A node that is still recovering reports a prepared transaction as missing.',
     test: 'test/features/later/outbox-recovery.test.ts',

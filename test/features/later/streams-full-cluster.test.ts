@@ -1,0 +1,39 @@
+// @module-tag slow
+/** Delivery past refused records on a node that really has no memory for more streams. */
+import { afterEach, expect, test } from 'vitest';
+import { crc32c } from '../../../src/partition/index.ts';
+import { encodeRecordBatch } from '../../../src/protocol/index.ts';
+import { failure, started } from '../../broker/support/clients.ts';
+import { crashAll } from '../../broker/support/endings.ts';
+import { cancel, valuesIn } from './support/later.ts';
+
+afterEach(crashAll);
+
+test('records of existing streams overtake once, also across a restart, and the others follow', async () => {
+  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
+  const send = (topic: string, values: readonly string[], delayMs?: number) => {
+    const records = values.map((value) => ({ key: Buffer.from(value.split(' ')[0]!), value: Buffer.from(value) }));
+    const batch = encodeRecordBatch(records, { nowMs: 1, crc32c });
+    const request = { topic: { name: topic }, partition: 0, batch, producer: undefined, redirect: false };
+    return cluster.wait(cluster.broker('n1').append({ ...request, ...(delayMs && { later: { delayMs } }) }));
+  };
+  for (const name of ['chats', 'filler']) {
+    await cluster.wait(cluster.broker('n1').run('createTopic', { name, streams: true }));
+  }
+  await send('chats', ['ann 0', 'bob 0']);
+  await send('chats', ['new 1', 'ann 1'], 10_000);
+  await send('chats', ['ann 2'], 10_000);
+  const overtaking = await send('chats', ['bob 1'], 11_000);
+  const names = Array.from({ length: 20_000 }, (_, at) => `s${at}`);
+  await send('filler', names);
+  await cluster.time.advance(13_000);
+  expect(await valuesIn(cluster, 'chats')).toEqual(['ann 0', 'bob 0', 'bob 1']);
+  expect(await cluster.wait(cancel(cluster, overtaking))).toBe(false);
+  // A time bucket is a stream too.
+  expect(await failure(send('chats', ['bob 2'], 3_600_000))).toMatchObject({ code: 'STREAMS_FULL' });
+
+  await cluster.crash('n1');
+  await cluster.start('n1', { streamsBytesMax: 10_000_000 });
+  await cluster.time.advance(10_000);
+  expect(await valuesIn(cluster, 'chats')).toEqual(['ann 0', 'bob 0', 'bob 1', 'new 1', 'ann 1', 'ann 2']);
+});
