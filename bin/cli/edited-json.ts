@@ -1,14 +1,16 @@
-import { withoutComments } from '../../src/config/text.ts';
+import { parseWithRepeatedKeys, replacedKeyWarning, withoutComments } from '../../src/config/text.ts';
 import { UsageError } from './exit.ts';
 
 /**
  * JSON that people may have edited: with comments, and commas at the end of lists.
  * @throws UsageError that names the file, and has nothing of its text, which may be secret.
  */
-export function parseEditedJson(path: string, text: string): unknown {
+export function parseEditedJson(path: string, text: string, warn: (line: string) => void): unknown {
   if (text.trim() === '') throw new UsageError(`${path} is empty`);
   try {
-    return JSON.parse(withoutComments(text));
+    const { value, replaced } = parseWithRepeatedKeys(withoutComments(text));
+    for (const key of replaced) warn(`logdrive: ${replacedKeyWarning(path, key)}`);
+    return value;
   } catch (error) {
     // Some messages quote a part of the text behind a comma.
     const reason = (error as Error).message.replace(/, (\.\.\.)?".*$/s, '');

@@ -7,9 +7,11 @@ import { parseEditedJson } from './edited-json.ts';
 import { UsageError } from './exit.ts';
 
 /** Only the public part, whatever the file has. @throws UsageError that shows nothing of the file. */
-export function readPublicKeys(flag: string, file: string): readonly PublicKey[] {
+export function readPublicKeys(flag: string, file: string, warn: (line: string) => void): readonly PublicKey[] {
   const text = readPemFile(file, flag);
-  const keys = text.includes('-----BEGIN') ? keysOfPem(text) : keysOfJson(parseEditedJson(`${flag} ${file}`, text));
+  const keys = text.includes('-----BEGIN')
+    ? keysOfPem(text)
+    : keysOfJson(parseEditedJson(`${flag} ${file}`, text, warn));
   if (keys.length > 0) return keys;
   const forms = 'It must be a JSON Web Key, a set of them ({"keys": [...]}), or PEM';
   throw new UsageError(`${flag} ${file}: this is no public key. ${forms}`);

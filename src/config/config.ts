@@ -19,6 +19,8 @@ import {
   LOOPBACK_HOST,
   NODE_ID,
   PATTERN_MEANINGS,
+  parseWithRepeatedKeys,
+  replacedKeyWarning,
   sizeBytes,
   suggestion,
   variableIn,
@@ -119,6 +121,18 @@ export interface LoadedConfig {
 
 /** Merges the sources. @throws ConfigError with all problems. */
 export function loadConfig(sources: ConfigSources = {}): LoadedConfig {
+  try {
+    return load(sources, (path) => CONFIG_SCHEMA.properties?.[path]?.properties !== undefined);
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    // Releases up to 0.3.0 read only the last of two blocks with one name. A file that worked there still does.
+    const loaded = load(sources, () => false);
+    return { ...loaded, warnings: [...loaded.warnings, ...error.problems] };
+  }
+}
+
+/** @param isMerged Whether repeated blocks of this name in the file are combined. */
+function load(sources: ConfigSources, isMerged: (path: string) => boolean): LoadedConfig {
   const problems: string[] = [];
   const warnings: string[] = [];
   const values: Values = new Map();
@@ -126,7 +140,7 @@ export function loadConfig(sources: ConfigSources = {}): LoadedConfig {
     if (row.default !== undefined) values.set(row.key, { value: row.default, origin: 'default' });
   }
   // In ascending order of precedence: each source overwrites the previous one.
-  const isFileRead = sources.file === undefined || readFile(sources.file, values, problems);
+  const isFileRead = sources.file === undefined || readFile(sources.file, isMerged, values, problems, warnings);
   readEnv(sources, values, warnings);
   for (const [name, value] of Object.entries(sources.flags ?? {})) {
     if (value === undefined || isBlank(value)) continue;
@@ -228,7 +242,13 @@ function readEnv({ env = {}, envKnownElsewhere = [] }: ConfigSources, values: Va
 }
 
 /** @returns false if the file could not be read or parsed. */
-function readFile(file: NonNullable<ConfigSources['file']>, values: Values, problems: string[]): boolean {
+function readFile(
+  file: NonNullable<ConfigSources['file']>,
+  isMerged: (path: string) => boolean,
+  values: Values,
+  problems: string[],
+  warnings: string[],
+): boolean {
   if ('problem' in file) {
     problems.push(file.problem);
     return false;
@@ -236,7 +256,10 @@ function readFile(file: NonNullable<ConfigSources['file']>, values: Values, prob
   const { path, text } = file;
   let parsed: unknown;
   try {
-    parsed = JSON.parse(withoutComments(typeof text === 'string' ? text : decodeText(text)));
+    const json = withoutComments(typeof text === 'string' ? text : decodeText(text));
+    const { value, replaced } = parseWithRepeatedKeys(json, isMerged);
+    parsed = value;
+    warnings.push(...replaced.map((key) => replacedKeyWarning(path, key)));
   } catch (error) {
     problems.push(`${path}: not ${error instanceof SyntaxError ? 'JSON' : 'text'}: ${(error as Error).message}`);
     return false;

@@ -158,3 +158,46 @@ function editDistance(from: string, to: string): number {
   }
   return previous[to.length]!;
 }
+
+export interface ParsedJson {
+  readonly value: unknown;
+  /** Paths of the keys whose earlier value was replaced, such as `log.level`. */
+  readonly replaced: readonly string[];
+}
+
+/**
+ * Parses JSON in which an object may have the same key twice. JSON.parse() silently keeps only the last value.
+ * @param isMerged Whether repeated objects at this path are combined. Otherwise the last value replaces the others.
+ * @throws SyntaxError
+ */
+export function parseWithRepeatedKeys(json: string, isMerged: (path: string) => boolean = () => false): ParsedJson {
+  // Syntax errors must name positions in the original text.
+  JSON.parse(json);
+  let count = 0;
+  const withUniqueKeys = json.replace(/"(?:[^"\\]|\\.)*"(\s*:)?/g, (text, colon?: string) =>
+    colon === undefined ? text : `"${count++}:${text.slice(1)}`,
+  );
+  const replaced = new Set<string>();
+  const restore = (node: unknown, prefix: string): unknown => {
+    if (Array.isArray(node)) return node.map((item, index) => restore(item, `${prefix}${index}.`));
+    if (!isObject(node)) return node;
+    const fields = new Map<string, unknown>();
+    for (const [uniqueKey, value] of Object.entries(node)) {
+      const key = uniqueKey.slice(uniqueKey.indexOf(':') + 1);
+      const earlier = fields.get(key);
+      const merges = isObject(earlier) && isObject(value) && isMerged(prefix + key);
+      if (fields.has(key) && !merges) replaced.add(prefix + key);
+      fields.set(key, merges ? { ...earlier, ...value } : value);
+    }
+    return Object.fromEntries([...fields].map(([key, value]) => [key, restore(value, `${prefix}${key}.`)]));
+  };
+  return { value: restore(JSON.parse(withUniqueKeys), ''), replaced: [...replaced] };
+}
+
+export function replacedKeyWarning(file: string, path: string): string {
+  return `${file}: ${path} is given more than once; only the last value is used`;
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
