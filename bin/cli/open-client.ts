@@ -2,7 +2,7 @@
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.ts';
 import { connectToLocalNode, type LocalNode } from '../../src/client/local-node.ts';
 import { tokenIn, variableIn } from '../../src/config/text.ts';
-import { readCertificates, readTextFile } from '../../src/config/text-file.ts';
+import { certificateReader, readTextFile } from '../../src/config/text-file.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, DATA_DIR_VARIABLE, type Invocation, TOKEN_VARIABLE } from './command.ts';
 import { UsageError } from './exit.ts';
@@ -89,7 +89,7 @@ export function securityOf(invocation: Invocation, side = ''): Pick<ConnectOptio
   const ca = invocation.text(caFlag);
   return {
     ...(tokenFile !== undefined && { auth: { token: tokenReader(tokenFile, `--${tokenFlag}`) } }),
-    ...(ca !== undefined && { ca: readCertificates(ca, `--${caFlag}`).join('') }),
+    ...(ca !== undefined && { ca: certificateReader(ca, `--${caFlag}`) }),
     plaintext: invocation.isOn('plaintext'),
   };
 }

@@ -1,6 +1,6 @@
 /** Small files that people write: configuration, tokens, certificates, lists of users. */
 import type { X509Certificate } from 'node:crypto';
-import { closeSync, openSync, readSync } from 'node:fs';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { LogError } from '../protocol/index.ts';
 import { certificatesIn, pemTextOf } from './pem.ts';
 import { decodeText, pathProblem } from './text.ts';
@@ -32,6 +32,24 @@ export function readPemFile(path: string, owner?: string): string {
 /** All certificates of a file, at least one. @throws LogError INVALID */
 export function readCertificates(path: string, owner?: string): readonly X509Certificate[] {
   return read(path, owner, (bytes) => certificatesIn(pemTextOf(bytes)));
+}
+
+/**
+ * Returns a function that reads the current certificates of a file as PEM text. While the file is missing or invalid,
+ * as in the middle of a replacement, it returns the last valid ones.
+ * @throws LogError INVALID if the file is not valid now.
+ */
+export function certificateReader(path: string, owner: string): () => string {
+  let pem = readCertificates(path, owner).join('');
+  return () => {
+    try {
+      // A pipe can be read only once.
+      if (statSync(path).isFile()) pem = readCertificates(path, owner).join('');
+    } catch {
+      // If the last certificates are outdated, the handshake fails with an error that names the CA file.
+    }
+    return pem;
+  };
 }
 
 /** @param parse Throws errors that continue the name of the file. */

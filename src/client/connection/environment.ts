@@ -1,6 +1,6 @@
 /** Defaults of connect() from the environment, so that a deployment needs no change of the program. */
 import { variableIn } from '../../config/text.ts';
-import { readCertificates } from '../../config/text-file.ts';
+import { certificateReader } from '../../config/text-file.ts';
 import type { ConnectOptions } from './options.ts';
 
 /** The options, completed by LOGDRIVE_TOKEN and LOGDRIVE_CA. @throws LogError INVALID for a file that cannot be
@@ -12,6 +12,6 @@ export function withEnvironment(options: ConnectOptions): ConnectOptions {
   return {
     ...options,
     ...(options.auth === undefined && token !== undefined && { auth: { token } }),
-    ...(options.ca === undefined && path !== undefined && { ca: readCertificates(path, 'LOGDRIVE_CA').join('') }),
+    ...(options.ca === undefined && path !== undefined && { ca: certificateReader(path, 'LOGDRIVE_CA') }),
   };
 }

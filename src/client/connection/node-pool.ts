@@ -78,7 +78,7 @@ export class NodePool {
   readonly #settings: Settings;
   readonly #events: PoolEvents;
   readonly #credentials: Credentials;
-  readonly #trust: Trust | undefined;
+  readonly #trust: (() => Trust) | undefined;
   /** Every server given to connect() uses TLS, so the nodes that they announce must too. */
   readonly #isSecure: boolean;
   /** By URL; the servers given to connect() first, in that order. */
@@ -335,9 +335,9 @@ export class NodePool {
         },
       };
       const credentials = this.#credentials;
-      const trust = this.#trust;
-      const options = { clientId, isLowPriority, token, credentials, trust, connectTimeoutMs, heartbeatMs, probeMs };
       try {
+        const trust = this.#trust?.();
+        const options = { clientId, isLowPriority, token, credentials, trust, connectTimeoutMs, heartbeatMs, probeMs };
         endpoint.connection = new Connection(this.#platform, endpoint.url, options, events);
       } catch (cause) {
         // Browsers throw for ws:// in a page that was loaded over https. Reported later, as sockets report their
@@ -491,7 +491,13 @@ function isTls(url: string): boolean {
 }
 
 /** @throws LogError INVALID */
-function trustOf(platform: Platform, ca: string): Trust {
-  if (platform.trust !== undefined) return platform.trust(ca);
-  throw new LogError('INVALID', 'The option ca works in Node.js only: a browser trusts the authorities of its system.');
+function trustOf({ trust }: Platform, ca: string | (() => string)): () => Trust {
+  if (trust === undefined) {
+    throw new LogError(
+      'INVALID',
+      'The option ca works in Node.js only: a browser trusts the authorities of its system.',
+    );
+  }
+  const first = trust(typeof ca === 'function' ? ca() : ca);
+  return typeof ca === 'function' ? () => trust(ca()) : () => first;
 }

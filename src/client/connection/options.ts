@@ -26,8 +26,8 @@ export interface ConnectOptions {
    * the first message, never in a URL.
    */
   readonly auth?: { readonly token: TokenSource };
-  /** Node.js only: the certificates of the authorities that the client trusts, as PEM text. */
-  readonly ca?: string;
+  /** Node.js only: the CA certificates to trust, as PEM text, or a function that returns it for each connection. */
+  readonly ca?: string | (() => string);
   /** true: a token may be sent without TLS to other machines, because the network itself is encrypted. */
   readonly plaintext?: boolean;
   /** Aborting it closes the client. */
@@ -52,7 +52,7 @@ export interface Settings {
   readonly clientId: string | undefined;
   readonly isLowPriority: boolean;
   readonly token: TokenSource | undefined;
-  readonly ca: string | undefined;
+  readonly ca: ConnectOptions['ca'];
   readonly plaintext: boolean;
   readonly connectTimeoutMs: number;
   readonly requestTimeoutMs: number;

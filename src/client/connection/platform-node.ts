@@ -60,9 +60,18 @@ export const nodePlatform: Platform = {
   trust: trustedAuthorities,
   openSocket: openNodeSocket,
   agent: 'logdrive-client node',
-  processName: `${hostname()}:${process.pid}`,
+  processName: `${hostnameIfAllowed()}:${process.pid}`,
   warn: (line) => void process.stderr.write(`${line}\n`),
 };
+
+/** Deno throws without --allow-sys. The name only labels a worker in lists. */
+function hostnameIfAllowed(): string {
+  try {
+    return hostname();
+  } catch {
+    return 'unknown';
+  }
+}
 
 /** The native package is optional: without a build for this machine the portable function is used. */
 function fastestCrc32c(): Crc32c {

@@ -142,6 +142,8 @@ export class ConsumerSubscription<V, K>
   readonly #hands = new Set<Hand>();
   #topicId: number | undefined;
   #hasAssignment = false;
+  /** Calls of seek() that wait for the assignment. */
+  #earlySeeks: { readonly start: WireStartAt; readonly partition: number | undefined }[] = [];
   /** Nothing more is delivered. */
   #isDraining = false;
   #ending: Ending | undefined;
@@ -226,12 +228,12 @@ export class ConsumerSubscription<V, K>
   seek(at: StartAt, partition?: number): void {
     const start = wireStartAt(at);
     if (this.#isDraining) throw closedError('subscription');
-    for (const owned of this.#owned.values()) {
-      if (owned.isLeaving || (partition !== undefined && owned.partition !== partition)) continue;
-      owned.isRewound = true;
-      owned.reader.seek(start);
-    }
-    this.onChange();
+    if (seekIn([...this.#owned.values()], start, partition)) this.onChange();
+    else if (!this.#hasAssignment) this.#earlySeeks.push({ start, partition });
+    else
+      this.#host.platform.warn(
+        `logdrive: seek() did nothing: this consumer of "${this.#options.group}" has no such partition.`,
+      );
   }
 
   // Partitions.
@@ -258,6 +260,7 @@ export class ConsumerSubscription<V, K>
     if (leaving.length > 0) void this.#giveUp(leaving);
     if (unwanted.length > 0) this.#member.release(unwanted.map(grantOf));
     this.#hasAssignment ||= isFinal;
+    if (isFinal) this.#earlySeeks = [];
     this.onChange();
   }
 
@@ -267,6 +270,7 @@ export class ConsumerSubscription<V, K>
       this.#topicId = owned.row.topicId;
       this.#owned.set(owned.partition, owned);
     }
+    for (const { start, partition } of this.#earlySeeks) seekIn(gained, start, partition);
     try {
       const result = this.#options.onGained?.(gained.map(({ partition }) => partition));
       await warnIfSlow(
@@ -561,4 +565,14 @@ function callbackError(name: string, cause: unknown): LogError {
 function checkName(kind: 'group' | 'consumer', name: string): void {
   const problem = nameProblem(kind, name);
   if (problem !== undefined) throw new LogError('INVALID', problem);
+}
+
+/** @returns false if none of the partitions is affected. */
+function seekIn(all: readonly OwnedPartition[], start: WireStartAt, partition: number | undefined): boolean {
+  const chosen = all.filter((owned) => !owned.isLeaving && owned.partition === (partition ?? owned.partition));
+  for (const owned of chosen) {
+    owned.isRewound = true;
+    owned.reader.seek(start);
+  }
+  return chosen.length > 0;
 }

@@ -274,6 +274,24 @@ describe('a consumer', () => {
     expect(Object.fromEntries(firsts)).toEqual({ 0: 3, 1: 4 });
   });
 
+  test('applies a seek() before it has joined to its first partitions', async () => {
+    const topic = await topicWith(2, 20);
+    const client = connect();
+    await client.admin.savePositions(
+      topic,
+      [0, 1].map((partition) => ({ topic, partition, next: 5 })),
+    );
+    const subscription = client.topic(topic).subscribe({ group: topic });
+    subscription.seek('earliest');
+    subscription.seek({ offset: 2 }, 1);
+    const firsts = new Map<number, number>();
+    for await (const { partition, offset } of subscription) {
+      if (!firsts.has(partition)) firsts.set(partition, offset);
+      if (firsts.size === 2) void subscription.drain();
+    }
+    expect(Object.fromEntries(firsts)).toEqual({ 0: 0, 1: 2 });
+  });
+
   test('ends with the error of its callback, and leaves the group', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 1);
     const fail = (): never => {
