@@ -88,8 +88,11 @@ export const CLIENT_PORT = 4437;
 
 /** name=value, split at the first =. */
 export function parseHeader(text: string): { readonly key: string; readonly value: string } {
+  // As for curl. A colon without a space may be part of a name, as in `app:id=7`.
+  const curlStyle = /^([^\s:=]+):(?:[ \t]+|(?!.*=))(.*)$/s.exec(text);
+  if (curlStyle !== null) return { key: curlStyle[1]!, value: curlStyle[2]! };
   const at = text.indexOf('=');
-  if (at < 1) throw new UsageError(`--header must be name=value, not '${text}'`);
+  if (at < 1) throw new UsageError(`--header must be name=value or 'name: value', not '${text}'`);
   return { key: text.slice(0, at), value: text.slice(at + 1) };
 }
 
@@ -110,4 +113,9 @@ export function unescapeBytes(text: string): Buffer {
   }
   pieces.push(Buffer.from(text.slice(at)));
   return Buffer.concat(pieces);
+}
+
+/** Quotes text for a command line that the user copies into a shell. */
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -1,19 +1,22 @@
 /** Why a node of `logdrive dev` is not ready, as it reports itself. */
 import http from 'node:http';
 import https from 'node:https';
-import { json } from 'node:stream/consumers';
+import { text } from 'node:stream/consumers';
 import { readAdminFile } from '../cli/admin-file.ts';
 
 const TIMEOUT_MS = 2_000;
 
 /** @param ca The authority of its certificate, as PEM text; undefined: it has none. */
 export async function whyNotReady(dataDir: string, ca: string | undefined): Promise<string> {
+  let status: number | undefined;
   try {
     const { url, token } = await readAdminFile(dataDir);
     const response = await get(`${url}/readyz`, token, ca);
-    const { detail } = (await json(response)) as { readonly detail: string };
-    return response.statusCode === 200 ? 'it has just become ready' : detail;
+    const body = await text(response);
+    status = response.statusCode;
+    return status === 200 ? 'it has just become ready' : (JSON.parse(body) as { readonly detail: string }).detail;
   } catch (error) {
+    if (status !== undefined) return `it answers with status ${status}`;
     return `it does not respond (${(error as Error).message})`;
   }
 }

@@ -76,15 +76,20 @@ function bytesOf(fields: Fields, name: 'value' | 'key'): Uint8Array | undefined 
 }
 
 function fromText(text: unknown, name: string): Uint8Array {
+  if (typeof text !== 'string') {
+    const remedy = 'to store JSON, send its text as a string';
+    throw new LogError('INVALID', `${name} must be a string, not ${jsonTypeOf(text)}; ${remedy}`);
+  }
   // Half a surrogate pair has no bytes in UTF-8; encoding would quietly store something else.
-  if (typeof text !== 'string' || /\p{Surrogate}/u.test(text)) {
+  if (/\p{Surrogate}/u.test(text)) {
     throw new LogError('INVALID', `${name} must be well-formed text; other bytes go in base64`);
   }
   return Buffer.from(text, 'utf8');
 }
 
 function fromBase64(text: unknown, name: string): Uint8Array {
-  if (typeof text !== 'string' || text.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(text)) {
+  if (typeof text !== 'string') throw new LogError('INVALID', `${name} must be a string, not ${jsonTypeOf(text)}`);
+  if (text.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(text)) {
     throw new LogError('INVALID', `${name} must be base64 with its padding`);
   }
   return Buffer.from(text, 'base64');
@@ -107,10 +112,19 @@ function headersOf(value: unknown): readonly RecordHeader[] {
 }
 
 function headerKey(key: unknown): string {
-  if (typeof key !== 'string' || /\p{Surrogate}/u.test(key)) {
+  if (typeof key !== 'string') {
+    throw new LogError('INVALID', `the key of a header must be a string, not ${jsonTypeOf(key)}`);
+  }
+  if (/\p{Surrogate}/u.test(key)) {
     throw new LogError('INVALID', 'the key of a header must be well-formed text');
   }
   return key;
+}
+
+function jsonTypeOf(value: unknown): string {
+  if (value === null || value === undefined) return value === null ? 'null' : 'missing';
+  if (typeof value === 'object') return Array.isArray(value) ? 'an array' : 'an object';
+  return `a ${typeof value}`;
 }
 
 function addBytes(json: Record<string, unknown>, text: string, base64: string, bytes: Uint8Array): object {

@@ -185,7 +185,7 @@ test('with --secure, clients need the authority and the token that it prints, al
   for (const round of [1, 2]) {
     const command = dev(words);
     const banner = await untilReady(command);
-    const [, ca, tokenFile] = /export LOGDRIVE_CA='(.+)' LOGDRIVE_TOKEN="\$\(cat '(.+)'\)"\n/.exec(banner)!;
+    const [, ca, tokenFile] = /export LOGDRIVE_CA='?(.+?)'? LOGDRIVE_TOKEN="\$\(cat '?(.+?)'?\)"\n/.exec(banner)!;
     const produce = /(produce .*)\n/.exec(banner)![1]!.split(' ');
     token ||= await readFile(tokenFile!, 'utf8');
     expect(await readFile(tokenFile!, 'utf8')).toBe(token);

@@ -79,7 +79,8 @@ export function settingsOf(queue: CatalogQueue): QueueSettings {
 function givenIn(fields: GivenSettings): Partial<QueueSettings> {
   const given = NAMES.filter((name) => name in fields).map((name) => {
     const value = (fields as Partial<Record<string, unknown>>)[name];
-    return [name, value === 'none' || (name === 'paused' && value === false) ? undefined : value];
+    const isOff = name === 'paused' ? value === false : (name === 'order' || name === 'share') && value === 'none';
+    return [name, isOff ? undefined : value];
   });
   return Object.fromEntries(given);
 }

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../../bin/cli/exit.ts';
 import {
@@ -6,6 +7,7 @@ import {
   parseDurationMs,
   parseHeader,
   parseReadLevels,
+  shellWord,
   unescapeBytes,
 } from '../../../bin/cli/values.ts';
 
@@ -50,7 +52,23 @@ describe('numbers, sizes and durations', () => {
   });
 });
 
+test.for(['plain/path', "Kim's project", 'a "b" $HOME `c` \\ *', '~', ''])(
+  'a shell reads shellWord(%j) as it was',
+  (text) => {
+    expect(execFileSync('sh', ['-c', `printf '[%s]' ${shellWord(text)}`], { encoding: 'utf8' })).toBe(`[${text}]`);
+  },
+);
+
 describe('parseHeader', () => {
+  test.for([
+    ['content-type: text/plain; charset=utf-8', 'content-type', 'text/plain; charset=utf-8'],
+    ['trace:7f', 'trace', '7f'],
+    ['app:id=7', 'app:id', '7'],
+    ['note=a: b', 'note', 'a: b'],
+  ] as const)('reads %j', ([text, key, value]) => {
+    expect(parseHeader(text)).toEqual({ key, value });
+  });
+
   test('splits at the first equals sign', () => {
     expect(parseHeader('a=b')).toEqual({ key: 'a', value: 'b' });
     expect(parseHeader('a=')).toEqual({ key: 'a', value: '' });
