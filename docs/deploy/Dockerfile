@@ -3,7 +3,7 @@ FROM node:24-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
-COPY tsconfig.json tsconfig.build.json ./
+COPY LICENSE tsconfig.json tsconfig.build.json ./
 COPY bin bin
 COPY src src
 COPY storage storage
@@ -17,8 +17,9 @@ RUN npm run build \
 
 FROM node:24-slim
 COPY --from=build /package /opt/logdrive
+# A new volume gets the owner of its mount point. compose.secure.yaml uses /ca.
 RUN ln -s /opt/logdrive/bin/launch.cjs /usr/local/bin/logdrive \
-  && install -d -o 1000 -g 1000 /data
+  && install -d -o 1000 -g 1000 /data /ca
 USER 1000:1000
 ENV LOGDRIVE_DATA_DIR=/data
 VOLUME /data

@@ -15,14 +15,20 @@ x-node: &node
       condition: service_completed_successfully
 name: logdrive
 services:
-  # At the first start it makes one certificate for all nodes.
+  # At the first start it makes one certificate for all nodes. The key of the CA stays in a volume that no node mounts.
   certificates:
     image: logdrive:trial
-    volumes: [tls:/data]
-    command: ['test -e /data/nodes || logdrive cert create nodes=n1,n2,n3 --out /data']
+    volumes: [ca:/ca, tls:/data]
+    command:
+      - |
+        set -e
+        if [ -e /data/ca.key ]; then cp -R /data/. /ca && rm /data/ca.key; fi # left there by version 0.3.0
+        test -e /ca/nodes || logdrive cert create nodes=n1,n2,n3 --out /ca
+        cp -R /ca/nodes /ca/ca.crt /data
     entrypoint: [sh, -c]
   n1: *node
   n2: *node
   n3: *node
 volumes:
+  ca: {}
   tls: {}

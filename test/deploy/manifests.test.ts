@@ -3,13 +3,15 @@
  * by what the image would contain. test/processes/kubernetes.long.test.ts starts the nodes of the manifests.
  */
 import { execFileSync, spawn } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { describe, expect, type TestContext, test } from 'vitest';
-import { parseAllDocuments } from 'yaml';
+import { parse, parseAllDocuments } from 'yaml';
+import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { expectAccepted } from '../support/tools.ts';
 
@@ -32,7 +34,8 @@ describe('the image', () => {
     const copied = [...DOCKERFILE.matchAll(/^COPY (?!--)(.+) \S+$/gm)].flatMap(([, paths]) => paths!.split(' '));
     expect(copied.filter((path) => !existsSync(path))).toEqual([]);
     const { include } = JSON.parse(readFileSync('tsconfig.build.json', 'utf8'));
-    expect(copied).toEqual(expect.arrayContaining(include));
+    // `npm pack` puts the license into the image.
+    expect(copied).toEqual(expect.arrayContaining([...include, 'LICENSE']));
   });
 
   test('runs a node from an empty folder, with the packages for production alone', {
@@ -80,6 +83,46 @@ test('the files for Compose are sound, alone and together', { tags: 'slow' }, (c
   const files = ['compose.yaml', 'compose.secure.yaml'].map((name) => `${DEPLOY}/${name}`);
   expectAccepted(context, join(BIN, 'dclint'), ['--max-warnings', '0', ...files]);
   expectAccepted(context, 'docker-compose', [...files.flatMap((file) => ['-f', file]), 'config', '--quiet']);
+});
+
+test.for(['an empty volume', 'the volume of 0.3.0'])(
+  'with Compose and %s, nodes get their certificate, but not the key of the CA',
+  { tags: 'slow' },
+  async (volume, context) => {
+    const { services } = parse(readFileSync(`${DEPLOY}/compose.secure.yaml`, 'utf8'));
+    expect(services.certificates.volumes).toEqual(['ca:/ca', 'tls:/data']);
+    for (const id of ['n1', 'n2', 'n3']) expect(services[id].volumes).toEqual(['tls:/tls:ro']);
+    const folder = await folderOf(context);
+    for (const name of ['ca', 'data', 'bin']) await mkdir(join(folder, name));
+    await symlink(resolve('bin/launch.cjs'), join(folder, 'bin/logdrive'));
+    const script = services.certificates.command[0].replaceAll(/ \/(ca|data)\b/g, ' ./$1');
+    const env = { PATH: `${folder}/bin:${process.env.PATH}` };
+    const run = (): string => {
+      execFileSync('sh', ['-c', script], { cwd: folder, env, stdio: 'pipe' });
+      return readFileSync(join(folder, 'data/nodes/tls.crt'), 'utf8');
+    };
+    if (volume !== 'an empty volume')
+      await logdriveOk(['cert', 'create', 'nodes=n1,n2,n3', '--out', join(folder, 'data')]);
+    const first = volume === 'an empty volume' ? run() : readFileSync(join(folder, 'data/nodes/tls.crt'), 'utf8');
+    expect(run()).toBe(first);
+    const files = readdirSync(join(folder, 'data'), { recursive: true }).sort();
+    expect(files).toEqual(['ca.crt', 'nodes', 'nodes/ca.crt', 'nodes/tls.crt', 'nodes/tls.key']);
+    expect(existsSync(join(folder, 'ca/ca.key'))).toBe(true);
+  },
+);
+
+test('the certificates for Kubernetes have the names of the pods and of the service', {
+  tags: 'slow',
+}, async (context) => {
+  const folder = await folderOf(context);
+  const [, argument] = /cert create '(logdrive=\S+)'/.exec(readFileSync('docs/operations.md', 'utf8'))!;
+  await logdriveOk(['cert', 'create', argument!, '--out', folder]);
+  const certificate = new X509Certificate(readFileSync(join(folder, 'logdrive/tls.crt')));
+  const services = ['', '.default', '.default.svc', '.default.svc.cluster.local'].map((end) => `logdrive-http${end}`);
+  const pods = ['', '.cluster.local'].map((end) => `logdrive-2.logdrive.default.svc${end}`);
+  expect([...services, ...pods].filter((name) => certificate.checkHost(name) === undefined)).toEqual([]);
+  const managed = parseAllDocuments(readFileSync(`${DEPLOY}/kubernetes/secure/certificates.yaml`, 'utf8')).at(-1)!;
+  expect(`logdrive=${managed.toJS().spec.dnsNames.join()}`).toBe(argument);
 });
 
 test.for([

@@ -51,6 +51,8 @@ spec:
             - { name: LOGDRIVE_BOOTSTRAP, value: 'true' }
             - { name: LOGDRIVE_INSECURE, value: 'true' }
             - { name: LOGDRIVE_SHUTDOWN__LINGER_MS, value: 10s }
+            # Compresses old segments. A downgrade to 0.3.0 then needs `logdrive wal unpack`.
+            # - { name: LOGDRIVE_WAL__PACK_AFTER_MS, value: 10m }
           ports:
             - { name: clients, containerPort: 4437 }
             - { name: peers, containerPort: 4438 }

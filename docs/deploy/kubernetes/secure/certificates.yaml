@@ -38,5 +38,9 @@ spec:
   usages: [server auth, client auth]
   dnsNames:
     - '*.logdrive.default.svc'
+    - '*.logdrive.default.svc.cluster.local'
+    - logdrive-http
+    - logdrive-http.default
     - logdrive-http.default.svc
+    - logdrive-http.default.svc.cluster.local
   issuerRef: { name: logdrive }
