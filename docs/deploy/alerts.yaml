@@ -3,6 +3,25 @@
 groups:
   - name: logdrive
     rules:
+      # A job counts as a cluster if a node has answered within a week, or if its name contains `logdrive`.
+      - alert: LogdriveClusterDown
+        expr: >-
+          (group by (job) (last_over_time(logdrive_build_info[7d])) unless on (job) logdrive_build_info)
+          or max by (job) (up{job=~".*logdrive.*"}) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus reaches no node of the cluster, so no other alert can fire.
+          description: The targets page of Prometheus shows why. Start the nodes, or renew the token or CA file of Prometheus.
+
+      - alert: LogdriveScrapeFails
+        expr: up == 0 and on (job) logdrive_build_info
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus does not reach one node, so its alerts cannot fire.
+          description: The targets page of Prometheus shows why. If the node has left the cluster, remove its target.
+
       - alert: LogdriveNotReady
         expr: logdrive_ready == 0
         for: 5m
@@ -115,22 +134,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A queue has dead letters that nobody has handled.
-          description: '`logdrive queue jobs TOPIC QUEUE --state dead` shows why. Mend the cause, and redrive or drop them.'
+          description: '`logdrive queue jobs TOPIC QUEUE --state dead` shows why. Fix the cause, and redrive or drop them.'
 
       - alert: LogdriveSchedulesLate
         expr: logdrive_later_overdue_seconds > 60
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Schedules and records for later are late.
-          description: 'The log of the node says why, behind `records that are due cannot be appended`.'
+          summary: Schedules and delayed records are late.
+          description: 'The log of the node says why, after `records that are due cannot be appended`.'
 
       - alert: LogdriveLaterUndecided
         expr: logdrive_later_undecided > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Records for later may be in their topic or not, and those behind them wait.
+          summary: Delayed records were refused or may be in their topic already, and later ones wait.
           description: 'The log of the node names the topic. Look into it, then run `logdrive later resolve TOPIC`.'
 
       - alert: LogdriveOutboxUnanswered

@@ -10,6 +10,11 @@ tests:
     input_series:
       - { series: 'logdrive_ready{job="a", instance="n1"}', values: '1x20 0 stale _ 0 0 1x40' }
       - { series: 'logdrive_ready{job="a", instance="n2"}', values: '1x70' }
+      - { series: 'up{job="a", instance="n1"}', values: '1x21 0 0 1x42' }
+      - { series: 'logdrive_build_info{job="a", instance="n1"}', values: '1x21 stale _ 1x42' }
+      - { series: 'logdrive_build_info{job="a", instance="n2"}', values: '1x70' }
+      - { series: 'up{job="logdrive-single", instance="n1"}', values: '1x21 0 0 1x42' }
+      - { series: 'logdrive_build_info{job="logdrive-single", instance="n1"}', values: '1x21 stale _ 1x42' }
       - { series: 'logdrive_check_ok{job="a", instance="n1", check="recovered"}', values: '1x20 1 stale _ 0 0 1x40' }
       - { series: 'logdrive_check_ok{job="a", instance="n2", check="leaders"}', values: '1x20 0 0 1x50' }
       - { series: 'logdrive_raft_peer_up{job="a", instance="n2", peer="n1"}', values: '1x20 0 0 0 1x50' }
@@ -52,6 +57,29 @@ tests:
       - { series: 'logdrive_ready{job="a", instance="n1"}', values: '1x3 stale 0 1x60' }
       - { series: 'logdrive_ready{job="a", instance="n2"}', values: '1x7 stale 0 1x60' }
     promql_expr_test: *silent
+
+  # `a` has died, the targets of `b` have left service discovery, and `logdrive-new` has never answered. `c` has lost one
+  # node of two, and `database` is somebody else's job.
+  - name: clusters and nodes that Prometheus does not reach
+    interval: 1m
+    input_series:
+      - { series: 'up{job="a", instance="n1"}', values: '1x5 0x120' }
+      - { series: 'logdrive_build_info{job="a", instance="n1"}', values: '1x5 stale' }
+      - { series: 'up{job="b", instance="n1"}', values: '1x5 stale' }
+      - { series: 'logdrive_build_info{job="b", instance="n1"}', values: '1x5 stale' }
+      - { series: 'up{job="logdrive-new", instance="n1"}', values: '0x125' }
+      - { series: 'up{job="c", instance="n1"}', values: '1x5 0x120' }
+      - { series: 'up{job="c", instance="n2"}', values: '1x125' }
+      - { series: 'logdrive_build_info{job="c", instance="n2"}', values: '1x125' }
+      - { series: 'up{job="database", instance="d1"}', values: '0x125' }
+    promql_expr_test:
+      - expr: count by (alertname, job, instance) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - { labels: '{alertname="LogdriveClusterDown", job="a"}', value: 1 }
+          - { labels: '{alertname="LogdriveClusterDown", job="b"}', value: 1 }
+          - { labels: '{alertname="LogdriveClusterDown", job="logdrive-new"}', value: 1 }
+          - { labels: '{alertname="LogdriveScrapeFails", job="c", instance="n1"}', value: 1 }
 
   - name: a node that is not ready, one that is ready but has a full disk, and one that is gone
     interval: 1m

@@ -1,28 +1,18 @@
-/** The alerts and the dashboard of docs/deploy. `UPDATE_DOCS=1` writes the table of alerts in docs/metrics.md anew. */
+/**
+ * The alerts and the dashboard of docs/deploy; test/processes/monitoring runs them against real nodes. `UPDATE_DOCS=1`
+ * rewrites the table of alerts in docs/metrics.md.
+ */
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { parse } from 'yaml';
 import { METRICS, type MetricName } from '../../src/base/metrics.ts';
 import { expectPart } from '../support/document-part.ts';
 import { expectAccepted } from '../support/tools.ts';
+import { ALERTS, PANELS } from './support/monitoring.ts';
 
-interface Alert {
-  readonly alert: string;
-  readonly expr: string;
-  readonly annotations: { readonly summary: string; readonly description: string };
-}
-
-interface Panel {
-  readonly title: string;
-  readonly targets?: readonly { readonly expr: string }[];
-}
-
-const ALERTS: readonly Alert[] = parse(readFileSync('docs/deploy/alerts.yaml', 'utf8')).groups[0].rules;
 const CASES = 'test/deploy/alerts.cases.yaml';
-const PANELS: readonly Panel[] = JSON.parse(readFileSync('docs/deploy/dashboard.json', 'utf8')).panels;
 const queries = PANELS.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
 
 /** The metrics of a query. A histogram is queried by its series. */
