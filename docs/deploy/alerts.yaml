@@ -168,6 +168,14 @@ groups:
           summary: Records such as dead letters do not reach their topic.
           description: The log of the node names the topic, and what to do.
 
+      - alert: LogdriveMovesStalled
+        expr: max by (job) (logdrive_move_stalled_seconds) > 60 or max by (job) (logdrive_moves_waiting) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Replicas that should move to another node do not advance.
+          description: '`logdrive cluster info` says why. Start the node or free disk space, or run `logdrive cluster balance --stop`.'
+
       - alert: LogdriveLoginsFail
         expr: sum by (job) (increase(logdrive_logins_refused_total[10m])) > 30
         for: 5m

@@ -181,6 +181,10 @@ tests:
       - { series: 'logdrive_outbox_unanswered{job="a", instance="n1"}', values: '3x60' }
       - { series: 'logdrive_outbox_unanswered{job="a", instance="n2"}', values: '0 3x10 0x60' }
       - { series: 'logdrive_relay_stopped{job="a", instance="n1"}', values: '1x60' }
+      - { series: 'logdrive_move_stalled_seconds{job="a", instance="n1", member="n4"}', values: '0+60x60' }
+      - { series: 'logdrive_move_stalled_seconds{job="b", instance="n1", member="n4"}', values: '5x60' }
+      - { series: 'logdrive_moves_waiting{job="b", instance="n1"}', values: '1x10 0x50' }
+      - { series: 'logdrive_moves_waiting{job="c", instance="n1"}', values: '1x60' }
       - { series: 'logdrive_logins_refused_total{job="a", instance="n1"}', values: '0+3x60' }
       - { series: 'logdrive_logins_refused_total{job="a", instance="n2"}', values: '0+3x60' }
       - { series: 'logdrive_logins_refused_total{job="b", instance="n1"}', values: '0+1x60' }
@@ -194,4 +198,6 @@ tests:
           - { labels: '{alertname="LogdriveLaterUndecided", job="a"}', value: 1 }
           - { labels: '{alertname="LogdriveOutboxUnanswered", job="a"}', value: 1 }
           - { labels: '{alertname="LogdriveRelayStopped", job="a"}', value: 1 }
+          - { labels: '{alertname="LogdriveMovesStalled", job="a"}', value: 1 }
+          - { labels: '{alertname="LogdriveMovesStalled", job="c"}', value: 1 }
           - { labels: '{alertname="LogdriveLoginsFail", job="a"}', value: 1 }
