@@ -1,0 +1,81 @@
+/** The queries of docs/deploy/dashboard.json in a real Prometheus, under the load of `npm run bench` and after it. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { readAdminFile } from '../../../bin/cli/admin-file.ts';
+import { PANELS, type Panel } from '../../deploy/support/monitoring.ts';
+import { eventually } from '../../support/eventually.ts';
+import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
+
+const WAIT = { timeoutMs: 90_000, pollMs: 500 };
+const STATS = PANELS.filter(({ type }) => type === 'stat');
+
+async function valuesOf(prometheus: Prometheus, expr: string): Promise<number[]> {
+  const samples = await prometheus.query(expr.replaceAll('$job', 'bench').replaceAll('$__rate_interval', '10s'));
+  return samples.map(({ value }) => value).filter((value) => !Number.isNaN(value));
+}
+
+/** The color that the thresholds and mappings of a stat panel give its current value. */
+async function colorOf(prometheus: Prometheus, { targets, fieldConfig }: Panel): Promise<string | undefined> {
+  const { thresholds, mappings } = fieldConfig!.defaults;
+  const [value] = await valuesOf(prometheus, targets![0]!.expr);
+  if (value === undefined) return mappings?.find(({ options }) => options.match === 'null')?.options.result.color;
+  return thresholds!.steps.findLast((step) => step.value === null || step.value <= value)!.color;
+}
+
+async function untilAllAre(color: string, prometheus: Prometheus): Promise<void> {
+  await eventually(
+    async () => {
+      for (const panel of STATS) expect(await colorOf(prometheus, panel), panel.title).toBe(color);
+      return true;
+    },
+    { what: `${color} panels`, ...WAIT },
+  );
+}
+
+test('stat panels show the present value, not the last one before an outage', () => {
+  expect(STATS.filter(({ targets }) => targets![0]!.instant !== true)).toEqual([]);
+});
+
+test.skipIf(!HAS_PROMETHEUS)(
+  'every query has data under load, and an outage is red',
+  { timeout: 400_000 },
+  async (context) => {
+    const dir = await mkdtemp(join(tmpdir(), 'logdrive-dashboard-'));
+    // A tenth of the default rate, which a busy machine cannot sustain.
+    const args = ['dist/bench/run.js', 'mixed', '--rate', '25', '--seconds', '600', '--dir', dir, '--out', dir];
+    const bench = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] });
+    bench.stderr.pipe(process.stderr);
+    const ended = once(bench, 'close');
+    context.onTestFinished(async () => {
+      bench.kill('SIGTERM');
+      await ended;
+      await rm(dir, { recursive: true });
+    });
+    const addresses = await eventually(
+      async () => {
+        const [run] = await readdir(dir);
+        const nodes = await Promise.all(['n1', 'n2', 'n3'].map((id) => readAdminFile(join(dir, run!, id))));
+        return nodes.map(({ url }) => new URL(url).host);
+      },
+      { what: 'the nodes of the bench', ...WAIT },
+    );
+    await using prometheus = await Prometheus.start();
+    await using _scraping = await prometheus.scrape('bench', addresses);
+
+    for (const { title, targets = [] } of PANELS) {
+      for (const { expr } of targets) {
+        await eventually(async () => (await valuesOf(prometheus, expr)).length > 0, {
+          what: `data in ${title}`,
+          ...WAIT,
+        });
+      }
+    }
+    await untilAllAre('green', prometheus);
+    bench.kill('SIGTERM');
+    await untilAllAre('red', prometheus);
+  },
+);
