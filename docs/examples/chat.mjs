@@ -1,6 +1,6 @@
 /**
- * The server of a chat for useChat() of the AI SDK. An answer goes on while the page reloads, other devices follow it,
- * and if this process dies, the next one answers. Start as many processes as you like.
+ * The server of a chat for useChat() of the AI SDK 6. An answer goes on while the page reloads, other devices
+ * follow it, and if this process dies, the next one answers. Start as many processes as you like.
  */
 import { createServer } from 'node:http';
 import { Readable } from 'node:stream';
@@ -11,11 +11,10 @@ import {
   parseJsonEventStream,
   readUIMessageStream,
   streamText,
-  toUIMessageStream,
   UI_MESSAGE_STREAM_HEADERS,
   uiMessageChunkSchema,
 } from 'ai';
-import { MockLanguageModelV4, simulateReadableStream } from 'ai/test';
+import { MockLanguageModelV3, simulateReadableStream } from 'ai/test';
 import { connect, json } from 'logdrive/client';
 import { createResumableStreamContext } from './resumable-stream.mjs';
 
@@ -25,7 +24,7 @@ const answers = createResumableStreamContext({ client });
 const chatOf = (id) => client.topic('chats', json()).stream(id);
 
 /** Stands for a real model. It counts, so that a missing or repeated word is seen. */
-const model = new MockLanguageModelV4({
+const model = new MockLanguageModelV3({
   doStream: async () => {
     const words = Array.from({ length: 50 }, (_, at) => ({ type: 'text-delta', id: '1', delta: `${at} ` }));
     const usage = { inputTokens: { total: 1 }, outputTokens: { total: words.length } };
@@ -54,13 +53,13 @@ async function answer(chatId) {
   if (question === undefined || isAnswered) return question && answers.resumeExistingStream(question);
   const prompt = await convertToModelMessages(messages);
   return answers.resumableStream(question, () =>
-    toUIMessageStream({
-      stream: streamText({ model, messages: prompt }).stream,
+    streamText({ model, messages: prompt }).toUIMessageStream({
       originalMessages: messages,
       // The same in each attempt: then clients replace the first one, which broke off.
       generateMessageId: () => question,
-      onEnd: async ({ responseMessage, isCancelled }) => {
-        if (!isCancelled) await chatOf(chatId).append(responseMessage);
+      onFinish: async ({ responseMessage, finishReason }) => {
+        // An answer that was canceled has no reason.
+        if (finishReason !== undefined) await chatOf(chatId).append(responseMessage);
       },
     }).pipeThrough(new JsonToSseTransformStream()),
   );
