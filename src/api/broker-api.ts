@@ -41,57 +41,56 @@ export interface BrokerApi {
   readonly version: string;
   readonly caller: Caller;
   /**
-   * The same operations for the caller that shows this credential.
+   * Returns the API for the caller that presents this credential.
    * @throws LogError UNAUTHENTICATED; NO_LEADER while this node may not know the newest users.
    */
   login(credential: Credential): BrokerApi | Promise<BrokerApi>;
-  /** Time until the credential expires; undefined: never. */
+  /** The time until the credential expires, or undefined if it never does. */
   readonly expiresInMs: number | undefined;
-  /** Takes a newer token of the same caller. @throws LogError as login(); the former one stays in force. */
+  /** Replaces the caller's token. @throws LogError as login() does; the previous token then stays in force. */
   renew(token: string): Promise<void>;
   /**
-   * A connection of the caller begins. Calls `onLogout` once the credential has expired or is not accepted any more.
-   * @returns a function that ends it.
+   * Registers a connection of the caller. Calls `onLogout` once the credential has expired or was revoked.
+   * @returns a function that unregisters the connection.
    * @throws LogError OVERLOADED when the user has too many connections.
    */
   connected(onLogout: (reason: LogError) => void): () => void;
-  /** How long the caller has to wait before it goes on, by its quota; undefined: not at all. */
+  /** Returns how long the caller's quota throttles it, or undefined if it is within the quota. */
   throttleMs(rate: QuotaRate): number | undefined;
-  /** Guards what a listener answers by itself. @throws LogError UNAUTHENTICATED, FORBIDDEN */
+  /** Authorizes a request that a listener answers itself. @throws LogError UNAUTHENTICATED, FORBIDDEN */
   expectRight(right: 'monitor' | 'admin'): void;
-  /** Guards a request that needs several calls. @throws LogError UNAUTHENTICATED, FORBIDDEN, TOPIC_NOT_FOUND */
+  /** Authorizes a request that needs several calls. @throws LogError UNAUTHENTICATED, FORBIDDEN, TOPIC_NOT_FOUND */
   expectOnStream(right: StreamRight, topic: string, stream: string): Promise<void>;
   append(request: AppendRequest): Promise<AppendResult>;
   read(request: ReadRequest): Promise<ReadResult>;
   subscribe(request: SubscribeRequest): Promise<Reader>;
-  /** Gives work of a queue to a worker, and settles what it has done. @param signal Ends the wait for work. */
+  /** Settles a worker's finished jobs, and leases new ones to it. @param signal Ends the wait for jobs. */
   take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult>;
-  /** Linearizable. Undefined: there is no such stream. */
+  /** Reads the first and last record of a stream, linearizably. Returns undefined if there is no such stream. */
   streamEnds(topic: string, stream: string, findsSequence?: boolean): Promise<StreamEnds | undefined>;
-  /** Whether a fork needs the records of the stream that began there. */
+  /** Whether a fork needs the records of the stream that started at offset `began`. */
   hasForks(topic: string, stream: string, began: number): Promise<boolean>;
   /**
    * Appends a marker with these headers, such as one that deletes the stream.
    * @returns false if the stream has another version, and nothing was appended.
    */
   markStream(topic: string, stream: string, version: number, headers: HeaderTexts): Promise<boolean>;
-  /** Deletes a stream that has expired, so that another one can have its name. @returns as markStream() */
+  /** Deletes an expired stream, so that its name can be reused. @returns the same as markStream(). */
   endExpired(topic: string, stream: string, version: number): Promise<boolean>;
   /**
-   * Counts as a use of a stream that is deleted when it is idle; at most once in `everyMs`, for all users together.
-   * @returns when it was last used, in ms since the epoch.
+   * Resets the idle time of a stream, at most once per `everyMs` across all callers.
+   * @returns the time of its last use, in ms since the epoch.
    */
   touchStream(topic: string, stream: string, everyMs: number): Promise<number>;
   /** @throws LogError TOPIC_NOT_FOUND, NO_LEADER */
   findTopic(name: string): Promise<FoundTopic>;
-  /** Linearizable unless another level is wanted. */
+  /** Returns the range of offsets of a partition. The default level is linearizable. */
   tail(topic: TopicRef, partition: number, wanted?: WantedLevel): Promise<TailResult>;
   cluster(): ClusterInfo;
   /**
-   * Carries out an operation of the table in src/protocol/operations.ts; a node says how far it has come with one that
-   * is only decided. @throws LogError UNSUPPORTED for an unknown name, INVALID for fields that the operation does not
-   * have.
-   * @param signal Ends the wait of an operation that waits.
+   * Runs an operation of the table in src/protocol/operations.ts.
+   * @param signal Ends the wait of a long-polling operation.
+   * @throws LogError UNSUPPORTED for an unknown name, INVALID for fields that the operation does not have.
    */
   run<Name extends OperationName>(name: Name, fields: FieldsOf<Name>, signal?: AbortSignal): Promise<ResultOf<Name>>;
   run(name: string, fields: Fields, signal?: AbortSignal): Promise<object>;

@@ -1,7 +1,7 @@
 /**
- * Some refusals come from this node's copy of the catalog, such as "there is no such topic", and clients take them for
- * final. But the copy may be behind: the client may have the topic, the partition or a permission from another node. So
- * before such a refusal is sent, this node gets all that was decided until now, and tries again if that is news.
+ * Clients treat some errors as final that come from this node's replica of the catalog, such as TOPIC_NOT_FOUND. But
+ * that replica may lag: the client may have created the topic or received a permission through another node. So before
+ * it sends such an error, this node catches up with the catalog, and retries the request if anything has changed.
  */
 import type { Context } from '../broker/feature.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
@@ -33,8 +33,8 @@ export class LatestCatalog {
   }
 
   /**
-   * Carries out a request, and again if it was refused by an old catalog.
-   * @param mayBeOld Whether the catalog is the reason of an error.
+   * Runs a request, and retries it once if a stale catalog refused it.
+   * @param mayBeOld Whether a stale catalog can cause the error.
    */
   async confirmed<T>(request: () => T | Promise<T>, mayBeOld: (error: unknown) => boolean = isFromCatalog): Promise<T> {
     const { version } = this.#parts.host.catalog;
@@ -84,7 +84,7 @@ export class LatestCatalog {
   }
 }
 
-/** Also what a topic cannot do, such as to have streams. */
+/** INVALID counts if it is about a property of a topic, such as missing streams. */
 function isFromCatalog(error: unknown): boolean {
   if (!LogError.is(error) || error.outcome !== 'none') return false;
   return FROM_CATALOG.has(error.code) || (error.code === 'INVALID' && error.details.topic !== undefined);

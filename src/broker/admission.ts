@@ -1,7 +1,6 @@
 /**
- * Bytes of appends that were accepted and not answered yet: of each connection and of the node. Above a limit the
- * producer receives OVERLOADED and when to retry, before anything is queued; memory stays bounded and what is in
- * the queue is still answered in time.
+ * Limits the bytes of appends in flight, per connection and per node. Above a limit, the producer gets OVERLOADED with
+ * a retry delay before anything is queued. This bounds memory and the latency of admitted appends.
  */
 
 import { overloaded } from '../node/index.ts';
@@ -20,7 +19,7 @@ export class Admission {
     return this.#inflightBytes / NODE_INFLIGHT_BYTES_MAX;
   }
 
-  /** @throws LogError OVERLOADED; otherwise the bytes count until release(). */
+  /** Counts the bytes until release(). @throws LogError OVERLOADED */
   admit(caller: Pick<Caller, 'inflightBytes'>, bytes: number): void {
     const isConnectionFull = caller.inflightBytes + bytes > CONNECTION_INFLIGHT_BYTES_MAX;
     if (isConnectionFull || this.#inflightBytes + bytes > NODE_INFLIGHT_BYTES_MAX) {

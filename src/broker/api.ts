@@ -3,7 +3,7 @@
 import type { StreamView, WantedVersion } from '../partition/index.ts';
 import type { PartlyKnown, ProducerTuple, ReadLevel, StartAt, TopicRef, WantedLevel } from '../protocol/index.ts';
 
-/** When a record is to be appended. */
+/** Says when delayed records are due. */
 export interface When {
   /** The delay, counted from now. */
   readonly delayMs: number;
@@ -19,15 +19,15 @@ export interface Identity {
   readonly name: string;
   /** host:port, or a node's id. Empty: this process. */
   readonly address: string;
-  /** 'node': another node forwards what a client of its own asked for. */
+  /** 'node' means that another node forwards the request of one of its clients. */
   readonly protocol: 'websocket' | 'http' | 'in-process' | 'node';
-  /** The connection has TLS. The client then receives such URLs of other nodes. */
+  /** The connection uses TLS, so the client receives the TLS URLs of other nodes. */
   readonly isTls?: boolean;
 }
 
-/** One per connection. */
+/** The state of one connection. */
 export interface Caller extends Identity {
-  /** Bytes of appends without an answer. Changed by admission only. */
+  /** The bytes of appends in flight. Only Admission changes it. */
   inflightBytes: number;
 }
 
@@ -37,15 +37,15 @@ export interface AppendRequest {
   /** Exactly one record batch, not checked yet. The broker owns it and sets base offset and leader epoch in it. */
   readonly batch: Uint8Array;
   readonly producer: ProducerTuple | undefined;
-  /** An overloaded node refuses it before others. */
+  /** An overloaded node sheds this append before others. */
   readonly isLowPriority?: boolean;
   /** Makes an append to one stream conditional on the version of that stream. */
   readonly ifVersion?: WantedVersion | undefined;
   /** The stream of all records, if the producer's sequence counts the requests to that stream. */
   readonly sequencedStream?: string;
-  /** The node made the headers of the records, not the caller: they may mean something to it. */
+  /** The node wrote the headers of the records, not the caller, so reserved headers are allowed. */
   readonly isOwn?: boolean;
-  /** The records keep their partition, also if their streams lie in another one: they are in none then. */
+  /** The records stay in this partition even if their keys belong to another. Such records are in no stream. */
   readonly isAnywhere?: boolean | undefined;
   /**
    * Appends no record. A batch that the partition has is acknowledged as a duplicate; otherwise the producer's epoch is
@@ -56,9 +56,9 @@ export interface AppendRequest {
   readonly mirrorEpoch?: number | undefined;
   /** Delays the batch. Its producer's sequence then counts batches, not records. */
   readonly later?: When | undefined;
-  /** True: when this node does not lead, fail with NOT_LEADER instead of forwarding. */
+  /** Fails with NOT_LEADER instead of forwarding if this node is not the leader. */
   readonly redirect: boolean;
-  /** Clamped to APPEND_TIMEOUT_MS; TIMEOUT ('unknown') after that. */
+  /** The time after which the append fails with TIMEOUT ('unknown'). Clamped to APPEND_TIMEOUT_MS. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -71,9 +71,9 @@ export interface AppendResult {
   readonly recordCount: number;
   readonly appendTimeMs: number;
   readonly term: number;
-  /** All of it was in the log already. */
+  /** The whole batch was already in the log. */
   readonly isDuplicate: boolean;
-  /** Only a part of it was. */
+  /** Set if only part of the batch was already in the log. */
   readonly partly?: PartlyKnown | undefined;
   /** When delayed records will be appended, in ms since the epoch. Their offset is the one at which they wait. */
   readonly dueMs?: number | undefined;
@@ -95,11 +95,11 @@ export interface ReadRequest extends WantedLevel, StreamView {
   readonly topic: TopicRef;
   readonly partition: number;
   readonly start: StartAt;
-  /** The name of a stream: only its records. */
+  /** Limits the read to the records of this stream. */
   readonly stream?: string | undefined;
-  /** At least one whole batch is returned when there is one, whatever this says. */
+  /** A soft limit: at least one whole batch is returned if there is one. */
   readonly bytesMax: number;
-  /** No more records than these are returned, and count for the quota. Absent: whole batches. */
+  /** Limits the records that are returned and charged to the quota. Without it, whole batches are returned. */
   readonly recordsMax?: number | undefined;
   /** How long to wait at the tail before returning an empty result. Clamped to WAIT_MS_MAX. */
   readonly waitMs: number;
@@ -110,48 +110,45 @@ export interface ReadResult extends ReadStamp {
   readonly topicId: number;
   /** Whole batches as stored, in order; the first may begin below fromOffset. Frozen. */
   readonly batches: readonly Uint8Array[];
-  /** When each of them was appended, in ms since the epoch. Absent: a node of the first version answered. */
+  /** The append time of each batch, in ms since the epoch. Absent if a node of 0.1.0 answered. */
   readonly appendTimes?: readonly number[] | undefined;
   readonly fromOffset: number;
-  /**
-   * Where to continue: after the last record and any gap that compaction left there; fromOffset at the tail.
-   */
+  /** The offset at which to continue: after the last record and any compaction gap, or fromOffset at the tail. */
   readonly nextOffset: number;
-  /** Records from fromOffset to nextOffset may be missing: compaction took them out. */
+  /** Compaction may have removed records between fromOffset and nextOffset. */
   readonly compacted: boolean;
   readonly earliest: number;
   readonly tail: number;
 }
 
-/** The level is that of the beginning: what follows is what this replica knows to be committed, in order. */
+/** The level applies to the start. After that, the replica delivers its committed records in order. */
 export interface SubscribeRequest extends WantedLevel {
   readonly topic: TopicRef;
   readonly partition: number;
   readonly start: StartAt;
-  /** The name of a stream: only its records. */
+  /** Limits the subscription to the records of this stream. */
   readonly stream?: string | undefined;
 }
 
-/** A reader that stays. Pull-driven: nothing is read and nothing buffered until next() is called. */
+/** The reader of a subscription. It is pull-based: nothing is read or buffered until next() is called. */
 export interface Reader {
   readonly topicId: number;
   /** The offset the next batch will begin at (or contain). */
   readonly position: number;
   readonly earliest: number;
   readonly tail: number;
-  /** While it waits for the next record of a stream: there is none before this offset. */
+  /** Set while the reader waits for the next record of a stream. The stream has no unread record below it. */
   readonly restsAt: number | undefined;
   /** This replica receives no new records at the moment; another one may. */
   readonly isStranded: boolean;
   /** The stamp of the last result, or of the subscription's start before the first next(). */
   stamp(): ReadStamp;
   /**
-   * Resolves with committed batches from `position` on, and moves it. At the tail it waits. One call at a time.
-   * Rejects TRIMMED when retention overtook the reader, TOPIC_NOT_FOUND when the topic is deleted, CLOSED after
-   * close().
-   * @param bytesMax Soft cap: at least one whole batch comes back.
-   * @param onWaiting Called when there is nothing to give for now: also below the tail, up to which compaction may
-   *   have left no record.
+   * Resolves with committed batches from `position` on, and advances it. It waits at the tail. Calls must not overlap.
+   * Rejects with TRIMMED when retention overtakes the reader, TOPIC_NOT_FOUND when the topic is deleted, and CLOSED
+   * after close().
+   * @param bytesMax A soft limit: at least one whole batch is returned.
+   * @param onWaiting Called when no record is available, which can also happen below the tail after compaction.
    */
   next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult>;
   /** Ends a waiting next() with CLOSED. */
@@ -166,6 +163,6 @@ export interface TailResult extends ReadStamp {
 
 export interface FoundTopic {
   readonly id: number;
-  /** How many it has. */
+  /** The number of partitions. */
   readonly partitions: number;
 }

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { ProducerTuple } from '../protocol/index.ts';
 
-/** Two 64-bit numbers far below their maximum, of which the first is not 0. A random id is one once in 2^56. */
+/** Matches two small 64-bit numbers, the first not 0. A random id matches with a probability of 2^-56. */
 const RESERVED = /^0{8}(?!0{8})[0-9a-f]{8}0{6}[0-9a-f]{10}$/;
 
 /**
@@ -21,12 +21,12 @@ export function isClusterProducer(producer: ProducerTuple | undefined): boolean 
   return producer !== undefined && RESERVED.test(producer.id);
 }
 
-/** The same producer under an id that is different for each scope. */
+/** Returns the producer with an id that is unique to the scope. */
 export function scopedProducer(producer: ProducerTuple, scope: string): ProducerTuple {
   return { ...producer, id: createHash('sha256').update(`${scope}\0${producer.id}`).digest('hex').slice(0, 32) };
 }
 
-/** A client's request, moved to an id of its own if it names a reserved one. It is deduplicated as usual. */
+/** Replaces a reserved producer id in a client's request. The request is still deduplicated. */
 export function withClientProducer<Request extends { readonly producer: ProducerTuple | undefined }>(
   request: Request,
 ): Request {

@@ -1,8 +1,8 @@
 /**
- * The cluster's feature level rises when something that needs it is first used. The command that raises it comes first
- * and alone: from then on a node that supports less is refused at its handshake, so nothing that it would not
- * understand reaches it. While a member is too old, or cannot be asked, the caller gets UNSUPPORTED with the names of
- * those nodes, and the older version can still be put back everywhere.
+ * The cluster's feature level rises when a feature that needs it is first used. A separate command raises it first.
+ * From then on, the handshake refuses nodes that support less, so they never see an entry that they do not understand.
+ * While a member is too old or unreachable, the caller gets UNSUPPORTED with the names of those nodes, and a downgrade
+ * is still possible.
  */
 import type { Peers } from '../cluster/index.ts';
 import type { Catalog } from '../machines/index.ts';
@@ -14,7 +14,7 @@ export interface FeatureLevelParts {
   readonly host: { readonly catalog: Catalog };
 }
 
-/** The members that keep the cluster from a level: those that are too old, and those that cannot be asked. */
+/** Returns the members that prevent a level: those that are too old, and those that are unreachable. */
 function obstaclesTo({ nodeId, peers, host }: FeatureLevelParts, level: number): { old: string[]; down: string[] } {
   const old: string[] = [];
   const down: string[] = [];

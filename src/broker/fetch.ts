@@ -1,7 +1,7 @@
 /**
- * Reading: one bounded read, a reader that stays, and the tail. Committed records only, from this node's replica when
- * it has one, else asked of a node that does. What a level takes is in read-levels.ts. Every result is stamped with
- * level, node and applied offset.
+ * Serves bounded reads, subscriptions and tail queries. It returns committed records only, from this node's replica or
+ * else from a node that has one. Read levels are in read-levels.ts. Every result is stamped with its level, node and
+ * applied offset.
  */
 
 import { type AnswerOf, ask, decodeCall, encodeCall } from '../cluster/index.ts';
@@ -44,13 +44,13 @@ export interface FetchParts extends NodeContext {
   readonly uses: TopicUsages;
   readonly shedding: Shedding;
   readonly turns: ReadScheduler;
-  /** The disk of this node is full: it takes no entries of producers. */
+  /** Whether this node's disk is full, so that its replicas accept no records. */
   isFull(): boolean;
 }
 
-/** Added to a remote read's own wait before the link is given up. */
+/** Added to the long-poll time of a remote read to get the timeout of its call. */
 const CALL_SLACK_MS = 5_000;
-/** How long one request of a reader on another node's replica waits for records. */
+/** The long-poll time of each request of a RemoteReader. */
 const REMOTE_WAIT_MS = 10_000;
 
 export class Fetch implements WindowReads {
@@ -79,10 +79,10 @@ export class Fetch implements WindowReads {
     if (result.batches.length > 0 || leftMs <= 0) return result;
     const { stream, signal } = request;
     let from = result.fromOffset;
-    // Behind a hole that reaches to this replica's tail there is nothing yet either.
+    // A compaction gap may extend to the tail, so the wait starts after it.
     if (stream === undefined) await waitPast(timers, window.partition, result.nextOffset, leftMs, signal);
     else from = await waitForStream(timers, window.partition, stream, result.nextOffset, leftMs, signal);
-    // The topic may have been deleted meanwhile: that is an answer of its own, not an empty one.
+    // This throws if the topic was deleted during the wait, instead of returning an empty result.
     const later = this.refresh(window);
     // A replica that was reopened may have fewer records than the one that had reached the level.
     const laterLevel = later.partition === window.partition ? level : await this.#parts.levels.reach(later, request, 0);
@@ -96,7 +96,7 @@ export class Fetch implements WindowReads {
     if (!routes.isHosted(route.partition)) return this.#remoteReader(route, request, caller);
     const window = this.#window(route);
     const level = await this.#parts.levels.reach(window, request, 0);
-    // A client that reads on finds another replica sooner than one that is far behind catches up.
+    // The wait is short, because a resuming client finds another replica faster than a lagging one catches up.
     const offset = await this.#resolve(window, request, NO_LEADER_RETRY_MS);
     const reader = new LocalReader(this, window, offset, level, caller, request.stream);
     // Refused now rather than at the first next(): a client receives TRIMMED as the response to its SUBSCRIBE.
@@ -130,20 +130,20 @@ export class Fetch implements WindowReads {
     return encodeCall(await this.#parts.levels.readIndexHere(decodeCall(body, 'read-index').head));
   }
 
-  /** A read that a node without a replica asked for. */
+  /** Serves a read that a node without a replica forwarded. */
   async onForwarded(caller: Caller, body: Uint8Array): Promise<readonly Uint8Array[]> {
     const { head } = decodeCall(body, 'read');
     const { topicId, ...rest } = head;
     const { routes } = this.#parts;
     const route = routes.partition({ id: topicId }, head.partition);
-    // One hop: refuses here what this node cannot read itself.
+    // A read is forwarded only once, so this node refuses what it cannot serve itself.
     if (!routes.isHosted(route.partition)) throw routes.noLeader('The node asked has no replica of this partition.');
     this.#window(route);
     const { batches, ...answer } = await this.read({ ...rest, topic: { id: topicId } }, caller);
     return encodeCall(answer satisfies AnswerOf<'read'>, batches);
   }
 
-  /** A replica that is still being opened leaves reads to the others, if one of them can be reached. */
+  /** While the local replica is being opened, reads go to another one if any is reachable. */
   #isReadHere({ partition }: Route): boolean {
     const { host, routes } = this.#parts;
     const { groupId } = partition;
@@ -154,7 +154,7 @@ export class Fetch implements WindowReads {
   async #readThere(route: Route, request: ReadRequest, caller: Caller): Promise<ReadResult> {
     const { env, routes, peers, levels } = this.#parts;
     const { start, bytesMax, waitMs, level, token, stream, isContinued, isSource } = request;
-    // Refused here already: what is wrong with it is wrong everywhere.
+    // An invalid request would fail on every node, so it is not forwarded.
     levels.check(route, request);
     const { partition } = route.partition;
     const where = { topicId: route.topic.id, partition, start, bytesMax, waitMs, level, token };
@@ -172,7 +172,7 @@ export class Fetch implements WindowReads {
         });
       } catch (error) {
         failed.add(node);
-        // A node that stops or starts: the next replica is asked, since a read has no effect.
+        // The node is stopping or starting. A read has no effect, so it is retried on the next replica.
         const isPassing = LogError.is(error) && ['CONNECTION', 'NO_LEADER', 'NOT_YET'].includes(error.code);
         const isLast = routes.replica(route.partition, failed) === undefined;
         if (!isPassing || isLast || env.clock.monotonicMs() >= deadlineMs) throw error;
@@ -192,10 +192,7 @@ export class Fetch implements WindowReads {
     throw routes.noLeader(`The partition is being opened on this node${why}.`);
   }
 
-  /**
-   * The offset a start position means here and now. Past this replica's tail, the leader is asked whether it is past
-   * its own, too.
-   */
+  /** Resolves a start position to an offset. An offset past this replica's tail is checked against the leader's. */
   async #resolve(
     window: Window,
     { start, stream }: Pick<ReadRequest, 'start' | 'stream'>,
@@ -239,7 +236,7 @@ export class Fetch implements WindowReads {
   async #waitForLeaderTail({ route, partition }: Window, offset: number, waitMs: number): Promise<void> {
     const { clock, timers } = this.#parts.env;
     const deadlineMs = clock.monotonicMs() + waitMs;
-    // From a confirmed leader: the client may have read further on a newer leader that this node does not know yet.
+    // The leadership is confirmed, because the client may have read further on a leader unknown to this node.
     const { tail, earliest } = await this.#parts.levels.confirmedIndex(route, false, deadlineMs);
     if (offset > tail) throw this.#outOfRange(route, offset, earliest, tail);
     await waitPast(timers, partition, offset - 1, deadlineMs - clock.monotonicMs(), undefined);
@@ -299,7 +296,7 @@ export class Fetch implements WindowReads {
           isCompacted: false,
         });
       case 'out-of-range':
-        // It was in range when the reader began: a replica whose log was reset meanwhile is still catching up.
+        // The offset was in range when the read began, so the log was reset since and is catching up.
         throw notYet(partition, offset);
       case 'trimmed':
         this.checkRange(window, offset, stream);
@@ -314,7 +311,7 @@ export class Fetch implements WindowReads {
     }
   }
 
-  /** The node is stopping, or the topic is on its way out: the next request finds another replica. */
+  /** The node is stopping or the topic is being deleted. A retry goes to another replica. */
   #closed(): LogError {
     return this.#parts.routes.noLeader('The partition was closed on this node while it was read.');
   }
@@ -364,13 +361,13 @@ export class Fetch implements WindowReads {
     return new RemoteReader(ask, first, stream !== undefined);
   }
 
-  /** The partition as it is now: reopened after a failure, or deleted with its topic. */
+  /** Looks up the replica again: it may have been reopened after a failure, or deleted with its topic. */
   refresh({ route }: Window): Window {
     return this.#window(this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition));
   }
 }
 
-/** A read changes nothing, however it fails: no answer of another node leaves that in doubt. */
+/** Gives every failure of a read the outcome 'none', because a read changes nothing. */
 export async function withoutEffect<T>(read: Promise<T>): Promise<T> {
   try {
     return await read;
@@ -380,7 +377,7 @@ export async function withoutEffect<T>(read: Promise<T>): Promise<T> {
   }
 }
 
-/** The first readable offset, of one stream if only that is read. */
+/** Returns the first readable offset of the partition, or of one stream. */
 function earliestIn({ reads }: Replica, stream: string | undefined): number {
   return stream === undefined ? reads.earliest : reads.earliestOf(Buffer.from(stream));
 }

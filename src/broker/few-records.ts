@@ -1,12 +1,12 @@
 /**
- * Reads with a limit on records. Whole batches would cost a page for one record: on disks, between nodes, and from the
- * quota of the user.
+ * Reads with a limit on the number of records. A full page for a single record would waste disk reads, traffic between
+ * nodes and the user's quota.
  */
 import { crc32c } from '../partition/index.ts';
 import { type KeyedRecord, LogError, readBatchHeader, thinBatch, visitKeys } from '../protocol/index.ts';
 import type { ReadRequest, ReadResult } from './api.ts';
 
-/** Read first. Enough for a few records, as a rule. */
+/** The size of the first read, which is usually enough for a few records. */
 const FIRST_BYTES = 64 * 1024;
 
 export async function readFew(
@@ -23,11 +23,11 @@ export async function readFew(
     const start = { kind: 'offset', offset: first.nextOffset } as const;
     const { token: _, ...rest } = request;
     const more = await read({ ...rest, start, level: 'any', bytesMax: bytesLeft, waitMs: 0 });
-    // Another replica may be behind the first one.
+    // Another replica may lag behind the first one.
     if (more.node !== page.node) return page;
     const { batches, appendTimes, compacted, ...later } = firstRecords(more, left).page;
     return {
-      // The tail, and what else was true of the replica, as of the last records.
+      // The tail and the stamp come from the second read.
       ...later,
       fromOffset: page.fromOffset,
       level: page.level,
@@ -36,13 +36,13 @@ export async function readFew(
       compacted: page.compacted || compacted,
     };
   } catch (error) {
-    // The next read says what is wrong there.
+    // The caller's next read reports the error.
     if (LogError.is(error)) return page;
     throw error;
   }
 }
 
-/** @returns `left`: how many more there may be. */
+/** Cuts a result to `max` records. `left` is how many more records would fit. */
 function firstRecords(result: ReadResult, max: number): { readonly page: ReadResult; readonly left: number } {
   const { fromOffset, appendTimes } = result;
   const batches: Uint8Array[] = [];
@@ -51,7 +51,7 @@ function firstRecords(result: ReadResult, max: number): { readonly page: ReadRes
   for (const [at, batch] of result.batches.entries()) {
     const { baseOffset, recordCount } = readBatchHeader(batch);
     if (baseOffset >= fromOffset && recordCount <= left) {
-      // All of it is wanted. To look at each record takes as long as to read them.
+      // The whole batch is wanted, so its records are not decoded.
       batches.push(batch);
       times.push(appendTimes?.[at] ?? 0);
       left -= recordCount;

@@ -24,7 +24,7 @@ const RETRY_MS = 50;
 export const REQUEST_MS = 10_000;
 /** How long a request waits for a leader. The caller then gets the reason, and still has time to retry. */
 const LEADER_WAIT_MS = 3_000;
-/** The same for a partial answer, which a partition without a leader must not delay. */
+/** How long a request for a partial answer waits for a leader. */
 const PARTIAL_LEADER_WAIT_MS = 500;
 /** Time limit of a partial answer. A busy leader may need seconds, and clients wait for ten. */
 const PARTIAL_MS = 5_000;
@@ -37,7 +37,7 @@ export interface SendOptions {
   readonly isRepeatable?: boolean;
 }
 
-/** What several partitions have answered. */
+/** The answers of several partitions, and the partitions that did not answer. */
 export interface PartialAnswer<T> {
   readonly answers: readonly T[];
   readonly missing: readonly MissingPartition[];
@@ -116,8 +116,8 @@ export class LeaderRequests<Calls extends AnyCalls> {
 export type Ask<T> = (placed: CatalogPartition, deadlineMs: number, options: SendOptions) => Promise<T>;
 
 /**
- * Asks the leaders of several partitions at once, for what they know.
- * @param isPartial Those that do not answer soon are missing; else the first failure is thrown.
+ * Sends a request to the leaders of several partitions concurrently.
+ * @param isPartial Reports partitions that do not answer in time as missing, instead of throwing.
  */
 export async function askAll<T>(
   partitions: readonly CatalogPartition[],
@@ -132,9 +132,10 @@ export async function askAll<T>(
 }
 
 /**
- * @param missing Gets the partition if it does not answer soon. Undefined: that is thrown.
- * @param isCounted What the request changes counts towards a limit: a failure that may have had an effect is thrown.
- * @returns its answer.
+ * Sends a request to the leader of one partition.
+ * @param missing Collects the partition if it does not answer in time. Without this list, the error is thrown.
+ * @param isCounted The request's changes count toward a limit, so a failure with an unknown outcome is thrown.
+ * @returns a list with the answer, which is empty if the partition is missing.
  */
 export async function askOne<T>(
   placed: CatalogPartition,
@@ -146,7 +147,7 @@ export async function askOne<T>(
   const nowMs = clock.monotonicMs();
   if (missing === undefined) return [await ask(placed, nowMs + REQUEST_MS, {})];
   try {
-    // Where partitions are asked one after another, the caller waits for a leader once.
+    // When partitions are asked in sequence, only the first missing leader is waited for.
     const leaderWaitMs = missing.length === 0 ? PARTIAL_LEADER_WAIT_MS : 0;
     return [await ask(placed, nowMs + PARTIAL_MS, { leaderWaitMs })];
   } catch (error) {

@@ -1,10 +1,10 @@
-/** Who may write to a topic that is a copy of one in another cluster. */
+/** Restricts writes to a topic that mirrors a topic of another cluster. */
 import { type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import { LogError } from '../protocol/index.ts';
 
 /**
- * Such a topic gets records from its mirror alone, so that both have the same offsets.
- * @param mirrorEpoch Of the mirror that writes. Undefined: the writer is none.
+ * Only its mirror may write to such a topic, so that both topics have the same offsets.
+ * @param mirrorEpoch The epoch of the writing mirror, or undefined for any other writer.
  * @throws LogError FORBIDDEN, PRODUCER_FENCED
  */
 export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {

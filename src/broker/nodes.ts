@@ -1,7 +1,6 @@
 /**
- * Operations on nodes: add, remove, replace, drain and list. Each is checked against what this node knows, and then
- * again by the catalog, which decides; a refusal changes nothing. reassignment.ts carries out what was decided, and
- * cluster() shows the progress.
+ * Operations on nodes: add, remove, replace, drain and list. This node checks each request first, but the catalog
+ * decides; a refusal changes nothing. reassignment.ts carries out the decision, and cluster() shows its progress.
  */
 
 import type { Env } from '../base/env.ts';
@@ -53,28 +52,28 @@ export interface NodeOperationsParts {
   isFull(node: string): boolean;
 }
 
-/** A node that is to be added must answer within this. */
+/** Time limit for the answer of a node that is being added. */
 const ANSWER_MS = 3_000;
-/** A replacement must have joined within this, or is asked for again. */
+/** Time limit for a replacement to join. After it, the caller has to repeat the request. */
 const JOIN_MS = 8_000;
 const POLL_MS = 20;
 const PEER_ADDRESS = /^(?:\[[0-9a-fA-F:.]+\]|[^\s:]+):(\d{1,5})$/;
 const PORT_MAX = 65_535;
-/** Of a node that lost its disk, as in `n1.2`. */
+/** The suffix in the id of a node that lost its disk, as in `n1.2`. */
 const NUMBER_OF_DISK = /\.\d+$/;
 
 export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'overview'>> {
   readonly #parts: NodeOperationsParts;
   /** Nodes that are being added through this one: they may connect before the catalog has them. */
   readonly #invited = new Set<string>();
-  /** Nodes that were dialed because the catalog says so. */
+  /** Nodes that were dialed because the catalog or a peer lists them. */
   readonly #learnt = new Set<string>();
 
   constructor(parts: NodeOperationsParts) {
     this.#parts = parts;
   }
 
-  /** Whether that node may link up, or why not. */
+  /** Returns true if the node may connect, or else the reason for the refusal. */
   admits(peer: Parameters<PeerHandler['admits']>[0]): true | string {
     const { host } = this.#parts;
     const clusterId = this.#parts.clusterId();
@@ -84,8 +83,8 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     }
     const { nodes } = host.catalog;
     if (nodes.length === 0) {
-      // Until the catalog is open the members are not known. Who carries the cluster's id was a member when it was
-      // given; it may have to supply entries of the catalog itself. Others try again.
+      // The members are unknown until the catalog is open. A node with this cluster's id has been a member, and may
+      // have to supply entries of the catalog itself. Other nodes retry.
       return peer.clusterId === clusterId ? true : 'this node is still recovering its catalog';
     }
     const member = host.catalog.node(peer.nodeId);
@@ -103,7 +102,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
       const isNew = peer.clusterId === clusterId || this.#invited.has(peer.nodeId);
       return isNew || `node ${peer.nodeId} is not a member of cluster ${clusterId}; logdrive cluster add makes it one`;
     }
-    // Without the id of the disk it should have: the peer gets this text, and could then pose as the member.
+    // The text omits the expected disk id, because the peer receives it and could pose as the member.
     return (
       `${newDiskOf(peer.nodeId)}: a known name with an empty disk is a stranger; start it under another id ` +
       'and let that replace it (logdrive cluster replace)'
@@ -137,14 +136,14 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     }
   }
 
-  /** Resolves when it is decided. The node's replicas move away after that, and its id is never used again. */
+  /** Resolves when the removal is committed. The node's replicas move afterward, and its id is never reused. */
   async removeNode({ node: id }: FieldsOf<'removeNode'>): Promise<object> {
     this.#expectRemovable(id, undefined);
     await this.#remove(id, undefined);
     return { id, state: 'leaving' };
   }
 
-  /** As removeNode(), with the replicas going to `by`, which is added first when it is no member. */
+  /** Removes a node and moves its replicas to `by`, which is added first unless it is a member. */
   async replaceNode({ node: id, by, peerAddress }: FieldsOf<'replaceNode'>): Promise<object> {
     const { host, env } = this.#parts;
     this.#parts.routes.expectMember();
@@ -172,7 +171,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     return { id, state: 'leaving', by };
   }
 
-  /** While drained a node leads nothing and is given no new replicas. */
+  /** A drained node leads no partition and gets no new replicas. */
   async drainNode({ node: id, drained: isDrained = true }: FieldsOf<'drainNode'>): Promise<object> {
     const { host, routes, change } = this.#parts;
     routes.expectMember();
@@ -191,7 +190,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     return this.clusterFor({});
   }
 
-  /** With the URLs that `client` can use. */
+  /** Describes the cluster with the URLs that `client` can use. */
   clusterFor(client: { readonly isTls?: boolean }): ClusterInfo {
     const { self, peers, routes, host, clusterId } = this.#parts;
     const nodes = [{ ...self, isUp: true }, ...peers.list]
@@ -219,7 +218,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     return { ...node, state, partitionsLed: node.isUp ? leaders.ledBy(node.id).length : 0, ...placement };
   }
 
-  /** After a change of the catalog: connects to new members, and forgets removed ones. */
+  /** Connects to new members and forgets removed ones. It is called after each change of the catalog. */
   reconcile(): void {
     const { host, peers, self } = this.#parts;
     for (const { id, peerAddress } of host.catalog.nodes) {
@@ -265,7 +264,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     if (outcome !== 'done') throw this.#refusal(outcome, id);
   }
 
-  /** What can be checked without the catalog's leader: whether the other nodes could go on without that one. */
+  /** Checks, without the catalog's leader, that the remaining nodes can continue without this one. */
   #expectRemovable(id: string, by: string | undefined): void {
     const { host, routes } = this.#parts;
     routes.expectMember();
@@ -304,12 +303,12 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     const mayLeave = host.catalog.level >= BALANCING_LEVEL;
     const other = host.catalog.nodes.find(({ state }) => state === 'joining' || (state === 'leaving' && !mayLeave));
     if (other === undefined) return;
-    // That may be over by now. A node without a connection to the others would not know: another one knows more.
+    // The other change may have finished. An isolated node would not know, so the client should try another.
     if (routes.leader(CATALOG_GROUP) === undefined) throw routes.noLeader('This node knows no leader of the catalog.');
     throw busy(`Node "${other.id}" is ${other.state}: one node comes or goes at a time.`);
   }
 
-  /** A node without a cluster that answers as itself. */
+  /** Waits until the node connects under the expected id, and checks that it belongs to no cluster. */
   async #answerOf(id: string, address: string): Promise<{ readonly diskUuid: string }> {
     const { env } = this.#parts;
     const deadlineMs = env.clock.monotonicMs() + ANSWER_MS;
@@ -328,7 +327,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     }
   }
 
-  /** The catalog's word on a node that was to be added: without one in a moment it is let go again. */
+  /** Waits briefly for the catalog to list a node that was being added, and disconnects it otherwise. */
   async #seenOrForgotten(id: string): Promise<void> {
     for (let left = 10; left > 0 && this.#parts.host.catalog.node(id) === undefined; left -= 1) await this.#pause();
     if (this.#parts.host.catalog.node(id) === undefined && !this.#learnt.has(id)) this.#parts.peers.forget(id);
@@ -391,7 +390,7 @@ function busy(what: string): LogError {
   return new LogError('CHANGE_IN_FLIGHT', what);
 }
 
-/** A member is dialed by all others for as long as it is one, and a port that cannot be would end them. */
+/** Every node dials every member, and an invalid port would crash them. */
 function isPeerAddress(address: string): boolean {
   const port = Number(PEER_ADDRESS.exec(address)?.[1] ?? 0);
   return port >= 1 && port <= PORT_MAX;

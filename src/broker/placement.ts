@@ -2,12 +2,12 @@
  * Places new partitions. From BALANCING_LEVEL on, the catalog's leader chooses their nodes by zone, machine and load,
  * and writes them into the command.
  *
- * Below that level it can only keep them off nodes that cannot take them. The catalog places replicas by rules that all
- * versions share, and they know nothing of which nodes are up; but drained nodes are left out as long as there are
- * enough others. So its leader drains the nodes that are down, or want no leaderships, while it has replicas placed.
+ * Below that level, the catalog places replicas by rules that all versions share. They ignore which nodes are up, but
+ * skip drained nodes while there are enough others. So the leader temporarily drains the nodes that are down or decline
+ * leaderships while it places replicas.
  *
- * These drains are marked. A leader that fails in between may leave one behind, and the next one ends it; a drain that
- * an operator asked for has no mark, and stays.
+ * These drains are marked as temporary. If a leader fails before it ends one, the next leader does. A drain that an
+ * operator requested has no mark, and stays.
  */
 
 import {
@@ -25,13 +25,13 @@ type Log = Pick<Partition, 'proposeCommand' | 'isReadyLeader'>;
 export interface PlacementParts {
   readonly host: { readonly catalog: Catalog };
   isUp(node: string): boolean;
-  /** False while the node wants no leaderships: its disk is full, or it is about to go. */
+  /** False while the node declines leaderships: its disk is full, or it is shutting down. */
   isWilling(node: string): boolean;
 }
 
 export class Placement {
   readonly #parts: PlacementParts;
-  /** Commands that drain nodes, or depend on which are drained, follow one after the other. */
+  /** Serializes the commands that drain nodes or depend on which nodes are drained. */
   #last: Promise<unknown> = Promise.resolve();
   #isEnding = false;
 
@@ -39,7 +39,7 @@ export class Placement {
     this.#parts = parts;
   }
 
-  /** Has the catalog's leader put a command into its log. */
+  /** Proposes a command on the catalog's leader. */
   propose(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
     const { places, makesRoom } = COMMAND_TRAITS[command.kind];
     if (places !== undefined) return this.#inTurn(() => this.#place(log, command));
@@ -47,7 +47,7 @@ export class Placement {
     return command.kind === 'drain-node' ? this.#inTurn(propose) : propose();
   }
 
-  /** Ends drains that were left behind. */
+  /** Ends the temporary drains of a previous leader. */
   tick(log: Log | undefined): void {
     if (log?.isReadyLeader !== true || this.#isEnding || this.#parts.host.catalog.passingDrains.length === 0) return;
     this.#isEnding = true;
@@ -57,7 +57,7 @@ export class Placement {
     });
   }
 
-  /** All at once, so that the entries reach disks and followers together. */
+  /** Proposes all entries at once, so that they are flushed and replicated together. */
   async #place(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
     const { makesRoom } = COMMAND_TRAITS[command.kind];
     if (this.#parts.host.catalog.level >= BALANCING_LEVEL)
@@ -70,7 +70,7 @@ export class Placement {
     return placed;
   }
 
-  /** A command that the catalog will refuse is left as it is. */
+  /** Adds the chosen nodes to a command, unless the catalog will refuse it anyway. */
   #withNodes(command: CatalogCommand): CatalogCommand {
     if (!('partitions' in command)) return command;
     const { host, isUp, isWilling } = this.#parts;
@@ -87,7 +87,7 @@ export class Placement {
     return isPossible ? { ...command, nodes: chooseReplicas(candidates, partitions - present, replicas) } : command;
   }
 
-  /** Nodes to be left out. With too few others the catalog would take any: as many of these stay as are needed. */
+  /** Returns the nodes to skip. It leaves enough nodes for all replicas, or the catalog would ignore the drains. */
   #unfit(command: CatalogCommand): readonly string[] {
     const { host, isUp, isWilling } = this.#parts;
     const members = host.catalog.nodes.filter(({ state, isDrained }) => state === 'member' && !isDrained);

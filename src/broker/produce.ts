@@ -1,9 +1,9 @@
 /**
- * Appends: check, admit, find the leader, append there, respond.
+ * Appends: checks and admits a batch, finds the leader, and appends it there.
  *
- * Outcomes. Until the batch was handed to a leader nothing was done, and every failure is 'none'.
- * After that, a lost leader or link means 'unknown'; with a producer tuple this node asks the next leader again, which
- * is safe because the tuple is judged against the log there. Without one it never sends twice.
+ * Until the batch is handed to a leader, every failure has the outcome 'none'. After that, a lost leader or link means
+ * 'unknown'. A batch with a producer tuple is then sent to the next leader, which deduplicates it against its log. A
+ * batch without one is never sent twice.
  */
 
 import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall } from '../cluster/index.ts';
@@ -35,7 +35,7 @@ export interface ProduceParts extends NodeContext {
   readonly turns: ReadScheduler;
 }
 
-/** One append on its way to a leader. */
+/** The state of one append across its retries. */
 interface Attempt {
   readonly route: Route;
   readonly batch: Uint8Array;
@@ -47,27 +47,29 @@ interface Attempt {
   readonly mirrorEpoch: number | undefined;
   readonly redirect: boolean;
   readonly caller: Caller;
-  /** Monotonic. */
+  /** The deadline of the append, in monotonic time. */
   readonly deadlineMs: number;
-  /** Monotonic: until then it waits for a leader. */
+  /** The monotonic time until which an unsent batch waits for a leader. */
   readonly leaderByMs: number;
-  /** Whether some leader may have the batch already: from then on a failure is 'unknown'. */
+  /** A leader may already have the batch, so every failure from now on is 'unknown'. */
   isSent: boolean;
-  /** The bytes went to a peer or into a log, and may not be changed any more, whatever the result was. */
+  /** The bytes were handed to a peer or a log, and must no longer be modified, whatever the result was. */
   isFrozen: boolean;
-  /** The client received TIMEOUT. A batch that was not sent by then must not be sent any more, since the answer may
-   *  have said so. The deadline alone is no sign of it: a timer may fire before the clock has reached its time. */
+  /**
+   * The client has received a timeout, which may have said that nothing was appended, so an unsent batch must stay
+   * unsent. The deadline alone does not show this: a timer may fire before the clock reaches its time.
+   */
   isOver: boolean;
 }
 
-/** The delay between two attempts when a leader is known and cannot be reached. */
+/** The delay between two attempts to reach a known leader. */
 const RETRY_MS = 20;
 /**
- * How long an append of a client that repeats it waits for a leader: the client may send records without a key to
- * another partition. Programs that use HTTP rely on the whole time.
+ * How long an append waits for a leader if its client retries, because the client may send records without a key to
+ * another partition. HTTP clients rely on the full timeout.
  */
 const LEADER_WAIT_MS = 1_000;
-/** While no leader is known: how often to look whether the topic was deleted, which no leader will ever say. */
+/** How often an append that waits for a leader checks whether its topic was deleted. */
 const TOPIC_CHECK_MS = 100;
 
 export class Produce {
@@ -123,7 +125,7 @@ export class Produce {
     }
   }
 
-  /** An append another node forwarded: it is done here or refused, never sent on (one hop). */
+  /** Appends a batch that another node forwarded. It is never forwarded again. */
   async onForwarded(body: Uint8Array): Promise<readonly Uint8Array[]> {
     const { head, bytes } = decodeCall(body, 'append');
     const header = checkProducedBatch(bytes, this.#limitsOf(head.producer), crc32c);
@@ -136,7 +138,7 @@ export class Produce {
     return encodeCall(answerOf(outcome, head.producer, bytes));
   }
 
-  /** A batch that the cluster itself sends was admitted before, perhaps under a higher limit than today's. */
+  /** A batch that the cluster itself sends was admitted earlier, possibly under a higher limit. */
   #limitsOf(producer: ProducerTuple | undefined): BatchLimits {
     return isClusterProducer(producer) ? { batchBytesMax: BATCH_BYTES_MAX } : this.#parts;
   }
@@ -192,9 +194,8 @@ export class Produce {
   async #appendHere(attempt: Attempt): Promise<AnswerOf<'append'>> {
     const partition = this.#parts.host.get(attempt.route.partition.groupId);
     if (partition === undefined) throw new LogError('NOT_LEADER');
-    // A batch that was in this log once may still be read from there, and one that a peer was asked to take, also one
-    // it refused, has left in a frame: the link remembers its checksum. Offsets are patched into a copy.
-    // Not slice(): what came from a socket is a Buffer, and that would be a view.
+    // The log may still serve a batch that it once held, and a link caches the checksum of one that it sent, so offsets
+    // are written into a copy. slice() would not copy a Buffer.
     const batch = attempt.isFrozen ? new Uint8Array(attempt.batch) : attempt.batch;
     attempt.isSent = true;
     attempt.isFrozen = true;
@@ -217,7 +218,7 @@ export class Produce {
     attempt.isSent = true;
     attempt.isFrozen = true;
     const asked = ask(peers, leader, 'append', call, { timeoutMs, bytes: [attempt.batch] });
-    // Only what may be sent again is worth giving up on early.
+    // Only a batch that may be resent stops waiting when another node takes over.
     return (await (attempt.producer === undefined ? asked : routes.unlessLedByOther(groupId, leader, asked))).head;
   }
 
@@ -226,7 +227,7 @@ export class Produce {
     const { topic, partition } = attempt.route;
     const where = `partition ${partition.partition} of topic "${topic.name}"`;
     const details = { topic: topic.name, partition: partition.partition };
-    // Not that nothing was appended: a client shows this also for a batch that it had sent before, or sent again.
+    // This error must not claim that nothing was appended: the client may have sent the batch elsewhere too.
     if (!attempt.isSent) return this.#parts.routes.withoutLeader(partition.groupId);
     const what = timeoutMs === 0 ? 'in time' : `within ${timeoutMs} ms`;
     return new LogError('TIMEOUT', `A majority of ${where} did not confirm ${what}.`, { details });
@@ -252,12 +253,12 @@ export function withoutStreams(name: string): LogError {
   return new LogError('INVALID', what, { details: { topic: name } });
 }
 
-/** This replica has not read all of its log for the index. Others may have. */
+/** Returns the error of a replica that is still building its stream index. Other replicas may be ready. */
 export function notIndexed(): LogError {
   return new LogError('NOT_YET', 'This node is still building the index of the streams.');
 }
 
-/** The names of the streams of these records, or of all, in quotes. */
+/** Returns the quoted stream names of the records at `indexes`, or of all records. */
 function streamsIn(batch: Uint8Array, indexes?: readonly number[]): readonly string[] {
   const names = new Set<string>();
   const wanted = indexes && new Set(indexes);
@@ -269,7 +270,7 @@ function streamsIn(batch: Uint8Array, indexes?: readonly number[]): readonly str
   return [...names];
 }
 
-/** A partition's outcome as an answer, or as the error it stands for. */
+/** Converts a partition's outcome into an answer, or throws the corresponding error. */
 export function answerOf(
   outcome: AppendOutcome,
   producer: ProducerTuple | undefined,

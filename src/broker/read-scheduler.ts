@@ -1,38 +1,38 @@
 /**
- * Divides the event loop between reads and everything else. A packet with hundreds of reads, or a hundred connections
- * with a few each, would otherwise be served within one turn of the loop, and heartbeats, appends and health checks
- * would wait until the last answer is written. Reads have a part of each turn instead, and clients take it in turn.
+ * Shares the event loop between reads and all other work. Otherwise hundreds of pending reads would be served in one
+ * event-loop tick, and would delay heartbeats, appends and health checks. Reads get a time slice of each tick, and
+ * clients are served round robin.
  *
- * Node accepts one connection in a turn. While one turn after the other brings one, everything else has as much time as
- * the reads had: five hundred clients that connect to read would otherwise wait for five hundred parts.
+ * Node.js accepts one connection per tick. While connections keep arriving, reads pause between their slices, or five
+ * hundred connecting clients would wait for five hundred slices.
  *
- * An append needs several turns, for its request, the disk, the followers and its answer. Reads let the appends that
- * came in end before their next part, or each of these turns would have one.
+ * An append needs several ticks: for its request, the disk, the followers and its response. Pending appends may finish
+ * before the next slice starts, or each of these ticks would include a slice.
  */
 import type { Env } from '../base/env.ts';
 
-/** What reads may take of one turn before the next of them waits. */
+/** The length of the time slice for reads in one tick. */
 const READS_MS = 4;
-/** As many times as long as reads everything else may take while connections are accepted or appends wait. */
+/** While connections are accepted or appends are pending, reads pause for this multiple of their slice. */
 const OTHERS_SHARE = 4;
-/** But no longer than this, since a turn is also long when the machine stands still. */
+/** The longest pause. It is bounded because a stalled machine also makes a tick long. */
 const REST_MS_MAX = 50;
-/** Waiting reads that may go on in one turn: as many small ones fit into READS_MS, about. */
+/** How many queued reads may resume in one tick. About this many small reads fit into one slice. */
 const READS_MAX = 64;
 
 export class ReadScheduler {
   readonly #env: Pick<Env, 'clock' | 'timers'>;
-  /** Monotonic: when the first read of this turn began. */
+  /** The monotonic time at which the current slice began. */
   #sinceMs: number | undefined;
-  /** Reads have had their time, and the next one has not come. */
+  /** The last slice has ended, and the next one may not start yet. */
   #isOver = false;
   #accepted = 0;
-  /** `#accepted` when reads last had their time, or a turn after that. */
+  /** The value of `#accepted` when a pause last checked it. */
   #acceptedBefore = 0;
   #appends = 0;
   #answered = 0;
   #onAnswered: (() => void) | undefined;
-  /** Reads that wait, by client; the client that is served next comes first. */
+  /** The queued reads by client, in round-robin order. */
   readonly #waiting = new Map<unknown, (() => void)[]>();
   #isServing = false;
 
@@ -41,26 +41,26 @@ export class ReadScheduler {
   }
 
   /**
-   * Calls `work` when reads have time left in this turn of the loop and it is the client's turn. What `work` does
-   * before it first waits is measured, and so is what others do with their results in the meantime.
-   * @param client Clients are served in turn, however many reads each has. Absent: one with this read alone.
+   * Calls `work` once the slice has time left and the client is next. The slice is charged for the synchronous part of
+   * `work`, and for whatever else runs in the same tick.
+   * @param client Identifies the client for the round robin. Undefined makes this read a client of its own.
    */
   async run<T>(client: unknown, work: () => T): Promise<Awaited<T>> {
     if (this.#waiting.size > 0 || !this.#hasTime()) await this.#wait(client ?? {});
     return await work();
   }
 
-  /** A connection was accepted: others may wait behind it. */
+  /** Reports an accepted connection. More may be in the backlog. */
   onAccepted(): void {
     this.#accepted += 1;
   }
 
-  /** An append was admitted. */
+  /** Reports an admitted append. */
   onAppend(): void {
     this.#appends += 1;
   }
 
-  /** An append has ended, well or not. */
+  /** Reports that an append has succeeded or failed. */
   onAnswered(): void {
     this.#answered += 1;
     this.#onAnswered?.();
@@ -88,15 +88,15 @@ export class ReadScheduler {
       this.#acceptedBefore = this.#accepted;
       await turn();
     }
-    // A turn is also long when the machine is busy, which is no reason for reads to rest.
+    // A busy machine also makes a tick long, which must not lengthen this pause.
     const limitMs = Math.min(endMs - clock.monotonicMs(), OTHERS_SHARE * READS_MS);
-    // Few reads, such as those of records that were just appended, hold up nobody.
+    // Without queued reads there is no pause: a few reads, such as those at the tail, delay nobody.
     if (this.#waiting.size > 0) await this.#appendsAnswered(limitMs);
     this.#isOver = false;
     if (!this.#isServing) this.#serve();
   }
 
-  /** Resolves when as many appends have ended as have begun by now, or after that time. */
+  /** Resolves once as many appends have finished as have started by now, or after `limitMs`. */
   #appendsAnswered(limitMs: number): Promise<void> | undefined {
     const begun = this.#appends;
     if (this.#answered >= begun || limitMs <= 0) return undefined;
@@ -122,12 +122,12 @@ export class ReadScheduler {
     });
   }
 
-  /** A timer for each read that may go on: between two timers it is known what the last one took. */
+  /** Sets one timer for each read that may resume, so that the elapsed time is checked between reads. */
   #serve(): void {
     this.#isServing = this.#waiting.size > 0 && !this.#isOver;
     if (!this.#isServing) return;
     this.#env.timers.after(0, () => {
-      // Those of the next turn are set before the work of this one, and so are due after it.
+      // The timers of the next tick are set before the reads of this tick run, so they are due right after them.
       this.#serve();
       this.#letGo();
     });

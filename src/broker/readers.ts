@@ -1,6 +1,6 @@
 /**
- * Readers that stay, pull-driven: one on this node's replica, woken by commits, and one that asks another node question
- * by question. What they read and how it is refused is in fetch.ts.
+ * The pull-based readers of subscriptions. LocalReader reads this node's replica and is woken by commits; RemoteReader
+ * long-polls another node. The reads themselves and their errors are in fetch.ts.
  */
 
 import type { Route } from '../node/index.ts';
@@ -9,13 +9,13 @@ import { LogError, type ReadLevel } from '../protocol/index.ts';
 import type { Caller, Reader, ReadResult, ReadStamp } from './api.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 
-/** What a read is served from. */
+/** The local replica that serves a read, and its route. */
 export interface Window {
   readonly route: Route;
   readonly partition: Replica;
 }
 
-/** What a reader on this node's replica needs of fetch.ts. */
+/** The part of fetch.ts that a LocalReader uses. */
 export interface WindowReads {
   readonly turns: ReadScheduler;
   readHere(
@@ -26,7 +26,7 @@ export interface WindowReads {
     stream: string | undefined,
     view?: StreamView,
   ): Promise<ReadResult>;
-  /** The partition as it is now: reopened after a failure, or deleted with its topic. */
+  /** Looks up the replica again: it may have been reopened after a failure, or deleted with its topic. */
   refresh(window: Window): Window;
   stamp(partition: Replica, level: ReadLevel): ReadStamp;
   isStranded(partition: Replica): boolean;
@@ -44,15 +44,15 @@ export class LocalReader implements Reader {
   /** The name of the stream; empty without one. */
   readonly #name: Uint8Array;
   #isClosed = false;
-  /** It has read from its position on. */
+  /** The reader has completed its first read. */
   #isBegun = false;
-  /** It has all records of its stream, as far as it knows. */
+  /** The last read reached the tail. */
   #hasAll = false;
   #wake: (() => void) | undefined;
   /** Ends the wait for a record of its stream. */
   #goOn: (() => void) | undefined;
   #waiter: FeedWaiter | undefined;
-  /** One for all waits: a node may have ten thousand readers that wait. */
+  /** All waits share this callback, because a node may have ten thousand waiting readers. */
   readonly #onRecord = (from: number | undefined): void => {
     this.#position = from ?? this.#position;
     this.#endRest();
@@ -68,7 +68,7 @@ export class LocalReader implements Reader {
   ) {
     this.#caller = caller;
     this.#stream = stream;
-    // A copy, since a small Buffer keeps the whole block alive that it was cut from.
+    // The name is copied, because a small Buffer keeps its whole pool alive.
     this.#name = new Uint8Array(Buffer.from(stream ?? ''));
     this.#fetch = fetch;
     this.#window = window;
@@ -143,7 +143,7 @@ export class LocalReader implements Reader {
     this.#endRest();
   }
 
-  /** Resolves when something lies at `offset`: the position, or the end of a hole that reaches to the tail. */
+  /** Resolves once there is a record at `offset`, which is the position or the end of a compaction gap. */
   #advance(offset: number): Promise<void> {
     const { reads } = this.#window.partition;
     if (this.#isClosed || reads.tail > offset) return Promise.resolve();
@@ -172,9 +172,9 @@ export class LocalReader implements Reader {
   }
 }
 
-/** Reads another node's replica, question by question. */
+/** Long-polls the replica of another node. */
 export class RemoteReader implements Reader {
-  /** Each request looks for a replica again. */
+  /** A remote reader is never stranded, because each request chooses a replica again. */
   readonly isStranded = false;
   readonly #ask: (offset: number, bytesMax: number) => Promise<ReadResult>;
   readonly #isOfStream: boolean;

@@ -51,7 +51,7 @@ export function checkBatch(route: Route, batch: Uint8Array, limits: BatchLimits,
  */
 export function checkDeferredBatch(route: Route, batch: Uint8Array, limits: BatchLimits): BatchHeader {
   const header = checkBatch(route, batch, limits);
-  // Delivery decodes the records, so a batch that cannot be decoded would never leave.
+  // Delivery decodes the records, so a batch that cannot be decoded would never be delivered.
   decodeRecords(batch);
   if (route.topic.streams === true) expectInPlace(route, batch);
   return header;

@@ -1,7 +1,7 @@
-/** The clock by which a node deletes what nobody uses any more. */
+/** The clock by which a node expires unused resources. */
 import type { Clock } from '../base/env.ts';
 
-/** After a stop of the whole cluster its users have so long to come back. */
+/** The grace period after a start, in which clients can return from an outage of the whole cluster. */
 const RETURN_MS = 3_600_000;
 
 export class RemovalClock implements Clock {
@@ -21,7 +21,7 @@ export class RemovalClock implements Clock {
     return this.#clock.monotonicMs();
   }
 
-  /** @param usedAtMs In ms since the epoch. */
+  /** @param usedAtMs The time of the last use, in ms since the epoch. */
   isExpired(expiresAfterMs: number, usedAtMs: number): boolean {
     const runningMs = this.monotonicMs() - this.#startedMs;
     return this.nowMs() - usedAtMs >= expiresAfterMs && runningMs >= Math.min(expiresAfterMs, RETURN_MS);

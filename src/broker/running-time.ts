@@ -1,12 +1,12 @@
 /**
- * Time in which this process ran, for the silence of clients: a process that stood still received nothing, and must not
- * take that for silence.
+ * Measures the time during which this process was running, for client timeouts. A stalled process receives nothing, and
+ * must not blame its clients for that.
  */
 import type { Clock } from '../base/env.ts';
 
 export const TICK_MS = 250;
 
-/** Whether a client was silent for longer than agreed. A request counts from the tick before it. */
+/** Whether a client's timeout has passed. It allows one more tick, because requests are timed by the last tick. */
 export function isSilent(heardMs: number, agreedMs: number, nowMs: number): boolean {
   return nowMs - heardMs >= agreedMs + TICK_MS;
 }
@@ -21,12 +21,12 @@ export class RunningTime {
     this.#tickedMs = clock.monotonicMs();
   }
 
-  /** As of the last tick. */
+  /** The running time at the last tick. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** To be called every TICK_MS. */
+  /** Must be called every TICK_MS. */
   tick(): void {
     const clockMs = this.#clock.monotonicMs();
     this.#nowMs += Math.min(clockMs - this.#tickedMs, 2 * TICK_MS);

@@ -1,7 +1,7 @@
 /**
- * A node that cannot keep up refuses work step by step, one step a second, and takes it on again in reverse. First goes
- * what costs most and can be had from another node. Settlements, saved positions, consumer groups and other nodes are
- * always served: without them others would repeat work.
+ * Load shedding: an overloaded node refuses one more kind of request each second, and recovers in reverse order. It
+ * first sheds what costs most and is available from other nodes. Settlements, saved positions, consumer groups and
+ * other nodes are always served, because others would otherwise repeat work.
  */
 import type { Env } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
@@ -21,7 +21,7 @@ const SHARE_MAX = 0.8;
 export interface SheddingParts {
   readonly env: Env;
   readonly metrics: Metrics;
-  /** Parts in use of what the node may have, from 0 to 1. */
+  /** These two return the used fraction of their limit, from 0 to 1. */
   inflightShare(): number;
   memoryShare(): number;
 }
@@ -38,7 +38,7 @@ export class Shedding {
   }
 
   /**
-   * @param isSuch Whether it is such work, if that takes time to find out.
+   * @param isSuch Whether the request is of this kind. It is only called while this kind is shed.
    * @throws LogError OVERLOADED while the node refuses such work.
    */
   expect(work: ShedWork, isSuch: () => boolean = () => true): void {

@@ -1,4 +1,4 @@
-/** For features that read records back from a log. */
+/** Helpers for features that read records back from a log. */
 import { type DecodedRecord, decodeRecords, LogError } from '../protocol/index.ts';
 
 /** @param kind The outcome of the read. */

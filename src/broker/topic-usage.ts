@@ -1,13 +1,12 @@
 /**
- * What happens to each topic on this node, for its metrics: what clients append through it, what is read from its
- * replicas, and how much they hold.
+ * The per-topic metrics of this node: what clients append through it, what is read from its replicas, and their size.
  */
 import type { Timers } from '../base/env.ts';
 import { overTurns, type Pieces } from '../base/pieces.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 import type { Host } from '../node/index.ts';
 
-/** Counted since the start of the node. */
+/** The counters since the node started. */
 interface Traffic {
   appendedRecords: number;
   appendedBytes: number;
@@ -38,7 +37,7 @@ const PARTITIONS_AT_ONCE = 2_000;
 export class TopicUsages {
   readonly #host: Pick<Host, 'catalog' | 'get'>;
   readonly #traffic = new Map<number, Traffic & Rates>();
-  /** What was appended at the last call of measure(). */
+  /** The counters at the last call of measure(). */
   #measured: ReadonlyMap<number, Pick<Traffic, 'appendedRecords' | 'appendedBytes'>> = new Map();
 
   constructor(host: Pick<Host, 'catalog' | 'get'>) {
@@ -62,7 +61,7 @@ export class TopicUsages {
     const measured = new Map<number, Pick<Traffic, 'appendedRecords' | 'appendedBytes'>>();
     for (const [id, traffic] of this.#traffic) {
       const { appendedRecords, appendedBytes } = traffic;
-      // Most topics rest.
+      // Most topics are idle.
       if (appendedRecords === 0) continue;
       const before = this.#measured.get(id);
       traffic.recordsPerSecond = (appendedRecords - (before?.appendedRecords ?? 0)) / seconds;

@@ -1,7 +1,7 @@
 /**
- * Operations on topics and their partitions: create, list, describe, change, delete, transfer, trim, snapshot. Changes
- * are commands in the catalog's log, which its leader proposes for the node that was asked. Reads are answered from
- * this node's copy of the catalog.
+ * Operations on topics and their partitions: create, list, describe, change, delete, transfer, trim, snapshot. A change
+ * is a command in the catalog's log, which its leader proposes on behalf of this node. Reads are answered from this
+ * node's replica of the catalog.
  */
 
 import { Background } from '../base/background.ts';
@@ -50,12 +50,12 @@ type StatusOf = AnswerOf<'status'>['groups'][number];
 
 const SCHEDULES = { name: SCHEDULES_TOPIC, partitions: 1, level: 8, streams: true } as const;
 const REPLICAS_DEFAULT = 3;
-/** For a whole operation: finding the leader, the change, and for a new topic its first elections. */
+/** Time limit of a whole operation: finding the leader, the change, and the first elections of a new topic. */
 export const OPERATION_TIMEOUT_MS = 10_000;
 const RAISE_MS = 500;
 const PREFER_MS = 2_000;
 const RETRY_MS = 50;
-/** That are described in one turn of the event loop: each may have hundreds of partitions. */
+/** How many topics are described in one event-loop tick. Each may have hundreds of partitions. */
 const TOPICS_AT_ONCE = 100;
 
 /** The streams feature handles `enableStreams`. */
@@ -151,7 +151,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       const { groupId, partition } = placed;
       await routes.waitForLeader(groupId, deadlineMs - this.#now());
       if (routes.leader(groupId) !== undefined) continue;
-      // The partition is there; only its first leader is late.
+      // The partition exists, but its first election has not finished.
       const why = routes.lackOfSpace({ topic, partition: placed })?.message ?? '';
       throw new LogError('TIMEOUT', `Partition ${partition} of topic "${name}" has no leader yet. ${why}`.trimEnd());
     }
@@ -188,7 +188,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { topic };
   }
 
-  /** Replaces all bounds. Maintenance reads the catalog in each of its rounds and applies them soon after. */
+  /** Replaces all retention limits. Maintenance applies them in its next round. */
   async setRetention(fields: FieldsOf<'setRetention'>): Promise<object> {
     const { routes } = this.#parts;
     routes.expectMember();
@@ -210,7 +210,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { topic, mirror };
   }
 
-  /** Resolves when it is decided; the new replicas are made and filled after that. */
+  /** Resolves when the change is committed. The new replicas are created and catch up afterward. */
   async setReplicas({ topic, replicas }: FieldsOf<'setReplicas'>): Promise<object> {
     const { host, routes } = this.#parts;
     const { partitions } = routes.topic({ name: topic });
@@ -242,7 +242,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return host.catalog.level >= level;
   }
 
-  /** Makes a topic of the cluster itself when it is first needed. */
+  /** Creates an internal topic unless it exists. */
   async ensureInternal({
     name,
     partitions,
@@ -263,9 +263,9 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return made;
   }
 
-  /** Offsets are as the leaders report them. */
+  /** Describes a topic with the offsets that its leaders report. */
   async describeTopic({ topic: name }: FieldsOf<'describeTopic'>): Promise<TopicInfo> {
-    // Made at its first use, as all topics of the cluster itself.
+    // Like every internal topic, this one is created on first use.
     if (name === SCHEDULES.name) await this.ensureInternal(SCHEDULES);
     const topic = this.#parts.routes.topic({ name });
     const known = await this.requestStatus(topic.partitions);
@@ -279,7 +279,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { ...description, partitions };
   }
 
-  /** Offsets are as this node's replicas know them; 0 where it has none. */
+  /** Lists topics with the offsets of this node's replicas, or 0 where it has none. */
   async listTopics(): Promise<ResultOf<'listTopics'>> {
     const { routes, host, turns } = this.#parts;
     routes.expectMember();
@@ -303,7 +303,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const deadlineMs = this.#deadline();
     for (;;) {
       const wasLeader = routes.leader(groupId) === to;
-      // The new leader is asked once more: it then keeps the leadership.
+      // The request is repeated on the new leader, so that it keeps the leadership.
       await this.#requests.send(groupId, 'transfer', { groupId, to }, deadlineMs);
       if (wasLeader && routes.leader(groupId) === to) break;
       if (this.#now() >= deadlineMs) throw new LogError('TIMEOUT', `Node "${to}" did not take over in time.`);
@@ -326,7 +326,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     }
   }
 
-  /** Moves the first offset that can be read, on all replicas: never back, never beyond the tail. */
+  /** Advances the earliest readable offset on all replicas, at most to the tail. */
   async trim({ topic, partition = 0, before, mirrorEpoch }: FieldsOf<'trim'>): Promise<object> {
     const route = this.#parts.routes.partition({ name: topic }, partition);
     expectWriter(route.topic, mirrorEpoch);
@@ -355,7 +355,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     deadlineMs: number = this.#deadline(),
     ifVersion?: string,
   ): Promise<CatalogOutcome> {
-    // Also here: a leader that is too old would refuse the command, and not say why.
+    // The level is checked here too, because an outdated leader would refuse the command without a reason.
     mustRaise(this.#parts, levelNeededBy(command));
     const call = { groupId: CATALOG_GROUP, command, ifVersion };
     const { head } = await this.#requests.send(CATALOG_GROUP, 'catalog', call, deadlineMs);
@@ -363,7 +363,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return head.outcome;
   }
 
-  /** Resolves when this node's catalog has come as far. */
+  /** Resolves when this node's catalog has applied the entry at `index`. */
   async #applied(index: number, deadlineMs: number): Promise<void> {
     const { host, env } = this.#parts;
     for (;;) {
@@ -372,12 +372,12 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       if (catalog !== undefined && catalog.reads.appliedIndex >= index) return;
       if (this.#now() >= deadlineMs)
         throw new LogError('TIMEOUT', 'The change was made, but this node has not received it yet.');
-      // Its log is being begun anew, or the node stops.
+      // The catalog's log is being reset, or the node is stopping.
       await sleep(env.timers, RETRY_MS);
     }
   }
 
-  /** Offsets by group, as the leaders report them. One request a node; one that does not answer is left out. */
+  /** Returns the leaders' offsets by group. It sends one request per node, and omits nodes that do not answer. */
   async requestStatus(partitions: Iterable<CatalogPartition>): Promise<ReadonlyMap<number, StatusOf>> {
     const { nodeId, routes, peers } = this.#parts;
     const byLeader = new Map<string, number[]>();
@@ -405,7 +405,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       const { partition, groupId, replicas, streamsFrom, move } = placed;
       const leadership = this.#parts.leaders.get(groupId);
       const status = known.get(groupId) ?? (this.#parts.routes.isHosted(placed) ? this.statusOf(groupId) : undefined);
-      // A replica that is behind may not know where they begin: not before its end.
+      // A lagging replica may not know where streams begin. Its tail is a lower bound.
       const switchedFrom = topic.streams && (status?.streamsFrom ?? status?.tail);
       const from = topic.wasSwitched === true ? switchedFrom : streamsFrom;
       return {
@@ -424,7 +424,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { name, id, partitions, retention, compaction, ...(streams && { streams }), ...(mirror && { mirror }) };
   }
 
-  /** A hosted group's offsets. */
+  /** Returns the offsets of a group that this node hosts. */
   statusOf(groupId: number): StatusOf | undefined {
     const { host } = this.#parts;
     if (host.breakage(groupId) !== undefined) return { groupId, earliest: 0, tail: 0, isDamaged: true, cleanOffset: 0 };
@@ -437,7 +437,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const { earliest, tail, damage, rejoining, bytes: storedBytes, diskBytes } = partition.status;
     // The files of a log that was lost are kept until the replica has rejoined.
     const cleanOffset = rejoining === undefined ? partition.cleaner.cleanOffset : 0;
-    // One that rejoins begins at 0: called sound, that would look like an emptied topic.
+    // A rejoining replica starts at offset 0. Reported as intact, it would look like an emptied topic.
     const isDamaged = damage.length > 0 || rejoining !== undefined;
     return {
       groupId,

@@ -1,24 +1,24 @@
 /**
- * Changes of users and issuers that name the version that they change. Who reads a user and then replaces it would
- * otherwise undo what another administrator has changed in between.
+ * Conditional changes of users and issuers. Without the expected version, a read-modify-write would undo a concurrent
+ * change by another administrator.
  *
- * The leader of the catalog compares, before it appends the command. It has one such change at a time under way, and
- * has applied all earlier ones. So nothing can come between in the log, and what a command does when it is applied is
- * the same for every version of logdrive. If the leadership ends meanwhile, the entry keeps its index or is gone.
+ * The catalog's leader compares the version before it appends the command. It has one such change in flight and has
+ * applied all earlier ones, so no other change can come between them in the log, and applying a command is the same in
+ * every release. If the leadership ends meanwhile, the entry keeps its index or is discarded.
  */
 
 import { createHash } from 'node:crypto';
 import type { AccessCommand, AccessState, StoredUser } from '../machines/index.ts';
 import { type IssuerSettings, LogError } from '../protocol/index.ts';
 
-/** Instead of a version: there must be none of this name. */
+/** The version that requires that no row has this name. */
 const NEW = 'new';
 const VERSION_CHARS = 16;
 
 type Row = StoredUser | IssuerSettings;
 const VERSIONS = new WeakMap<Row, string>();
 
-/** Stands for what the row has: the same on every node, and the earlier one again after a change back. */
+/** Returns a hash of the row's content. It is the same on every node, and returns if a change is undone. */
 export function versionOf(row: Row): string {
   let version = VERSIONS.get(row);
   if (version === undefined) {
@@ -34,10 +34,10 @@ export function versionsOf(rows: readonly Row[]): Readonly<Record<string, string
 }
 
 export class AccessChanges {
-  /** Ends with the last one. */
+  /** Settles when the last queued change has finished. */
   #turn: Promise<unknown> = Promise.resolve();
 
-  /** @param change Appends the command, and ends when it is applied. */
+  /** Serializes changes. @param change Appends the command, and resolves when it is applied. */
   inTurn<T>(change: () => Promise<T>): Promise<T> {
     const done = this.#turn.then(change);
     this.#turn = done.catch(() => undefined);
@@ -46,8 +46,8 @@ export class AccessChanges {
 }
 
 /**
- * Whether the command has to be appended: not if all is as it wants already, as when a client repeats a request whose
- * answer was lost.
+ * Whether the command has to be appended. It need not be if it would change nothing, as when a client retries after a
+ * lost response.
  * @throws LogError VERSION_CONFLICT
  */
 export function mustChange({ users, issuers }: AccessState, command: AccessCommand, ifVersion: string): boolean {

@@ -1,4 +1,4 @@
-/** Operations on users, their tokens, and issuers of tokens. They are commands in the catalog's log. */
+/** Operations on users, their tokens, and token issuers. Each change is a command in the catalog's log. */
 
 import { urlIn } from '../../base/url.ts';
 import type { Context } from '../../broker/feature.ts';
@@ -77,7 +77,7 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
     return { name, ...rights, quota, tokens };
   }
 
-  /** `uses`: also when each token was last used, for which it asks the other nodes. */
+  /** With `uses`, this also asks the other nodes when each token was last used. */
   async listUsers({ uses: isWithUses }: FieldsOf<'listUsers'>): Promise<ResultOf<'listUsers'>> {
     const uses = isWithUses === true ? await this.#parts.overviews.tokenUses() : new Map<string, number>();
     const { users } = this.#parts.host.catalog.access;
@@ -122,7 +122,7 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
     if (former !== undefined && former.expiresAtMs - former.createdAtMs > LINK_SESSION_MS) {
       throw new LogError('FORBIDDEN', 'A session cannot make another one: log in with a token.');
     }
-    // The result would be a link again, which could be exchanged in turn, without end.
+    // The result would be another link, so the exchange could be repeated forever.
     if (former !== undefined && expiresInMs <= LINK_SESSION_MS) {
       const what = `A link cannot make another link: ask for a session of more than ${LINK_SESSION_MS} ms`;
       throw new LogError('FORBIDDEN', `${what}, or log in with a token.`);
@@ -234,7 +234,7 @@ function usableKeys(issuer: IssuerSettings): readonly PublicKey[] {
   if (isOwn(issuer) && !keys.every((key) => algorithmsOf(key).includes('EdDSA'))) {
     throw new LogError('INVALID', 'An issuer whose `iss` is its own name has only keys of type Ed25519.');
   }
-  // The set of an identity provider also has keys that encrypt, and keys of other kinds (RFC 7517).
+  // The key set of an identity provider may also have encryption keys and other key types (RFC 7517).
   if (usable.length > 0 || jwksUrl !== undefined) return usable;
   const found = keys.map(({ kty, crv, use, alg }) => [kty, crv, use, alg].filter(Boolean).join(' ')).join(', ');
   const kinds = 'keys that sign with EdDSA (Ed25519), ES256 (P-256) or RS256 (RSA)';

@@ -1,7 +1,7 @@
 /**
- * Who changed what, and who was refused: a log line for each event, and a record in the topic `.audit`. Both begin with
- * the first user or issuer; before that every caller is anonymous. Nothing waits for the record: one that cannot be
- * appended is counted, and its line is there all the same.
+ * The audit log of changes and denials: each event gets a log line and a record in the topic `.audit`. Auditing starts
+ * with the first user or issuer, because every caller is anonymous before. No request waits for its record. A record
+ * that cannot be appended is counted as lost, and its log line remains.
  */
 
 import type { Caller, Identity } from '../../broker/api.ts';
@@ -17,17 +17,17 @@ export interface AuditEvent {
   /** The fields of the operation. */
   readonly on?: Fields | undefined;
   readonly reason?: string | undefined;
-  /** How many like it, when they are counted together. */
+  /** The number of similar events, if they were aggregated. */
   readonly count?: number;
 }
 
 const TOPIC = { name: AUDIT_TOPIC, partitions: 1, level: 4 } as const;
 const KEPT_MS = 90 * 24 * 3_600_000;
-/** Events that wait for the topic. More are lost. */
+/** How many events may be queued for the topic. Further events are dropped. */
 const WAITING_MAX = 1_000;
-/** Refusals and failed logins of one kind are counted for so long, and reported once. */
+/** The window in which similar denials and failed logins are aggregated into one event. */
 const COUNTED_MS = 60_000;
-/** Kinds that are counted at a time. */
+/** How many kinds of events are aggregated at a time. */
 const KINDS_MAX = 1_000;
 
 interface Counted {
@@ -37,7 +37,7 @@ interface Counted {
   count: number;
 }
 
-/** Whether the cluster has users or issuers, or had some: the topic stays. */
+/** Whether the cluster has, or ever had, users or issuers. The audit topic outlives them. */
 export function hasHadUsers(catalog: Pick<Catalog, 'access' | 'topic'>): boolean {
   const { users, issuers } = catalog.access;
   return users.length > 0 || issuers.length > 0 || catalog.topic(TOPIC.name) !== undefined;

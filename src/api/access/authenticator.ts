@@ -1,6 +1,6 @@
 /**
- * Finds out who calls. Each kind of token has one line in #holderOf(); whatever finds its holder, the rights come from
- * the catalog as it is now.
+ * Authenticates callers. Each kind of token has one branch in #holderOf(). Permissions always come from the current
+ * catalog.
  */
 
 import { type AccessState, CATALOG_GROUP, type Catalog } from '../../machines/index.ts';
@@ -25,7 +25,7 @@ interface Watcher {
   readonly onChange: () => void;
 }
 
-/** How often tokens are looked at that expire while their caller waits. */
+/** How often the tokens of waiting callers are checked for expiry. */
 const EXPIRY_MS = 500;
 const LEARNING_MS = 200;
 const JSON_WEB_TOKEN = /^[^.]+\.[^.]+\.[^.]*$/;
@@ -37,7 +37,7 @@ export class Authenticator implements Present {
   readonly #parts: AuthenticatorParts;
   readonly #userTokens = new UserTokens();
   readonly #watchers = new Set<Watcher>();
-  /** The catalog that had all committed changes once. */
+  /** The catalog that has caught up with its leader at least once. */
   #current: Catalog | undefined;
   #ticked: AccessState | undefined;
   #tickedKeys = 0;
@@ -54,7 +54,7 @@ export class Authenticator implements Present {
     if (protocol === 'in-process') return this.owner();
     const principalOf = (holder: Holder | undefined): Principal => {
       const principal = new Principal(holder ?? this.#anonymous(credential), credential, this);
-      // Refused now rather than at its first operation.
+      // Reading the permissions throws for a rejected credential, so the login fails, not the first operation.
       void principal.rights;
       return principal;
     };
@@ -63,8 +63,8 @@ export class Authenticator implements Present {
   }
 
   /**
-   * Replaces the token of a caller by another one of the same caller. The former one stays in force when it is refused.
-   * @throws LogError as authenticate()
+   * Replaces a caller's token with another token of the same caller. If that is refused, the old one stays valid.
+   * @throws LogError as authenticate() does
    */
   async renew(principal: Principal, token: string): Promise<void> {
     const holder = await this.#holderOf(token);
@@ -73,7 +73,7 @@ export class Authenticator implements Present {
     for (const watcher of [...this.#watchers]) if (watcher.principal === principal) watcher.onChange();
   }
 
-  /** This process. */
+  /** Returns the principal of this process. */
   owner(): Principal {
     return new Principal(OWNER, { token: undefined, isForwarded: false, address: '', protocol: 'in-process' }, this);
   }
@@ -110,7 +110,7 @@ export class Authenticator implements Present {
 
   /** When each token of a user was last used on this node, by its id. */
   tokenUses(): Readonly<Record<string, number>> {
-    // An open connection uses the token with which it began.
+    // An open connection counts as a use of its token.
     for (const { principal } of this.#watchers) {
       if (principal.kind === 'user' && principal.token) this.#userTokens.noteUse(principal.token, this.nowMs());
     }

@@ -1,18 +1,18 @@
 /**
- * Slows down callers that guess tokens. From the tenth failed login of an address within a minute, the answers to
- * failed logins wait, and only some leave in a second. A valid token is accepted at once, also from the same address.
+ * Throttles callers that guess tokens. From the tenth failed login of an address within a minute, the responses to
+ * failed logins are delayed and rate limited. A valid token is accepted at once, even from the same address.
  */
 import type { Clock } from '../../base/env.ts';
 
 /** Failed logins of an address within WINDOW_MS that are answered at once. */
 const PROMPT_ANSWERS = 9;
 const WINDOW_MS = 60_000;
-/** How long an answer waits; and how many of one address may wait that long at a time. The next ones wait longer. */
+/** The delay of a response, and how many responses per address are sent in that time. Further ones wait longer. */
 const DELAY_MS = 1_000;
 const DELAYED_MAX = 32;
-/** As long as a caller may stay unknown. An answer that would wait longer is not worth its memory. */
+/** The longest delay, which is the time that a connection may stay unauthenticated. */
 const DELAY_MS_MAX = 5_000;
-/** Addresses remembered; the one that failed least recently is forgotten first. */
+/** How many addresses are tracked. The one that failed least recently is evicted first. */
 const ADDRESSES_MAX = 10_000;
 
 export class FailedLogins {
@@ -27,13 +27,13 @@ export class FailedLogins {
   /**
    * Counts a failed login.
    * @param address host:port of the caller.
-   * @returns how many ms its answer has to wait; undefined: so many wait that this one is refused as OVERLOADED.
+   * @returns the delay of the response in ms, or undefined if too many are delayed and this one gets OVERLOADED.
    */
   add(address: string): number | undefined {
     const nowMs = this.#clock.monotonicMs();
     const network = networkOf(address);
     const answers = this.#answersMs.get(network) ?? [];
-    // To the end of the map, which is in the order of the latest failure.
+    // Reinserting the key keeps the map ordered by the latest failure.
     this.#answersMs.delete(network);
     this.#answersMs.set(network, answers);
     if (this.#answersMs.size > ADDRESSES_MAX) this.#answersMs.delete(this.#answersMs.keys().next().value!);

@@ -1,4 +1,4 @@
-/** The rights of a token of an issuer: what the grants give, cut down to what the token claims. */
+/** The permissions of an issuer's token: those of the matching grants, limited to those that the token claims. */
 import { ALL_RIGHTS, type Grant, includesPattern, NO_RIGHTS, type Rights, TOPIC_RIGHTS } from '../../protocol/index.ts';
 
 type Claims = Readonly<Record<string, unknown>>;
@@ -20,13 +20,13 @@ export function grantedRights(grants: readonly Grant[], claims: Claims): Rights 
 /** The values of a claim that a condition can match: a string, a boolean, or the items of a list. */
 function valuesAt(claims: Claims, path: string): readonly string[] {
   const value = claimAt(claims, path);
-  // Only these two hold several values in one text (RFC 8693, 4.2).
+  // Only these two claims hold several values in one string (RFC 8693, 4.2).
   if (typeof value === 'string' && (path === 'scope' || path === 'scp')) return value.split(' ');
   const values: readonly unknown[] = Array.isArray(value) ? value : [value];
   return values.flatMap((one) => (typeof one === 'string' || typeof one === 'boolean' ? [String(one)] : []));
 }
 
-/** `realm_access.roles` is a member of a member. Names can have dots themselves, and the longest name counts. */
+/** Resolves a path such as `realm_access.roles`. Names may contain dots, and the longest name wins. */
 function claimAt(claims: Claims, path: string): unknown {
   if (Object.hasOwn(claims, path)) return claims[path];
   for (let at = path.lastIndexOf('.'); at > 0; at = path.lastIndexOf('.', at - 1)) {

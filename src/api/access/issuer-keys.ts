@@ -22,12 +22,12 @@ export class IssuerKeys {
     this.#fetchKeySet = fetchKeySet;
   }
 
-  /** Grows with each answer, so that rights are looked up again. */
+  /** Increases with each fetched key set, so that permissions are evaluated again. */
   get version(): number {
     return this.#version;
   }
 
-  /** Called at every tick of the node. @param issuers Those that there are now. */
+  /** Called at every tick of the node. @param issuers The issuers in the current catalog. */
   tick(issuers: readonly IssuerSettings[]): void {
     for (const [url, published] of this.#published) {
       if (issuers.some(({ jwksUrl }) => jwksUrl === url)) published.renew();
@@ -41,8 +41,8 @@ export class IssuerKeys {
   }
 
   /**
-   * @param keyId The key that a token names; undefined: any.
-   * @throws LogError TIMEOUT while there never was an answer.
+   * @param keyId The key that a token names, or undefined for any key.
+   * @throws LogError TIMEOUT if this node has no usable key of the issuer.
    */
   async find({ name, keys, jwksUrl }: IssuerSettings, keyId?: string): Promise<readonly PublicKey[]> {
     if (jwksUrl === undefined) return keys;
@@ -66,7 +66,7 @@ class PublishedKeys {
   readonly #env: Env;
   readonly #fetchKeySet: FetchKeySet;
   readonly #onAnswer: () => void;
-  /** Monotonic. */
+  /** The monotonic times of the last attempt and the last success. */
   #triedAtMs = Number.NEGATIVE_INFINITY;
   #fetchedAtMs = Number.NEGATIVE_INFINITY;
   #fetching: Promise<void> | undefined;
@@ -116,7 +116,7 @@ class PublishedKeys {
   }
 }
 
-/** Identity providers also publish keys that encrypt, and keys of other algorithms. None: all were withdrawn. */
+/** Skips encryption keys and keys of other algorithms. An empty result means that all keys were withdrawn. */
 function usableKeys(keySet: unknown): readonly PublicKey[] {
   const { keys } = (keySet ?? {}) as { readonly keys?: unknown };
   if (!Array.isArray(keys)) throw new Error('the answer is no key set: it has no list `keys`');

@@ -19,22 +19,22 @@ import type { Holder } from './principal.ts';
 import { headOf, type VerifiedToken, verified } from './signatures.ts';
 import { digestOf } from './tokens.ts';
 
-/** Tokens that are not checked again until they expire. */
+/** How many verified tokens are cached. */
 const CHECKED_MAX = 10_000;
 
 /** A token with a valid signature and valid claims. */
 interface CheckedToken {
-  /** Name of the issuer. */
+  /** The name of the issuer. */
   readonly issuer: string;
   readonly subject: string;
   /** The issue time by the issuer's clock, or by this node's if it saw the token earlier. */
   readonly issuedAtMs: number;
-  /** This node accepts it until then. */
+  /** The time until which this node accepts the token. */
   readonly expiresAtMs: number;
   readonly claims: Readonly<Record<string, unknown>>;
   /** The claim `logdrive`. */
   readonly wanted: Rights | undefined;
-  /** That signed it. */
+  /** The key that signed the token. */
   readonly key: PublicKey;
 }
 
@@ -49,7 +49,7 @@ export class IssuerTokens {
   readonly #parts: IssuerTokensParts;
   /** The verified tokens by digest, the oldest first. */
   readonly #checked = new Map<string, CheckedToken>();
-  /** Ends with the last check. There is one at a time, because they run in the threads that also flush the log. */
+  /** Serializes signature checks, because they run in the thread pool that also flushes the log. */
   #turn: Promise<unknown> = Promise.resolve();
   #revocations: { readonly list: readonly Revocation[]; readonly bySubject: ReadonlyMap<string, Revocation> } = {
     list: [],
@@ -138,12 +138,12 @@ export class IssuerTokens {
   }
 }
 
-/** An application of the operator, not an identity provider. */
+/** Whether the issuer is an application of the operator rather than an identity provider. */
 export function isOwn({ name, iss }: IssuerSettings): boolean {
   return iss === name;
 }
 
-/** A name of an issuer has no space. */
+/** Returns a unique key, because the name of an issuer contains no space. */
 function rowOf(issuer: string, subject: string): string {
   return `${issuer} ${subject}`;
 }
@@ -182,7 +182,7 @@ function tokenOf(
   };
 }
 
-/** @param lateMs Since this node no longer accepts it. */
+/** @param lateMs The time since this node stopped accepting the token. */
 function expired(lateMs: number): LogError {
   const seconds = Math.round((lateMs + ISSUER_CLOCK_MS) / 1_000);
   return refusal(`The token expired ${seconds} s ago.`, 'Get a new one; if this one is new, compare the clocks.');

@@ -15,14 +15,14 @@ export class OwnerSessions {
     this.#env = env;
   }
 
-  /** Above the limit, the oldest one ends. */
+  /** Creates a session. Above the limit, it evicts the oldest one. */
   create(expiresInMs: number): ReturnType<typeof makeSession> {
     const made = makeSession('owner', this.#env, { expiresInMs });
     this.#sessions = [...this.#sessions, made.stored].slice(-SESSIONS_PER_USER_MAX);
     return made;
   }
 
-  /** @returns false: it has ended before. */
+  /** @returns false if the session had already ended. */
   end(id: string): boolean {
     const left = this.#sessions.filter((session) => session.id !== id);
     const isEnded = left.length < this.#sessions.length;

@@ -1,7 +1,7 @@
 /**
- * Who calls, and what it may do now. A listener makes one for each credential of a connection (authenticator.ts); the
- * guard reads its rights before each operation. The rights are looked up again only when users, issuers or their keys
- * changed.
+ * An authenticated caller and its current permissions. A listener gets one for each credential of a connection
+ * (authenticator.ts), and the guard reads its permissions before each operation. They are cached until users, issuers
+ * or their keys change.
  */
 import type { Identity } from '../../broker/api.ts';
 import type { AccessState, StoredSession, StoredToken } from '../../machines/index.ts';
@@ -10,15 +10,15 @@ import { type CallerInfo, LogError, NO_RIGHTS, type Rights } from '../../protoco
 /** The token that a client presents, and the connection on which it does. */
 export interface Credential extends Omit<Identity, 'name'> {
   readonly token: string | undefined;
-  /** A proxy has passed it on: the client may be on another machine than the address says. */
+  /** A proxy forwarded the request, so the address may not be the client's. */
   readonly isForwarded: boolean;
 }
 
-/** Whose a credential is. */
+/** The identity that a credential belongs to. */
 export interface Holder {
   readonly name: string;
   readonly kind: CallerInfo['kind'];
-  /** Absent: the credential does not expire. */
+  /** Absent if the credential does not expire. */
   readonly expiresAtMs?: number | undefined;
   /** The stored token or session, if the holder is a user. */
   readonly token?: StoredToken | StoredSession;
@@ -29,12 +29,12 @@ export interface Holder {
 /** The current state that a principal depends on. */
 export interface Present {
   readonly access: AccessState;
-  /** Grows when keys of issuers come or go that are not in `access`. */
+  /** Increases when the fetched keys of issuers change, which are not part of `access`. */
   readonly keysVersion: number;
   nowMs(): number;
-  /** Why a credential is refused that `access` does not know. */
+  /** Returns the error for a credential that `access` does not know. */
   refusal(holder: Holder): LogError;
-  /** Calls `onChange` when rights may have changed. @returns a function that ends it. */
+  /** Calls `onChange` when permissions may have changed. @returns a function that unsubscribes. */
   watch(principal: Principal, onChange: () => void): () => void;
 }
 
@@ -71,12 +71,12 @@ export class Principal {
     return expiresAtMs === undefined ? undefined : Math.max(1, Math.floor(expiresAtMs - this.#present.nowMs()));
   }
 
-  /** Its rights now. @throws LogError UNAUTHENTICATED when its credential has expired or is not accepted any more. */
+  /** The current permissions. @throws LogError UNAUTHENTICATED if the credential has expired or was revoked. */
   get rights(): Rights {
     const { access, keysVersion } = this.#present;
     if (access !== this.#seen || keysVersion !== this.#seenKeys) {
       const rights = this.#holder.rightsIn(access);
-      // Not kept: a node that has just started may yet learn of the user.
+      // A refusal is not cached, because a node that has just started may still learn of the user.
       if (rights === undefined) throw this.#present.refusal(this.#holder);
       this.#rights = rights;
       this.#seen = access;
@@ -87,7 +87,7 @@ export class Principal {
     return this.#rights;
   }
 
-  /** Its credential is that of `holder` from now on. @throws LogError UNAUTHENTICATED unless it is the same caller. */
+  /** Switches to the credential of `holder`. @throws LogError UNAUTHENTICATED unless it is the same caller. */
   renew(holder: Holder): void {
     const { name, kind } = this.#holder;
     if (holder.name !== name || holder.kind !== kind) {
@@ -106,7 +106,10 @@ export class Principal {
     return { name, kind, expiresAtMs, ...this.rights };
   }
 
-  /** Calls `onChange` when its rights may have changed, or its credential expired. @returns a function that ends it. */
+  /**
+   * Calls `onChange` when the permissions may have changed or the credential has expired.
+   * @returns a function that unsubscribes.
+   */
   watch(onChange: () => void): () => void {
     return this.#present.watch(this, onChange);
   }

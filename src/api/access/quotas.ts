@@ -1,7 +1,7 @@
 /**
- * What a user may use of this node. A caller above its rate is served, and gets the time to wait with the answer, which
- * the client library respects. One that does not wait is refused. Nobody is muted, and settlements, saved positions and
- * requests of consumer groups are never refused: that would only make others repeat work.
+ * Per-user quotas on this node. A caller above its rate is served, and the response carries a throttle time, which the
+ * client library respects. A caller that ignores it is refused. No connection is muted, and settlements, saved
+ * positions and requests of consumer groups are never refused, because that would only make others repeat work.
  */
 import type { Clock } from '../../base/env.ts';
 import type { AccessState } from '../../machines/index.ts';
@@ -24,7 +24,7 @@ export interface QuotasParts {
   access(): AccessState;
 }
 
-/** One for all connections of a user. */
+/** The quota that all connections of a user share. */
 export class UserQuota {
   readonly #name: string;
   readonly #parts: QuotasParts;
@@ -42,7 +42,7 @@ export class UserQuota {
     return this.#connections === 0;
   }
 
-  /** @throws LogError OVERLOADED when the caller went on although it had to wait. */
+  /** Charges an amount. @throws LogError OVERLOADED if the caller has ignored its throttle time. */
   use(rate: QuotaRate, amount: number): void {
     const perSecond = this.#limits()[rate];
     if (perSecond === undefined) return;
@@ -61,7 +61,7 @@ export class UserQuota {
     if (perSecond !== undefined) this.#filled(rate, perSecond).left -= amount;
   }
 
-  /** How long the caller has to wait now; undefined: it may go on. */
+  /** Returns the caller's throttle time, or undefined if it is within the quota. */
   waitMs(rate: QuotaRate): number | undefined {
     const perSecond = this.#limits()[rate];
     if (perSecond === undefined) return undefined;
@@ -69,7 +69,7 @@ export class UserQuota {
     return left >= 0 ? undefined : Math.ceil((-left / perSecond) * 1_000);
   }
 
-  /** Counts a connection. @returns what ends it. @throws LogError OVERLOADED */
+  /** Counts a connection. @returns a function that releases it. @throws LogError OVERLOADED */
   connect(): () => void {
     const { connectionsMax = Number.POSITIVE_INFINITY } = this.#limits();
     if (this.#connections >= connectionsMax) {
@@ -125,7 +125,7 @@ export class Quotas {
     return quota;
   }
 
-  /** Users that were deleted. */
+  /** Drops the quotas of deleted users. */
   #forget(): void {
     const names = new Set(this.#parts.access().users.map(({ name }) => name));
     for (const [name, quota] of this.#users) if (quota.isIdle && !names.has(name)) this.#users.delete(name);

@@ -1,7 +1,7 @@
 /**
- * Headers with which a record changes what nodes do: it ends a stream, or is a dead letter that can be sent back. Of
- * users who may only append, a record closes a stream at most. The headers of dead letters are left out where they have
- * a meaning: programs copy them along with all others.
+ * Reserved headers make a node act on a record: they end a stream, or mark a dead letter that can be redriven. A user
+ * who may only append can at most close a stream. Dead-letter headers are stripped rather than refused, because
+ * programs copy them along with all other headers.
  */
 import { crc32c } from '../../partition/index.ts';
 import {
@@ -25,8 +25,8 @@ export interface HeaderRules {
 }
 
 /**
- * The batch as such a user may append it. Undefined: it has a marker that needs more.
- * @param rulesOf Called for the few batches that may have such headers.
+ * Returns the batch as such a user may append it, or undefined if one of its markers needs `manage`.
+ * @param rulesOf Called only for the few batches that may have reserved headers.
  */
 export function allowedBatch(batch: Uint8Array, rulesOf: () => HeaderRules): Uint8Array | undefined {
   const isSuspect = Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(PREFIX);

@@ -1,6 +1,6 @@
 /**
- * What the log and the audit may show of a request: its texts without tokens, and addresses without user, password and
- * query, which may hold a key.
+ * Redacts requests for the log and the audit. It removes tokens from strings, and removes from URLs the user, the
+ * password and the query, which may hold a key.
  */
 const ADDRESS = /\b(?:https?|wss?):\/\/[^\s"'`]+/gi;
 const USER_TOKEN = /\bld_([0-9a-f]{16})_[\w-]+/g;
@@ -13,7 +13,7 @@ export function textWithoutSecrets(text: string): string {
     .replace(JSON_WEB_TOKEN, 'eyJ...');
 }
 
-/** A copy with every text in it as textWithoutSecrets() returns it. */
+/** Returns a copy in which every string is redacted. */
 export function withoutSecrets<T extends object>(fields: T): T {
   return JSON.parse(JSON.stringify(fields), (_, value: unknown) => {
     return typeof value === 'string' ? textWithoutSecrets(value) : value;

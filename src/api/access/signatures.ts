@@ -1,11 +1,10 @@
 /**
- * Signatures of JSON Web Tokens, checked by the package `jose`, which a node loads with the first token of an issuer.
- * The kind of a key decides about the algorithm, never the token: it could name "none", or pass off a public key as a
- * shared secret.
+ * Verifies JSON Web Tokens with the package `jose`, which a node loads for the first token of an issuer. The key type
+ * determines the algorithm. The token never does: it could name "none", or pass off a public key as a shared secret.
  */
 import { ISSUER_KEYS_MAX, LogError, type PublicKey, shown } from '../../protocol/index.ts';
 
-/** The claims of a token. */
+/** The unverified fields of a token that select its issuer and key. */
 export interface TokenHead {
   readonly iss: unknown;
   readonly alg: unknown;
@@ -14,11 +13,11 @@ export interface TokenHead {
 
 export interface VerifiedToken {
   readonly claims: Readonly<Record<string, unknown>>;
-  /** That signed it. */
+  /** The key that signed the token. */
   readonly key: PublicKey;
 }
 
-/** The algorithms of a key: names for the same one. Empty: its signatures are not accepted. */
+/** Returns the names of the key's algorithm, or none if its signatures are not accepted. */
 export function algorithmsOf({ kty, crv, use = 'sig', alg }: PublicKey): readonly string[] {
   const known =
     kty === 'OKP' && crv === 'Ed25519'
@@ -31,7 +30,7 @@ export function algorithmsOf({ kty, crv, use = 'sig', alg }: PublicKey): readonl
   return use === 'sig' ? known.filter((name) => alg === undefined || alg === name) : [];
 }
 
-/** Nothing of it can be trusted before verified(). @throws LogError UNAUTHENTICATED */
+/** Decodes a token without verifying it, so the result is untrusted. @throws LogError UNAUTHENTICATED */
 export async function headOf(token: string): Promise<TokenHead> {
   const { decodeJwt, decodeProtectedHeader } = await import('jose');
   try {

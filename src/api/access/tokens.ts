@@ -21,7 +21,7 @@ const SECRET_BYTES = 32;
 const SALT_BYTES = 16;
 /** A user's salt is derived from this prefix and the user's name. */
 const SALT_OF = 'logdrive SCRAM salt of ';
-/** RFC 7677 demands it. More would not help: nobody can guess 256 random bits. */
+/** The minimum of RFC 7677. More iterations would not help, because a token has 256 random bits. */
 const SCRAM_ITERATIONS = 4_096;
 /** An unknown token takes as long to refuse as a wrong one. */
 const NO_HASH = Buffer.alloc(32);
@@ -37,9 +37,9 @@ export function randomToken(random: Random): string {
 }
 
 /**
- * A SCRAM server sends the salt before it knows which of the tokens of a user the client has. So all have the same one,
- * made from the name: it is no secret, and nothing has to be stored or agreed on. With 256 random bits in each token,
- * it need not be random.
+ * A SCRAM server sends the salt before it knows which of a user's tokens the client has, so all of them share one. It
+ * is derived from the name, so nothing has to be stored or agreed on. It need be neither secret nor random, because
+ * each token has 256 random bits.
  */
 function saltOf(user: string): Buffer {
   return digestOf(SALT_OF + user).subarray(0, SALT_BYTES);
@@ -64,7 +64,7 @@ export function makeToken(
   return { token, stored: { id, createdAtMs, ...expiry, hash: hashOf(token), scram } };
 }
 
-/** As makeToken(), for a browser. It ends with the token that it is made with, at the latest. */
+/** Creates a browser session. It expires no later than the token from which it is created. */
 export function makeSession(
   madeWith: string,
   { clock, random }: Pick<Env, 'clock' | 'random'>,
@@ -76,7 +76,7 @@ export function makeSession(
   return { token, stored: { id: tokenId(token)!, createdAtMs, expiresAtMs, hash: hashOf(token), madeWith } };
 }
 
-/** The id within a token; undefined: this is no token of a user. */
+/** Returns the id within a token, or undefined if the string is not a user token. */
 export function tokenId(token: string): string | undefined {
   return TOKEN.exec(token)?.[1];
 }
@@ -86,7 +86,7 @@ export function isToken(token: string, stored: Pick<StoredToken, 'hash'> | undef
   return timingSafeEqual(digestOf(token), expected) && stored !== undefined;
 }
 
-/** As it is stored. */
+/** Returns the hash of a token in its stored form. */
 export function hashOf(token: string): string {
   return digestOf(token).toString('base64url');
 }
@@ -95,7 +95,7 @@ export function digestOf(token: string): Buffer {
   return createHash('sha256').update(token).digest();
 }
 
-/** As RFC 5802 derives it from a password. */
+/** Derives the verifier as RFC 5802 does from a password. */
 export function scramVerifier(hash: 'sha256' | 'sha512', token: string, salt: Buffer): ScramVerifier {
   const size = hash === 'sha256' ? 32 : 64;
   const salted = pbkdf2Sync(token, salt, SCRAM_ITERATIONS, size, hash);
@@ -114,7 +114,7 @@ function textLike(pattern: RegExp, value: unknown, name: string): string {
   throw new LogError('INVALID', `${name} is not in the form in which a user is exported`);
 }
 
-/** A token as exportUser() returned it. @throws LogError INVALID, without any value */
+/** Parses a token from exportUser(). @throws LogError INVALID, whose message quotes no value */
 export function storedTokenOf(value: unknown): StoredToken {
   const name = 'each of tokens';
   const token = objectOf(value, ['id', 'createdAtMs', 'expiresAtMs', 'hash', 'scram'], name);

@@ -13,12 +13,12 @@ export class UserTokens {
   #byId: ReadonlyMap<string, Found> = new Map();
   readonly #usedAtMs = new Map<string, number>();
 
-  /** When each token was last used on this node, by its id. Kept in memory alone: no request writes anything. */
+  /** When each token was last used on this node, by its id. It is kept in memory only, so a login writes nothing. */
   get uses(): ReadonlyMap<string, number> {
     return this.#usedAtMs;
   }
 
-  /** The use of a session is one of the token that it was made with. */
+  /** Using a session counts as using the token from which it was created. */
   noteUse(token: StoredToken | StoredSession, nowMs: number): void {
     this.#usedAtMs.set('madeWith' in token ? token.madeWith : token.id, nowMs);
   }

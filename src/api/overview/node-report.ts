@@ -1,12 +1,12 @@
 import type { GroupLag } from '../../features/groups/index.ts';
 import type { NodeOverview, QueueOverview, TopicOverview } from '../../protocol/index.ts';
 
-/** What a node knows of itself. */
+/** What a node reports about itself. */
 export interface NodeReport extends NodeOverview {
   readonly isDiskLow: boolean;
-  /** The busiest ones. */
+  /** The busiest topics. */
   readonly topics: readonly TopicOverview[];
-  /** The furthest ones. */
+  /** The consumer groups with the highest lag. */
   readonly lags: readonly GroupLag[];
   readonly queues: readonly QueueOverview[];
 }
