@@ -137,9 +137,9 @@ export class Broker {
   static async start(
     options: BrokerOptions,
     dependencies: BrokerDependencies,
-    turns: ReadScheduler = new ReadScheduler(dependencies.env),
+    scheduler: ReadScheduler = new ReadScheduler(dependencies.env),
   ): Promise<Broker> {
-    const broker = new Broker(options, dependencies, turns);
+    const broker = new Broker(options, dependencies, scheduler);
     dependencies.peers.attach(broker.#peerHandler());
     await broker.#diskHealth.measure();
     await broker.#replicaCreation.look();
@@ -151,7 +151,7 @@ export class Broker {
     return broker;
   }
 
-  private constructor(options: BrokerOptions, given: BrokerDependencies, turns: ReadScheduler) {
+  private constructor(options: BrokerOptions, given: BrokerDependencies, scheduler: ReadScheduler) {
     const clock = new ClusterClock(given.env.clock, given.env.logger, options.clockHoldMs);
     const logger = new TopicLogger(given.env.logger, () => this.#host.catalog);
     const dependencies = { ...given, env: { ...given.env, clock, logger } };
@@ -203,10 +203,10 @@ export class Broker {
     const { memoryShare = () => 0 } = options;
     const shedding = new Shedding({ env, metrics, inflightShare: () => admission.share, memoryShare });
     this.#shedding = shedding;
-    const produce = new Produce({ ...node, batchBytesMax, admission, shedding, turns });
+    const produce = new Produce({ ...node, batchBytesMax, admission, shedding, scheduler });
     const levels = new ReadLevels({ ...node, hasLeases: options.lease !== undefined });
     const isFull = (): boolean => this.#diskHealth.isFull;
-    const fetch = new Fetch({ ...node, levels, isFull, uses: usages, shedding, turns });
+    const fetch = new Fetch({ ...node, levels, isFull, usages, shedding, scheduler });
     this.#replicaCreation = new ReplicaCreation({ env, directory, host, levels, isStopping: () => this.#isStopping });
     this.#gossip = new Gossip({
       nodeId,
@@ -224,7 +224,7 @@ export class Broker {
     const gossip = this.#gossip;
     const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
     const leaders = this.#leaders;
-    const topics = new Topics({ ...node, leaders, gossip, turns, keepLeadership, features });
+    const topics = new Topics({ ...node, leaders, gossip, scheduler, keepLeadership, features });
     this.#topics = topics;
     const removalClock = new RemovalClock(removal.env.clock);
     const context: Context = { ...node, options, levels, topics, produce, fetch, admission, shedding, removalClock };
@@ -308,7 +308,9 @@ export class Broker {
     this.api = new Guard(api, operationTable(api, handlers), this.#authenticator.owner());
     this.#invitations = new Invitations(node, this.#bootstrap);
     this.#incomingCalls = new IncomingCalls([
-      this.#replicationCalls(produce, fetch),
+      this.#brokerCalls(produce, fetch, levels),
+      this.#entryRequests.calls,
+      this.#rejoins.calls,
       this.#bootstrap.serve(() => this.#join()),
       topics.calls,
       overviews.calls,
@@ -500,17 +502,17 @@ export class Broker {
     return caller;
   }
 
-  #replicationCalls(produce: Produce, fetch: Fetch): CallServer {
-    return {
-      append: { answer: (_, body) => produce.onForwarded(body) },
-      // The sender repeats a read on another replica.
-      read: { answer: (from, body) => fetch.onForwarded(this.#callerOf(from), body), isAbandonedOnDrain: true },
-      'read-index': { answer: (_, body) => fetch.onReadIndex(body) },
-      'fetch-entry': { answer: (_, body) => this.#entryRequests.onRequest(body) },
-      rejoin: { answer: (from, body) => this.#rejoins.onRequest(from, 'rejoin', body) },
-      'lost-acks': { answer: (from, body) => this.#rejoins.onRequest(from, 'lost-acks', body) },
-      ...serveCalls({ status: CALLS.status }, { status: (request, _, from) => this.#onStatus(from, request) }),
-    };
+  #brokerCalls(produce: Produce, fetch: Fetch, levels: ReadLevels): CallServer {
+    const { append, read, status } = CALLS;
+    return serveCalls(
+      { append, read, 'read-index': CALLS['read-index'], status },
+      {
+        append: (request, batch) => produce.onForwarded(request, batch),
+        read: (request, _, from) => fetch.onForwarded(request, this.#callerOf(from)),
+        'read-index': (request) => levels.readIndexHere(request),
+        status: (request, _, from) => this.#onStatus(from, request),
+      },
+    );
   }
 
   #onStatus(from: string, call: CallOf<'status'>): AnswerOf<'status'> {

@@ -4,6 +4,7 @@ export type {
   AppendRequest,
   AppendResult,
   Caller,
+  Delay,
   FoundTopic,
   Identity,
   Reader,
@@ -12,7 +13,6 @@ export type {
   ReadStamp,
   SubscribeRequest,
   TailResult,
-  When,
 } from '../broker/api.ts';
 export { ReadScheduler } from '../broker/read-scheduler.ts';
 export { checkRecordSize } from '../broker/record-check.ts';

@@ -1,7 +1,7 @@
 /**
- * Long work in pieces: a generator that yields where it may be left and gone on with later. Who runs it decides whether
- * others get a turn in between; what it makes is the same either way. Pieces are bounded by counts, never by a clock,
- * so that every replica and every replay of a simulation stops at the same places.
+ * Long work in chunks: a generator that yields wherever it may be suspended. The caller decides whether to yield to the
+ * event loop there; the result is the same either way. Chunks are bounded by counts, never by a clock, so that every
+ * replica and every replay of a simulation is suspended at the same points.
  */
 import type { Timers } from './env.ts';
 
@@ -14,7 +14,7 @@ type Compare<T> = (a: T, b: T) => number;
 
 export type Pieces<T> = Generator<undefined, T, undefined>;
 
-/** All pieces one after the other, with a turn for everybody else between two of them. Work of one piece takes none. */
+/** Runs all chunks, and yields to the event loop between two of them. */
 export async function overTurns<T>(work: Pieces<T>, timers: Pick<Timers, 'soon'>): Promise<T> {
   for (;;) {
     const piece = work.next();
@@ -23,8 +23,8 @@ export async function overTurns<T>(work: Pieces<T>, timers: Pick<Timers, 'soon'>
   }
 }
 
-/** @returns a function that resolves in a later turn, for one caller after the other: their work is no long turn. */
-export function oneATurn(timers: Pick<Timers, 'soon'>): () => Promise<void> {
+/** Returns a function that resumes one caller per event-loop tick, so that their work never adds up to a long tick. */
+export function onePerTick(timers: Pick<Timers, 'soon'>): () => Promise<void> {
   let last = Promise.resolve();
   return () => {
     last = last.then(() => new Promise((resolve) => timers.soon(resolve)));

@@ -4,7 +4,7 @@ import type { StreamView, WantedVersion } from '../partition/index.ts';
 import type { PartlyKnown, ProducerTuple, ReadLevel, StartAt, TopicRef, WantedLevel } from '../protocol/index.ts';
 
 /** Says when delayed records are due. */
-export interface When {
+export interface Delay {
   /** The delay, counted from now. */
   readonly delayMs: number;
   /** The due time in ms since the epoch. It overrides the delay. */
@@ -55,7 +55,7 @@ export interface AppendRequest {
   /** The epoch of the mirror that copies the batch, which keeps its offset. Only that mirror may append. */
   readonly mirrorEpoch?: number | undefined;
   /** Delays the batch. Its producer's sequence then counts batches, not records. */
-  readonly later?: When | undefined;
+  readonly later?: Delay | undefined;
   /** Fails with NOT_LEADER instead of forwarding if this node is not the leader. */
   readonly redirect: boolean;
   /** The time after which the append fails with TIMEOUT ('unknown'). Clamped to APPEND_TIMEOUT_MS. */

@@ -4,7 +4,7 @@
  * applied offset.
  */
 
-import { type AnswerOf, ask, decodeCall, encodeCall } from '../cluster/index.ts';
+import { type AnswerOf, ask, type CallOf, WithBytes } from '../cluster/index.ts';
 import {
   NO_LEADER_RETRY_MS,
   type NodeContext,
@@ -35,15 +35,15 @@ import {
 import type { Caller, Reader, ReadRequest, ReadResult, ReadStamp, SubscribeRequest, TailResult } from './api.ts';
 import { notIndexed, withoutStreams } from './produce.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
-import { LocalReader, RemoteReader, type Window, type WindowReads } from './readers.ts';
+import { LocalReader, type LocalReads, type ReadSource, RemoteReader } from './readers.ts';
 import type { Shedding } from './shedding.ts';
 import type { TopicUsages } from './topic-usage.ts';
 
 export interface FetchParts extends NodeContext {
   readonly levels: ReadLevels;
-  readonly uses: TopicUsages;
+  readonly usages: TopicUsages;
   readonly shedding: Shedding;
-  readonly turns: ReadScheduler;
+  readonly scheduler: ReadScheduler;
   /** Whether this node's disk is full, so that its replicas accept no records. */
   isFull(): boolean;
 }
@@ -53,13 +53,13 @@ const CALL_SLACK_MS = 5_000;
 /** The long-poll time of each request of a RemoteReader. */
 const REMOTE_WAIT_MS = 10_000;
 
-export class Fetch implements WindowReads {
+export class Fetch implements LocalReads {
   readonly #parts: FetchParts;
-  readonly turns: ReadScheduler;
+  readonly scheduler: ReadScheduler;
 
   constructor(parts: FetchParts) {
     this.#parts = parts;
-    this.turns = parts.turns;
+    this.scheduler = parts.scheduler;
   }
 
   async read(request: ReadRequest, caller: Caller): Promise<ReadResult> {
@@ -67,26 +67,26 @@ export class Fetch implements WindowReads {
     const waitMs = Math.min(Math.max(0, request.waitMs), WAIT_MS_MAX);
     const bytesMax = Math.min(request.bytesMax, READ_BYTES_MAX);
     if (!this.#isReadHere(route)) return this.#readThere(route, { ...request, waitMs, bytesMax }, caller);
-    const window = this.#window(route);
+    const source = this.#source(route);
     const { clock, timers } = this.#parts.env;
     const deadlineMs = clock.monotonicMs() + waitMs;
-    const level = await this.#parts.levels.reach(window, request, waitMs);
-    const result = await this.turns.run(caller, async () => {
-      const offset = await this.#resolve(window, request, Math.max(waitMs, READ_LEVEL_MS));
-      return this.readHere(window, offset, bytesMax, level, request.stream, request);
+    const level = await this.#parts.levels.reach(source, request, waitMs);
+    const result = await this.scheduler.run(caller, async () => {
+      const offset = await this.#resolve(source, request, Math.max(waitMs, READ_LEVEL_MS));
+      return this.readHere(source, offset, bytesMax, level, request.stream, request);
     });
     const leftMs = deadlineMs - clock.monotonicMs();
     if (result.batches.length > 0 || leftMs <= 0) return result;
     const { stream, signal } = request;
     let from = result.fromOffset;
     // A compaction gap may extend to the tail, so the wait starts after it.
-    if (stream === undefined) await waitPast(timers, window.partition, result.nextOffset, leftMs, signal);
-    else from = await waitForStream(timers, window.partition, stream, result.nextOffset, leftMs, signal);
+    if (stream === undefined) await waitPast(timers, source.partition, result.nextOffset, leftMs, signal);
+    else from = await waitForStream(timers, source.partition, stream, result.nextOffset, leftMs, signal);
     // This throws if the topic was deleted during the wait, instead of returning an empty result.
-    const later = this.refresh(window);
+    const later = this.refresh(source);
     // A replica that was reopened may have fewer records than the one that had reached the level.
-    const laterLevel = later.partition === window.partition ? level : await this.#parts.levels.reach(later, request, 0);
-    return this.turns.run(caller, () => this.readHere(later, from, bytesMax, laterLevel, stream, request));
+    const laterLevel = later.partition === source.partition ? level : await this.#parts.levels.reach(later, request, 0);
+    return this.scheduler.run(caller, () => this.readHere(later, from, bytesMax, laterLevel, stream, request));
   }
 
   async subscribe(request: SubscribeRequest, caller: Caller): Promise<Reader> {
@@ -94,13 +94,13 @@ export class Fetch implements WindowReads {
     shedding.expect('new subscriptions');
     const route = routes.partition(request.topic, request.partition);
     if (!routes.isHosted(route.partition)) return this.#remoteReader(route, request, caller);
-    const window = this.#window(route);
-    const level = await this.#parts.levels.reach(window, request, 0);
+    const source = this.#source(route);
+    const level = await this.#parts.levels.reach(source, request, 0);
     // The wait is short, because a resuming client finds another replica faster than a lagging one catches up.
-    const offset = await this.#resolve(window, request, NO_LEADER_RETRY_MS);
-    const reader = new LocalReader(this, window, offset, level, caller, request.stream);
+    const offset = await this.#resolve(source, request, NO_LEADER_RETRY_MS);
+    const reader = new LocalReader(this, source, offset, level, caller, request.stream);
     // Refused now rather than at the first next(): a client receives TRIMMED as the response to its SUBSCRIBE.
-    this.checkRange(window, offset, request.stream);
+    this.checkRange(source, offset, request.stream);
     return reader;
   }
 
@@ -114,10 +114,10 @@ export class Fetch implements WindowReads {
     const route = routes.partition(ref, partition);
     const topicId = route.topic.id;
     if (this.#isReadHere(route)) {
-      const window = this.#window(route);
-      const level = await levels.reach(window, wanted, 0);
-      const { earliest, tail } = window.partition.reads;
-      return { topicId, earliest, tail, ...this.stamp(window.partition, level) };
+      const source = this.#source(route);
+      const level = await levels.reach(source, wanted, 0);
+      const { earliest, tail } = source.partition.reads;
+      return { topicId, earliest, tail, ...this.stamp(source.partition, level) };
     }
     const where = { topic: { id: topicId }, partition, start: { kind: 'latest' } } as const;
     const found = await this.#readThere(route, { ...where, ...wanted, bytesMax: 1, waitMs: 0 }, caller);
@@ -125,22 +125,15 @@ export class Fetch implements WindowReads {
     return { topicId, earliest, tail, level, node, appliedOffset, term };
   }
 
-  /** A follower requests the index that a linearizable read needs. */
-  async onReadIndex(body: Uint8Array): Promise<readonly Uint8Array[]> {
-    return encodeCall(await this.#parts.levels.readIndexHere(decodeCall(body, 'read-index').head));
-  }
-
   /** Serves a read that a node without a replica forwarded. */
-  async onForwarded(caller: Caller, body: Uint8Array): Promise<readonly Uint8Array[]> {
-    const { head } = decodeCall(body, 'read');
-    const { topicId, ...rest } = head;
+  async onForwarded({ topicId, ...rest }: CallOf<'read'>, caller: Caller): Promise<WithBytes<AnswerOf<'read'>>> {
     const { routes } = this.#parts;
-    const route = routes.partition({ id: topicId }, head.partition);
+    const route = routes.partition({ id: topicId }, rest.partition);
     // A read is forwarded only once, so this node refuses what it cannot serve itself.
     if (!routes.isHosted(route.partition)) throw routes.noLeader('The node asked has no replica of this partition.');
-    this.#window(route);
+    this.#source(route);
     const { batches, ...answer } = await this.read({ ...rest, topic: { id: topicId } }, caller);
-    return encodeCall(answer satisfies AnswerOf<'read'>, batches);
+    return new WithBytes(answer, batches);
   }
 
   /** While the local replica is being opened, reads go to another one if any is reachable. */
@@ -167,20 +160,20 @@ export class Fetch implements WindowReads {
       if (node === undefined) throw routes.withoutReplica(route);
       try {
         const { head, bytes } = await ask(peers, node, 'read', call, { timeoutMs });
-        return await this.turns.run(caller, () => {
+        return await this.scheduler.run(caller, () => {
           return { ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) };
         });
       } catch (error) {
         failed.add(node);
         // The node is stopping or starting. A read has no effect, so it is retried on the next replica.
-        const isPassing = LogError.is(error) && ['CONNECTION', 'NO_LEADER', 'NOT_YET'].includes(error.code);
+        const isTransient = LogError.is(error) && ['CONNECTION', 'NO_LEADER', 'NOT_YET'].includes(error.code);
         const isLast = routes.replica(route.partition, failed) === undefined;
-        if (!isPassing || isLast || env.clock.monotonicMs() >= deadlineMs) throw error;
+        if (!isTransient || isLast || env.clock.monotonicMs() >= deadlineMs) throw error;
       }
     }
   }
 
-  #window(route: Route): Window {
+  #source(route: Route): ReadSource {
     const { host, routes } = this.#parts;
     const { groupId } = route.partition;
     const partition = host.readable(groupId);
@@ -194,11 +187,11 @@ export class Fetch implements WindowReads {
 
   /** Resolves a start position to an offset. An offset past this replica's tail is checked against the leader's. */
   async #resolve(
-    window: Window,
+    source: ReadSource,
     { start, stream }: Pick<ReadRequest, 'start' | 'stream'>,
     waitMs: number,
   ): Promise<number> {
-    const { partition } = window;
+    const { partition } = source;
     const { tail } = partition.reads;
     const earliest = earliestIn(partition, stream);
     switch (start.kind) {
@@ -209,16 +202,16 @@ export class Fetch implements WindowReads {
       case 'last':
         return Math.max(earliest, tail - start.count);
       case 'timestamp':
-        return Math.max(earliest, await this.#offsetOfTime(window, start.timestampMs));
+        return Math.max(earliest, await this.#offsetOfTime(source, start.timestampMs));
       case 'offset':
-        if (start.offset > tail) await this.#waitForLeaderTail(window, start.offset, waitMs);
+        if (start.offset > tail) await this.#waitForLeaderTail(source, start.offset, waitMs);
         return start.offset;
       default:
         return start satisfies never;
     }
   }
 
-  async #offsetOfTime({ route, partition }: Window, timestampMs: number): Promise<number> {
+  async #offsetOfTime({ route, partition }: ReadSource, timestampMs: number): Promise<number> {
     const outcome = await partition.reads.offsetOfTime(timestampMs);
     switch (outcome.kind) {
       case 'offset':
@@ -233,7 +226,7 @@ export class Fetch implements WindowReads {
     }
   }
 
-  async #waitForLeaderTail({ route, partition }: Window, offset: number, waitMs: number): Promise<void> {
+  async #waitForLeaderTail({ route, partition }: ReadSource, offset: number, waitMs: number): Promise<void> {
     const { clock, timers } = this.#parts.env;
     const deadlineMs = clock.monotonicMs() + waitMs;
     // The leadership is confirmed, because the client may have read further on a leader unknown to this node.
@@ -244,7 +237,7 @@ export class Fetch implements WindowReads {
   }
 
   /** @throws LogError TRIMMED or OUT_OF_RANGE, with earliest and tail. */
-  checkRange({ route, partition }: Window, offset: number, stream: string | undefined): void {
+  checkRange({ route, partition }: ReadSource, offset: number, stream: string | undefined): void {
     const { tail } = partition.reads;
     const earliest = earliestIn(partition, stream);
     if (offset > tail) throw this.#outOfRange(route, offset, earliest, tail);
@@ -267,14 +260,14 @@ export class Fetch implements WindowReads {
   }
 
   async readHere(
-    window: Window,
+    source: ReadSource,
     offset: number,
     bytesMax: number,
     level: ReadLevel,
     stream: string | undefined,
     view?: StreamView,
   ): Promise<ReadResult> {
-    const { route, partition } = window;
+    const { route, partition } = source;
     const { reads } = partition;
     const name = stream === undefined ? undefined : Buffer.from(stream);
     this.#parts.shedding.expect('reads from disk', () =>
@@ -286,10 +279,10 @@ export class Fetch implements WindowReads {
     if (outcome === undefined) throw route.topic.streams ? notIndexed() : withoutStreams(route.topic.name);
     switch (outcome.kind) {
       case 'batches':
-        this.#parts.uses.onRead(route.topic.id, outcome.nextOffset - offset, sumOf(outcome.batches));
-        return this.#result(window, level, offset, outcome, stream);
+        this.#parts.usages.onRead(route.topic.id, outcome.nextOffset - offset, sumOf(outcome.batches));
+        return this.#result(source, level, offset, outcome, stream);
       case 'at-tail':
-        return this.#result(window, level, offset, {
+        return this.#result(source, level, offset, {
           batches: [],
           appendTimes: [],
           nextOffset: offset,
@@ -299,7 +292,7 @@ export class Fetch implements WindowReads {
         // The offset was in range when the read began, so the log was reset since and is catching up.
         throw notYet(partition, offset);
       case 'trimmed':
-        this.checkRange(window, offset, stream);
+        this.checkRange(source, offset, stream);
         throw new LogError('NOT_YET', 'The range moved while it was read.', { details: { offset } });
       case 'closed':
         throw this.#closed();
@@ -321,12 +314,12 @@ export class Fetch implements WindowReads {
     const { name } = route.topic;
     if (unreadable.kind === 'busy') return overloaded(`too many files are open on this node to read from ${file}`);
     const what = `Stored bytes of topic "${name}" ${where} are damaged on this node, and no peer could supply them.`;
-    const place = { ...(file === undefined ? {} : { file }), ...(position === undefined ? {} : { position }) };
-    return new LogError('STORAGE_CORRUPT', what, { details: { topic: name, ...details, ...place } });
+    const location = { ...(file === undefined ? {} : { file }), ...(position === undefined ? {} : { position }) };
+    return new LogError('STORAGE_CORRUPT', what, { details: { topic: name, ...details, ...location } });
   }
 
   #result(
-    { route, partition }: Window,
+    { route, partition }: ReadSource,
     level: ReadLevel,
     fromOffset: number,
     found: Omit<Extract<ReadOutcome, { kind: 'batches' }>, 'kind'>,
@@ -362,8 +355,8 @@ export class Fetch implements WindowReads {
   }
 
   /** Looks up the replica again: it may have been reopened after a failure, or deleted with its topic. */
-  refresh({ route }: Window): Window {
-    return this.#window(this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition));
+  refresh({ route }: ReadSource): ReadSource {
+    return this.#source(this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition));
   }
 }
 

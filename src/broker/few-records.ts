@@ -25,10 +25,10 @@ export async function readFew(
     const more = await read({ ...rest, start, level: 'any', bytesMax: bytesLeft, waitMs: 0 });
     // Another replica may lag behind the first one.
     if (more.node !== page.node) return page;
-    const { batches, appendTimes, compacted, ...later } = firstRecords(more, left).page;
+    const { batches, appendTimes, compacted, ...second } = firstRecords(more, left).page;
     return {
       // The tail and the stamp come from the second read.
-      ...later,
+      ...second,
       fromOffset: page.fromOffset,
       level: page.level,
       batches: [...page.batches, ...batches],

@@ -4,6 +4,7 @@
  */
 
 import type { Env } from '../base/env.ts';
+import { sleep } from '../base/sleep.ts';
 import {
   type ClientUrls,
   type Leaders,
@@ -60,14 +61,14 @@ const POLL_MS = 20;
 const PEER_ADDRESS = /^(?:\[[0-9a-fA-F:.]+\]|[^\s:]+):(\d{1,5})$/;
 const PORT_MAX = 65_535;
 /** The suffix in the id of a node that lost its disk, as in `n1.2`. */
-const NUMBER_OF_DISK = /\.\d+$/;
+const DISK_SUFFIX = /\.\d+$/;
 
 export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'overview'>> {
   readonly #parts: NodeOperationsParts;
   /** Nodes that are being added through this one: they may connect before the catalog has them. */
   readonly #invited = new Set<string>();
   /** Nodes that were dialed because the catalog or a peer lists them. */
-  readonly #learnt = new Set<string>();
+  readonly #dialed = new Set<string>();
 
   constructor(parts: NodeOperationsParts) {
     this.#parts = parts;
@@ -126,13 +127,13 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     this.#invited.add(id);
     try {
       peers.learn(id, peerAddress);
-      const { diskUuid } = await this.#answerOf(id, peerAddress);
+      const { diskUuid } = await this.#waitForPeer(id, peerAddress);
       const outcome = await change({ kind: 'add-node', id, diskUuid, peerAddress });
       if (outcome !== 'done') throw this.#refusal(outcome, id);
       return { id, peerAddress, state: 'joining' };
     } finally {
       this.#invited.delete(id);
-      await this.#seenOrForgotten(id);
+      await this.#forgetUnlessMember(id);
     }
   }
 
@@ -223,12 +224,12 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     const { host, peers, self } = this.#parts;
     for (const { id, peerAddress } of host.catalog.nodes) {
       if (id === self.id || peerAddress === undefined) continue;
-      this.#learnt.add(id);
+      this.#dialed.add(id);
       peers.learn(id, peerAddress);
     }
     for (const { id } of peers.list) {
       if (!host.catalog.isGone(id)) continue;
-      this.#learnt.delete(id);
+      this.#dialed.delete(id);
       peers.forget(id);
     }
   }
@@ -251,9 +252,9 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
   heardOf(nodes: readonly NodeAddress[]): void {
     const { host, peers, self } = this.#parts;
     for (const { id, peerAddress } of nodes) {
-      const isNews = id !== self.id && !this.#learnt.has(id) && !host.catalog.isGone(id);
-      if (!isNews || nodeIdProblem(id) !== undefined || !isPeerAddress(peerAddress)) continue;
-      this.#learnt.add(id);
+      const isUnknown = id !== self.id && !this.#dialed.has(id) && !host.catalog.isGone(id);
+      if (!isUnknown || nodeIdProblem(id) !== undefined || !isPeerAddress(peerAddress)) continue;
+      this.#dialed.add(id);
       peers.learn(id, peerAddress);
     }
   }
@@ -309,7 +310,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
   }
 
   /** Waits until the node connects under the expected id, and checks that it belongs to no cluster. */
-  async #answerOf(id: string, address: string): Promise<{ readonly diskUuid: string }> {
+  async #waitForPeer(id: string, address: string): Promise<{ readonly diskUuid: string }> {
     const { env } = this.#parts;
     const deadlineMs = env.clock.monotonicMs() + ANSWER_MS;
     for (;;) {
@@ -328,14 +329,14 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
   }
 
   /** Waits briefly for the catalog to list a node that was being added, and disconnects it otherwise. */
-  async #seenOrForgotten(id: string): Promise<void> {
+  async #forgetUnlessMember(id: string): Promise<void> {
     for (let left = 10; left > 0 && this.#parts.host.catalog.node(id) === undefined; left -= 1) await this.#pause();
-    if (this.#parts.host.catalog.node(id) === undefined && !this.#learnt.has(id)) this.#parts.peers.forget(id);
+    if (this.#parts.host.catalog.node(id) === undefined && !this.#dialed.has(id)) this.#parts.peers.forget(id);
   }
 
   /** A node that took its next id after it lost its disk (nodeIdRenew) has the address that it had before. */
   #addressOfRenewed(id: string, by: string): string | undefined {
-    const isRenewed = by.startsWith(`${id.replace(NUMBER_OF_DISK, '')}.`) && NUMBER_OF_DISK.test(by);
+    const isRenewed = by.startsWith(`${id.replace(DISK_SUFFIX, '')}.`) && DISK_SUFFIX.test(by);
     return isRenewed ? this.addresses().find((node) => node.id === id)?.peerAddress : undefined;
   }
 
@@ -344,7 +345,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#parts.env.timers.after(POLL_MS, resolve));
+    return sleep(this.#parts.env.timers, POLL_MS);
   }
 
   #exists(id: string): LogError {

@@ -10,6 +10,7 @@
  * operator requested has no mark, and stays.
  */
 
+import { SerialQueue } from '../base/serial-queue.ts';
 import {
   BALANCING_LEVEL,
   type Catalog,
@@ -32,7 +33,7 @@ export interface PlacementParts {
 export class Placement {
   readonly #parts: PlacementParts;
   /** Serializes the commands that drain nodes or depend on which nodes are drained. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue();
   #isEnding = false;
 
   constructor(parts: PlacementParts) {
@@ -42,17 +43,17 @@ export class Placement {
   /** Proposes a command on the catalog's leader. */
   propose(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
     const { places, makesRoom } = COMMAND_TRAITS[command.kind];
-    if (places !== undefined) return this.#inTurn(() => this.#place(log, command));
+    if (places !== undefined) return this.#queue.run(() => this.#place(log, command));
     const propose = (): Promise<AppendOutcome> => log.proposeCommand(command, makesRoom);
-    return command.kind === 'drain-node' ? this.#inTurn(propose) : propose();
+    return command.kind === 'drain-node' ? this.#queue.run(propose) : propose();
   }
 
   /** Ends the temporary drains of a previous leader. */
   tick(log: Log | undefined): void {
     if (log?.isReadyLeader !== true || this.#isEnding || this.#parts.host.catalog.passingDrains.length === 0) return;
     this.#isEnding = true;
-    const end = (): Promise<unknown> => Promise.all(endOf(log, this.#parts.host.catalog.passingDrains));
-    void this.#inTurn(end).finally(() => {
+    const end = (): Promise<unknown> => Promise.all(endDrains(log, this.#parts.host.catalog.passingDrains));
+    void this.#queue.run(end).finally(() => {
       this.#isEnding = false;
     });
   }
@@ -66,7 +67,7 @@ export class Placement {
     const drain = (id: string): CatalogCommand => ({ kind: 'drain-node', id, isDrained: true, isPassing: true });
     const drains = nodes.map((id) => log.proposeCommand(drain(id), makesRoom));
     const placed = log.proposeCommand(command, makesRoom);
-    await Promise.all([...drains, ...endOf(log, nodes)]);
+    await Promise.all([...drains, ...endDrains(log, nodes)]);
     return placed;
   }
 
@@ -96,15 +97,9 @@ export class Placement {
     const isForPartitions = COMMAND_TRAITS[command.kind].places === 'partitions' && 'replicas' in command;
     return isForPartitions ? unfit.slice(0, Math.max(0, nodes.length - command.replicas)) : unfit;
   }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#last.then(work);
-    this.#last = done.catch(() => undefined);
-    return done;
-  }
 }
 
-function endOf(log: Log, nodes: readonly string[]): Promise<AppendOutcome>[] {
+function endDrains(log: Log, nodes: readonly string[]): Promise<AppendOutcome>[] {
   const end = (id: string): CatalogCommand => ({ kind: 'drain-node', id, isDrained: false });
   return nodes.map((id) => log.proposeCommand(end(id), true));
 }

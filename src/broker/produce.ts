@@ -6,7 +6,8 @@
  * batch without one is never sent twice.
  */
 
-import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall } from '../cluster/index.ts';
+import { sleep } from '../base/sleep.ts';
+import { type AnswerOf, ask, type CallOf } from '../cluster/index.ts';
 import { type NodeContext, overloaded, type Route, withDeadline } from '../node/index.ts';
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
 import {
@@ -32,7 +33,7 @@ export interface ProduceParts extends NodeContext {
   readonly batchBytesMax: number;
   readonly admission: Admission;
   readonly shedding: Shedding;
-  readonly turns: ReadScheduler;
+  readonly scheduler: ReadScheduler;
 }
 
 /** The state of one append across its retries. */
@@ -59,7 +60,7 @@ interface Attempt {
    * The client has received a timeout, which may have said that nothing was appended, so an unsent batch must stay
    * unsent. The deadline alone does not show this: a timer may fire before the clock reaches its time.
    */
-  isOver: boolean;
+  hasTimedOut: boolean;
 }
 
 /** The delay between two attempts to reach a known leader. */
@@ -80,7 +81,7 @@ export class Produce {
   }
 
   async append(request: AppendRequest, caller: Caller): Promise<AppendResult> {
-    const { routes, admission, shedding, turns } = this.#parts;
+    const { routes, admission, shedding, scheduler } = this.#parts;
     shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
     const { batch, producer, ifVersion, isAnywhere, isFence, mirrorEpoch, redirect } = request;
     const route = routes.partition(request.topic, request.partition);
@@ -88,7 +89,7 @@ export class Produce {
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
     const timeoutMs = Math.min(request.timeoutMs ?? APPEND_TIMEOUT_MS, APPEND_TIMEOUT_MS);
     const nowMs = this.#parts.env.clock.monotonicMs();
-    const isRepeated = producer !== undefined && request.timeoutMs !== undefined;
+    const isRetriedByClient = producer !== undefined && request.timeoutMs !== undefined;
     const attempt: Attempt = {
       route,
       batch,
@@ -101,16 +102,16 @@ export class Produce {
       redirect,
       caller,
       deadlineMs: nowMs + timeoutMs,
-      leaderByMs: nowMs + (isRepeated ? Math.min(timeoutMs, LEADER_WAIT_MS) : timeoutMs),
+      leaderByMs: nowMs + (isRetriedByClient ? Math.min(timeoutMs, LEADER_WAIT_MS) : timeoutMs),
       isSent: false,
       isFrozen: false,
-      isOver: false,
+      hasTimedOut: false,
     };
     admission.admit(caller, batch.length);
-    turns.onAppend();
+    scheduler.onAppend();
     try {
-      const answer = await withDeadline(this.#parts.env.timers, timeoutMs, this.#appendSomewhere(attempt), () =>
-        this.#late(attempt, timeoutMs),
+      const answer = await withDeadline(this.#parts.env.timers, timeoutMs, this.#appendWithRetries(attempt), () =>
+        this.#timeoutError(attempt, timeoutMs),
       );
       return {
         topicId: route.topic.id,
@@ -121,21 +122,20 @@ export class Produce {
       };
     } finally {
       admission.release(caller, batch.length);
-      turns.onAnswered();
+      scheduler.onAnswered();
     }
   }
 
   /** Appends a batch that another node forwarded. It is never forwarded again. */
-  async onForwarded(body: Uint8Array): Promise<readonly Uint8Array[]> {
-    const { head, bytes } = decodeCall(body, 'append');
+  async onForwarded(head: CallOf<'append'>, bytes: Uint8Array): Promise<AnswerOf<'append'>> {
     const header = checkProducedBatch(bytes, this.#limitsOf(head.producer), crc32c);
     const { host } = this.#parts;
     const partition = host.get(head.groupId);
     if (partition === undefined || partition.role !== 'leader') throw new LogError('NOT_LEADER');
     const topic = host.catalog.topicOfGroup(head.groupId);
     if (topic !== undefined) expectWriter(topic, head.mirrorEpoch);
-    const outcome = await partition.append(bytes, header, head.producer, demandsOf(head));
-    return encodeCall(answerOf(outcome, head.producer, bytes));
+    const outcome = await partition.append(bytes, header, head.producer, conditionsOf(head));
+    return answerOf(outcome, head.producer, bytes);
   }
 
   /** A batch that the cluster itself sends was admitted earlier, possibly under a higher limit. */
@@ -143,13 +143,13 @@ export class Produce {
     return isClusterProducer(producer) ? { batchBytesMax: BATCH_BYTES_MAX } : this.#parts;
   }
 
-  async #appendSomewhere(attempt: Attempt): Promise<AnswerOf<'append'>> {
+  async #appendWithRetries(attempt: Attempt): Promise<AnswerOf<'append'>> {
     const { nodeId, routes, env } = this.#parts;
     const { groupId } = attempt.route.partition;
     for (;;) {
       this.#expectTopic(attempt);
       const leader = routes.leader(groupId);
-      if (leader === undefined && this.#leaderWaitMs(attempt) <= 0) throw this.#late(attempt, 0);
+      if (leader === undefined && this.#leaderWaitMs(attempt) <= 0) throw this.#timeoutError(attempt, 0);
       const wasSent = attempt.isSent;
       try {
         if (leader === nodeId) return await this.#appendHere(attempt);
@@ -161,11 +161,11 @@ export class Produce {
         const isTransient = error.code === 'NOT_LEADER' || error.code === 'NO_LEADER' || error.code === 'CONNECTION';
         // This attempt had no effect, but an earlier one may have had one.
         if (attempt.redirect || !isTransient || !isSafe) throw wasSent ? asUnknown(error) : error;
-        await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
+        await sleep(env.timers, RETRY_MS);
       }
       this.#expectNotStopped(attempt);
       await routes.waitForLeader(groupId, Math.min(this.#leaderWaitMs(attempt), TOPIC_CHECK_MS));
-      if (attempt.isOver || attempt.deadlineMs <= env.clock.monotonicMs()) throw this.#late(attempt, 0);
+      if (attempt.hasTimedOut || attempt.deadlineMs <= env.clock.monotonicMs()) throw this.#timeoutError(attempt, 0);
     }
   }
 
@@ -199,7 +199,7 @@ export class Produce {
     const batch = attempt.isFrozen ? new Uint8Array(attempt.batch) : attempt.batch;
     attempt.isSent = true;
     attempt.isFrozen = true;
-    const demands = demandsOf({ ...attempt, groupId: partition.groupId });
+    const demands = conditionsOf({ ...attempt, groupId: partition.groupId });
     const outcome = await partition.append(batch, attempt.header, attempt.producer, demands);
     return answerOf(outcome, attempt.producer, batch);
   }
@@ -222,8 +222,8 @@ export class Produce {
     return (await (attempt.producer === undefined ? asked : routes.unlessLedByOther(groupId, leader, asked))).head;
   }
 
-  #late(attempt: Attempt, timeoutMs: number): LogError {
-    attempt.isOver = true;
+  #timeoutError(attempt: Attempt, timeoutMs: number): LogError {
+    attempt.hasTimedOut = true;
     const { topic, partition } = attempt.route;
     const where = `partition ${partition.partition} of topic "${topic.name}"`;
     const details = { topic: topic.name, partition: partition.partition };
@@ -234,7 +234,7 @@ export class Produce {
   }
 }
 
-function demandsOf({
+function conditionsOf({
   ifVersion,
   isAnywhere,
   isFence,

@@ -12,20 +12,20 @@
 import type { Env } from '../base/env.ts';
 
 /** The length of the time slice for reads in one tick. */
-const READS_MS = 4;
+const SLICE_MS = 4;
 /** While connections are accepted or appends are pending, reads pause for this multiple of their slice. */
-const OTHERS_SHARE = 4;
+const PAUSE_FACTOR = 4;
 /** The longest pause. It is bounded because a stalled machine also makes a tick long. */
-const REST_MS_MAX = 50;
+const PAUSE_MS_MAX = 50;
 /** How many queued reads may resume in one tick. About this many small reads fit into one slice. */
 const READS_MAX = 64;
 
 export class ReadScheduler {
   readonly #env: Pick<Env, 'clock' | 'timers'>;
   /** The monotonic time at which the current slice began. */
-  #sinceMs: number | undefined;
+  #sliceStartMs: number | undefined;
   /** The last slice has ended, and the next one may not start yet. */
-  #isOver = false;
+  #isPaused = false;
   #accepted = 0;
   /** The value of `#accepted` when a pause last checked it. */
   #acceptedBefore = 0;
@@ -67,39 +67,39 @@ export class ReadScheduler {
   }
 
   #hasTime(): boolean {
-    if (this.#isOver) return false;
+    if (this.#isPaused) return false;
     const nowMs = this.#env.clock.monotonicMs();
-    if (this.#sinceMs === undefined) {
-      this.#sinceMs = nowMs;
-      void this.#endTurn(nowMs);
+    if (this.#sliceStartMs === undefined) {
+      this.#sliceStartMs = nowMs;
+      void this.#endSlice(nowMs);
     }
-    return nowMs - this.#sinceMs < READS_MS;
+    return nowMs - this.#sliceStartMs < SLICE_MS;
   }
 
-  async #endTurn(beganMs: number): Promise<void> {
+  async #endSlice(startMs: number): Promise<void> {
     const { clock, timers } = this.#env;
-    const turn = (): Promise<void> => new Promise((resolve) => timers.soon(resolve));
-    await turn();
-    this.#sinceMs = undefined;
-    this.#isOver = true;
-    const tookMs = clock.monotonicMs() - beganMs;
-    const endMs = beganMs + tookMs + Math.min(tookMs * OTHERS_SHARE, REST_MS_MAX);
+    const nextTick = (): Promise<void> => new Promise((resolve) => timers.soon(resolve));
+    await nextTick();
+    this.#sliceStartMs = undefined;
+    this.#isPaused = true;
+    const tookMs = clock.monotonicMs() - startMs;
+    const endMs = startMs + tookMs + Math.min(tookMs * PAUSE_FACTOR, PAUSE_MS_MAX);
     while (this.#accepted !== this.#acceptedBefore && clock.monotonicMs() < endMs) {
       this.#acceptedBefore = this.#accepted;
-      await turn();
+      await nextTick();
     }
     // A busy machine also makes a tick long, which must not lengthen this pause.
-    const limitMs = Math.min(endMs - clock.monotonicMs(), OTHERS_SHARE * READS_MS);
+    const limitMs = Math.min(endMs - clock.monotonicMs(), PAUSE_FACTOR * SLICE_MS);
     // Without queued reads there is no pause: a few reads, such as those at the tail, delay nobody.
     if (this.#waiting.size > 0) await this.#appendsAnswered(limitMs);
-    this.#isOver = false;
+    this.#isPaused = false;
     if (!this.#isServing) this.#serve();
   }
 
   /** Resolves once as many appends have finished as have started by now, or after `limitMs`. */
   #appendsAnswered(limitMs: number): Promise<void> | undefined {
-    const begun = this.#appends;
-    if (this.#answered >= begun || limitMs <= 0) return undefined;
+    const started = this.#appends;
+    if (this.#answered >= started || limitMs <= 0) return undefined;
     return new Promise((resolve) => {
       const end = (): void => {
         timer.cancel();
@@ -108,7 +108,7 @@ export class ReadScheduler {
       };
       const timer = this.#env.timers.after(limitMs, end);
       this.#onAnswered = () => {
-        if (this.#answered >= begun) end();
+        if (this.#answered >= started) end();
       };
     });
   }
@@ -124,23 +124,23 @@ export class ReadScheduler {
 
   /** Sets one timer for each read that may resume, so that the elapsed time is checked between reads. */
   #serve(): void {
-    this.#isServing = this.#waiting.size > 0 && !this.#isOver;
+    this.#isServing = this.#waiting.size > 0 && !this.#isPaused;
     if (!this.#isServing) return;
     this.#env.timers.after(0, () => {
       // The timers of the next tick are set before the reads of this tick run, so they are due right after them.
       this.#serve();
-      this.#letGo();
+      this.#resumeNext();
     });
-    for (let set = 1; set < READS_MAX; set++) this.#env.timers.after(0, () => this.#letGo());
+    for (let set = 1; set < READS_MAX; set++) this.#env.timers.after(0, () => this.#resumeNext());
   }
 
-  #letGo(): void {
+  #resumeNext(): void {
     const [next] = this.#waiting;
     if (next === undefined || !this.#hasTime()) return;
     const [client, reads] = next;
-    const goOn = reads.shift();
+    const resume = reads.shift();
     this.#waiting.delete(client);
     if (reads.length > 0) this.#waiting.set(client, reads);
-    goOn?.();
+    resume?.();
   }
 }

@@ -10,16 +10,16 @@ import type { Caller, Reader, ReadResult, ReadStamp } from './api.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 
 /** The local replica that serves a read, and its route. */
-export interface Window {
+export interface ReadSource {
   readonly route: Route;
   readonly partition: Replica;
 }
 
 /** The part of fetch.ts that a LocalReader uses. */
-export interface WindowReads {
-  readonly turns: ReadScheduler;
+export interface LocalReads {
+  readonly scheduler: ReadScheduler;
   readHere(
-    window: Window,
+    source: ReadSource,
     offset: number,
     bytesMax: number,
     level: ReadLevel,
@@ -27,15 +27,15 @@ export interface WindowReads {
     view?: StreamView,
   ): Promise<ReadResult>;
   /** Looks up the replica again: it may have been reopened after a failure, or deleted with its topic. */
-  refresh(window: Window): Window;
+  refresh(source: ReadSource): ReadSource;
   stamp(partition: Replica, level: ReadLevel): ReadStamp;
   isStranded(partition: Replica): boolean;
 }
 
 /** Reads this node's replica. */
 export class LocalReader implements Reader {
-  readonly #fetch: WindowReads;
-  #window: Window;
+  readonly #fetch: LocalReads;
+  #source: ReadSource;
   #position: number;
   /** The level of the last result. Results after the first one promise only 'any'. */
   #level: ReadLevel;
@@ -45,22 +45,22 @@ export class LocalReader implements Reader {
   readonly #name: Uint8Array;
   #isClosed = false;
   /** The reader has completed its first read. */
-  #isBegun = false;
+  #hasRead = false;
   /** The last read reached the tail. */
-  #hasAll = false;
+  #isAtTail = false;
   #wake: (() => void) | undefined;
   /** Ends the wait for a record of its stream. */
-  #goOn: (() => void) | undefined;
+  #resume: (() => void) | undefined;
   #waiter: FeedWaiter | undefined;
   /** All waits share this callback, because a node may have ten thousand waiting readers. */
   readonly #onRecord = (from: number | undefined): void => {
     this.#position = from ?? this.#position;
-    this.#endRest();
+    this.#endStreamWait();
   };
 
   constructor(
-    fetch: WindowReads,
-    window: Window,
+    fetch: LocalReads,
+    source: ReadSource,
     position: number,
     level: ReadLevel,
     caller: Caller,
@@ -71,13 +71,13 @@ export class LocalReader implements Reader {
     // The name is copied, because a small Buffer keeps its whole pool alive.
     this.#name = new Uint8Array(Buffer.from(stream ?? ''));
     this.#fetch = fetch;
-    this.#window = window;
+    this.#source = source;
     this.#position = position;
     this.#level = level;
   }
 
   get topicId(): number {
-    return this.#window.route.topic.id;
+    return this.#source.route.topic.id;
   }
 
   get position(): number {
@@ -85,42 +85,42 @@ export class LocalReader implements Reader {
   }
 
   get earliest(): number {
-    const { reads } = this.#window.partition;
+    const { reads } = this.#source.partition;
     return this.#stream === undefined ? reads.earliest : reads.earliestOf(this.#name);
   }
 
   get tail(): number {
-    return this.#window.partition.reads.tail;
+    return this.#source.partition.reads.tail;
   }
 
   get restsAt(): number | undefined {
-    return this.#goOn !== undefined ? this.#window.partition.reads.tail : undefined;
+    return this.#resume !== undefined ? this.#source.partition.reads.tail : undefined;
   }
 
   get isStranded(): boolean {
-    return this.#fetch.isStranded(this.#window.partition);
+    return this.#fetch.isStranded(this.#source.partition);
   }
 
   stamp(): ReadStamp {
-    return this.#fetch.stamp(this.#window.partition, this.#level);
+    return this.#fetch.stamp(this.#source.partition, this.#level);
   }
 
   async next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult> {
     for (;;) {
       if (this.#isClosed) throw closedReader();
-      if (this.#stream !== undefined && this.#hasAll) {
+      if (this.#stream !== undefined && this.#isAtTail) {
         onWaiting?.();
-        await this.#rest();
-        this.#hasAll = false;
+        await this.#waitForStream();
+        this.#isAtTail = false;
         continue;
       }
-      const result = await this.#fetch.turns.run(this.#caller, () => {
-        this.#window = this.#fetch.refresh(this.#window);
-        const view = { isContinued: this.#isBegun };
-        return this.#fetch.readHere(this.#window, this.#position, bytesMax, 'any', this.#stream, view);
+      const result = await this.#fetch.scheduler.run(this.#caller, () => {
+        this.#source = this.#fetch.refresh(this.#source);
+        const view = { isContinued: this.#hasRead };
+        return this.#fetch.readHere(this.#source, this.#position, bytesMax, 'any', this.#stream, view);
       });
-      this.#isBegun = true;
-      this.#hasAll = result.nextOffset >= result.tail;
+      this.#hasRead = true;
+      this.#isAtTail = result.nextOffset >= result.tail;
       if (result.batches.length > 0) {
         this.#level = result.level;
         this.#position = result.nextOffset;
@@ -140,12 +140,12 @@ export class LocalReader implements Reader {
     this.#isClosed = true;
     this.#wake?.();
     this.#waiter?.cancel();
-    this.#endRest();
+    this.#endStreamWait();
   }
 
   /** Resolves once there is a record at `offset`, which is the position or the end of a compaction gap. */
   #advance(offset: number): Promise<void> {
-    const { reads } = this.#window.partition;
+    const { reads } = this.#source.partition;
     if (this.#isClosed || reads.tail > offset) return Promise.resolve();
     return new Promise((resolve) => {
       const waiter = reads.watch(offset, () => resolve());
@@ -157,18 +157,18 @@ export class LocalReader implements Reader {
   }
 
   /** Resolves when the stream has a record at or after the position, and moves the position there. */
-  #rest(): Promise<void> {
+  #waitForStream(): Promise<void> {
     if (this.#isClosed) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#goOn = resolve;
-      this.#waiter = this.#window.partition.reads.watchStream(this.#name, this.#position, this.#onRecord);
+      this.#resume = resolve;
+      this.#waiter = this.#source.partition.reads.watchStream(this.#name, this.#position, this.#onRecord);
     });
   }
 
-  #endRest(): void {
-    const goOn = this.#goOn;
-    this.#goOn = undefined;
-    goOn?.();
+  #endStreamWait(): void {
+    const resume = this.#resume;
+    this.#resume = undefined;
+    resume?.();
   }
 }
 
@@ -177,15 +177,19 @@ export class RemoteReader implements Reader {
   /** A remote reader is never stranded, because each request chooses a replica again. */
   readonly isStranded = false;
   readonly #ask: (offset: number, bytesMax: number) => Promise<ReadResult>;
-  readonly #isOfStream: boolean;
+  readonly #isStreamReader: boolean;
   #last: ReadResult;
   #position: number;
   #isClosed = false;
   #close: (() => void) | undefined;
 
-  constructor(ask: (offset: number, bytesMax: number) => Promise<ReadResult>, first: ReadResult, isOfStream: boolean) {
+  constructor(
+    ask: (offset: number, bytesMax: number) => Promise<ReadResult>,
+    first: ReadResult,
+    isStreamReader: boolean,
+  ) {
     this.#ask = ask;
-    this.#isOfStream = isOfStream;
+    this.#isStreamReader = isStreamReader;
     this.#last = first;
     this.#position = first.fromOffset;
   }
@@ -207,7 +211,7 @@ export class RemoteReader implements Reader {
   }
 
   get restsAt(): number | undefined {
-    return this.#isOfStream && this.#last.batches.length === 0 ? this.#position : undefined;
+    return this.#isStreamReader && this.#last.batches.length === 0 ? this.#position : undefined;
   }
 
   stamp(): ReadStamp {
@@ -223,7 +227,7 @@ export class RemoteReader implements Reader {
         this.#position = this.#last.nextOffset;
         return this.#last;
       }
-      if (this.#isOfStream) this.#position = this.#last.nextOffset;
+      if (this.#isStreamReader) this.#position = this.#last.nextOffset;
       onWaiting?.();
     }
   }

@@ -2,7 +2,7 @@
 import type { Clock } from '../base/env.ts';
 
 /** The grace period after a start, in which clients can return from an outage of the whole cluster. */
-const RETURN_MS = 3_600_000;
+const GRACE_MS = 3_600_000;
 
 export class RemovalClock implements Clock {
   readonly #clock: Clock;
@@ -24,6 +24,6 @@ export class RemovalClock implements Clock {
   /** @param usedAtMs The time of the last use, in ms since the epoch. */
   isExpired(expiresAfterMs: number, usedAtMs: number): boolean {
     const runningMs = this.monotonicMs() - this.#startedMs;
-    return this.nowMs() - usedAtMs >= expiresAfterMs && runningMs >= Math.min(expiresAfterMs, RETURN_MS);
+    return this.nowMs() - usedAtMs >= expiresAfterMs && runningMs >= Math.min(expiresAfterMs, GRACE_MS);
   }
 }

@@ -7,8 +7,8 @@ import type { Clock } from '../base/env.ts';
 export const TICK_MS = 250;
 
 /** Whether a client's timeout has passed. It allows one more tick, because requests are timed by the last tick. */
-export function isSilent(heardMs: number, agreedMs: number, nowMs: number): boolean {
-  return nowMs - heardMs >= agreedMs + TICK_MS;
+export function isSilent(heardMs: number, timeoutMs: number, nowMs: number): boolean {
+  return nowMs - heardMs >= timeoutMs + TICK_MS;
 }
 
 export class RunningTime {

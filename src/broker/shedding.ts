@@ -14,7 +14,7 @@ export type ShedWork = (typeof STEPS)[number];
 
 const STEP_MS = 1_000;
 /** The longest tolerated event-loop tick, on average over a step. */
-const TURN_MS_MAX = 100;
+const TICK_MS_MAX = 100;
 /** The highest tolerated use of the limit on bytes in flight, or of the memory. */
 const SHARE_MAX = 0.8;
 
@@ -30,7 +30,7 @@ export class Shedding {
   readonly #parts: SheddingParts;
   #refused = 0;
   #sinceMs: number;
-  #turns = 0;
+  #ticks = 0;
 
   constructor(parts: SheddingParts) {
     this.#parts = parts;
@@ -38,11 +38,11 @@ export class Shedding {
   }
 
   /**
-   * @param isSuch Whether the request is of this kind. It is only called while this kind is shed.
+   * @param applies Whether the request is of this kind. It is only called while this kind is shed.
    * @throws LogError OVERLOADED while the node refuses such work.
    */
-  expect(work: ShedWork, isSuch: () => boolean = () => true): void {
-    if (this.#refused === 0 || STEPS.indexOf(work) >= this.#refused || !isSuch()) return;
+  expect(work: ShedWork, applies: () => boolean = () => true): void {
+    if (this.#refused === 0 || STEPS.indexOf(work) >= this.#refused || !applies()) return;
     const what = `This node is overloaded, and refuses ${work} for now.`;
     throw new LogError('OVERLOADED', what, { details: { retryAfterMs: STEP_MS } });
   }
@@ -61,12 +61,12 @@ export class Shedding {
   tick(): void {
     const { env, metrics } = this.#parts;
     const nowMs = env.clock.monotonicMs();
-    this.#turns += 1;
+    this.#ticks += 1;
     const tookMs = nowMs - this.#sinceMs;
     if (tookMs < STEP_MS) return;
-    const causes = this.#causes(tookMs / this.#turns);
+    const causes = this.#causes(tookMs / this.#ticks);
     this.#sinceMs = nowMs;
-    this.#turns = 0;
+    this.#ticks = 0;
     const before = this.#refused;
     this.#refused = Math.min(STEPS.length, Math.max(0, before + (causes.length > 0 ? 1 : -1)));
     if (this.#refused === before) return;
@@ -78,12 +78,12 @@ export class Shedding {
     }
   }
 
-  #causes(turnMs: number): readonly string[] {
+  #causes(tickMs: number): readonly string[] {
     const { inflightShare, memoryShare } = this.#parts;
     const percent = (share: number): string => `${Math.round(share * 100)} %`;
     return [
       // A pause of the whole process is one long event-loop tick, and has ended.
-      ...(turnMs > TURN_MS_MAX && this.#turns > 1 ? [`a turn of the event loop takes ${Math.round(turnMs)} ms`] : []),
+      ...(tickMs > TICK_MS_MAX && this.#ticks > 1 ? [`a turn of the event loop takes ${Math.round(tickMs)} ms`] : []),
       ...(inflightShare() > SHARE_MAX ? [`appends in flight use ${percent(inflightShare())} of their limit`] : []),
       ...(memoryShare() > SHARE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
     ];

@@ -14,7 +14,7 @@ import { encodeRecordBatch, LogError, type ProducerTuple, type StreamEnds } from
 import type { AppendRequest, AppendResult } from './api.ts';
 import { scopedProducer } from './cluster-producers.ts';
 
-interface StreamAccess {
+interface Log {
   append(request: AppendRequest): Promise<AppendResult>;
   streamEnds(topic: string, stream: string): Promise<StreamEnds | undefined>;
 }
@@ -24,8 +24,6 @@ export const ONLY_DUPLICATES: number = Number.MAX_SAFE_INTEGER;
 
 const GENERATIONS_MAX = 100;
 const ATTEMPTS_MAX = 100;
-
-type Log = StreamAccess;
 
 interface ProducerAppend {
   readonly topic: string;

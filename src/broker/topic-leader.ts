@@ -1,4 +1,5 @@
 /** The leader's side of the operations in topics.ts: changes of the catalog, leadership transfers, trims, snapshots. */
+import { SerialQueue } from '../base/serial-queue.ts';
 import { type AnswerOf, CALLS, type CallOf, type CallServer, type Gossip, serveCalls } from '../cluster/index.ts';
 import {
   type CatalogCommand,
@@ -13,7 +14,7 @@ import { LogError } from '../protocol/index.ts';
 import { mustRaise } from './feature-level.ts';
 import { expectAppended } from './leader-requests.ts';
 import { Placement } from './placement.ts';
-import { AccessChanges, mustChange } from './versions.ts';
+import { mustChange } from './versions.ts';
 
 /** A command that the catalog's leader, this node, is about to append. */
 export interface CatalogChange {
@@ -41,7 +42,7 @@ export class TopicLeader {
   readonly calls: CallServer;
   readonly placement: Placement;
   readonly #parts: TopicLeaderParts;
-  readonly #accessChanges = new AccessChanges();
+  readonly #accessChanges = new SerialQueue();
 
   constructor(parts: TopicLeaderParts) {
     this.#parts = parts;
@@ -85,7 +86,7 @@ export class TopicLeader {
         details: { offset: before, earliest, tail },
       });
     }
-    // A trim at or below the log start has nothing to do, and a repeated one must not fail.
+    // A trim at or below the earliest offset has nothing to do, and a repeated one must not fail.
     if (before > earliest) expectAppended(await partition.proposeTrim(before));
     return {};
   }
@@ -122,9 +123,9 @@ export class TopicLeader {
       if (proposed !== undefined) return await proposed;
     }
     if (!isAccessCommand(command)) return await append();
-    return await this.#accessChanges.inTurn(async () => {
+    return await this.#accessChanges.run(async () => {
       if (ifVersion === undefined) return await append();
-      // It may have lost the leadership while it waited.
+      // This node may have lost the leadership while the change was queued.
       if (!catalog.isReadyLeader) throw new LogError('NOT_LEADER');
       const isNeeded = mustChange(this.#parts.host.catalog.access, command, ifVersion);
       return isNeeded ? await append() : { outcome: 'done', index: catalog.reads.appliedIndex };

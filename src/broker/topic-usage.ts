@@ -32,7 +32,7 @@ export interface TopicUsage extends Readonly<Traffic & Rates> {
 }
 
 /** How many partitions are visited in one event-loop tick. */
-const PARTITIONS_AT_ONCE = 2_000;
+const PARTITIONS_PER_TICK = 2_000;
 
 export class TopicUsages {
   readonly #host: Pick<Host, 'catalog' | 'get'>;
@@ -81,7 +81,7 @@ export class TopicUsages {
 
   *#usesOf(topics: readonly CatalogTopic[]): Pieces<readonly TopicUsage[]> {
     const uses: TopicUsage[] = [];
-    let left = PARTITIONS_AT_ONCE;
+    let left = PARTITIONS_PER_TICK;
     for (const { id, name, partitions } of topics) {
       const use = { topicId: id, topic: name, ...this.#of(id), tail: 0, earliest: 0, storedBytes: 0, diskBytes: 0 };
       for (const { groupId } of partitions) {
@@ -96,7 +96,7 @@ export class TopicUsages {
       uses.push(use);
       left -= partitions.length;
       if (left > 0) continue;
-      left = PARTITIONS_AT_ONCE;
+      left = PARTITIONS_PER_TICK;
       yield;
     }
     return uses;

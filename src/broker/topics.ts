@@ -43,7 +43,7 @@ import { TopicLeader, type TopicLeaderParts } from './topic-leader.ts';
 
 export interface TopicsParts extends TopicLeaderParts {
   readonly leaders: Leaders;
-  readonly turns: ReadScheduler;
+  readonly scheduler: ReadScheduler;
 }
 
 type StatusOf = AnswerOf<'status'>['groups'][number];
@@ -56,7 +56,7 @@ const RAISE_MS = 500;
 const PREFER_MS = 2_000;
 const RETRY_MS = 50;
 /** How many topics are described in one event-loop tick. Each may have hundreds of partitions. */
-const TOPICS_AT_ONCE = 100;
+const TOPICS_PER_TICK = 100;
 
 /** The streams feature handles `enableStreams`. */
 export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStreams'>> {
@@ -139,12 +139,12 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       throw new LogError('TOPIC_EXISTS', `Topic "${name}" exists.`, { details: { topic: name } });
     if (outcome === 'too-many') throw tooManyTopics();
     if (outcome !== 'done') throw invalid(`The catalog refused topic "${name}": ${outcome}.`);
-    await this.#allLed(name, 0, deadlineMs);
+    await this.#waitForLeaders(name, 0, deadlineMs);
     return this.describeTopic({ topic: name });
   }
 
   /** Resolves once the partitions of a topic that were just created, from `first` on, have a leader. */
-  async #allLed(name: string, first: number, deadlineMs: number): Promise<void> {
+  async #waitForLeaders(name: string, first: number, deadlineMs: number): Promise<void> {
     const { routes } = this.#parts;
     const topic = routes.topic({ name });
     for (const placed of topic.partitions.slice(first)) {
@@ -177,7 +177,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (outcome === 'not-found') throw topicNotFound(name);
     if (outcome !== 'done')
       throw invalid(`The catalog refused ${partitions} partitions for topic "${name}": ${outcome}.`);
-    await this.#allLed(name, count, deadlineMs);
+    await this.#waitForLeaders(name, count, deadlineMs);
     return { topic: name, partitions };
   }
 
@@ -281,13 +281,13 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
 
   /** Lists topics with the offsets of this node's replicas, or 0 where it has none. */
   async listTopics(): Promise<ResultOf<'listTopics'>> {
-    const { routes, host, turns } = this.#parts;
+    const { routes, host, scheduler } = this.#parts;
     routes.expectMember();
     const wanted = host.catalog.topics().filter(({ name }) => !isInternalName(name));
     const topics: TopicInfo[] = [];
-    for (let at = 0; at < wanted.length; at += TOPICS_AT_ONCE) {
-      const some = wanted.slice(at, at + TOPICS_AT_ONCE);
-      topics.push(...(await turns.run(undefined, () => some.map((topic) => this.#description(topic, new Map())))));
+    for (let at = 0; at < wanted.length; at += TOPICS_PER_TICK) {
+      const some = wanted.slice(at, at + TOPICS_PER_TICK);
+      topics.push(...(await scheduler.run(undefined, () => some.map((topic) => this.#description(topic, new Map())))));
     }
     return { topics };
   }
@@ -339,8 +339,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const { groupId } = this.#parts.routes.partition({ name: topic }, partition).partition;
     const { head } = await this.#requests.send(groupId, 'snapshot', { groupId }, this.#deadline());
     const { index, nextOffset } = head;
-    const place = { topic, partition };
-    return { ...place, index, nextOffset };
+    const location = { topic, partition };
+    return { ...location, index, nextOffset };
   }
 
   /**

@@ -33,18 +33,6 @@ export function versionsOf(rows: readonly Row[]): Readonly<Record<string, string
   return Object.fromEntries(rows.map((row) => [row.name, versionOf(row)]));
 }
 
-export class AccessChanges {
-  /** Settles when the last queued change has finished. */
-  #turn: Promise<unknown> = Promise.resolve();
-
-  /** Serializes changes. @param change Appends the command, and resolves when it is applied. */
-  inTurn<T>(change: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(change);
-    this.#turn = done.catch(() => undefined);
-    return done;
-  }
-}
-
 /**
  * Whether the command has to be appended. It need not be if it would change nothing, as when a client retries after a
  * lost response.

@@ -122,12 +122,6 @@ export async function sendCall<Of extends Call>(
   return readAnswer(await peers.call(to, call.method, encodeCall(request, bytes), { timeoutMs }), call);
 }
 
-/** @throws MalformedBytes if the body is no request of this call. */
-export function readRequest<Of extends Call>(body: Uint8Array, call: Of): Decoded<RequestType<Of>> {
-  const { head, bytes } = decodeHead(body);
-  return { head: withFields(head, call.requestChecks), bytes };
-}
-
 /** @throws LogError INTERNAL with the outcome 'unknown': the peer may have carried out the request. */
 export function readAnswer<Of extends Call>(body: Uint8Array, call: Of): Decoded<AnswerType<Of>> {
   try {

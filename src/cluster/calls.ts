@@ -8,8 +8,6 @@ import {
   type CallTable,
   defineCalls,
   type RequestType,
-  readAnswer,
-  readRequest,
   sendCall,
 } from './call-table.ts';
 
@@ -62,6 +60,7 @@ const ROWS = {
       term: 'count',
     },
     isRepeatable: true,
+    isAbandonedOnDrain: true,
   },
   // Requests from the leader the index that a linearizable read needs (R7 in docs/raft.md).
   'read-index': {
@@ -149,14 +148,4 @@ export function ask<Name extends CallName>(
   options: CallOptions,
 ): Promise<Decoded<AnswerOf<Name>>> {
   return sendCall(peers, to, CALLS[name], request, options);
-}
-
-/** readRequest() for a call of this table. */
-export function decodeCall<Name extends CallName>(body: Uint8Array, name: Name): Decoded<CallOf<Name>> {
-  return readRequest(body, CALLS[name]);
-}
-
-/** readAnswer() for a call of this table. */
-export function decodeAnswer<Name extends CallName>(body: Uint8Array, name: Name): Decoded<AnswerOf<Name>> {
-  return readAnswer(body, CALLS[name]);
 }

@@ -6,7 +6,16 @@
  */
 
 import type { Env } from '../base/env.ts';
-import { type AnswerOf, ask, decodeCall, encodeCall, type Peers } from '../cluster/index.ts';
+import {
+  type AnswerOf,
+  ask,
+  CALLS,
+  type CallOf,
+  type CallServer,
+  type Peers,
+  serveCalls,
+  WithBytes,
+} from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { decodeEntries, type EntryId, type Supply, type WantedEntry } from '../partition/index.ts';
 import type { Host } from './host.ts';
@@ -20,6 +29,10 @@ export interface EntryRequestsParts {
 }
 
 export class EntryRequests {
+  readonly calls: CallServer = serveCalls(
+    { 'fetch-entry': CALLS['fetch-entry'] },
+    { 'fetch-entry': (request) => this.#supply(request) },
+  );
   readonly #parts: EntryRequestsParts;
 
   constructor(parts: EntryRequestsParts) {
@@ -57,9 +70,8 @@ export class EntryRequests {
   }
 
   /** Answers the request of a peer. */
-  async onRequest(body: Uint8Array): Promise<Uint8Array[]> {
+  async #supply({ groupId, index, witness }: CallOf<'fetch-entry'>): Promise<WithBytes<AnswerOf<'fetch-entry'>>> {
     const { host } = this.#parts;
-    const { groupId, index, witness } = decodeCall(body, 'fetch-entry').head;
     // A log that is being opened, cannot be opened, or is closed during the request may hold the entry nevertheless.
     const couldSupply = host.canSupply(groupId);
     const found = await host.readEntry(groupId, { index, witness });
@@ -69,11 +81,10 @@ export class EntryRequests {
       const { gone } = host.catalog;
       const committed = host.committed(groupId);
       const none = { isCommitted: false, isFinal, isTrimmed, gone, ...(committed !== undefined && { committed }) };
-      return encodeCall(none satisfies AnswerOf<'fetch-entry'>);
+      return new WithBytes(none, []);
     }
     const { isCommitted, entry } = found;
-    const answer: AnswerOf<'fetch-entry'> = { isCommitted, isFinal, isTrimmed: false };
-    return encodeCall(answer, [entry.headerBytes, entry.payload]);
+    return new WithBytes({ isCommitted, isFinal, isTrimmed: false }, [entry.headerBytes, entry.payload]);
   }
 
   /**

@@ -6,7 +6,16 @@
 
 import type { Env } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
-import { type AnswerOf, ask, type CallOf, decodeCall, encodeCall, type Leaders, type Peers } from '../cluster/index.ts';
+import {
+  type AnswerOf,
+  ask,
+  CALLS,
+  type CallOf,
+  type CallServer,
+  type Leaders,
+  type Peers,
+  serveCalls,
+} from '../cluster/index.ts';
 import { isMember, type LostAcks, type Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
 import type { Host } from './host.ts';
@@ -31,6 +40,16 @@ interface Requested {
 }
 
 export class Rejoins {
+  readonly calls: CallServer = serveCalls(
+    { rejoin: CALLS.rejoin, 'lost-acks': CALLS['lost-acks'] },
+    {
+      rejoin: (request, _, from) => this.#onRejoin(from, request),
+      'lost-acks': (request, _, from) => {
+        this.#onLostAcks(from, request);
+        return {};
+      },
+    },
+  );
   readonly #parts: RejoinsParts;
   /** By group. */
   readonly #requested = new Map<number, Requested>();
@@ -115,12 +134,6 @@ export class Rejoins {
       });
     }
     if (lost.size === 0) this.#toNotify.delete(groupId);
-  }
-
-  async onRequest(from: string, method: 'rejoin' | 'lost-acks', body: Uint8Array): Promise<Uint8Array[]> {
-    if (method === 'rejoin') return encodeCall(await this.#onRejoin(from, decodeCall(body, 'rejoin').head));
-    this.#onLostAcks(from, decodeCall(body, 'lost-acks').head);
-    return encodeCall({});
   }
 
   /** A replica on another node requests this leader to take it back. */

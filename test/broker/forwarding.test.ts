@@ -46,7 +46,7 @@ function bench(replies: Reply[], here: AppendOutcome[] = []): Bench {
         catalog: { topicOfGroup: () => undefined },
       },
       shedding: { expect: () => undefined },
-      turns: { onAppend: () => undefined, onAnswered: () => undefined },
+      scheduler: { onAppend: () => undefined, onAnswered: () => undefined },
       peers: {
         call: (to: string, _method: string, body: readonly Uint8Array[]) => {
           made.sent.push({ to, batch: decodeHead(Buffer.concat(body)).bytes });
@@ -194,15 +194,16 @@ describe('what is no batch', () => {
 describe('the answer to a forwarded append', () => {
   test('is given by a leader only: it is never sent on', async () => {
     const made = bench([ANSWER], [{ kind: 'not-leader' }]);
-    const body = Buffer.concat(encodeCall({ groupId: 9, producer: undefined }, [batchOf(['a'])]));
-    await expect(made.produce.onForwarded(body)).rejects.toMatchObject({ code: 'NOT_LEADER', outcome: 'none' });
+    await expect(made.produce.onForwarded({ groupId: 9 }, batchOf(['a']))).rejects.toMatchObject({
+      code: 'NOT_LEADER',
+      outcome: 'none',
+    });
     expect(made.sent).toEqual([]);
   });
 
   test('checks the bytes again: every hop does', async () => {
     const batch = batchOf(['a']);
     batch[66]! ^= 1;
-    const body = Buffer.concat(encodeCall({ groupId: 9, producer: undefined }, [batch]));
-    await expect(bench([]).produce.onForwarded(body)).rejects.toMatchObject({ code: 'CRC' });
+    await expect(bench([]).produce.onForwarded({ groupId: 9 }, batch)).rejects.toMatchObject({ code: 'CRC' });
   });
 });

@@ -62,7 +62,7 @@ function produceOn(
     },
     admission: new Admission(),
     shedding: { expect: () => undefined },
-    turns: { onAppend: () => undefined, onAnswered: () => undefined },
+    scheduler: { onAppend: () => undefined, onAnswered: () => undefined },
     peers,
   };
   return { produce: new Produce(parts as unknown as ProduceParts), batches };

@@ -9,7 +9,7 @@ const WORK_MS = 5;
 describe('reads of one turn', () => {
   let time: SimTime;
   let env: Env;
-  let turns: ReadScheduler;
+  let scheduler: ReadScheduler;
   let served: string[];
   /** The longest time in which nothing but reads went on. */
   let longestMs: number;
@@ -17,7 +17,7 @@ describe('reads of one turn', () => {
   beforeEach(() => {
     time = new SimTime();
     env = simEnv(time, 1, []);
-    turns = new ReadScheduler(env);
+    scheduler = new ReadScheduler(env);
     served = [];
     longestMs = 0;
     let beatMs = time.nowMs;
@@ -33,7 +33,7 @@ describe('reads of one turn', () => {
   };
 
   test('leave time for everything else, and all of them are served', async () => {
-    for (let i = 0; i < 300; i++) void turns.run(undefined, () => work('any'));
+    for (let i = 0; i < 300; i++) void scheduler.run(undefined, () => work('any'));
     await time.advance(10_000);
     expect(served).toHaveLength(300);
     expect(longestMs).toBeGreaterThanOrEqual(WORK_MS);
@@ -41,8 +41,8 @@ describe('reads of one turn', () => {
   });
 
   test('are those of each client in turn, however many one of them has', async () => {
-    for (let i = 0; i < 100; i++) void turns.run('greedy', () => work('greedy'));
-    void turns.run('modest', () => work('modest'));
+    for (let i = 0; i < 100; i++) void scheduler.run('greedy', () => work('greedy'));
+    void scheduler.run('modest', () => work('modest'));
     await time.advance(10_000);
     expect(served).toHaveLength(101);
     expect(served.indexOf('modest')).toBeLessThan(5);
@@ -54,8 +54,8 @@ describe('reads of one turn', () => {
     let acceptedAtMs = 0;
     const accept = (): void => {
       time.nowMs += ACCEPT_MS;
-      turns.onAccepted();
-      void turns.run(undefined, () => work('any'));
+      scheduler.onAccepted();
+      void scheduler.run(undefined, () => work('any'));
       accepted += 1;
       acceptedAtMs = time.nowMs;
       if (accepted < CONNECTIONS) env.timers.after(0, accept);
@@ -68,18 +68,18 @@ describe('reads of one turn', () => {
   });
 
   test('let an append end, which needs several turns', async () => {
-    for (let i = 0; i < 300; i++) void turns.run(undefined, () => work('any'));
+    for (let i = 0; i < 300; i++) void scheduler.run(undefined, () => work('any'));
     let turnsLeft = 10;
     let answeredMs: number | undefined;
     const goOn = (): void => {
       turnsLeft -= 1;
       if (turnsLeft > 0) return void env.timers.after(1, goOn);
-      turns.onAnswered();
+      scheduler.onAnswered();
       answeredMs = time.nowMs;
     };
     await time.advance(100);
     const beganMs = time.nowMs;
-    turns.onAppend();
+    scheduler.onAppend();
     goOn();
     await time.advance(10_000);
     expect(answeredMs! - beganMs).toBeLessThan(10 + 3 * WORK_MS);
@@ -87,27 +87,27 @@ describe('reads of one turn', () => {
   });
 
   test('go on beside an append that does not end', async () => {
-    turns.onAppend();
-    for (let i = 0; i < 300; i++) void turns.run(undefined, () => work('any'));
+    scheduler.onAppend();
+    for (let i = 0; i < 300; i++) void scheduler.run(undefined, () => work('any'));
     await time.advance(300 * WORK_MS * 6);
     expect(served).toHaveLength(300);
   });
 
   test('do not rest for an append while none of them waits', async () => {
-    turns.onAppend();
+    scheduler.onAppend();
     for (let i = 1; i <= 3; i++) {
-      void turns.run(undefined, () => work('any'));
+      void scheduler.run(undefined, () => work('any'));
       await time.advance(1);
       expect(served).toHaveLength(i);
     }
   });
 
   test('rest for an append no longer when the machine is busy', async () => {
-    turns.onAppend();
-    void turns.run(undefined, () => {
+    scheduler.onAppend();
+    void scheduler.run(undefined, () => {
       time.nowMs += 200;
     });
-    void turns.run(undefined, () => work('any'));
+    void scheduler.run(undefined, () => work('any'));
     await time.advance(30);
     expect(served).toHaveLength(1);
   });
@@ -117,7 +117,7 @@ describe('reads of one turn', () => {
       time.nowMs += 3 * WORK_MS;
       throw new Error('no such offset');
     };
-    const failures = [1, 2, 3].map(() => turns.run(undefined, fail).catch((error: Error) => error.message));
+    const failures = [1, 2, 3].map(() => scheduler.run(undefined, fail).catch((error: Error) => error.message));
     await time.advance(1_000);
     expect(await Promise.all(failures)).toEqual(Array(3).fill('no such offset'));
   });

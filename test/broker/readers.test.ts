@@ -1,7 +1,7 @@
 /** Readers that stay: when they say that there is nothing to read for now. */
 import { describe, expect, test } from 'vitest';
 import type { ReadResult } from '../../src/broker/api.ts';
-import { LocalReader, RemoteReader, type Window, type WindowReads } from '../../src/broker/readers.ts';
+import { LocalReader, type LocalReads, type ReadSource, RemoteReader } from '../../src/broker/readers.ts';
 
 function result(nextOffset: number, batches: readonly Uint8Array[]): ReadResult {
   const stamp = { level: 'any', node: 'n1', appliedOffset: 5, term: 1 } as const;
@@ -14,12 +14,12 @@ const ANSWERS = [result(5, []), result(6, [new Uint8Array(1)])];
 function local(): LocalReader {
   const answers = ANSWERS.values();
   const reads = { tail: 5, watch: (_offset: number, wake: () => void) => queueMicrotask(wake) };
-  const window = { partition: { reads } } as unknown as Window;
-  const turns = { run: (_client: unknown, read: () => unknown) => read() };
+  const source = { partition: { reads } } as unknown as ReadSource;
+  const scheduler = { run: (_client: unknown, read: () => unknown) => read() };
   const readHere = async (): Promise<unknown> => answers.next().value;
-  const windows = { turns, readHere, refresh: () => window } as unknown as WindowReads;
+  const local = { scheduler, readHere, refresh: () => source } as unknown as LocalReads;
   const caller = { name: 'c', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
-  return new LocalReader(windows, window, 2, 'any', caller, undefined);
+  return new LocalReader(local, source, 2, 'any', caller, undefined);
 }
 
 function remote(): RemoteReader {

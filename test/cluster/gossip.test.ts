@@ -1,7 +1,7 @@
 /** The status messages between nodes: only news at a change, and everything every few seconds. */
 import { describe, expect, test } from 'vitest';
 import { Gossip } from '../../src/cluster/gossip.ts';
-import { type CallOf, decodeCall, encodeCall } from '../../src/cluster/index.ts';
+import { type CallOf, decodeHead, encodeCall } from '../../src/cluster/index.ts';
 import { Leaders } from '../../src/cluster/leaders.ts';
 import type { PeerDescription, Peers } from '../../src/cluster/peers.ts';
 import { SimTime, simEnv } from '../broker/support/sim-env.ts';
@@ -18,7 +18,7 @@ async function told(): Promise<{ gossip: Gossip; leaders: Leaders; time: SimTime
   const calls: CallOf<'status'>[] = [];
   const list = [{ id: 'b', isUp: true }] as unknown as readonly PeerDescription[];
   const call: Peers['call'] = async (_to, _method, body) => {
-    calls.push(decodeCall(Buffer.concat(body), 'status').head);
+    calls.push(decodeHead(Buffer.concat(body)).head as CallOf<'status'>);
     return Buffer.concat(encodeCall({ leads: [], mayLead: true, groups: [] }));
   };
   const env = simEnv(time, 1, []);

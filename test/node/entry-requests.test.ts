@@ -54,7 +54,7 @@ function asking(
     return { id, peerAddress: id, isUp: up.has(id), ...unknown };
   });
   const call = async (id: string, _method: string, body: readonly Uint8Array[]): Promise<Uint8Array> => {
-    return Buffer.concat(await up.get(id)!.onRequest(Buffer.concat(body)));
+    return Buffer.concat(await up.get(id)!.calls['fetch-entry']!.answer('n1', Buffer.concat(body)));
   };
   const learn = (id: string, peerAddress: string): void => {
     list.push({ id, peerAddress, isUp: up.has(id), ...unknown });

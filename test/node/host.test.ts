@@ -1,6 +1,6 @@
 /** Partitions that come and go while the node is busy with them. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { decodeAnswer, encodeCall } from '../../src/cluster/index.ts';
+import { CALLS, encodeCall, readAnswer } from '../../src/cluster/index.ts';
 import type { Catalog } from '../../src/machines/catalog/catalog.ts';
 import { DiskHealth } from '../../src/node/disk-health.ts';
 import { EntryRequests } from '../../src/node/entry-requests.ts';
@@ -356,10 +356,11 @@ describe('a node that stops', () => {
     made.command(create('t'));
     await made.time.advance(100);
     const parts = { nodeId: 'n1', dependencies: { env: simEnv(made.time, 1, []), peers: NOBODY }, host: made.host };
-    const calls = new EntryRequests(parts);
+    const served = new EntryRequests(parts).calls['fetch-entry']!;
     const ask = async (index: number): Promise<boolean> => {
       const wanted = encodeCall({ groupId: 1, index, witness: { index, term: 1 } });
-      return decodeAnswer(Buffer.concat(await calls.onRequest(Buffer.concat(wanted))), 'fetch-entry').head.isFinal;
+      return readAnswer(Buffer.concat(await served.answer('n2', Buffer.concat(wanted))), CALLS['fetch-entry']).head
+        .isFinal;
     };
     expect(await ask(99)).toBe(true);
     const asked = ask(1);

@@ -129,7 +129,7 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
     }
     const forMs = Math.min(expiresInMs, USER_SESSION_MS);
     if (kind === 'owner') {
-      if (former !== undefined && !this.#parts.ownerSessions.end(former.id)) throw usedUp();
+      if (former !== undefined && !this.#parts.ownerSessions.end(former.id)) throw tokenSpent();
       return answerOf(this.#parts.ownerSessions.create(forMs));
     }
     if (token === undefined) {
@@ -140,7 +140,7 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
     const made = makeSession(madeWith, this.#parts.env, { expiresInMs: forMs, endsAtMs });
     const instead = former === undefined ? {} : { instead: former.id };
     const outcome = await this.#parts.topics.change({ kind: 'add-session', name, session: made.stored, ...instead });
-    if (outcome !== 'done') throw usedUp();
+    if (outcome !== 'done') throw tokenSpent();
     return answerOf(made);
   }
 
@@ -201,7 +201,7 @@ function answerOf({ token, stored }: ReturnType<typeof makeSession>): NewToken {
   return { id, token, createdAtMs, expiresAtMs };
 }
 
-function usedUp(): LogError {
+function tokenSpent(): LogError {
   return new LogError('UNAUTHENTICATED', 'The token was used up or deleted meanwhile.');
 }
 
@@ -210,7 +210,7 @@ function infoOf({ name, rights, quota, tokens }: StoredUser): UserInfo {
   return { name, ...rights, quota, tokens: known };
 }
 
-const MOST = { user: USERS_MAX, issuer: ISSUERS_MAX } as const;
+const LIMITS = { user: USERS_MAX, issuer: ISSUERS_MAX } as const;
 
 function expectName(kind: 'user' | 'issuer', name: string): void {
   const problem = nameProblem(kind, name);
@@ -251,7 +251,7 @@ function refusal(kind: 'user' | 'issuer', name: string, outcome: CatalogOutcome)
         `Without ${kind} "${name}" the cluster has no administrator: give another user the right "admin" first.`,
       );
     case 'too-many':
-      return limitReached('The cluster', MOST[kind], `${kind}s`, 'delete one that is not used');
+      return limitReached('The cluster', LIMITS[kind], `${kind}s`, 'delete one that is not used');
     default:
       return new LogError('INTERNAL', `The catalog refused ${kind} "${name}": ${outcome}.`);
   }

@@ -9,7 +9,7 @@ import { ALL_RIGHTS, LogError, type Rights, TOKEN_BYTES_MAX } from '../../protoc
 import { hasHadUsers } from './audit.ts';
 import type { IssuerTokens } from './issuer-tokens.ts';
 import type { OwnerSessions } from './owner-sessions.ts';
-import { type Credential, type Holder, type Present, Principal } from './principal.ts';
+import { type AccessSource, type Credential, type Holder, Principal } from './principal.ts';
 import { isToken } from './tokens.ts';
 import { UserTokens } from './user-tokens.ts';
 
@@ -33,7 +33,7 @@ const JSON_WEB_TOKEN = /^[^.]+\.[^.]+\.[^.]*$/;
 /** The owner of the data: this process, and programs that can read its data directory. */
 const OWNER: Holder = { name: 'owner', kind: 'owner', rightsIn: () => ALL_RIGHTS };
 
-export class Authenticator implements Present {
+export class Authenticator implements AccessSource {
   readonly #parts: AuthenticatorParts;
   readonly #userTokens = new UserTokens();
   readonly #watchers = new Set<Watcher>();
@@ -190,7 +190,7 @@ export class Authenticator implements Present {
     );
   }
 
-  /** After a start the catalog may lack what was committed last. */
+  /** Whether the catalog has caught up. After a start, it may lack the latest commits. */
   #isCurrent(): boolean {
     const { host } = this.#parts;
     const { catalog } = host;

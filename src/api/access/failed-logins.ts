@@ -38,8 +38,8 @@ export class FailedLogins {
     this.#answersMs.set(network, answers);
     if (this.#answersMs.size > ADDRESSES_MAX) this.#answersMs.delete(this.#answersMs.keys().next().value!);
     const isPrompt = (answers.at(-PROMPT_ANSWERS) ?? Number.NEGATIVE_INFINITY) <= nowMs - WINDOW_MS;
-    const turnMs = (answers.at(-DELAYED_MAX) ?? Number.NEGATIVE_INFINITY) + DELAY_MS;
-    const answerMs = isPrompt ? nowMs : Math.max(nowMs + DELAY_MS, turnMs);
+    const slotMs = (answers.at(-DELAYED_MAX) ?? Number.NEGATIVE_INFINITY) + DELAY_MS;
+    const answerMs = isPrompt ? nowMs : Math.max(nowMs + DELAY_MS, slotMs);
     if (answerMs > nowMs + DELAY_MS_MAX) return undefined;
     answers.push(answerMs);
     if (answers.length > DELAYED_MAX) answers.shift();

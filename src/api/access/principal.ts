@@ -27,7 +27,7 @@ export interface Holder {
 }
 
 /** The current state that a principal depends on. */
-export interface Present {
+export interface AccessSource {
   readonly access: AccessState;
   /** Increases when the fetched keys of issuers change, which are not part of `access`. */
   readonly keysVersion: number;
@@ -40,16 +40,16 @@ export interface Present {
 
 export class Principal {
   readonly identity: Identity;
-  readonly #present: Present;
+  readonly #source: AccessSource;
   #holder: Holder;
   #seen: AccessState | undefined;
   #seenKeys = 0;
   #rights: Rights = NO_RIGHTS;
 
-  constructor(holder: Holder, { token: _, isForwarded: __, ...from }: Credential, present: Present) {
+  constructor(holder: Holder, { token: _, isForwarded: __, ...from }: Credential, source: AccessSource) {
     this.identity = { ...from, name: holder.name };
     this.#holder = holder;
-    this.#present = present;
+    this.#source = source;
   }
 
   get kind(): CallerInfo['kind'] {
@@ -68,16 +68,16 @@ export class Principal {
   /** Undefined if the credential does not expire. */
   get expiresInMs(): number | undefined {
     const { expiresAtMs } = this.#holder;
-    return expiresAtMs === undefined ? undefined : Math.max(1, Math.floor(expiresAtMs - this.#present.nowMs()));
+    return expiresAtMs === undefined ? undefined : Math.max(1, Math.floor(expiresAtMs - this.#source.nowMs()));
   }
 
   /** The current permissions. @throws LogError UNAUTHENTICATED if the credential has expired or was revoked. */
   get rights(): Rights {
-    const { access, keysVersion } = this.#present;
+    const { access, keysVersion } = this.#source;
     if (access !== this.#seen || keysVersion !== this.#seenKeys) {
       const rights = this.#holder.rightsIn(access);
       // A refusal is not cached, because a node that has just started may still learn of the user.
-      if (rights === undefined) throw this.#present.refusal(this.#holder);
+      if (rights === undefined) throw this.#source.refusal(this.#holder);
       this.#rights = rights;
       this.#seen = access;
       this.#seenKeys = keysVersion;
@@ -94,8 +94,8 @@ export class Principal {
       const what = `The new token belongs to "${holder.name}", and this connection to "${name}".`;
       throw new LogError('UNAUTHENTICATED', `${what} Open another connection for it.`);
     }
-    const rights = holder.rightsIn(this.#present.access);
-    if (rights === undefined) throw this.#present.refusal(holder);
+    const rights = holder.rightsIn(this.#source.access);
+    if (rights === undefined) throw this.#source.refusal(holder);
     this.#holder = holder;
     this.#seen = undefined;
   }
@@ -111,11 +111,11 @@ export class Principal {
    * @returns a function that unsubscribes.
    */
   watch(onChange: () => void): () => void {
-    return this.#present.watch(this, onChange);
+    return this.#source.watch(this, onChange);
   }
 
   #expectBefore(expiresAtMs: number): void {
-    const nowMs = this.#present.nowMs();
+    const nowMs = this.#source.nowMs();
     if (nowMs < expiresAtMs) return;
     const [expiry, now] = [expiresAtMs, nowMs].map((ms) => new Date(ms).toISOString());
     throw new LogError('UNAUTHENTICATED', `The token expired at ${expiry}; the clock of this node shows ${now}.`);

@@ -77,10 +77,10 @@ export class UserQuota {
       throw new LogError('OVERLOADED', what, { details: { retryAfterMs: CONNECTION_RETRY_MS } });
     }
     this.#connections += 1;
-    let isOver = false;
+    let isReleased = false;
     return () => {
-      if (!isOver) this.#connections -= 1;
-      isOver = true;
+      if (!isReleased) this.#connections -= 1;
+      isReleased = true;
     };
   }
 

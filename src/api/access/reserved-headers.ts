@@ -29,8 +29,8 @@ export interface HeaderRules {
  * @param rulesOf Called only for the few batches that may have reserved headers.
  */
 export function allowedBatch(batch: Uint8Array, rulesOf: () => HeaderRules): Uint8Array | undefined {
-  const isSuspect = Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(PREFIX);
-  if (!isSuspect || !hasPlainRecords(batch)) return batch;
+  const mayHaveReserved = Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(PREFIX);
+  if (!mayHaveReserved || !hasPlainRecords(batch)) return batch;
   const { hasStreams, ofNodes } = rulesOf();
   const records = decodeRecords(batch);
   if (records.some((record) => isReservedMarker(record, hasStreams))) return undefined;

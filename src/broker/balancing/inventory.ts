@@ -58,7 +58,7 @@ interface Types {
   readonly backlog: Backlog;
 }
 
-const CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof ROWS, Types>(ROWS, {
+export const INVENTORY_CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof ROWS, Types>(ROWS, {
   log: having<LogReport>({
     groupId: isCount,
     bytes: isCount,
@@ -71,7 +71,7 @@ const CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof ROWS, Types>(ROW
   }),
 });
 
-export type Inventory = AnswerType<typeof CALLS.inventory>;
+export type Inventory = AnswerType<typeof INVENTORY_CALLS.inventory>;
 
 export interface InventoriesParts extends Pick<Context, 'nodeId' | 'options' | 'env' | 'peers' | 'host'> {
   /** See Reassignment. */
@@ -82,7 +82,7 @@ export interface InventoriesParts extends Pick<Context, 'nodeId' | 'options' | '
 const ANSWER_MS = 2_000;
 
 export class Inventories {
-  readonly calls: CallServer = serveCalls(CALLS, { inventory: ({ groups }) => this.#own(groups) });
+  readonly calls: CallServer = serveCalls(INVENTORY_CALLS, { inventory: ({ groups }) => this.#own(groups) });
   readonly #parts: InventoriesParts;
 
   constructor(parts: InventoriesParts) {
@@ -102,7 +102,7 @@ export class Inventories {
     if (node !== nodeId && (!isUp || featureLevel < BALANCING_LEVEL)) return undefined;
     try {
       if (node === nodeId) return await this.#own(groups);
-      return (await sendCall(peers, node, CALLS.inventory, { groups }, { timeoutMs: ANSWER_MS })).head;
+      return (await sendCall(peers, node, INVENTORY_CALLS.inventory, { groups }, { timeoutMs: ANSWER_MS })).head;
     } catch (error) {
       if (!LogError.is(error)) throw error;
       env.logger.debug({ peer: node, err: error }, 'a node did not report its logs');

@@ -48,7 +48,7 @@ export interface CoordinatorLeaderParts {
   readonly machine: Coordinator;
   readonly log: InternalLog;
   readonly removalClock: RemovalClock;
-  /** See oneATurn(). */
+  /** See onePerTick(). */
   nextTurn(): Promise<void>;
 }
 

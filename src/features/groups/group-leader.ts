@@ -39,7 +39,7 @@ export interface GroupLeaderParts {
   readonly machine: Coordinator;
   /** The running time of this process, as of the last tick. */
   nowMs(): number;
-  /** Yields to the event loop, because a new leader rebalances all groups. See oneATurn(). */
+  /** Yields to the event loop, because a new leader rebalances all groups. See onePerTick(). */
   nextTurn(): Promise<void>;
   /** Resolves when the command is applied. */
   propose(command: CoordinatorCommand): Promise<CoordinatorOutcome>;

@@ -3,7 +3,7 @@
  * coordinator partition that owns the name. Clients use topic names, and the coordinator uses topic ids.
  */
 
-import { oneATurn } from '../../base/pieces.ts';
+import { onePerTick } from '../../base/pieces.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
 import { findInternalTopic } from '../../broker/find-internal-topic.ts';
@@ -84,7 +84,7 @@ export class Groups implements Feature {
   constructor(context: Context) {
     const { env, metrics, removalClock } = context;
     this.#context = context;
-    this.#nextTurn = oneATurn(env.timers);
+    this.#nextTurn = onePerTick(env.timers);
     this.#leaders = new LocalLeaders<CoordinatorLeader, GroupCalls>(
       context,
       GROUP_CALLS,

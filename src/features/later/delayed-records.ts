@@ -4,7 +4,7 @@
  * determines the partition of `.later`, so that one leader orders all its delayed records.
  */
 
-import type { AppendRequest, AppendResult, Caller, When } from '../../broker/api.ts';
+import type { AppendRequest, AppendResult, Caller, Delay } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { findInternalTopic } from '../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
@@ -113,7 +113,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   }
 
   /** Accepts a delayed batch. Whatever would refuse it when it is due refuses it now. */
-  async accept(request: AppendRequest & { readonly later: When }, caller: Caller): Promise<AppendResult> {
+  async accept(request: AppendRequest & { readonly later: Delay }, caller: Caller): Promise<AppendResult> {
     const { routes, topics, admission, shedding, env } = this.#context;
     shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
     const { batch, producer, later, timeoutMs = REQUEST_MS } = request;

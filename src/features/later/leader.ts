@@ -15,7 +15,7 @@
 import { onLogError } from '../../base/background.ts';
 import type { TimerHandle } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
-import type { When } from '../../broker/api.ts';
+import type { Delay } from '../../broker/api.ts';
 import { expectAppended } from '../../broker/leader-requests.ts';
 import { answerOf } from '../../broker/produce.ts';
 import type { StreamLog } from '../../node/index.ts';
@@ -62,7 +62,7 @@ export interface LaterLeaderParts
 }
 
 /** When a batch is due, and how it was routed. */
-type Wanted = Pick<When, 'delayMs' | 'atMs'> & Pick<DelayedBatch, 'isByKey'>;
+type Wanted = Pick<Delay, 'delayMs' | 'atMs'> & Pick<DelayedBatch, 'isByKey'>;
 
 export interface Accepted {
   readonly id: number;

@@ -7,7 +7,7 @@ import { Fifo } from '../../base/fifo.ts';
 import { isFree, type OffsetRange, type OpenRecord, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
 
 export interface CandidatesParts {
-  /** Yields to the event loop, because many queues may read at the same time. See oneATurn(). */
+  /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */
   nextTurn(): Promise<void>;
   queue(): Queue | undefined;
   /** Reports that there may be new candidates. `nonJobs` are markers and deleted records, which must be skipped. */

@@ -17,6 +17,6 @@ export interface QueueContext extends Context {
   readonly ask: LeaderRequests<QueueCalls>['send'];
   /** Requests time slots for the rate limit of a queue. */
   requestSlots(topicId: number, queue: string): Promise<Slots>;
-  /** Yields to the event loop. See oneATurn(). */
+  /** Yields to the event loop. See onePerTick(). */
   nextTurn(): Promise<void>;
 }

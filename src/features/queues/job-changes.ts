@@ -8,7 +8,7 @@ import { type DeadLetterRef, ERROR_CHARS_MAX } from './machine/index.ts';
 export interface JobChangeParts {
   view(): JobsView;
   monotonicMs(): number;
-  /** Yields to the event loop, because a scan may pass a million jobs without a match. See oneATurn(). */
+  /** Yields to the event loop, because a scan may pass a million jobs without a match. See onePerTick(). */
   nextTurn(): Promise<void>;
   /** @returns how many jobs were changed. */
   change(offsets: readonly number[]): Promise<number>;

@@ -2,7 +2,7 @@
  * The work queues feature. The settings of a queue are in the catalog, and its state is in the partitions of its topic.
  * Any node accepts a request, and forwards it to the leader of the partition.
  */
-import { oneATurn } from '../../base/pieces.ts';
+import { onePerTick } from '../../base/pieces.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
@@ -85,7 +85,7 @@ export class Queues implements Feature {
       time: new RunningTime(context.env.clock),
       ask: this.#leaders.ask,
       requestSlots: (topicId, queue) => this.#requestSlots(topicId, queue),
-      nextTurn: oneATurn(context.env.timers),
+      nextTurn: onePerTick(context.env.timers),
     };
     this.#operations = new QueueOperations(this.#context);
     this.#pruner = new DeadJobPruner(this.#context);

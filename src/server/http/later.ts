@@ -1,5 +1,5 @@
 /** POST /v1/topics/{t}/records?deliverAfterMs= or ?deliverAtMs=: a record, or a batch, that waits until it is due. */
-import type { When } from '../../api/index.ts';
+import type { Delay } from '../../api/index.ts';
 import { type Fields, LATER_MS_MAX, LogError, laterId, type NewRecord } from '../../protocol/index.ts';
 import {
   type AppendDependencies,
@@ -21,7 +21,7 @@ export interface AcceptedLater {
 }
 
 /** Undefined: the records are for now. @throws LogError INVALID */
-export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): When | undefined {
+export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): Delay | undefined {
   if (deliverAfterMs === undefined && deliverAtMs === undefined) return undefined;
   if (deliverAfterMs !== undefined && deliverAtMs !== undefined) {
     throw new LogError('INVALID', 'deliverAfterMs and deliverAtMs cannot be combined');
@@ -35,7 +35,7 @@ export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): When | undefine
 export async function appendLater(
   world: AppendDependencies,
   target: AppendTarget,
-  when: When,
+  when: Delay,
   { body, isJson }: { readonly body: Uint8Array; readonly isJson: boolean },
 ): Promise<AcceptedLater> {
   const records: readonly NewRecord[] = isJson ? recordsOfJson(body) : [{ value: body }];

@@ -31,7 +31,8 @@ export const PING_MS = 1_000;
 /** Pings in a row without a byte on control from the other side: it is gone. */
 export const SILENT_PINGS_MAX = 3;
 
-const METHODS: readonly PeerMethod[] = [
+/** The index of a method is its number on the wire, so new methods go at the end. */
+export const METHODS: readonly PeerMethod[] = [
   'append',
   'read',
   'read-index',

@@ -30,7 +30,7 @@
 import { onLogError } from '../../../base/background.ts';
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Env } from '../../../base/env.ts';
-import { oneATurn } from '../../../base/pieces.ts';
+import { onePerTick } from '../../../base/pieces.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { answerOf } from '../../../broker/produce.ts';
 import { unreadable } from '../../../broker/stored-records.ts';
@@ -125,7 +125,7 @@ export class OutboxLeader {
 
   constructor(parts: OutboxLeaderParts) {
     this.#parts = parts;
-    this.#nextTick = oneATurn(parts.env.timers);
+    this.#nextTick = onePerTick(parts.env.timers);
     this.#verdicts = new Verdicts(parts.log.reads, (records) => this.#write(records));
     this.#loaded = this.#load();
     this.tick();

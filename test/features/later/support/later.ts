@@ -1,5 +1,5 @@
 /** Delayed records on simulated nodes. */
-import type { AppendResult, When } from '../../../../src/broker/api.ts';
+import type { AppendResult, Delay } from '../../../../src/broker/api.ts';
 import { laterId } from '../../../../src/protocol/index.ts';
 import { batchOf, type SimCluster } from '../../../broker/support/sim-cluster.ts';
 import { onlineIn, recordsOf } from '../../queues/dead-letters/support/queue-cluster.ts';
@@ -14,7 +14,7 @@ export interface LaterOptions {
 export function later(
   cluster: SimCluster,
   values: readonly string[],
-  when: When,
+  when: Delay,
   { topic = 'orders', partition = 0, on = onlineIn(cluster), producer }: LaterOptions = {},
 ): Promise<AppendResult> {
   const where = { topic: { name: topic }, partition, redirect: false } as const;
