@@ -39,6 +39,8 @@ async function told(): Promise<{ gossip: Gossip; leaders: Leaders; time: SimTime
   await time.advance(10);
   gossip.tick();
   expect(calls.map(({ leads }) => leads.length)).toEqual([GROUPS]);
+  // The answer to this status must arrive before the test begins.
+  await new Promise((resolve) => setImmediate(resolve));
   calls.length = 0;
   return { gossip, leaders, time, calls };
 }

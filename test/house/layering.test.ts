@@ -27,6 +27,7 @@ interface Module {
 const BELOW_BROKER: readonly string[] = [
   ...['node', 'cluster', 'partition', 'machines', 'protocol'],
   ...['env', 'metrics', 'byte-fields', 'pieces', 'fifo', 'due-queue', 'json', 'url', 'sleep', 'backoff', 'background'],
+  'serial-queue',
 ];
 
 /** Each folder of src/features is a module, so a new feature needs no entry here. */
@@ -85,6 +86,7 @@ const MODULES: readonly Module[] = [
     packages: ['node:crypto', 'node:fs'],
   },
   { name: 'sleep', at: 'src/base/sleep.ts', modules: ['env'], packages: [] },
+  { name: 'serial-queue', at: 'src/base/serial-queue.ts', modules: [], packages: [] },
   { name: 'backoff', at: 'src/base/backoff.ts', modules: [], packages: [] },
   { name: 'background', at: 'src/base/background.ts', modules: ['env', 'protocol'], packages: [] },
   { name: 'fifo', at: 'src/base/fifo.ts', modules: [], packages: [] },

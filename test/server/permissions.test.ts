@@ -108,6 +108,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   createQueue: { queue: 'not a name' },
   setGroup: { group: 'billing.none' },
   deleteGroup: { group: 'billing.none' },
+  moveReplica: { from: 'none' },
   setUser: { user: 'made' },
   importUser: { user: 'made' },
 };
@@ -233,7 +234,9 @@ function expectAnswer(permission: Permission, user: string, code: string, fields
   const isOnStream = fields.stream !== undefined && ON_STREAMS.includes(permission);
   const others = [...(needsNamesOnly ? ['names', 'own'] : []), ...(isOnStream ? ['own'] : [])];
   const isAllowed = ['admin', ...ALLOWED[permission], ...others].includes(user);
-  const isHidden = permission === 'use' ? user === 'names' && namesTopics : 'topic' in fields && BLIND.includes(user);
+  // An operation for administrators is refused before its topic is looked at.
+  const checksTopic = permission !== 'admin' && 'topic' in fields;
+  const isHidden = permission === 'use' ? user === 'names' && namesTopics : checksTopic && BLIND.includes(user);
   if (isAllowed) expect(['FORBIDDEN', 'UNAUTHENTICATED'], `${user}: ${code}`).not.toContain(code);
   else expect(code, user).toBe(isHidden ? 'TOPIC_NOT_FOUND' : 'FORBIDDEN');
 }
