@@ -22,7 +22,7 @@ import type { Platform } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
 import type { Failures } from './failures.ts';
 import { randomProducerId } from './producer/producer-options.ts';
-import { presentTrace } from './trace.ts';
+import { activeTrace, withoutTrace } from './trace.ts';
 
 export interface OutboxOptions {
   /**
@@ -75,7 +75,7 @@ export interface Outbox extends AsyncDisposable {
 
 export interface OutboxHost {
   readonly platform: Platform;
-  readonly settings: Pick<Settings, 'requestTimeoutMs'>;
+  readonly settings: Pick<Settings, 'requestTimeoutMs' | 'baggage'>;
   readonly requests: Requests;
   readonly failures: Failures;
   checkOpen(): void;
@@ -127,8 +127,20 @@ export class ClientOutbox implements Outbox {
     const { ref = id, signal } = options;
     if (typeof ref !== 'string' || ref === '') throw new LogError('INVALID', `ref is a text, not ${shown(ref)}.`);
     const list = Array.isArray(records) ? records : [records as PreparedRecord];
-    const fields = { outbox: this.name, id, ref, records: jsonOf(list), checkAfterMs: this.#checkAfterMs };
-    await requests.run('prepare', fields, { signal });
+    const send = (json: readonly object[]): Promise<unknown> =>
+      requests.run(
+        'prepare',
+        { outbox: this.name, id, ref, records: json, checkAfterMs: this.#checkAfterMs },
+        { signal },
+      );
+    const plain = jsonOf(list);
+    const traced = plain.map((record) => tracedJson(record, this.#host.settings.baggage));
+    await send(traced).catch((error: LogError) => {
+      // The trace may be what exceeds a limit.
+      const isRefused = error.code === 'TOO_LARGE' || error.code === 'INVALID';
+      if (!isRefused || traced.every((record, at) => record === plain[at])) throw error;
+      return send(plain);
+    });
     return { id, ref, commit: () => this.#commit(id), rollback: () => this.#decide(id, 'rollback') };
   }
 
@@ -216,7 +228,7 @@ export class ClientOutbox implements Outbox {
 
   async #answer({ id, ref }: PreparedInfo): Promise<void> {
     try {
-      const verdict = await this.#check(ref);
+      const verdict = await withoutTrace(() => this.#check(ref));
       if (!VERDICTS.includes(verdict)) {
         throw new LogError('INVALID', `check returned ${shown(verdict)} in place of 'commit' or 'rollback'.`);
       }
@@ -248,19 +260,24 @@ function jsonOf(records: readonly PreparedRecord[]): readonly object[] {
   const list = records.map((record): object => {
     checkOptions('a prepared record', record, { topic: true, key: true, value: true, headers: true });
     const { topic, key, value, headers } = record;
-    const trace = presentTrace();
-    const all = trace === undefined ? headers : { ...trace, ...headers };
     return {
       topic,
       valueBase64: bytesOf('value', value),
       ...(key !== undefined && { keyBase64: bytesOf('key', key) }),
-      ...(all !== undefined && { headers: all }),
+      ...(headers !== undefined && { headers }),
     };
   });
   if (actualBytes <= PREPARED_BYTES_MAX) return list;
   throw new LogError('TOO_LARGE', `Records of ${actualBytes} bytes are over the limit for one transaction.`, {
     details: { limitBytes: PREPARED_BYTES_MAX, actualBytes },
   });
+}
+
+function tracedJson(record: Pick<PreparedRecord, 'headers'>, baggage: boolean): object {
+  const headers = record.headers ?? {};
+  const isPlain = typeof headers === 'object' && !Array.isArray(headers);
+  const trace = isPlain ? activeTrace(baggage, (key) => key in headers) : undefined;
+  return trace === undefined ? record : { ...record, headers: { ...trace, ...headers } };
 }
 
 /** Also where there is no Buffer. */

@@ -1,6 +1,5 @@
 /** A topic handle: a name and a codec. Creating one sends no request. */
 import {
-  encodeRecordBatch,
   formatReadToken,
   LogError,
   partitionOfKey,
@@ -37,6 +36,7 @@ import {
   type BatchAck,
   type CheckedRecord,
   checkRecordBytes,
+  encodeBatch,
   encodeInto,
   type LogRecord,
   type NewRecord,
@@ -247,8 +247,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     // Encoded immediately, because the caller may reuse its buffers when the call returns.
     const encoded = records.map((record) => this.#encode(record));
     const targets = records.map(({ partition }, at) => partition ?? ownKey(encoded[at]!));
-    const { clock, crc32c } = this.#host.platform;
-    return { batch: encodeRecordBatch(encoded, { nowMs: clock.nowMs(), crc32c }), targets, encoded };
+    return { batch: encodeBatch(encoded, this.#host), targets, encoded };
   }
 
   #refsOf(topic: TopicInfo, targets: Sealed['targets']): readonly PartitionRef[] {
@@ -388,7 +387,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
 
   #encode(record: NewRecord<In, K>): RecordScratch {
     const encoded = newScratch();
-    encodeInto(encoded, record, this.#codec, this.#host.platform.clock.nowMs());
+    encodeInto(encoded, record, this.#codec, this.#host);
     const limits = this.#host.pool.limits;
     if (limits !== undefined) checkRecordBytes(encoded, limits.recordBytesMax);
     return encoded;

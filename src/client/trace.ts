@@ -2,10 +2,13 @@
  * Traces of OpenTelemetry: a record carries the trace in which it was appended, as the application's propagator writes
  * it (`traceparent`), and the worker or consumer that gets the record continues it.
  *
+ * Tracing never changes a result: a propagator that throws is ignored, and a trace that exceeds a limit is left out.
+ * Baggage often identifies users, so it is stored and continued only on request.
+ *
  * `@opentelemetry/api` keeps its objects in a global variable, so that all copies of it in a process agree. They are
  * taken from there: nothing is loaded, and without that package nothing happens.
  */
-import type { DecodedHeader, RecordHeader } from '../protocol/index.ts';
+import { type DecodedHeader, RECORD_HEADERS_MAX, type RecordHeader } from '../protocol/index.ts';
 
 /** The parts of the API, which has kept them since its version 1.0. Each exists once the application has set it. */
 interface OpenTelemetry {
@@ -25,6 +28,8 @@ interface Getter<C> {
 }
 
 const API = Symbol.for('opentelemetry.js.api.1');
+/** The baggage headers of W3C, Jaeger and OpenTracing. */
+const BAGGAGE = /^(baggage$|uberctx-|ot-baggage-)/i;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -39,41 +44,64 @@ function contextOf(values: ReadonlyMap<symbol, unknown>): object {
   };
 }
 
-/** The present trace, as headers. Undefined: there is none. */
-export function presentTrace(): Readonly<Record<string, string>> | undefined {
+/** The active trace, as headers. Undefined: there is none, or the record has a trace of its own. */
+export function activeTrace(baggage: boolean, hasHeader: (key: string) => boolean): Record<string, string> | undefined {
   const { context, propagation } = openTelemetry() ?? {};
   if (context === undefined || propagation === undefined) return undefined;
-  const texts: Record<string, string> = {};
-  propagation.inject(context.active(), texts, {
-    set: (carrier, key, value) => {
-      carrier[key] = value;
-    },
-  });
-  return texts;
+  const trace: Record<string, string> = {};
+  try {
+    propagation.inject(context.active(), trace, {
+      set: (carrier, key, value) => {
+        if (baggage || !BAGGAGE.test(key)) carrier[key] = value;
+      },
+    });
+  } catch {
+    return undefined;
+  }
+  const keys = Object.keys(trace);
+  // The parts of two traces must not be mixed.
+  return keys.length === 0 || keys.some((key) => hasHeader(key) && !BAGGAGE.test(key)) ? undefined : trace;
 }
 
-/** The headers of a new record, with the present trace unless they have one. */
-export function withTrace(headers: readonly RecordHeader[]): readonly RecordHeader[] {
-  const trace = presentTrace();
-  if (trace === undefined) return headers;
-  const added = Object.entries(trace).filter(([key]) => !headers.some((header) => header.key === key));
+/** The headers of a new record, followed by those of the active trace. */
+export function withTrace(headers: readonly RecordHeader[], baggage: boolean): readonly RecordHeader[] {
+  if (openTelemetry() === undefined) return headers;
+  const hasHeader = (key: string): boolean => headers.some((header) => header.key === key);
+  const added = Object.entries(activeTrace(baggage, hasHeader) ?? {}).filter(([key]) => !hasHeader(key));
+  if (headers.length + added.length > RECORD_HEADERS_MAX) return headers;
   return [...headers, ...added.map(([key, value]) => ({ key, value: ENCODER.encode(value) }))];
 }
 
 /**
  * Runs a function as a part of the trace in which a record was appended. Workers do so by themselves.
+ * @param options `baggage: true` also continues the baggage of the record.
  * @returns what it returns.
  */
-export function continueTrace<T>(record: { readonly headers: readonly DecodedHeader[] }, run: () => T): T {
+export function continueTrace<T>(
+  record: { readonly headers: readonly DecodedHeader[] },
+  run: () => T,
+  options?: { readonly baggage?: boolean },
+): T {
   const { context, propagation } = openTelemetry() ?? {};
   if (context === undefined || propagation === undefined) return run();
+  const headers = record.headers.filter(({ key }) => options?.baggage === true || !BAGGAGE.test(key));
   // Not the active context: a record that has no trace would continue the trace in which the worker was started.
-  const extracted = propagation.extract(contextOf(new Map()), record.headers, {
-    get: (headers, key) => {
-      const value = headers.find((header) => header.key === key)?.value;
-      return value === undefined ? undefined : DECODER.decode(value);
-    },
-    keys: (headers) => headers.map(({ key }) => key),
-  });
+  let extracted: unknown = contextOf(new Map());
+  try {
+    extracted = propagation.extract(extracted, headers, {
+      get: (all, key) => {
+        const value = all.find((header) => header.key === key)?.value;
+        return value === undefined ? undefined : DECODER.decode(value);
+      },
+      keys: (all) => all.map(({ key }) => key),
+    });
+  } catch {
+    // A header that the propagator cannot parse must not fail the job.
+  }
   return context.with(extracted, run);
+}
+
+/** Runs recurring work outside the trace in which it was set up. */
+export function withoutTrace<T>(run: () => T): T {
+  return continueTrace({ headers: [] }, run);
 }

@@ -46,6 +46,8 @@ export interface ConnectOptions {
   readonly zone?: string | undefined;
   /** true: after ten temporary failures in a row, appends to a topic fail at once, except for one a second. */
   readonly breaker?: boolean;
+  /** true: records carry the OpenTelemetry baggage beside the trace, and workers continue it. */
+  readonly baggage?: boolean;
 }
 
 export interface Settings {
@@ -63,6 +65,7 @@ export interface Settings {
   readonly discover: boolean;
   readonly zone: string | undefined;
   readonly breaker: boolean;
+  readonly baggage: boolean;
 }
 
 export const CONNECT_DEFAULTS = {
@@ -75,6 +78,7 @@ export const CONNECT_DEFAULTS = {
   discover: true,
   plaintext: false,
   breaker: false,
+  baggage: false,
 } as const;
 
 const CONNECT_OPTIONS: OptionNames<ConnectOptions> = {
@@ -91,15 +95,19 @@ const CONNECT_OPTIONS: OptionNames<ConnectOptions> = {
   discover: true,
   zone: true,
   breaker: true,
+  baggage: true,
 };
 
 const MS_MAX = 24 * 60 * 60 * 1_000;
 
 export function settingsOf(options: ConnectOptions): Settings {
   checkOptions('connect()', options, CONNECT_OPTIONS);
-  const { auth, zone, priority = 'normal', reconnect = {}, breaker = CONNECT_DEFAULTS.breaker } = options;
+  const { auth, zone, priority = 'normal', reconnect = {} } = options;
+  const { breaker = CONNECT_DEFAULTS.breaker, baggage = CONNECT_DEFAULTS.baggage } = options;
   if (priority !== 'normal' && priority !== 'low') throw new LogError('INVALID', "priority is 'normal' or 'low'.");
-  if (typeof breaker !== 'boolean') throw new LogError('INVALID', `breaker is true or false, not ${shown(breaker)}.`);
+  for (const [name, flag] of Object.entries({ breaker, baggage })) {
+    if (typeof flag !== 'boolean') throw new LogError('INVALID', `${name} is true or false, not ${shown(flag)}.`);
+  }
   if (zone !== undefined && typeof zone !== 'string')
     throw new LogError('INVALID', `zone is a string, not ${shown(zone)}.`);
   if (auth !== undefined && typeof auth?.token !== 'string' && typeof auth?.token !== 'function') {
@@ -142,6 +150,7 @@ export function settingsOf(options: ConnectOptions): Settings {
     discover: options.discover ?? CONNECT_DEFAULTS.discover,
     zone,
     breaker,
+    baggage,
   };
 }
 

@@ -30,6 +30,7 @@ import type { Encoder } from '../records/codec.ts';
 import {
   type Ack,
   checkRecordBytes,
+  dropTrace,
   encodeInto,
   type NewRecord,
   newScratch,
@@ -299,7 +300,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   #accept(record: NewRecord<V, K>, waiter: Waiter | undefined, isPaced = false): void {
     this.#checkOpen();
     const scratch = this.#scratch;
-    encodeInto(scratch, record, this.#codec, this.#host.platform.clock.nowMs());
+    encodeInto(scratch, record, this.#codec, this.#host);
     this.#checkBytes(scratch);
     const stalledBytes = this.#stalledBytes;
     const isStalled = stalledBytes > 0 && this.#isStalled(scratch, record.partition);
@@ -341,7 +342,10 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
 
   #checkBytes(record: RecordScratch): void {
     const { limits } = this.#host.pool;
-    if (limits !== undefined) checkRecordBytes(record, limits.recordBytesMax);
+    if (limits === undefined) return;
+    const isTraced = record.headers.length > record.ownHeaders;
+    if (isTraced && BATCH_OVERHEAD_BYTES + recordBytes(record) > limits.batchBytesMax) dropTrace(record);
+    checkRecordBytes(record, limits.recordBytesMax);
   }
 
   #checkOpen(): void {

@@ -63,7 +63,7 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
   work(handler: (job: Job<V, K>) => unknown, options: WorkOptions<V, K> = {}): Worker {
     checkOptions('work()', options, { concurrency: true, timeoutMs: true, signal: true, onFailed: true });
     return new HandlerWorker(this.#host, this.#ref, {
-      handler: (job: Job<V, K>) => continueTrace(job, () => handler(job)),
+      handler: (job: Job<V, K>) => continueTrace(job, () => handler(job), this.#host.settings),
       concurrency: integer('concurrency', options.concurrency ?? CONCURRENCY_DEFAULT, 1, CONCURRENCY_MAX),
       timeoutMs: integer('timeoutMs', options.timeoutMs ?? TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX),
       signal: options.signal,

@@ -1,6 +1,7 @@
 /** Records as applications write and read them, and acks. */
 import type { Bytes, DecodedHeader, NewRecord as EncodedRecord, RecordHeader } from '../../protocol/index.ts';
-import { isBytes, LogError, shown, textProblem } from '../../protocol/index.ts';
+import { BATCH_BYTES_MAX, encodeRecordBatch, isBytes, LogError, shown, textProblem } from '../../protocol/index.ts';
+import type { SenderHost } from '../producer/partition-sender.ts';
 import { withTrace } from '../trace.ts';
 import type { Encoder } from './codec.ts';
 import { isPromise } from './schema.ts';
@@ -67,6 +68,8 @@ const NO_HEADERS: readonly RecordHeader[] = Object.freeze([]);
 export interface CheckedRecord extends EncodedRecord {
   /** Resolves, or rejects with LogError INVALID, when the codec has checked the value. Undefined: it has. */
   readonly checked?: Promise<void> | undefined;
+  /** The number of headers that precede those of the trace. */
+  readonly ownHeaders?: number;
 }
 
 /** An encoded record. Producers reuse one object for all records, for speed. */
@@ -76,22 +79,29 @@ export interface RecordScratch extends CheckedRecord {
   headers: readonly RecordHeader[];
   timestampMs: number;
   checked: Promise<void> | undefined;
+  ownHeaders: number;
 }
 
 export function newScratch(): RecordScratch {
-  return { value: new Uint8Array(0), key: undefined, headers: NO_HEADERS, timestampMs: 0, checked: undefined };
+  return {
+    value: new Uint8Array(0),
+    key: undefined,
+    headers: NO_HEADERS,
+    timestampMs: 0,
+    checked: undefined,
+    ownHeaders: 0,
+  };
 }
 
 /**
  * Encodes a record into `scratch`.
- * @param nowMs Timestamp of a record that has none.
  * @throws LogError INVALID if the record is invalid or the codec fails.
  */
 export function encodeInto<V, K>(
   scratch: RecordScratch,
   record: NewRecord<V, K>,
   codec: Encoder<V, K>,
-  nowMs: number,
+  { platform, settings }: SenderHost,
 ): void {
   if (typeof record !== 'object' || record === null) {
     throw new LogError('INVALID', `A record is an object such as { value }, not ${typeNameOf(record)}.`);
@@ -110,8 +120,10 @@ export function encodeInto<V, K>(
   if (!(scratch.key === undefined || isBytes(scratch.key))) {
     throw notBytes('key', scratch.key, codec.contentType);
   }
-  scratch.headers = withTrace(headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers));
-  scratch.timestampMs = record.timestamp ?? nowMs;
+  const own = headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers);
+  scratch.ownHeaders = own.length;
+  scratch.headers = withTrace(own, settings.baggage);
+  scratch.timestampMs = record.timestamp ?? platform.clock.nowMs();
 }
 
 function checkOf<V, K>(value: V, codec: Encoder<V, K>): Promise<void> | undefined {
@@ -178,13 +190,14 @@ function notBytes(part: 'value' | 'key', given: unknown, contentType: string): L
 }
 
 /** A copy that shares no memory with the caller's buffers. Not slice(), which returns a view of a Buffer. */
-export function ownedCopy({ value, key, headers, timestampMs, checked }: RecordScratch): RecordScratch {
+export function ownedCopy({ value, key, headers, timestampMs, checked, ownHeaders }: RecordScratch): RecordScratch {
   return {
     value: new Uint8Array(value),
     key: key === undefined ? undefined : new Uint8Array(key),
     headers: headers.map((header) => ({ key: header.key, value: new Uint8Array(header.value) })),
     timestampMs,
     checked,
+    ownHeaders,
   };
 }
 
@@ -195,13 +208,31 @@ function payloadBytes(record: RecordScratch): number {
   return total;
 }
 
-/** Checked before sending, because the node would refuse the whole batch. @throws LogError TOO_LARGE */
+/**
+ * Checked before sending, because the node would refuse the whole batch. A trace that does not fit is removed.
+ * @throws LogError TOO_LARGE
+ */
 export function checkRecordBytes(record: RecordScratch, limitBytes: number): void {
+  if (payloadBytes(record) <= limitBytes) return;
+  dropTrace(record);
   const actualBytes = payloadBytes(record);
   if (actualBytes <= limitBytes) return;
   throw new LogError('TOO_LARGE', `A record has ${actualBytes} bytes; the limit is ${limitBytes}.`, {
     details: { limitBytes, actualBytes },
   });
+}
+
+export function dropTrace(record: RecordScratch): void {
+  record.headers = record.headers.slice(0, record.ownHeaders);
+}
+
+/** The records as one batch, without their traces if it would be too large with them. */
+export function encodeBatch(records: readonly CheckedRecord[], { platform, pool }: SenderHost): Uint8Array {
+  const options = { nowMs: platform.clock.nowMs(), crc32c: platform.crc32c };
+  const batch = encodeRecordBatch(records, options);
+  if (batch.length <= (pool.limits?.batchBytesMax ?? BATCH_BYTES_MAX)) return batch;
+  const untraced = records.map((record) => ({ ...record, headers: record.headers?.slice(0, record.ownHeaders) ?? [] }));
+  return encodeRecordBatch(untraced, options);
 }
 
 export function encodeHeaders(headers: NonNullable<NewRecord<unknown>['headers']>): readonly RecordHeader[] {

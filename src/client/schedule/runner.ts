@@ -10,6 +10,7 @@ import { asLogError } from '../connection/requests.ts';
 import { acquireLock, type Lock, type LockHost } from '../lock.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { withoutTrace } from '../trace.ts';
 import { appendOnce, encodeScheduled, isMisplaced, type ScheduledRecord, targetOf } from './scheduled-record.ts';
 import { begun, charged, done, isSettled, nextStep, type ScheduleState, type Step, settledUntil } from './state.ts';
 import type { ScheduleStore, Stored } from './store.ts';
@@ -100,7 +101,7 @@ export class Runner {
     if (this.#paused.signal.aborted) return;
     this.#timer?.cancel();
     this.#timer = this.#after(Math.max(1, Math.min(delayMs, POLL_MS)), () => {
-      this.#work = this.#work.then(() => this.#wake());
+      this.#work = this.#work.then(() => withoutTrace(() => this.#wake()));
       return this.#work;
     });
   }

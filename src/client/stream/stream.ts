@@ -6,7 +6,6 @@ import {
   BATCH_OVERHEAD_BYTES,
   type NewRecord as BatchRecord,
   type DecodedRecord,
-  encodeRecordBatch,
   firstLeftBy,
   LogError,
   MARKER_HEADER,
@@ -29,6 +28,7 @@ import { decodeNew, decodeRecord } from '../records/decode.ts';
 import {
   type CheckedRecord,
   checkRecordBytes,
+  encodeBatch,
   encodeInto,
   type LogRecord,
   type NewRecord,
@@ -180,9 +180,8 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     records: readonly CheckedRecord[],
     options: Pick<StreamAppendOptions, 'signal' | 'ifVersion'>,
   ): Promise<StreamAck> {
-    const { platform, oneShots } = this.#host;
-    const { clock, crc32c } = platform;
-    const batch = encodeRecordBatch(records, { nowMs: clock.nowMs(), crc32c });
+    const { oneShots } = this.#host;
+    const batch = encodeBatch(records, this.#host);
     return await oneShots.run(this.#topic, async () => {
       await whenChecked(records);
       const ack = await oneShots.append([await this.#place()], batch, records.length, options);
@@ -193,10 +192,9 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
 
   async appendLater(value: In, options: LaterOptions): Promise<Later> {
     const later = whenOf(options);
-    const { platform, laterAppends, requests } = this.#host;
-    const { clock, crc32c } = platform;
+    const { laterAppends, requests } = this.#host;
     const records = [this.#encoded(value, undefined)];
-    const batch = encodeRecordBatch(records, { nowMs: clock.nowMs(), crc32c });
+    const batch = encodeBatch(records, this.#host);
     return await laterAppends.run(this.#topic, async () => {
       await whenChecked(records);
       const place = await this.#place();
@@ -226,9 +224,9 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
   }
 
   #encoded(value: In, headers: NewRecord<unknown>['headers']): ReturnType<typeof newScratch> {
-    const { platform, pool } = this.#host;
+    const { pool } = this.#host;
     const scratch = newScratch();
-    encodeInto(scratch, { value, ...(headers !== undefined && { headers }) }, this.#encoder, platform.clock.nowMs());
+    encodeInto(scratch, { value, ...(headers !== undefined && { headers }) }, this.#encoder, this.#host);
     scratch.key = this.#key;
     checkRecordBytes(scratch, pool.limits?.recordBytesMax ?? Number.POSITIVE_INFINITY);
     return scratch;
