@@ -396,7 +396,7 @@ export class Reads {
   /** Names and versions of at most `max` streams that have no record from `before` on. */
   async idleStreams(before: Offset, max: number): Promise<readonly (readonly [name: Uint8Array, version: Offset])[]> {
     const idle: [Uint8Array, Offset][] = [];
-    for (const offset of (await this.#parts.streams?.idle(Math.min(before, this.tail), max)) ?? []) {
+    for (const offset of (await this.#parts.streams?.idle(this.earliest, Math.min(before, this.tail), max)) ?? []) {
       const key = (await this.#recordAt(offset))?.record.key;
       if (key === undefined) continue;
       const row = this.streamRow(key);

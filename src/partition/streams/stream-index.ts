@@ -487,8 +487,8 @@ export class StreamIndex {
   }
 
   /** Offsets of the newest record of streams that have none from `before` on. */
-  idle(before: Offset, max: number): Promise<readonly Offset[]> {
-    return overTurns(this.#table.idle(before, max), this.#files.timers);
+  idle(from: Offset, before: Offset, max: number): Promise<readonly Offset[]> {
+    return overTurns(this.#table.idle(from, before, max), this.#files.timers);
   }
 
   /**

@@ -156,8 +156,11 @@ export class StreamTable {
     }
   }
 
-  /** The newest record of each of at most `max` streams that have none from an offset on. */
-  *idle(offset: number, max: number): Pieces<readonly number[]> {
+  /**
+   * The newest record of each of at most `max` streams that have none from `before` on.
+   * @param from The log start. Rows of streams that a trim has removed may still be in the table.
+   */
+  *idle(from: number, before: number, max: number): Pieces<readonly number[]> {
     const row = newRow();
     const found: number[] = [];
     for (let slot = 0; slot < PARTS && found.length < max; slot += 1) {
@@ -166,7 +169,7 @@ export class StreamTable {
       for (let at = 0; at < rows.length && found.length < max; at += WORDS) {
         if (rows[at + 3] === 0) continue;
         read(rows, at, row);
-        if (row.last < offset && !row.isDeleted) found.push(row.last);
+        if (row.last >= from && row.last < before && !row.isDeleted) found.push(row.last);
       }
     }
     return found;

@@ -621,6 +621,28 @@ test('a stream is deleted when it was idle for as long as the topic says, and no
   expect(refused.message).toContain('has no streams');
 });
 
+test('idle streams are deleted although a trim has removed many others', { tags: 'slow' }, async () => {
+  const cluster = await started(['n1']);
+  const broker = cluster.broker('n1');
+  await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
+  const create = async (prefix: string, count: number): Promise<void> => {
+    const records = Array.from({ length: count }, (_, at) => ({
+      key: Buffer.from(prefix + at),
+      value: Buffer.from('x'),
+    }));
+    const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+    await cluster.wait(
+      broker.append({ topic: { name: 'chats' }, partition: 0, batch, producer: undefined, redirect: false }),
+    );
+  };
+  await create('old', 3_000);
+  await cluster.wait(broker.run('trim', { topic: 'chats', before: 3_000 }));
+  await create('new', 200);
+  await cluster.wait(broker.run('setRetention', { topic: 'chats', streamIdleMs: 120_000 }));
+  await cluster.time.advance(200_000);
+  expect((await cluster.wait(broker.run('listStreams', { topic: 'chats' }))).streams).toEqual([]);
+});
+
 test('no Durable Stream ends by a clock that is wrong for a while', { tags: 'slow' }, async () => {
   const cluster = await started(['n1'], { durableStreamsTopic: 'chats' });
   await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'chats', streams: true }));
