@@ -3,7 +3,7 @@
  * restored queue continues there. So some records come again, and none is missing.
  */
 import type { Client } from '../../src/client/index.ts';
-import { LogError, type QueueInfo, type QueueSettings } from '../../src/protocol/index.ts';
+import { deadLettersOf, HIDDEN_TOPIC, LogError, type QueueInfo, type QueueSettings } from '../../src/protocol/index.ts';
 import { dropHandled, readDeadJobs } from './dead-jobs.ts';
 import type { SavedDeadJobs, SavedQueue, SavedTopic } from './format.ts';
 import type { PlannedTopic, StateRead } from './positions.ts';
@@ -82,7 +82,13 @@ export async function restoreQueues(
 ): Promise<readonly SavedQueue[]> {
   const { name, queues = [], deadJobs = [] } = topic;
   const restored: SavedQueue[] = [];
-  for (const queue of queues) {
+  for (const saved of queues) {
+    const isHidden = saved.deadLetters === HIDDEN_TOPIC;
+    const queue = isHidden ? { ...saved, deadLetters: deadLettersOf(name, undefined) } : saved;
+    if (isHidden)
+      warn(
+        `${name}: queue ${queue.name} gets the default dead-letter topic. Its own was hidden from the user who saved it.`,
+      );
     const problem = await restoreQueue(client, name, queue);
     if (problem === undefined) {
       restored.push(queue);

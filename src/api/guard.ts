@@ -33,6 +33,7 @@ import {
   type Permission,
   RECORD_PERMISSIONS,
   type ResultOf,
+  readBatchHeader,
   type StreamEnds,
   type StreamRight,
   type TakeBody,
@@ -242,6 +243,9 @@ export class Guard implements BrokerApi {
     const take = async (waitSignal?: AbortSignal): Promise<TakeResult> => {
       const result = await this.#takeWithinQuota(request, waitSignal);
       permissions.chargeRead(result);
+      for (const batch of result.batches) {
+        this.#context.usages.onRead(result.topicId, readBatchHeader(batch).recordCount, batch.byteLength);
+      }
       return result;
     };
     return this.#context.latest.confirmed(() => permissions.whileAllowed(expectAllowed, { waitMs, signal }, take));
@@ -315,7 +319,7 @@ export class Guard implements BrokerApi {
 
   cluster(): ClusterInfo {
     this.#permissions.expect(NEEDED.cluster);
-    return VISIBLE.cluster(this.#context.nodes.clusterFor(this.caller), this.#permissions.principal.rights);
+    return VISIBLE.cluster(this.#context.nodes.clusterFor(this.caller), this.#permissions.principal.rights, {});
   }
 
   readiness(): readonly HealthCheck[] {
@@ -360,7 +364,7 @@ export class Guard implements BrokerApi {
       () => operation.withoutPermission?.(fields, permissions) ?? permissions.whileAllowed(expectAllowed, wait, handle),
     );
     // Reads the rights only where it needs them: a caller that has just deleted its own token has none.
-    return operation.visible?.(result, permissions.principal.rights) ?? result;
+    return operation.visible?.(result, permissions.principal.rights, fields) ?? result;
   }
 }
 

@@ -34,7 +34,7 @@ export interface Operation<Input = Fields, Result = object> {
   withoutPermission?(fields: Input, caller: Permissions): Promise<Result> | undefined;
   handle(fields: Input, signal: AbortSignal | undefined, caller: Permissions): Result | Promise<Result>;
   /** Removes from the result what the caller may not see. */
-  visible?(result: Result, rights: Rights): Result;
+  visible?(result: Result, rights: Rights, fields: Input): Result;
 }
 
 export type OperationTable = Readonly<Record<OperationName, Operation>>;

@@ -27,6 +27,7 @@ import {
   READ_BYTES_MAX,
   READ_LEVEL_MS,
   type ReadLevel,
+  readBatchHeader,
   splitBatches,
   type TopicRef,
   WAIT_MS_MAX,
@@ -279,7 +280,7 @@ export class Fetch implements LocalReads {
     if (outcome === undefined) throw route.topic.streams ? notIndexed() : withoutStreams(route.topic.name);
     switch (outcome.kind) {
       case 'batches':
-        this.#parts.usages.onRead(route.topic.id, outcome.nextOffset - offset, sumOf(outcome.batches));
+        this.#parts.usages.onRead(route.topic.id, countOf(outcome, offset), sumOf(outcome.batches));
         return this.#result(source, level, offset, outcome, stream);
       case 'at-tail':
         return this.#result(source, level, offset, {
@@ -373,6 +374,18 @@ export async function withoutEffect<T>(read: Promise<T>): Promise<T> {
 /** Returns the first readable offset of the partition, or of one stream. */
 function earliestIn({ reads }: Replica, stream: string | undefined): number {
   return stream === undefined ? reads.earliest : reads.earliestOf(Buffer.from(stream));
+}
+
+function countOf(
+  { batches, nextOffset, isCompacted }: Extract<ReadOutcome, { kind: 'batches' }>,
+  from: number,
+): number {
+  // Reads of a stream or of a compacted topic skip offsets.
+  if (!isCompacted) return nextOffset - from;
+  return Math.min(
+    nextOffset - from,
+    batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0),
+  );
 }
 
 function sumOf(batches: readonly Uint8Array[]): number {

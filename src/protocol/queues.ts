@@ -33,6 +33,9 @@ export interface QueueSettings {
   readonly expiresAfterMs?: number | undefined;
 }
 
+/** Shown as `deadLetters` to a user who may not know that topic. No topic can have this name. */
+export const HIDDEN_TOPIC = '(hidden)';
+
 /** The header of a dead letter: a DeadLetter as JSON. Of several ones the last counts. */
 export const DEAD_LETTER_HEADER = 'logdrive-dead';
 /** Headers of a dead letter that was sent back to its topic: the id of the first job, and the queue that it is for. */

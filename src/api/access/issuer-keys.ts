@@ -1,6 +1,6 @@
 /**
- * Public keys that issuers publish at a URL. Each node fetches them for itself: when a token names a key that it does
- * not know, and every ten minutes, so that a withdrawn key ends. The last good answer stays in use.
+ * Public keys that issuers publish at a URL. Each node fetches them for itself: when no known key has signed a token,
+ * and every ten minutes, so that a withdrawn key ends. The last good answer stays in use.
  */
 import type { Env } from '../../base/env.ts';
 import type { FetchKeySet } from '../../node/index.ts';
@@ -57,6 +57,12 @@ export class IssuerKeys {
     const what = `This node has no keys of issuer "${name}": ${published.failure}.`;
     throw new LogError('TIMEOUT', `${what} Check the URL, or add the issuer with a key file.`, { outcome: 'none' });
   }
+
+  /** The keys after fetching them again, unless that was tried a moment ago. */
+  async refreshed(issuer: IssuerSettings): Promise<readonly PublicKey[]> {
+    if (issuer.jwksUrl !== undefined) await this.#published.get(issuer.jwksUrl)?.refresh();
+    return this.known(issuer);
+  }
 }
 
 class PublishedKeys {
@@ -87,8 +93,12 @@ class PublishedKeys {
   async lookFor(keyId: string | undefined): Promise<void> {
     const isKnown = this.keys.some(({ kid }) => keyId === undefined || kid === undefined || kid === keyId);
     if (isKnown) this.renew();
-    else this.#begin(this.#env.clock.monotonicMs());
-    if (!isKnown) await this.#fetching;
+    else await this.refresh();
+  }
+
+  async refresh(): Promise<void> {
+    this.#begin(this.#env.clock.monotonicMs());
+    await this.#fetching;
   }
 
   #begin(nowMs: number): void {

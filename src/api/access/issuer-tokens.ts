@@ -109,17 +109,30 @@ export class IssuerTokens {
       throw refusal(`The cluster has no issuer with \`iss\` ${shown(head.iss)}.`, '`logdrive issuer add` adds one.');
     }
     const found = await keys.find(issuer, head.kid);
-    const checking = this.#turn.then(async () => {
-      const known = this.#find(digest);
-      if (known !== undefined) return known;
-      const token = tokenOf(issuer, await verified(text, head, found), { clusterId: clusterId(), nowMs });
-      this.#checked.set(digest, token);
-      const [oldest] = this.#checked.keys();
-      if (this.#checked.size > CHECKED_MAX) this.#checked.delete(oldest!);
-      return token;
-    });
-    this.#turn = checking.catch(() => undefined);
-    return await checking;
+    let isSigned = false;
+    const checkWith = (candidates: readonly PublicKey[]): Promise<CheckedToken> => {
+      const checking = this.#turn.then(async () => {
+        const known = this.#find(digest);
+        if (known !== undefined) return known;
+        const signed = await verified(text, head, candidates);
+        isSigned = true;
+        const token = tokenOf(issuer, signed, { clusterId: clusterId(), nowMs });
+        this.#checked.set(digest, token);
+        const [oldest] = this.#checked.keys();
+        if (this.#checked.size > CHECKED_MAX) this.#checked.delete(oldest!);
+        return token;
+      });
+      this.#turn = checking.catch(() => undefined);
+      return checking;
+    };
+    try {
+      return await checkWith(found);
+    } catch (error) {
+      // A new key may have no id, or the id of the old one.
+      const fresh = isSigned ? found : await keys.refreshed(issuer);
+      if (fresh === found) throw error;
+      return await checkWith(fresh);
+    }
   }
 
   /** A token that needs no other check. */

@@ -1,24 +1,40 @@
-/** Filters the results of operations that any caller may run, down to what that caller may see. */
+/** Filters the results of operations down to what their caller may see. */
 import {
+  deadLettersOf,
+  type FieldsOf,
+  HIDDEN_TOPIC,
   isCovered,
   mayDescribeTopic,
   mayKnowTopic,
   type OperationsWith,
+  type QueueInfo,
   type ResultOf,
   type Rights,
   type TopicInfo,
 } from '../../protocol/index.ts';
 
+type QueueOperation = 'createQueue' | 'setQueue' | 'listQueues' | 'describeQueue';
+
 export const VISIBLE: {
-  readonly [Name in OperationsWith<'find' | 'listed' | 'inspect'>]: (
+  readonly [Name in OperationsWith<'find' | 'listed' | 'inspect'> | QueueOperation]: (
     result: ResultOf<Name>,
     rights: Rights,
+    fields: FieldsOf<Name>,
   ) => ResultOf<Name>;
 } = {
   listTopics: ({ topics }, rights) => ({
     topics: topics.filter(({ name }) => mayKnowTopic(rights, name)).map((topic) => visibleTopic(topic, rights)),
   }),
   describeTopic: visibleTopic,
+  createQueue: visibleQueue,
+  setQueue: visibleQueue,
+  describeQueue: visibleQueue,
+  listQueues: (result, rights, { topic }) => ({
+    ...result,
+    queues: result.queues.map((queue) =>
+      isHidden({ ...queue, topic }, rights) ? { ...queue, deadLetters: HIDDEN_TOPIC } : queue,
+    ),
+  }),
   listPrepared: (result, rights) => ({
     ...result,
     prepared: result.prepared.filter(({ outbox }) => maySeeAll(rights) || isCovered(rights.names, outbox)),
@@ -45,9 +61,26 @@ export const VISIBLE: {
 function visibleTopic(topic: TopicInfo, rights: Rights): TopicInfo {
   if (mayDescribeTopic(rights, topic.name)) return topic;
   const { name, id, streams, partitions } = topic;
-  const blank = partitions.map(({ streamsFrom: _, ...partition }) => ({ ...partition, earliest: 0, tail: 0 }));
+  const blank = partitions.map(({ streamsFrom: _, storedBytes: _stored, diskBytes: _disk, ...partition }) => ({
+    ...partition,
+    earliest: 0,
+    tail: 0,
+  }));
   const retention = { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined };
   return { name, id, streams, retention, partitions: blank };
+}
+
+function visibleQueue(queue: QueueInfo, rights: Rights): QueueInfo {
+  if (!isHidden(queue, rights)) return queue;
+  // The reason is an error about the dead-letter topic, and may name it.
+  const stopped = 'the dead-letter topic does not accept them';
+  const partitions = queue.partitions.map((row) => (row.stopped === undefined ? row : { ...row, stopped }));
+  return { ...queue, deadLetters: HIDDEN_TOPIC, partitions };
+}
+
+/** Whether the caller may not know the dead-letter topic. The default name follows from that of the queue's topic. */
+function isHidden({ topic, deadLetters }: Pick<QueueInfo, 'topic' | 'deadLetters'>, rights: Rights): boolean {
+  return deadLetters !== false && deadLetters !== deadLettersOf(topic, undefined) && !mayKnowTopic(rights, deadLetters);
 }
 
 function maySeeAll({ admin, monitor }: Rights): boolean {

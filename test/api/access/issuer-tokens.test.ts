@@ -204,6 +204,17 @@ describe('keys at a URL', () => {
     expect(answers).toHaveLength(0);
   });
 
+  test.each([undefined, 'es'])('are fetched again when the issuer replaces a key with the id %s', async (kid) => {
+    const [old, next] = [new TestSigner('ES256', kid), new TestSigner('ES256', kid)];
+    answers = [published(old), published(next)];
+    await tokens.holderOf(old.sign(staffClaims()));
+    await expect(tokens.holderOf(next.sign(staffClaims()))).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+    await time.advance(30_000);
+    await expect(tokens.holderOf(old.sign({ ...staffClaims(), aud: 'other' }))).rejects.toThrow();
+    expect(answers).toHaveLength(1);
+    await tokens.holderOf(next.sign(staffClaims()));
+  });
+
   test('stay in use while the URL does not answer', async () => {
     answers = [published(staff.es), () => Promise.reject(new Error('status 500'))];
     await tokens.holderOf(staff.es.sign(staffClaims()));

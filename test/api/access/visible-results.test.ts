@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { restoreQueues, type TopicWithQueues } from '../../../bin/backup/queues.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+
+test('a queue names its dead-letter topic only to users who may know it', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  for (const name of ['orders', 'suspects']) await admin.createTopic({ name });
+  await admin.ensureQueue({ topic: 'orders', name: 'checks', deadLetters: 'suspects' });
+  await admin.ensureQueue({ topic: 'orders', name: 'mails' });
+  const seenBy = async (name: string, topics: readonly string[]): Promise<unknown[]> => {
+    await admin.setUser({ name, read: topics, manage: topics });
+    const user = broker.client({ auth: { token: (await admin.createToken(name)).token } }).admin;
+    const queues = [
+      await user.describeQueue('orders', 'checks'),
+      await user.setQueue('orders', 'checks', { holdMs: 5_000 }),
+    ];
+    const seen = queues.map(({ deadLetters }) => deadLetters);
+    for await (const { deadLetters } of user.listQueues('orders')) seen.push(deadLetters);
+    return seen.sort();
+  };
+  expect(await seenBy('shop', ['orders'])).toEqual(['(hidden)', '(hidden)', '(hidden)', 'orders.dead']);
+  expect(await seenBy('audit', ['orders', 'suspects'])).toEqual(['orders.dead', 'suspects', 'suspects', 'suspects']);
+});
+
+test('a queue that was saved with a hidden dead-letter topic is restored with the default one', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders' });
+  const warnings: string[] = [];
+  const queues = [{ name: 'checks', from: 'earliest', deadLetters: '(hidden)' }];
+  await restoreQueues(client, { name: 'orders', queues } as unknown as TopicWithQueues, (line) => warnings.push(line));
+  expect((await client.admin.describeQueue('orders', 'checks')).deadLetters).toBe('orders.dead');
+  expect(warnings).toEqual([expect.stringContaining('default dead-letter topic')]);
+});
