@@ -113,8 +113,8 @@ export const MESSAGES = {
       fromOffset: [1, 'u64'], // the client's position
       nextOffset: [2, 'u64'], // the client's position afterwards
       tail: [3, 'u64'],
-      compacted: [4, 'flag'], // offsets may be missing because compaction removed them
-      filtered: [5, 'flag'], // offsets may be missing because the client requested only some records
+      compacted: [4, 'flag'], // offsets may be missing because compaction removed them; also set for one stream
+      filtered: [5, 'flag'], // offsets may be missing because the client requested one stream
       appendTimes: [6, 'times?'], // of each batch: ms since the epoch, then since the previous one; none from 0.1.0
     },
   },

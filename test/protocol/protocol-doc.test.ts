@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import * as protocol from '../../src/protocol/index.ts';
+import { murmur2 } from '../../src/protocol/key-partition.ts';
 import { MESSAGES } from '../../src/protocol/messages.ts';
 import { bytesOfHex } from './support/golden.ts';
 
@@ -35,6 +36,22 @@ describe('docs/protocol.md', () => {
       return [String(number), name, sender, channel, payload];
     });
     expect(documented).toEqual(actual);
+  });
+
+  test('allows exactly the kinds that there are', () => {
+    const last = Math.max(...Object.values(MESSAGES).map(({ frame }) => frame.number));
+    expect(section('## 2. Frame')).toContain(`1 to ${last} (section 4)`);
+    expect(DOCUMENT).toContain(`A kind from ${last + 1} to 127`);
+  });
+
+  test('has right examples of the key hash, and names the header of markers', () => {
+    const examples = rows('### 3.1 The partition of a key');
+    expect(examples).toHaveLength(4);
+    for (const [key, hash, partition] of examples) {
+      const bytes = Buffer.from(key!.replaceAll('`', ''));
+      expect([murmur2(bytes) >>> 0, protocol.partitionOfKey(bytes, 12)]).toEqual([Number(hash), Number(partition)]);
+    }
+    expect(section('### 3.2 Streams')).toContain(protocol.MARKER_HEADER);
   });
 
   test('gives each limit its value', () => {

@@ -177,7 +177,7 @@ export class Subscription {
       next = nextOffset;
       this.#host.send(
         this.#channel,
-        { kind: 'data', fromOffset, nextOffset, tail, compacted, filtered: false, appendTimes },
+        { kind: 'data', fromOffset, nextOffset, tail, compacted, filtered: this.isOfStream, appendTimes },
         part.batches,
       );
     }
