@@ -5,7 +5,10 @@
  */
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { METRICS, type MetricLabels, type MetricName, type Metrics } from '../base/metrics.ts';
+import { ERROR_TABLE } from '../protocol/index.ts';
 import { droppedLogLines } from './log-sink.ts';
+
+const FACES = ['ws', 'http'];
 
 /** What was added since the last scrape, with one set of labels. */
 interface Sum {
@@ -42,6 +45,7 @@ export class PrometheusMetrics implements Metrics {
       else this.#histograms.set(name, new Histogram({ ...options, buckets: [...(buckets ?? [])] }));
       if (isUnknownAtFirst) this.#gauges.get(name)?.remove();
     }
+    for (const [name, counter] of this.#counters) for (const labels of knownSeries(name)) counter.inc(labels, 0);
     this.set('logdrive_build_info', 1, identity);
     this.set('logdrive_start_time_seconds', performance.timeOrigin / 1_000);
   }
@@ -143,6 +147,14 @@ export class PrometheusMetrics implements Metrics {
     this.setRows('logdrive_cpu_seconds_total', [{ labels: {}, value: (user + system) / 1e6 }]);
     this.setRows('logdrive_log_lines_lost_total', [{ labels: {}, value: droppedLogLines() }]);
   }
+}
+
+/** The series of a counter that start at 0, because rate() and increase() miss the event that creates a series. */
+function knownSeries(name: MetricName): readonly MetricLabels[] {
+  const labels = METRICS[name].labels.join();
+  if (labels === 'face') return FACES.map((face) => ({ face }));
+  if (labels !== 'face,code') return [];
+  return FACES.flatMap((face) => Object.keys(ERROR_TABLE).map((code) => ({ face, code })));
 }
 
 function keyOf(names: readonly string[], labels: MetricLabels): string {

@@ -379,7 +379,7 @@ export class NodeServer {
       streamsTopic: this.#config.http.streamsTopic,
       hasConsole: this.#config.console.enabled,
     });
-    await http.listen((request, socket, head) => this.#ws?.onUpgrade(request, socket, head));
+    await http.listen((...upgrade) => this.#ws?.onUpgrade(...upgrade));
     this.#http = http;
   }
 

@@ -2,6 +2,7 @@
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
+import { eventually } from '../support/eventually.ts';
 import { closeAll } from './support/closing.ts';
 import { room } from './support/session-client.ts';
 import {
@@ -137,10 +138,27 @@ describe('what is not there, or not allowed', () => {
     const socket: Socket = connect(listener.port, '127.0.0.1');
     socket.write('GET /v1/topics/orders/records?waitMs=30000 HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(100));
     await until('the first is worked on', () => signals.length > 0);
-    socket.destroy();
+    // An orderly close looks like a half-close until the first response is refused.
+    socket.resetAndDestroy();
     await until('the node has seen it', () => signals[0]?.aborted === true);
     expect((await call('GET', '/livez')).status).toBe(200);
     expect(signals).toHaveLength(1);
+  });
+
+  test('pipelined reads of a client that has closed in order do not wait, and end with its connection', async () => {
+    const signals: AbortSignal[] = [];
+    listener.broker.read = async ({ signal }) => {
+      signals.push(signal!);
+      if (!signal!.aborted) await new Promise((resolve) => signal!.addEventListener('abort', resolve));
+      throw new LogError('ABORTED');
+    };
+    const socket: Socket = connect(listener.port, '127.0.0.1');
+    socket.write('GET /v1/topics/orders/records?waitMs=30000 HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(100));
+    await until('the first is worked on', () => signals.length > 0);
+    socket.destroy();
+    const isGone = async (): Promise<boolean> => /^logdrive_connections.* 0$/m.test(await listener.metrics.scrape());
+    await eventually(isGone, { what: 'the end of the connection' });
+    expect(signals.length).toBeLessThan(10);
   });
 
   test('a read sent behind an append is begun once that is answered, and not for a client that hung up', async () => {
@@ -152,7 +170,7 @@ describe('what is not there, or not allowed', () => {
     const [stays, leaves] = [connect(listener.port, '127.0.0.1'), connect(listener.port, '127.0.0.1')];
     for (const socket of [stays, leaves]) socket.write(append + read);
     await until('both append', () => goOn.length === 2);
-    leaves.destroy();
+    leaves.resetAndDestroy();
     expect((await call('GET', '/livez')).status).toBe(200);
     expect(reads()).toBe(0);
     for (const go of goOn) go();
@@ -258,12 +276,14 @@ describe('what is not there, or not allowed', () => {
     const sockets = [connect(listener.port, '127.0.0.1'), connect(listener.port, '127.0.0.1')];
     await Promise.all(sockets.map((socket) => new Promise((resolve) => socket.once('connect', resolve))));
     await until('both are counted', () => sockets.every(({ readyState }) => readyState === 'open'));
-    await expect(call('GET', '/livez')).rejects.toThrow();
+    const refused = await call('GET', '/v1/cluster');
+    expectProblem(refused, 503, 'OVERLOADED');
+    expect(refused.headers.get('connection')).toBe('close');
     sockets[0]?.destroy();
     await until('one left', () => sockets[0]?.destroyed === true);
     let status = 0;
     await until('a place is free', () => {
-      call('GET', '/livez').then(
+      call('GET', '/v1/cluster').then(
         (answer) => {
           status = answer.status;
         },
@@ -286,7 +306,7 @@ describe('what is not there, or not allowed', () => {
     await until('it is refused', () => text.includes('UNSUPPORTED'));
     let status = 0;
     await until('the place is free', () => {
-      call('GET', '/livez').then(
+      call('GET', '/v1/cluster').then(
         (answer) => {
           status = answer.status;
         },

@@ -7,7 +7,7 @@ import type { Preconditions } from '../http/preconditions.ts';
 import { headerText } from '../http/values.ts';
 import { readPage } from './pages.ts';
 import { type Position, positionOf } from './position.ts';
-import { conflict } from './refusal.ts';
+import { conflict, Refusal } from './refusal.ts';
 import { areSame, type Headers, headersOf, isJson, isSameType, type Settings, settingsOf } from './settings.ts';
 import {
   DurableStream,
@@ -52,6 +52,8 @@ interface Fork {
 
 const PARTITIONS = 8;
 const PATH = '/v1/stream/';
+/** The protocol reserves these paths for subscriptions, which logdrive does not have. */
+const SUBSCRIPTIONS = '__ds/subscriptions/';
 const [FROM, AT, WITHIN] = ['stream-forked-from', 'stream-fork-offset', 'stream-fork-sub-offset'] as const;
 
 export async function createStream(stream: DurableStream, creation: Creation): Promise<Created> {
@@ -67,6 +69,12 @@ export async function createStream(stream: DurableStream, creation: Creation): P
       if (!isAsWanted(known, creation))
         throw conflict('the stream exists with another type, lifetime, state or source');
       return { isNew: false, settings: known.settings, end: endOf(known) };
+    }
+    if (stream.name.startsWith(SUBSCRIPTIONS)) {
+      throw new Refusal(
+        501,
+        new LogError('UNSUPPORTED', `${SUBSCRIPTIONS} is reserved: logdrive has no subscriptions`),
+      );
     }
     if (known !== undefined && (await stream.hasForks(known))) {
       throw conflict('a stream that had this path before is kept for its forks: delete these first');

@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import { LogError, type StreamRight } from '../../protocol/index.ts';
 import { EVENT_HEADERS } from '../http/events.ts';
 import type { HttpReply, HttpRequest } from '../http/exchange.ts';
+import { isCompressed, sendPage } from '../http/gzip.ts';
 import { Preconditions } from '../http/preconditions.ts';
 import { hasTag, producerOf } from '../http/values.ts';
 import { createStream } from './create.ts';
@@ -130,12 +131,16 @@ async function read(stream: DurableStream, { request, reply, signal }: DurableRe
   if (isWaiting && !page.isClosed) reply.header('stream-cursor', cursorAfter(env, shown));
   if (isWaiting && page.values.length === 0) return reply.code(204).send();
   reply.headers({ 'content-type': settings.contentType, ...HARMLESS });
-  if (wanted === 'now') return reply.send(joined(settings, page.values));
-  const etag = `"${tokenOf(from)}:${tokenOf(page.next)}${page.isClosed ? ':c' : ''}"`;
+  const body = joined(settings, page.values);
+  if (wanted === 'now') return sendPage(reply, body);
+  // The compressed page has a strong tag of its own. A weak one would fail in If-Match.
+  const coding = isCompressed(reply, body) ? ':gzip' : '';
+  // A trim removes the first values, and changes neither `from` nor `next`.
+  const etag = `"${tokenOf(page.places[0] ?? from)}:${tokenOf(page.next)}${page.isClosed ? ':c' : ''}${coding}"`;
   // A stream that is created again has other offsets, but begins at the same address.
   reply.headers({ etag, ...cachingOf(request, wanted !== undefined && !page.isAtEnd) });
-  if (hasTag(request.headers['if-none-match'], etag)) return reply.code(304).send();
-  return reply.send(joined(settings, page.values));
+  if (hasTag(request.headers['if-none-match'], etag)) return reply.vary('accept-encoding').code(304).send();
+  return sendPage(reply, body);
 }
 
 /** What lies below the end never changes. */

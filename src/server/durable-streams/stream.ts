@@ -15,20 +15,16 @@
 import {
   type AppendRequest,
   type AppendResult,
-  type BrokerApi,
   hidingMarker,
   isOver,
   ONLY_DUPLICATES,
   type ReadResult,
   type ReadScheduler,
 } from '../../api/index.ts';
-import type { Env } from '../../base/env.ts';
 import { parseJson } from '../../base/json.ts';
 import {
   BATCH_RECORDS_MAX,
-  type Crc32c,
   type DecodedRecord,
-  encodeRecordBatch,
   FORK,
   GONE_HEADER,
   type HeaderTexts,
@@ -45,7 +41,7 @@ import {
   type StreamEnds,
   type StreamRight,
 } from '../../protocol/index.ts';
-import { checkRecord } from '../http/append.ts';
+import { appendBatch, type BatchDependencies, checkRecord, encode } from '../http/append.ts';
 import type { IsCurrent, Preconditions } from '../http/preconditions.ts';
 import { idOf } from '../http/values.ts';
 import { jsonElements } from './json-elements.ts';
@@ -53,14 +49,10 @@ import { endHeaders, type Position, tokenOf } from './position.ts';
 import { conflict, Refusal } from './refusal.ts';
 import { isJson, isSameType, type Settings, settingsOf } from './settings.ts';
 
-export interface StreamWorld {
-  readonly broker: BrokerApi;
-  readonly env: Env;
-  readonly crc32c: Crc32c;
+export interface StreamWorld extends BatchDependencies {
   /** Of reads and their responses. */
   readonly turns: ReadScheduler;
   readonly onRead: (result: ReadResult) => void;
-  readonly recordBytesMax: number;
   /** The topic that has the streams. */
   readonly topic: string;
 }
@@ -255,21 +247,20 @@ export class DurableStream {
     ifVersion: Condition,
     producer?: ProducerTuple,
   ): Promise<AppendResult | undefined> {
-    const { broker, env, crc32c, topic } = this.world;
     if (records.length > BATCH_RECORDS_MAX) {
       const what = `A request appends at most ${BATCH_RECORDS_MAX} records to a stream, not ${records.length}.`;
       throw new LogError('TOO_LARGE', what);
     }
     const keyed = records.map((record) => ({ ...record, key: this.#key }));
     for (const record of keyed) checkRecord(this.world, record);
-    const batch = encodeRecordBatch(keyed, { nowMs: env.clock.nowMs(), crc32c });
+    const batch = encode(this.world, keyed);
     const where = {
-      topic: { name: topic },
+      topic: { name: this.world.topic },
       partition: await partitionOfStream(this.world, this.name),
       redirect: false,
     };
     try {
-      return await broker.append({ ...where, batch, producer, ifVersion, isOwn: true });
+      return await appendBatch(this.world, { ...where, batch, producer, ifVersion, isOwn: true });
     } catch (error) {
       if (LogError.is(error) && error.code === 'VERSION_CONFLICT') return undefined;
       throw error;

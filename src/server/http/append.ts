@@ -18,6 +18,7 @@ import {
   type ProducerTuple,
   partitionOfKey,
 } from '../../protocol/index.ts';
+import { type Tracing, withTrace } from './trace.ts';
 
 export interface AppendTarget {
   readonly topic: string;
@@ -28,14 +29,16 @@ export interface AppendTarget {
   readonly redirect: boolean;
 }
 
-export interface AppendDependencies {
+/** What every route that appends needs. */
+export interface BatchDependencies extends Tracing {
   readonly broker: BrokerApi;
   readonly env: Env;
   readonly crc32c: Crc32c;
-  readonly recordBytesMax: number;
-  readonly batchBytesMax: number;
   /** Called for each record batch that was acknowledged. */
   readonly onAppended: (result: AppendResult, batchBytes: number) => void;
+}
+
+export interface AppendDependencies extends BatchDependencies {
   /** So much is here of a line that is not whole. */
   readonly onHalfLine: (bytes: number) => void;
 }
@@ -115,8 +118,16 @@ async function appendTogether(
   return await appendBatches(world, target, sealed);
 }
 
-export function encode({ env, crc32c }: AppendDependencies, records: readonly NewRecord[]): Uint8Array {
-  return encodeRecordBatch(records, { nowMs: env.clock.nowMs(), crc32c });
+/** The batch of these records, with the trace of the request. */
+export function encode(world: BatchDependencies, records: readonly NewRecord[]): Uint8Array {
+  return encodeRecordBatch(withTrace(world, records), { nowMs: world.env.clock.nowMs(), crc32c: world.crc32c });
+}
+
+/** Appends a batch, and counts it in the metrics. */
+export async function appendBatch(world: BatchDependencies, request: AppendRequest): Promise<AppendResult> {
+  const result = await world.broker.append(request);
+  world.onAppended(result, request.batch.byteLength);
+  return result;
 }
 
 async function appendBatches(
@@ -231,7 +242,7 @@ export class RequestAppends {
     };
   }
 
-  async #appendOne({ partition, batch, before }: SealedBatch, isAlone: boolean): Promise<AppendResult> {
+  #appendOne({ partition, batch, before }: SealedBatch, isAlone: boolean): Promise<AppendResult> {
     const { topic, producer } = this.#target;
     const request: AppendRequest = {
       topic: { name: topic },
@@ -241,9 +252,7 @@ export class RequestAppends {
       // No node leads all partitions of a body.
       redirect: this.#target.redirect && isAlone,
     };
-    const result = await this.#world.broker.append(request);
-    this.#world.onAppended(result, batch.byteLength);
-    return result;
+    return appendBatch(this.#world, request);
   }
 }
 

@@ -1,12 +1,14 @@
 /**
- * The bodies of requests: decoded as their Content-Encoding says, and as a whole where one is needed.
+ * The bodies of requests: without their transfer and content codings, and as a whole where one is needed.
  */
 import { IncomingMessage } from 'node:http';
 import type { Readable, Transform } from 'node:stream';
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
 import { LogError } from '../../protocol/index.ts';
+import { Refusal } from '../durable-streams/refusal.ts';
 import { GatheredBytes } from '../socket/gathered-bytes.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
+import { httpError } from './problem.ts';
 
 const DECODERS: Readonly<Record<string, () => Transform>> = {
   gzip: createGunzip,
@@ -14,24 +16,44 @@ const DECODERS: Readonly<Record<string, () => Transform>> = {
   deflate: createInflate,
   br: createBrotliDecompress,
 };
-/** For Accept-Encoding, beside a refusal. */
-export const BODY_CODINGS = 'gzip, deflate, br';
+const BODY_CODINGS = 'gzip, deflate, br';
 
 /**
- * The body without its coding, decoded only as fast as it is read. undefined: its coding is not one of BODY_CODINGS.
+ * The body without its transfer coding and content coding, decoded only as fast as it is read.
+ * @throws Refusal 501 for an unknown transfer coding (RFC 9112, 6.1), 415 for an unknown content coding.
  */
-export function decodedBody(request: IncomingMessage): Readable | undefined {
-  const coding = request.headers['content-encoding']?.trim().toLowerCase() ?? 'identity';
-  if (coding === 'identity' || coding === '') return request;
-  if (!Object.hasOwn(DECODERS, coding)) return undefined;
+export function decodedBody(request: IncomingMessage): Readable {
+  const { 'transfer-encoding': transfer, 'content-encoding': content } = request.headers;
+  if (transfer === undefined && content === undefined) return request;
+  // Node has removed the chunks, and refuses a request whose last transfer coding is another one.
+  const outer = codingOf(transfer?.replace(/[\s,]*chunked\s*$/i, ''));
+  if (outer !== undefined && !Object.hasOwn(DECODERS, outer)) {
+    const what = `the Transfer-Encoding of a body is chunked, alone or after one of ${BODY_CODINGS}`;
+    throw new Refusal(501, new LogError('UNSUPPORTED', what));
+  }
+  const inner = codingOf(content);
+  if (inner !== undefined && !Object.hasOwn(DECODERS, inner)) {
+    const what = `the Content-Encoding of a body is one of ${BODY_CODINGS}`;
+    throw new Refusal(415, httpError(415, what), { 'accept-encoding': BODY_CODINGS });
+  }
+  return decoded(decoded(request, outer), inner);
+}
+
+function codingOf(header: string | undefined): string | undefined {
+  const coding = header?.trim().toLowerCase();
+  return coding === 'identity' || coding === '' ? undefined : coding;
+}
+
+function decoded(source: Readable, coding: string | undefined): Readable {
+  if (coding === undefined) return source;
   const decoder = DECODERS[coding]!();
-  // Who reads the body gets its errors. Nobody reads that of a GET, or of a request that is refused for its type.
+  // The reader of the body gets its errors, but some bodies have no reader.
   decoder.on('error', () => undefined);
-  // pipe() ends the decoder with the request, and never because of an error.
-  request.on('error', (cause) => decoder.destroy(bodyFailure(request, cause)));
-  request.pipe(decoder);
-  // Given up, it leaves the request paused, of which the rest has to be read still.
-  decoder.once('close', () => request.resume());
+  // pipe() ends the decoder with its source, and never because of an error.
+  source.on('error', (cause) => decoder.destroy(bodyFailure(source, cause)));
+  source.pipe(decoder);
+  // A decoder that is given up leaves its source paused. The rest of the request has to be read, but not decoded.
+  decoder.once('close', () => (source instanceof IncomingMessage ? source.resume() : source.destroy()));
   return decoder;
 }
 
@@ -41,7 +63,7 @@ export function bodyFailure(body: Readable, cause: unknown): LogError {
   if (body instanceof IncomingMessage) {
     return new LogError('ABORTED', 'the client went away in the middle of its body', { outcome: 'none', cause });
   }
-  return new LogError('INVALID', 'the body is not what its Content-Encoding says', { cause });
+  return new LogError('INVALID', 'the body is not what its Content-Encoding or Transfer-Encoding says', { cause });
 }
 
 /**

@@ -8,6 +8,7 @@ import type { Timers } from '../../base/env.ts';
 import { tokenIn } from '../../config/text.ts';
 import { LogError } from '../../protocol/index.ts';
 import { credentialOf, isForwarded } from '../socket/identity.ts';
+import type { ConnectionUsers } from './connection-users.ts';
 
 /**
  * Requests of a connection that wait for their answer. Each takes kilobytes, and a client needs thirty bytes for one;
@@ -37,15 +38,20 @@ export class HttpConnection {
   /** Orders that wait until the one before them has begun. undefined: all have begun. */
   #behind: (() => void)[] | undefined;
   readonly #timers: Pick<Timers, 'soon'>;
+  readonly #users: ConnectionUsers;
+  /** One for each request that may wait for records, jobs or a lock. */
+  readonly #waits = new Set<AbortController>();
+  #mayWait = true;
   #waiting = 0;
   #isClosed = false;
-  /** Ends the connection of the present caller. */
-  #disconnect: () => void = () => undefined;
+  /** Ends the login of the present caller. */
+  #logout: (() => void) | undefined;
   /** To what was asked for last, until it is sent. */
   #lastResponse: ServerResponse | undefined;
 
-  constructor(timers: Pick<Timers, 'soon'>, identity: Identity) {
+  constructor(timers: Pick<Timers, 'soon'>, identity: Identity, users: ConnectionUsers) {
     this.#timers = timers;
+    this.#users = users;
     this.identity = identity;
   }
 
@@ -62,11 +68,10 @@ export class HttpConnection {
   async #login(shown: string, broker: BrokerApi, headers: IncomingHttpHeaders): Promise<BrokerApi> {
     const login = async (): Promise<BrokerApi> => {
       const known = await broker.login(credentialOf(this.identity, headers, bearerToken(headers)));
-      // A request is refused with the next answer.
-      const disconnect = known.connected(() => undefined);
-      this.#disconnect();
-      this.#disconnect = disconnect;
-      if (this.#isClosed) disconnect();
+      if (this.#isClosed) return known;
+      const logout = this.#users.add(known);
+      this.#logout?.();
+      this.#logout = logout;
       return known;
     };
     const caller: ShownCaller = { shown, broker: login(), known: undefined };
@@ -84,7 +89,38 @@ export class HttpConnection {
   /** The client has hung up. */
   closed(): void {
     this.#isClosed = true;
-    this.#disconnect();
+    this.#logout?.();
+    this.stopWaiting();
+  }
+
+  /** A signal that is aborted when the request must not wait any more, or nobody reads its response. */
+  signalOf(request: IncomingMessage, response: ServerResponse): AbortSignal {
+    const wait = new AbortController();
+    this.#waits.add(wait);
+    if (!this.#mayWait) wait.abort();
+    response.once('close', () => {
+      // Of the events that a HEAD begins, nobody reads more than the headers.
+      if (!response.writableFinished || request.method === 'HEAD') wait.abort();
+      this.#waits.delete(wait);
+    });
+    return wait.signal;
+  }
+
+  /** Requests that are waiting return now. */
+  endWaits(): void {
+    for (const wait of this.#waits) wait.abort();
+  }
+
+  /** As endWaits(), and later requests do not wait either. */
+  stopWaiting(): void {
+    this.#mayWait = false;
+    this.endWaits();
+  }
+
+  /** Drops a request that will get no response. It still counts toward the limit of the connection. */
+  ignore(request: IncomingMessage, response: ServerResponse): void {
+    this.#begin(request, response);
+    request.resume();
   }
 
   /** Requests that are not answered. */

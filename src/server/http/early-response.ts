@@ -10,9 +10,22 @@ const READ_ON_BYTES_MAX = 64 * 1024 * 1024;
 /** Without a byte. The whole request has the time limit of every request. */
 const READ_ON_IDLE_MS = 5_000;
 
+const closing = new WeakSet<Socket>();
+
+/** Notes that a response on this connection says `connection: close`. */
+export function markClosing(socket: Socket): void {
+  closing.add(socket);
+}
+
+/** Later requests of such a connection get no response, so they must not be processed (RFC 9112, 9.6). */
+export function isClosing(socket: Socket): boolean {
+  return closing.has(socket);
+}
+
 /** Call it before the answer, which has to say `connection: close`. */
 export function readOnBehindAnswer(request: IncomingMessage): void {
   const { socket } = request;
+  markClosing(socket);
   const end = (): void => void socket.destroy();
   const bytesMax = socket.bytesRead + READ_ON_BYTES_MAX;
   request.on('data', () => {

@@ -115,8 +115,8 @@ export class HttpReply {
       return this;
     }
     const body = this.#bodyOf(content);
-    // Neither has content (RFC 9110, 8.6).
-    if (this.#status === 204 || this.#status === 304) {
+    // No Content-Length without content, nor for a HEAD whose route has not built the content (RFC 9110, 8.6).
+    if (this.#status === 204 || this.#status === 304 || (content === undefined && this.request.method === 'HEAD')) {
       this.raw.writeHead(this.#status, this.#headers).end();
     } else {
       this.header('content-length', Buffer.byteLength(body));

@@ -3,8 +3,7 @@
  * page; over HTTP/2 they share one connection.
  *
  * Each request is handed to the HTTP/1.1 server over a connection within the process. So it has the limits, quotas,
- * answers and draining of every other request, and counts as a connection. WebSockets stay on HTTP/1.1: browsers ask
- * for it then.
+ * answers and draining of every other request. WebSockets stay on HTTP/1.1: browsers ask for it then.
  */
 import http, { type ClientRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
 import { constants as h2, performServerHandshake, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
@@ -16,6 +15,9 @@ import { encodedUrl } from './values.ts';
 
 /** Requests of a connection at a time; RFC 9113 (6.5.2) recommends at least so many. */
 const REQUESTS_MAX = 100;
+/** What a client may send in one round trip: of a request, which is also what a stalled one buffers, and in all. */
+const REQUEST_WINDOW_BYTES = 1024 * 1024;
+const CONNECTION_WINDOW_BYTES = 16 * REQUEST_WINDOW_BYTES;
 const END_STREAM = h2.NGHTTP2_FLAG_END_STREAM;
 /** They belong to a connection of HTTP/1.1, and HTTP/2 forbids them. */
 const HOP_HEADERS = ['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade'];
@@ -46,8 +48,14 @@ export class Http2Connections {
   /** @param socket Of a client that chose `h2` in its TLS handshake. */
   accept(socket: TLSSocket): void {
     const { headerBytesMax, keptMs, unknownCallers } = this.#options;
-    const settings = { maxConcurrentStreams: REQUESTS_MAX, maxHeaderListSize: headerBytesMax, enablePush: false };
+    const settings = {
+      maxConcurrentStreams: REQUESTS_MAX,
+      maxHeaderListSize: headerBytesMax,
+      enablePush: false,
+      initialWindowSize: REQUEST_WINDOW_BYTES,
+    };
     const session = performServerHandshake(socket, { settings });
+    session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
     let open = 0;
     unknownCallers?.add(socket);
     this.#sessions.add(session);
@@ -134,11 +142,11 @@ function requestHeaders(
   { ':authority': authority, ...headers }: IncomingHttpHeaders,
   hasBody: boolean,
 ): OutgoingHttpHeaders {
-  const host = headers.host ?? authority;
   const own = Object.entries(headers).filter(([name]) => !name.startsWith(':') && !HOP_HEADERS.includes(name));
   return {
-    ...(host !== undefined && { host: String(host) }),
     ...Object.fromEntries(own),
+    // It replaces Host (RFC 9113, 8.3.1).
+    ...(authority !== undefined && { host: String(authority) }),
     // Node adds it for some methods alone. The body of a DELETE would be taken for another request.
     ...(hasBody && headers['content-length'] === undefined && { 'transfer-encoding': 'chunked' }),
   };

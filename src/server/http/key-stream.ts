@@ -4,20 +4,15 @@
  */
 import type { Readable } from 'node:stream';
 import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../api/index.ts';
-import { parseJson, recordOfJson } from '../../base/json.ts';
 import {
-  BATCH_RECORDS_MAX,
-  type Crc32c,
   checkNames,
   type DecodedRecord,
-  encodeRecordBatch,
   type Fields,
   LogError,
   lastOffsetOf,
   MARKER_HEADER,
   markerOf,
   type NewRecord,
-  objectOf,
   type ProducerTuple,
   partitionOfKey,
   READ_BYTES_MAX,
@@ -28,17 +23,12 @@ import {
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
 import { untilFirst } from '../durable-streams/stream.ts';
-import { checkRecord } from './append.ts';
+import { appendBatch, type BatchDependencies, checkRecord, encode, recordsOfJson } from './append.ts';
 import { RETRY } from './events.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
 import { type EventsOptions, type Followed, RecordEvents } from './record-events.ts';
 import { numberOf } from './values.ts';
-
-export interface KeyStreamAppends extends Omit<ReadDependencies, 'turns' | 'onRead'> {
-  readonly crc32c: Crc32c;
-  readonly recordBytesMax: number;
-}
 
 export interface StreamNames {
   readonly topic: string;
@@ -115,7 +105,7 @@ export function whileConditionsHold(
 }
 
 export async function appendToStream(
-  world: KeyStreamAppends,
+  world: BatchDependencies,
   names: StreamNames,
   query: Fields,
   body: { readonly isJson: boolean; readonly bytes: Uint8Array },
@@ -129,11 +119,10 @@ export async function appendToStream(
   const marker = { key, value: new Uint8Array(0), headers: [{ key: MARKER_HEADER, value: MARKER }] };
   const all = query.close === undefined ? records : [...records, marker];
   if (all.length === 0) throw new LogError('INVALID', 'there is nothing to append');
-  const { broker, env, crc32c } = world;
-  const partition = await partitionOf(broker, names);
-  const batch = encodeRecordBatch(all, { nowMs: env.clock.nowMs(), crc32c });
+  const partition = await partitionOf(world.broker, names);
+  const batch = encode(world, all);
   const request = { topic: { name: names.topic }, partition, batch, producer, redirect: false, ifVersion };
-  const result = await broker.append({ ...request, sequencedStream: names.stream });
+  const result = await appendBatch(world, { ...request, sequencedStream: names.stream });
   const version = lastOffsetOf(result) ?? null;
   const { appendTimeMs: timestamp, isDuplicate: duplicate } = result;
   return { stream: names.stream, partition, version, count: records.length, timestamp, duplicate };
@@ -141,12 +130,7 @@ export async function appendToStream(
 
 function recordsOf({ isJson, bytes }: { readonly isJson: boolean; readonly bytes: Uint8Array }): readonly NewRecord[] {
   if (!isJson) return bytes.length === 0 ? [] : [{ value: bytes }];
-  const { records } = objectOf(parseJson(bytes), ['records'], 'the body');
-  if (!Array.isArray(records) || records.length === 0 || records.length > BATCH_RECORDS_MAX) {
-    throw new LogError('INVALID', `records must be a list of 1 to ${BATCH_RECORDS_MAX} records`);
-  }
-  return records.map((json) => {
-    const record = recordOfJson(json);
+  return recordsOfJson(bytes).map((record) => {
     if (record.key === undefined) return record;
     throw new LogError('INVALID', 'a record of a stream has no key of its own: the name of the stream is its key');
   });
@@ -218,15 +202,19 @@ export async function followStream(
   const { broker } = dependencies;
   const { lastEventId } = options;
   checkNames(query, ['after'], 'parameter');
+  const isResumed = lastEventId !== undefined && lastEventId !== '';
   // It is the offset of the last record that the client had.
-  const after = afterOf(lastEventId === undefined || lastEventId === '' ? query.after : lastEventId);
+  const after = afterOf(isResumed ? lastEventId : query.after);
   const { topic, stream } = names;
   const partition = await partitionOf(broker, names);
   const start = startBehind(after);
   let reader: Reader | undefined;
   try {
     reader = await broker.subscribe({ topic: { name: topic }, partition, start, stream, level: 'any' });
-    if (after === undefined || !(await isClosedAt(broker, names, after))) {
+    const isOver =
+      after !== undefined &&
+      ((await isClosedAt(broker, names, after)) || (isResumed && (await isDeletedAt(broker, names, partition, after))));
+    if (!isOver) {
       return new StreamEvents(
         dependencies,
         [{ partition, reader, next: reader.position, end: Number.POSITIVE_INFINITY }],
@@ -252,9 +240,27 @@ async function isClosedAt(broker: BrokerApi, names: StreamNames, after: number):
   }
 }
 
+/** Whether the record at this offset deleted the stream. Its name may belong to another stream by now. */
+async function isDeletedAt(broker: BrokerApi, names: StreamNames, partition: number, offset: number): Promise<boolean> {
+  const where = { topic: { name: names.topic }, partition, stream: names.stream, isContinued: true };
+  try {
+    const start = { kind: 'offset', offset } as const;
+    const [batch] = (await broker.read({ ...where, start, level: 'any', bytesMax: 1, recordsMax: 1, waitMs: 0 }))
+      .batches;
+    const found = batch === undefined ? [] : recordsOrFault(batch, offset, 1);
+    return !LogError.is(found) && found[0]?.offset === offset && markerOf(found[0]) === 'delete';
+  } catch (error) {
+    if (LogError.is(error) && error.code === 'TRIMMED') return false;
+    throw error;
+  }
+}
+
 class StreamEvents extends RecordEvents {
+  readonly #start: number;
+
   constructor(dependencies: ReadDependencies, followed: readonly Followed[], options: EventsOptions) {
     super(dependencies, followed, options);
+    this.#start = followed[0]!.next;
     this.begin(RETRY);
   }
 
@@ -270,7 +276,8 @@ class StreamEvents extends RecordEvents {
   /** An id alone is no event. It moves the client on, past what retention may remove until it connects again. */
   protected override pulse(): string {
     const restsAt = this.followed[0]!.reader.restsAt ?? 0;
-    return restsAt === 0 ? ':\n\n' : `id: ${restsAt - 1}\n\n`;
+    // The offset before the start may be that of a deletion, whose id would end the client's next request.
+    return restsAt <= this.#start ? ':\n\n' : `id: ${restsAt - 1}\n\n`;
   }
 }
 

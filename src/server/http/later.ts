@@ -4,6 +4,7 @@ import { type Fields, LATER_MS_MAX, LogError, laterId, type NewRecord } from '..
 import {
   type AppendDependencies,
   type AppendTarget,
+  appendBatch,
   checkRecord,
   encode,
   partitioner,
@@ -46,9 +47,7 @@ export async function appendLater(
   const batch = encode(world, records);
   const later = { ...when, routing: target.partition === undefined ? 'key' : 'explicit' };
   const request = { topic: { name }, partition: partition!, batch, producer, redirect: false, later };
-  const result = await world.broker.append(request);
-  world.onAppended(result, batch.byteLength);
-  const { topic, baseOffset, dueMs } = result;
+  const { topic, baseOffset, dueMs } = await appendBatch(world, request);
   const id = laterId(partition!, baseOffset!, dueMs!);
   return { topic, partition: partition!, id, dueMs: dueMs!, count: records.length };
 }

@@ -12,6 +12,7 @@ import type { BrokerApi } from '../../api/index.ts';
 import { APPEND_TIMEOUT_MS, checkNames, LogError, STREAM_NAME_BYTES_MAX } from '../../protocol/index.ts';
 import { Refusal } from '../durable-streams/refusal.ts';
 import { toLogError } from '../socket/client-errors.ts';
+import { ConnectionLimit } from '../socket/connection-limit.ts';
 import { identityOf } from '../socket/identity.ts';
 import { listenOn } from '../socket/listen.ts';
 import { type OriginRule, originProblem } from '../socket/origin.ts';
@@ -19,12 +20,15 @@ import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import type { Certificates } from '../tls/certificates.ts';
 import { TlsOrPlain } from '../tls/first-byte.ts';
-import { BODY_CODINGS, decodedBody, wholeBody } from './body.ts';
+import { decodedBody, wholeBody } from './body.ts';
 import { HttpConnection } from './connection.ts';
+import { ConnectionUsers } from './connection-users.ts';
 import { consoleRoutes } from './console.ts';
+import { isClosing, markClosing } from './early-response.ts';
 import { EVENT_HEADERS, eventsLater } from './events.ts';
 import { HttpReply, HttpRequest, type OpenRoute, type ReplyHost } from './exchange.ts';
 import { type HealthDependencies, healthRoutes } from './health-routes.ts';
+import { hostHeaderProblem } from './host.ts';
 import { Http2Connections } from './http2.ts';
 import { LocalSocket } from './local-socket.ts';
 import { httpError, problemOf, rawAnswer } from './problem.ts';
@@ -45,6 +49,8 @@ const IDLE_MS = 60_000;
  * send a request into one that is being closed, and its client would get a 502 of unknown outcome.
  */
 const KEPT_MS = 620_000;
+/** TCP probes an idle connection after this time, so that a dead one soon leaves its user's quota. */
+const TCP_KEEPALIVE_MS = 15_000;
 /** How long close() waits for requests that are still being sent, worked on, or answered. */
 const CLOSE_MS = 5_000;
 /** Clients that have sent nothing over kept connections for so long do not use them. */
@@ -82,6 +88,9 @@ export interface HttpDependencies extends HealthDependencies, Pick<RoutesWorld, 
   readonly unknownCallers?: UnknownCallers | undefined;
 }
 
+/** Takes a request for a WebSocket. @param refusal The error for its client, if the node is full. */
+export type OnUpgrade = (request: IncomingMessage, socket: Duplex, head: Buffer, refusal?: LogError) => void;
+
 interface Address {
   readonly url: string;
   /** By method. */
@@ -92,12 +101,13 @@ export class HttpListener {
   readonly #world: HttpDependencies;
   readonly #options: HttpListenerOptions;
   readonly #server: Server;
-  /** Connections that have sent a request. */
+  /** Connections that have sent a request. Each HTTP/2 request has a local one. */
   readonly #connections = new Map<Socket, HttpConnection>();
+  /** The TCP connections that carry them. */
+  readonly #carriers = new Map<Socket, ConnectionUsers>();
+  readonly #limit: ConnectionLimit;
   readonly #router = new Router<Address>();
   readonly #halfSent: PartialMessageLimit;
-  /** Requests that may wait: aborted when their client hangs up or the node drains. */
-  readonly #waits = new Set<AbortController>();
   #port: TlsOrPlain | undefined;
   #http2: Http2Connections | undefined;
   #isOpened = false;
@@ -117,6 +127,8 @@ export class HttpListener {
       headersTimeout: HEADERS_MS,
       requestTimeout: REQUEST_MS,
       keepAliveTimeout: KEPT_MS,
+      keepAlive: true,
+      keepAliveInitialDelay: TCP_KEEPALIVE_MS,
       // Node looks for late requests this often.
       connectionsCheckingInterval: 5_000,
       // Node would answer without a problem; #checkOrigin() does with one.
@@ -124,10 +136,11 @@ export class HttpListener {
       ...UPGRADE_OPTIONS,
     });
     this.#server.setTimeout(IDLE_MS);
-    this.#server.maxConnections = options.connectionsMax;
+    // A client that has closed its sending side still gets its responses (RFC 9112, 9.6).
+    Object.assign(this.#server, { httpAllowHalfOpen: true });
+    this.#limit = new ConnectionLimit(world.env.timers, world.metrics, options.connectionsMax);
     const host: ReplyHost = {
-      // The client is to go on with another node. Requests that it has sent ahead are answered first.
-      isLast: ({ raw }) => (this.#isClosing || world.health.isDraining) && this.#connection(raw.socket).waiting === 1,
+      isLast: ({ raw }) => this.#isLast(raw.socket),
       onFailed: (error, reply) => this.#sendError(error, reply),
     };
     this.#server.on('request', (raw, response) => {
@@ -145,7 +158,8 @@ export class HttpListener {
       const { mayHaveEffect } = connection;
       this.#port?.inTurn(socket, () => answerBroken(error, socket, mayHaveEffect));
     });
-    this.#server.on('checkExpectation', (_request, response) => {
+    this.#server.on('checkExpectation', (request, response) => {
+      markClosing(request.socket);
       const { headers, body } = problemOf(httpError(417, 'the only expectation that is met is 100-continue'), 417);
       const length = { 'content-length': Buffer.byteLength(body) };
       response.writeHead(417, { ...headers, ...length, connection: 'close' }).end(body);
@@ -153,19 +167,19 @@ export class HttpListener {
     this.#server.on('connection', (socket: Socket) => {
       // It comes back after each offer that is ignored.
       if (this.#connections.has(socket)) return;
+      // TLS sockets have it switched off during their handshake.
+      socket.allowHalfOpen = true;
       // Also of one that became a WebSocket.
       socket.once('close', () => this.#halfSent.set(socket, 0));
       world.unknownCallers?.add(socket);
     });
-    this.#server.on('drop', () => world.metrics.add('logdrive_connections_refused_total', 1, FACE));
     const open = healthRoutes(world, (request, broker) => this.#login(request, broker));
     for (const route of [...open, ...(options.hasConsole ? consoleRoutes() : [])]) this.#add('GET', route);
     const routes = new Routes({ ...world, ...options, halfSent, signalOf: (reply) => this.#signalOf(reply) });
     for (const route of routes.table) this.#add(route.method, route);
   }
 
-  /** @param onUpgrade Gets every upgrade request. */
-  async listen(onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void): Promise<void> {
+  async listen(onUpgrade: OnUpgrade): Promise<void> {
     const { env, metrics, turns, health, unknownCallers } = this.#world;
     const { certificates, acceptsPlain, connectionsMax } = this.#options;
     const http2 = new Http2Connections({
@@ -193,13 +207,15 @@ export class HttpListener {
       },
     });
     this.#port = port;
+    this.#limit.guard(this.#server);
     // Behind the listener of `port`, which passes connections on later.
     this.#server.on('connection', () => turns.onAccepted());
     this.#server.on('upgrade', (request, _socket, head) => {
       const { socket } = request;
       port.inTurn(socket, () => {
         unknownCallers?.resume(socket);
-        if (isWebSocketOffer(request)) onUpgrade(request, socket, head);
+        const isTaken = isWebSocketOffer(request) && hostHeaderProblem(request) === undefined;
+        if (isTaken) onUpgrade(request, socket, head, this.#limit.refusalOf(socket));
         else void ignoreOffer(request, head, this.#connection(socket).sent, (again) => port.serve(again));
       });
     });
@@ -213,7 +229,7 @@ export class HttpListener {
 
   /** Requests that only wait come back now. */
   endWaiting(): void {
-    for (const wait of this.#waits) wait.abort();
+    for (const connection of this.#connections.values()) connection.endWaits();
   }
 
   /**
@@ -274,6 +290,10 @@ export class HttpListener {
   async #serve(request: HttpRequest, reply: HttpReply): Promise<void> {
     try {
       const connection = this.#begin(request, reply);
+      if (isClosing(request.raw.socket)) {
+        connection.ignore(request.raw, reply.raw);
+        return;
+      }
       const isRead = request.method === 'GET' || request.method === 'HEAD';
       const turn = isRead ? connection.onRead(request.raw, reply.raw) : connection.onOrder(request.raw, reply.raw);
       if (turn !== undefined) await turn;
@@ -315,7 +335,8 @@ export class HttpListener {
   /** Refuses pages of other origins, and answers when a browser asks whether one may send a request. */
   #checkOrigin(request: HttpRequest, reply: HttpReply, connection: HttpConnection): void {
     const { origin, host, 'sec-fetch-site': site } = request.headers;
-    if (host === undefined && request.raw.httpVersion === '1.1') throw httpError(400, 'there is no Host header');
+    const malformed = hostHeaderProblem(request.raw);
+    if (malformed !== undefined) throw httpError(400, malformed);
     // Taking names apart is a tenth of an append, and a program asks by the same one each time.
     if (origin === undefined && site === undefined && host === connection.knownHost) return;
     const problem = originProblem(this.#options.origin, request.headers, connection.identity.isTls === true);
@@ -351,6 +372,8 @@ export class HttpListener {
   /** Waits for the caller and the body. @returns what runs the route. */
   async #prepare(route: Route | OpenRoute, request: HttpRequest, reply: HttpReply): Promise<() => unknown> {
     if ('show' in route) return () => route.show(request, reply);
+    const full = this.#limit.refusalOf(request.raw.socket);
+    if (full !== undefined) throw new Refusal(503, full);
     // Before the body is read: an unknown caller could fill the memory with it.
     const known = this.#broker(request);
     const broker = known instanceof Promise ? await known : known;
@@ -367,10 +390,6 @@ export class HttpListener {
       throw new Refusal(415, httpError(415, 'the Content-Type is no media type, such as application/json'));
     }
     const body = decodedBody(request.raw);
-    if (body === undefined) {
-      const what = `the Content-Encoding of a body is one of ${BODY_CODINGS}`;
-      throw new Refusal(415, httpError(415, what), { 'accept-encoding': BODY_CODINGS });
-    }
     if (!request.hasBody) return undefined;
     return type === 'application/x-ndjson' && request.route === RECORDS_PATH ? body : this.#wholeBody(request, body);
   }
@@ -407,34 +426,51 @@ export class HttpListener {
   #connection(socket: Socket): HttpConnection {
     const known = this.#connections.get(socket);
     if (known !== undefined) return known;
-    const { env, metrics } = this.#world;
-    const connection = new HttpConnection(env.timers, identityOf(socket, 'http'));
+    const users = this.#usersOf(socket instanceof LocalSocket ? socket.carrier : socket);
+    const connection = new HttpConnection(this.#world.env.timers, identityOf(socket, 'http'), users);
     // A request that was not complete fails after its client has hung up.
-    if (socket.destroyed) return connection;
-    // Not when it is accepted: it may become a WebSocket, which is counted as one.
-    metrics.add('logdrive_connections_total', 1, FACE);
+    if (socket.destroyed) {
+      connection.closed();
+      return connection;
+    }
     this.#connections.set(socket, connection);
-    metrics.set('logdrive_connections', this.#connections.size, FACE);
+    // A half-close looks the same as a client that is gone, for which nothing may wait.
+    socket.once('end', () => connection.stopWaiting());
     socket.once('close', () => {
       connection.closed();
       this.#connections.delete(socket);
-      metrics.set('logdrive_connections', this.#connections.size, FACE);
     });
     return connection;
   }
 
-  #signalOf(reply: HttpReply): AbortSignal {
-    const wait = new AbortController();
-    this.#waits.add(wait);
-    // Nothing waits any more.
-    if (this.#isClosing) wait.abort();
-    // A client that hung up while it waited costs nothing more.
-    reply.raw.once('close', () => {
-      // Of the events that a HEAD begins, nobody reads more than the headers.
-      if (!reply.raw.writableFinished || reply.request.method === 'HEAD') wait.abort();
-      this.#waits.delete(wait);
+  /** Counts a connection at its first request. When it is accepted, it may still become a WebSocket. */
+  #usersOf(carrier: Socket): ConnectionUsers {
+    const known = this.#carriers.get(carrier);
+    if (known !== undefined || carrier.destroyed) return known ?? new ConnectionUsers();
+    const { metrics } = this.#world;
+    const users = new ConnectionUsers();
+    this.#carriers.set(carrier, users);
+    metrics.add('logdrive_connections_total', 1, FACE);
+    metrics.set('logdrive_connections', this.#carriers.size, FACE);
+    carrier.once('close', () => {
+      this.#carriers.delete(carrier);
+      metrics.set('logdrive_connections', this.#carriers.size, FACE);
     });
-    return wait.signal;
+    return users;
+  }
+
+  /** Whether the next response sends the client to another node. Its pipelined requests are answered first. */
+  #isLast(socket: Socket): boolean {
+    const mustLeave = this.#isClosing || this.#world.health.isDraining || this.#limit.refusalOf(socket) !== undefined;
+    if (!mustLeave || this.#connection(socket).waiting !== 1) return false;
+    markClosing(socket);
+    return true;
+  }
+
+  #signalOf({ request, raw }: HttpReply): AbortSignal {
+    const connection = this.#connection(request.raw.socket);
+    if (this.#isClosing) connection.stopWaiting();
+    return connection.signalOf(request.raw, raw);
   }
 
   /** JSON may take six bytes for one, base64 four for three; NDJSON is counted by the line instead. */
@@ -455,10 +491,7 @@ export class HttpListener {
       reply.code(200).headers(EVENT_HEADERS).send(eventsLater(logError));
       return;
     }
-    const problem = problemOf(logError, status);
-    // The unread rest of the body would otherwise be parsed as the next request.
-    if (problem.status === 413) reply.header('connection', 'close');
-    sendProblem(reply.headers(headers), problem);
+    sendProblem(reply.headers(headers), problemOf(logError, status));
   }
 }
 

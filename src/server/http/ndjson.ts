@@ -25,6 +25,7 @@ import {
 } from './append.ts';
 import { bodyFailure } from './body.ts';
 import { splitLines } from './ndjson-lines.ts';
+import { withTrace } from './trace.ts';
 
 /** Size at which lines are appended: large enough for a good flush, small enough to overlap with input. */
 const BATCH_BYTES = 1024 * 1024;
@@ -180,7 +181,7 @@ function isEmptyLine(text: Uint8Array): boolean {
 function recordOfLine(world: AppendDependencies, text: Uint8Array): NewRecord {
   const record = recordOfJson(parseJson(text));
   checkRecord(world, record);
-  return record;
+  return withTrace(world, [record])[0]!;
 }
 
 /** What `work` returns. @throws LogError with `line`. */

@@ -26,7 +26,7 @@ export interface ReadDependencies {
   readonly env: Env;
   /** Most of the work of a read over HTTP is its answer, and many may come back from the disk at the same time. */
   readonly turns: ReadScheduler;
-  readonly onRead: (result: ReadResult) => void;
+  readonly onRead: (result: Pick<ReadResult, 'batches'>) => void;
 }
 
 export interface ReadAnswer {

@@ -6,6 +6,7 @@ import { Readable } from 'node:stream';
 import { type AppendResult, type BrokerApi, noStream, type ReadResult, type ReadScheduler } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
 import { type Crc32c, checkNames, LogError, OPERATIONS, type OperationName } from '../../protocol/index.ts';
+import { Refusal } from '../durable-streams/refusal.ts';
 import { answerDurable } from '../durable-streams/routes.ts';
 import type { PrometheusMetrics } from '../prometheus.ts';
 import { toLogError } from '../socket/client-errors.ts';
@@ -14,6 +15,7 @@ import { WS_PATH } from '../websocket/listener.ts';
 import { type AppendDependencies, type AppendTarget, appendJson, appendRaw } from './append.ts';
 import { EVENT_HEADERS } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
+import { sendPage } from './gzip.ts';
 import {
   appendToStream,
   followStream,
@@ -32,6 +34,7 @@ import { type ReadDependencies, readRecords } from './read.ts';
 import type { EventsOptions } from './record-events.ts';
 import { streamRecords } from './stream.ts';
 import { takeJobs } from './take.ts';
+import { traceOf } from './trace.ts';
 import { acceptedOf, numberOf, producerOf } from './values.ts';
 
 const FACE = { face: 'http' };
@@ -100,7 +103,7 @@ export class Routes {
         url: '/v1/topics/:topic/queues/:queue/take',
         run: async ({ method, headers, params, body }, reply, broker) => {
           expectNoVersion(method, headers);
-          const dependencies = { broker, env: this.#world.env, turns: this.#world.turns };
+          const dependencies = this.#readDependencies(broker);
           const names = params as { readonly topic: string; readonly queue: string };
           return reply.type(JSON_TYPE).send(await takeJobs(dependencies, names, body, this.#world.signalOf(reply)));
         },
@@ -112,9 +115,24 @@ export class Routes {
     ];
   }
 
-  async #append(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
-    const { env, crc32c, metrics, recordBytesMax, batchBytesMax } = this.#world;
+  /** Runs a request that appends, and records its duration or its error. */
+  async #measured<T>(broker: BrokerApi, append: () => Promise<T>): Promise<T> {
+    const { env, metrics } = this.#world;
     const startedMs = env.clock.monotonicMs();
+    try {
+      const result = await append();
+      metrics.observe('logdrive_append_seconds', (env.clock.monotonicMs() - startedMs) / 1_000, FACE);
+      return result;
+    } catch (caught) {
+      const error = caught instanceof Refusal ? caught : toLogError(caught, env.logger, broker.caller);
+      const { code } = error instanceof Refusal ? error.error : error;
+      metrics.add('logdrive_append_errors_total', 1, { ...FACE, code });
+      throw error;
+    }
+  }
+
+  #appendDependencies(request: HttpRequest, broker: BrokerApi): AppendDependencies {
+    const { env, crc32c, metrics, recordBytesMax, batchBytesMax, halfSent } = this.#world;
     const onAppended = (result: AppendResult, batchBytes: number): void => {
       metrics.add('logdrive_append_records_total', result.recordCount, FACE);
       metrics.add('logdrive_append_bytes_total', batchBytes, FACE);
@@ -122,45 +140,47 @@ export class Routes {
     };
     // A request that was given up names it no more.
     const { socket } = request.raw;
-    const onHalfLine = (bytes: number): void => this.#world.halfSent.set(socket, bytes);
-    const world: AppendDependencies = { broker, env, crc32c, recordBytesMax, batchBytesMax, onAppended, onHalfLine };
+    const onHalfLine = (bytes: number): void => halfSent.set(socket, bytes);
+    const trace = traceOf(request.headers);
+    return { broker, env, crc32c, recordBytesMax, batchBytesMax, trace, onAppended, onHalfLine };
+  }
+
+  async #append(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
+    const world = this.#appendDependencies(request, broker);
     try {
-      expectNoVersion(request.method, request.headers);
-      const target = this.#target(request);
-      const type = request.mediaType;
-      const body = request.body as (Buffer & Readable) | undefined;
-      const bytes = body ?? Buffer.alloc(0);
-      const later = whenOf(request.query);
-      if (later !== undefined) {
-        if (type === 'application/x-ndjson') throw new LogError('INVALID', 'NDJSON is appended at once, not later');
-        return reply
-          .code(202)
-          .send(await appendLater(world, target, later, { body: bytes, isJson: type === 'application/json' }));
-      }
-      const result =
-        type === 'application/json'
-          ? await appendJson(world, target, bytes)
-          : type === 'application/x-ndjson'
-            ? await appendNdjson(world, target, body ?? Readable.from([]))
-            : await appendRaw(world, target, bytes);
-      metrics.observe('logdrive_append_seconds', (env.clock.monotonicMs() - startedMs) / 1_000, FACE);
-      return result;
+      return await this.#measured(broker, () => this.#appendBody(world, request, reply));
     } catch (error) {
-      const logError = toLogError(error, env.logger, broker.caller);
-      metrics.add('logdrive_append_errors_total', 1, { ...FACE, code: logError.code });
-      const { leaderUrl } = logError.details;
+      if (!LogError.is(error)) throw error;
+      const { leaderUrl } = error.details;
       // A client that is redirected sends the whole body again, also what is in the log already.
-      if (logError.code !== 'NOT_LEADER' || leaderUrl === undefined || logError.outcome !== 'none') throw logError;
+      if (error.code !== 'NOT_LEADER' || leaderUrl === undefined || error.outcome !== 'none') throw error;
       // Asked for with Logdrive-Redirect; else the append would have been forwarded.
       const leader = new URL(leaderUrl.replace(/^ws/, 'http'));
       // A request may name a host of its own before the path: `POST http://elsewhere/v1/...`.
       const { pathname, search } = new URL(request.url, leader);
       const location = Object.assign(leader, { pathname, search }).href;
-      return sendProblem(reply.header('location', location), problemOf(logError, 307));
+      return sendProblem(reply.header('location', location), problemOf(error, 307));
     } finally {
       // A bad line ends the work in the middle of another one.
-      onHalfLine(0);
+      world.onHalfLine(0);
     }
+  }
+
+  #appendBody(world: AppendDependencies, request: HttpRequest, reply: HttpReply): Promise<object> {
+    expectNoVersion(request.method, request.headers);
+    const target = this.#target(request);
+    const type = request.mediaType;
+    const body = request.body as (Buffer & Readable) | undefined;
+    const bytes = body ?? Buffer.alloc(0);
+    const later = whenOf(request.query);
+    if (later !== undefined) {
+      if (type === 'application/x-ndjson') throw new LogError('INVALID', 'NDJSON is appended at once, not later');
+      reply.code(202);
+      return appendLater(world, target, later, { body: bytes, isJson: type === 'application/json' });
+    }
+    if (type === 'application/json') return appendJson(world, target, bytes);
+    if (type === 'application/x-ndjson') return appendNdjson(world, target, body ?? Readable.from([]));
+    return appendRaw(world, target, bytes);
   }
 
   #target(request: HttpRequest): AppendTarget {
@@ -189,12 +209,12 @@ export class Routes {
     }
     const isNdjson = type === 'application/x-ndjson';
     const answer = await readRecords(dependencies, topic, query, { isNdjson, signal });
-    return reply.headers(answer.headers).send(answer.body);
+    return sendPage(reply.headers(answer.headers), answer.body);
   }
 
   #readDependencies(broker: BrokerApi): ReadDependencies {
     const { env, turns, metrics } = this.#world;
-    const onRead = ({ batches }: ReadResult): void => {
+    const onRead = ({ batches }: Pick<ReadResult, 'batches'>): void => {
       metrics.add(
         'logdrive_read_bytes_total',
         batches.reduce((sum, { byteLength }) => sum + byteLength, 0),
@@ -212,15 +232,14 @@ export class Routes {
     };
   }
 
-  async #appendToStream(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
-    const { env, crc32c, recordBytesMax } = this.#world;
+  #appendToStream(request: HttpRequest, _reply: HttpReply, broker: BrokerApi): Promise<unknown> {
     const isJson = request.mediaType === 'application/json';
     const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
-    const world = { broker, env, crc32c, recordBytesMax };
-    const query = request.query;
-    const guards = { ifVersion: wantedVersion(request.headers), producer: producerOf(request.headers) };
-    const appended = await appendToStream(world, namesOf(request), query, { isJson, bytes }, guards);
-    return reply.type(JSON_TYPE).send(appended);
+    const world = this.#appendDependencies(request, broker);
+    return this.#measured(broker, () => {
+      const guards = { ifVersion: wantedVersion(request.headers), producer: producerOf(request.headers) };
+      return appendToStream(world, namesOf(request), request.query, { isJson, bytes }, guards);
+    });
   }
 
   async #readStream(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
@@ -237,18 +256,20 @@ export class Routes {
     const query = request.query;
     const world = this.#readDependencies(broker);
     if (!isForEvents(request)) {
-      return reply.type(JSON_TYPE).send(await readOneStream(world, names, query, signal));
+      return sendPage(reply.type(JSON_TYPE), await readOneStream(world, names, query, signal));
     }
     const events = await followStream(world, names, query, this.#eventsOptions(request, signal, broker));
     return sendEvents(reply, events);
   }
 
   async #durableStream(request: HttpRequest, reply: HttpReply, broker: BrokerApi): Promise<unknown> {
-    const { crc32c, recordBytesMax, streamsTopic: topic } = this.#world;
+    const { streamsTopic: topic } = this.#world;
     const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
     const signal = this.#world.signalOf(reply);
-    const world = { ...this.#readDependencies(broker), crc32c, recordBytesMax, topic };
-    return await answerDurable(world, { request, reply, body, signal });
+    const world = { ...this.#readDependencies(broker), ...this.#appendDependencies(request, broker), topic };
+    const answer = (): Promise<unknown> => answerDurable(world, { request, reply, body, signal });
+    const isAppend = request.method === 'POST' || (request.method === 'PUT' && body.length > 0);
+    return await (isAppend ? this.#measured(broker, answer) : answer());
   }
 }
 

@@ -23,7 +23,7 @@ import {
   recordsOfJobs,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
-import { type ShownRecord, shownRecord } from './read.ts';
+import { type ReadDependencies, type ShownRecord, shownRecord } from './read.ts';
 import { idOf } from './values.ts';
 
 /** Partitions of one request. */
@@ -37,6 +37,7 @@ export interface TakeDependencies {
   readonly broker: BrokerApi;
   readonly env: Env;
   readonly turns: ReadScheduler;
+  readonly onRead: ReadDependencies['onRead'];
 }
 
 interface JobPlace {
@@ -73,7 +74,7 @@ export async function takeJobs(
   body: unknown,
   signal: AbortSignal,
 ): Promise<string> {
-  const { broker, env, turns } = dependencies;
+  const { broker, env, turns, onRead } = dependencies;
   const fields = fieldsOf(body);
   const { partition, waitMs } = fields;
   const { partitions: count } = await broker.findTopic(topic);
@@ -93,6 +94,7 @@ export async function takeJobs(
     await taking.wait(waitMs, signal);
     await taking.take();
   }
+  onRead(taking);
   return await turns.run(undefined, () => taking.answer());
 }
 
@@ -178,6 +180,10 @@ class Taking {
       this.#unsettled.push({ ...job, how: 'return' });
     }
     await this.settle();
+  }
+
+  get batches(): readonly Uint8Array[] {
+    return this.#batches.map(({ batch }) => batch);
   }
 
   async answer(): Promise<string> {

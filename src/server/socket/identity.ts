@@ -20,3 +20,8 @@ export function credentialOf(identity: Identity, headers: IncomingHttpHeaders, t
 export function isForwarded({ forwarded, via, 'x-forwarded-for': forwardedFor }: IncomingHttpHeaders): boolean {
   return forwarded !== undefined || via !== undefined || forwardedFor !== undefined;
 }
+
+/** Identifies a connection among those of its port. */
+export function addressesOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`;
+}

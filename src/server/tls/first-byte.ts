@@ -11,6 +11,7 @@ import type { Server, Socket } from 'node:net';
 import { createServer, DEFAULT_CIPHERS, type TLSSocket, type TlsOptions, type Server as TlsServer } from 'node:tls';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import { addressesOf } from '../socket/identity.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import type { Certificate } from './certificate.ts';
 import type { Certificates, TlsPort } from './certificates.ts';
@@ -191,9 +192,4 @@ export class TlsOrPlain {
     pending.deadline.cancel();
     this.#options.unknownCallers?.forget(pending.socket);
   }
-}
-
-/** Names a connection of this port. */
-function addressesOf({ remoteAddress, remotePort, localAddress }: Socket): string {
-  return `${remoteAddress} ${remotePort} ${localAddress}`;
 }

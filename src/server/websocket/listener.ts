@@ -85,8 +85,11 @@ export class WsListener {
     });
   }
 
-  /** An upgrade request of the HTTP server. */
-  onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+  /**
+   * An upgrade request of the HTTP server.
+   * @param full The response to HELLO if the node is full. Browsers would not show the status of a refused upgrade.
+   */
+  onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer, full?: LogError): void {
     const refusal = this.#refusal(request);
     const broker = this.#broker();
     if (refusal !== undefined || broker === undefined) {
@@ -96,7 +99,7 @@ export class WsListener {
       return;
     }
     this.#server.handleUpgrade(request, socket, head, (webSocket) =>
-      this.#onOpen(webSocket, socket as Socket, request.headers, broker),
+      this.#onOpen(webSocket, socket as Socket, request.headers, full ?? broker),
     );
   }
 
@@ -140,7 +143,7 @@ export class WsListener {
     return undefined;
   }
 
-  #onOpen(webSocket: WebSocket, socket: Socket, headers: IncomingHttpHeaders, broker: BrokerApi): void {
+  #onOpen(webSocket: WebSocket, socket: Socket, headers: IncomingHttpHeaders, broker: BrokerApi | LogError): void {
     const face = this.#options.face;
     this.#metrics.add('logdrive_connections_total', 1, { face });
     const onPart = (bytes: number): void => {
@@ -151,6 +154,7 @@ export class WsListener {
     const identity = identityOf(socket, 'websocket');
     const { unknownCallers } = this.#options;
     const login: SessionClient['login'] = (token) => {
+      if (broker instanceof LogError) throw broker;
       unknownCallers?.pause(socket);
       const known = broker.login(credentialOf(identity, headers, token));
       const forget = (): void => unknownCallers?.forget(socket);
@@ -159,10 +163,20 @@ export class WsListener {
       else forget();
       return known;
     };
-    const session = new Session(client, { identity, login }, this.#env, this.#metrics, this.#options, () => {
-      this.#sessions.delete(session);
-      this.#metrics.set('logdrive_connections', this.#sessions.size, { face });
-    });
+    const onQuotaFull = (user: string): void => {
+      for (const other of this.#sessions) if (other.user === user) other.probe();
+    };
+    const session = new Session(
+      client,
+      { identity, login, onQuotaFull },
+      this.#env,
+      this.#metrics,
+      this.#options,
+      () => {
+        this.#sessions.delete(session);
+        this.#metrics.set('logdrive_connections', this.#sessions.size, { face });
+      },
+    );
     this.#sessions.add(session);
     this.#metrics.set('logdrive_connections', this.#sessions.size, { face });
   }

@@ -58,6 +58,8 @@ const STUCK_HEARTBEATS_MAX = 4;
 /** Between two PINGs while a message arrives in parts: a client leaves a node that is silent for two seconds, or for
  *  less when its timeout is shorter. */
 const PARTIAL_PING_MS = 500;
+/** How long a probed client may stay silent. */
+const PROBE_MS = 5_000;
 const BUSY_RETRY_MS = 50;
 
 export interface SessionOptions {
@@ -74,6 +76,8 @@ export interface SessionClient {
   readonly identity: Identity;
   /** @param token As HELLO has it. @throws LogError UNAUTHENTICATED */
   login(token: string | undefined): BrokerApi | Promise<BrokerApi>;
+  /** The session was refused, because its user has as many connections as its quota allows. */
+  onQuotaFull?(user: string): void;
 }
 
 export class Session implements ClientSocketEvents, SubscriptionHost {
@@ -93,6 +97,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   #waitingRequests = 0;
   readonly #helloDeadline: TimerHandle;
   #heartbeat: TimerHandle | undefined;
+  /** Runs from probe() until the client sends something. */
+  #probe: TimerHandle | undefined;
   #state: 'hello' | 'login' | 'open' | 'closed' = 'hello';
   /** From the login on. */
   #broker: BrokerApi | undefined;
@@ -145,7 +151,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
 
   onMessage(bytes: Uint8Array): void {
     if (this.#state === 'closed') return;
-    this.#receivedCount++;
+    this.#onSignOfLife();
     this.#isWhole = true;
     try {
       const frame = decodeFrame(bytes, 'client');
@@ -162,7 +168,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
    * that the client does not close the connection as dead.
    */
   onBytes(): void {
-    this.#receivedCount++;
+    this.#onSignOfLife();
     const isPart = !this.#isWhole;
     this.#isWhole = false;
     if (!isPart || this.#state !== 'open') return;
@@ -189,6 +195,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#state = 'closed';
     this.#helloDeadline.cancel();
     this.#heartbeat?.cancel();
+    this.#probe?.cancel();
     this.#stopWatching?.();
     for (const request of this.#requests) request.abort();
     for (const subscription of this.#subscriptions.values()) subscription.end('silent');
@@ -196,6 +203,27 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   // From the node.
+
+  /** Undefined before the login. */
+  get user(): string | undefined {
+    return this.#broker?.caller.name;
+  }
+
+  /** Closes the session unless its client responds soon. A dead connection would keep a new one of its user out. */
+  probe(): void {
+    if (this.#state !== 'open' || this.#probe !== undefined) return;
+    this.send(0, { kind: 'ping', nonce: this.#nextPing++ });
+    const { timers } = this.#env;
+    const onSilence = (): void => {
+      if (this.#probe !== probe) return;
+      this.#probe = undefined;
+      // The PING may still be queued, or its PONG unread. The heartbeat decides then.
+      if (!this.#isPaused && this.#socket.queuedBytes === 0) this.close(CLOSE_CODES.goingAway, 'no response to PING');
+    };
+    // After a stall of this process, what has arrived is read first.
+    const probe = timers.after(PROBE_MS, () => timers.soon(onSilence));
+    this.#probe = probe;
+  }
 
   /** The node drains: the client shall finish and reconnect elsewhere. */
   goAway(reason: string, reconnectAfterMs: number): void {
@@ -271,6 +299,12 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
 
   get #caller(): Identity {
     return this.#broker?.caller ?? this.#client.identity;
+  }
+
+  #onSignOfLife(): void {
+    this.#receivedCount++;
+    this.#probe?.cancel();
+    this.#probe = undefined;
   }
 
   #isFull(): boolean {
@@ -352,7 +386,12 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
 
   #welcome({ clientId, agent, isLowPriority = false }: HelloMessage, broker: BrokerApi): void {
     this.#isLowPriority = isLowPriority;
-    this.#stopWatching = broker.connected((reason) => this.#refuse(reason));
+    try {
+      this.#stopWatching = broker.connected((reason) => this.#refuse(reason));
+    } catch (error) {
+      this.#client.onQuotaFull?.(broker.caller.name);
+      throw error;
+    }
     this.#broker = broker;
     this.#state = 'open';
     this.#env.logger.debug({ clientId, agent, ...callerFields(broker.caller) }, 'a client connected');
@@ -528,7 +567,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** Sends the error, then closes. */
   #refuse(error: LogError, closeCode: number = closeCodeOf(error)): void {
     if (this.#state === 'closed') return;
-    if (error.code !== 'UNAUTHENTICATED') this.#metrics.add('logdrive_ws_protocol_errors_total');
+    const isInvalid = error.code !== 'UNAUTHENTICATED' && error.code !== 'OVERLOADED';
+    if (isInvalid) this.#metrics.add('logdrive_ws_protocol_errors_total');
     this.#env.logger.debug(
       { code: error.code, reason: error.message, ...callerFields(this.#caller) },
       'closed a connection because of an invalid message',

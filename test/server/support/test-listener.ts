@@ -78,7 +78,7 @@ export async function openListener(env: Env, options: TestListenerOptions = {}):
       : await Certificates.open(realWorld().env, metrics, { key: 'tls.dir', dir, ports: ['client'] });
   const ports = { listen, certificates, acceptsPlain };
   const http = new HttpListener(world, halfSent, { ...ports, origin, connectionsMax, ...limits });
-  await http.listen((request, socket, head) => ws.onUpgrade(request, socket, head));
+  await http.listen((...upgrade) => ws.onUpgrade(...upgrade));
   const close = async (): Promise<void> => {
     ws.close();
     await http.close();

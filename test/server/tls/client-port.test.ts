@@ -136,6 +136,7 @@ describe('a port with TLS', () => {
     const second = secure(listener);
     expect(await ask(second)).toBe('HTTP/1.1 200');
     const third = secure(listener);
+    expect(await ask(third)).toBe('HTTP/1.1 503');
     await until('the end', () => third.isClosed);
     expect([first.isClosed, second.isClosed]).toEqual([false, false]);
   });

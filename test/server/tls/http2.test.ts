@@ -8,6 +8,7 @@ import {
   type OutgoingHttpHeaders,
 } from 'node:http2';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { createBroker } from '../../../src/index.ts';
 import type { NodeServer } from '../../../src/server/index.ts';
 import { type TestCertificates, testCertificates } from '../../support/certificates.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -32,7 +33,7 @@ interface Answer {
   isOver: boolean;
 }
 
-function dial(node: NodeServer): ClientHttp2Session {
+function dial(node: Pick<NodeServer, 'httpUrl'>): ClientHttp2Session {
   const session = connect(node.httpUrl!, { ca: made.ca });
   session.on('error', () => undefined);
   closeLater(() => session.destroy());
@@ -67,7 +68,6 @@ async function call(...request: Parameters<typeof send>): Promise<Answer> {
 
 const statusOf = ({ headers }: Answer): unknown => headers?.[':status'];
 
-/** Each request counts as one, also this one. */
 async function connectionsOf(session: ClientHttp2Session): Promise<string | undefined> {
   const { text } = await call(session, 'GET /metrics');
   return /^logdrive_connections\{.*face="http".*\} (\d+)$/m.exec(text)?.[1];
@@ -105,6 +105,39 @@ test('requests have the answers and limits of HTTP/1.1', { tags: 'slow' }, async
   expect(statusOf(await call(session, 'GET /livez'))).toBe(200);
 });
 
+test('a client may send a megabyte of a request in one round trip', async () => {
+  const session = dial(await open());
+  await call(session, 'GET /livez');
+  expect(session.remoteSettings.initialWindowSize).toBeGreaterThanOrEqual(2 ** 20);
+  expect(session.state.remoteWindowSize).toBeGreaterThanOrEqual(4 * 2 ** 20);
+});
+
+test('a connection counts once toward the quota of its user, however many requests it carries', async () => {
+  const broker = await createBroker({
+    storage: 'memory',
+    listen: '127.0.0.1:0',
+    tls: { dir: made.dirOf('n1') },
+    log: { level: 'silent' },
+  });
+  closeLater(() => broker.stop());
+  await broker.ready();
+  const node = { httpUrl: `https://${new URL(broker.url!).host}` };
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders' });
+  await admin.setUser({ name: 'page', read: ['orders'], quota: { connectionsMax: 1 } });
+  const headers = { authorization: `Bearer ${(await admin.createToken('page')).token}` };
+  const session = dial(node);
+  const streams = Array.from({ length: 6 }, () =>
+    send(session, `GET ${RECORDS}`, { ...headers, accept: 'text/event-stream' }),
+  );
+  await eventually(() => streams.every(({ text }) => text !== ''), { what: 'all event streams' });
+  expect(streams.filter(({ text }) => text.includes('OVERLOADED'))).toEqual([]);
+  expect(statusOf(await call(dial(node), `GET ${RECORDS}`, headers))).toBe(429);
+  session.destroy();
+  const next = dial(node);
+  await eventually(async () => statusOf(await call(next, `GET ${RECORDS}`, headers)) === 200, { what: 'a free slot' });
+});
+
 test('a body of unknown length belongs to its request, whatever the method', async () => {
   const session = dial(await open());
   await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
@@ -113,7 +146,7 @@ test('a body of unknown length belongs to its request, whatever the method', asy
 });
 
 test('requests that their client gives up leave nothing', { tags: 'slow' }, async () => {
-  const node = await open();
+  const node = await openNode({ tls: { dir: made.dirOf('n1') }, insecure: true, limits: { connectionsMax: 64 } });
   const watching = dial(node);
   const count = () => connectionsOf(watching);
   expect(await count()).toBe('1');
@@ -128,9 +161,13 @@ test('requests that their client gives up leave nothing', { tags: 'slow' }, asyn
     if (at % 3 === 1) setTimeout(() => stream.close(constants.NGHTTP2_CANCEL), 1);
   }
   await call(session, 'GET /livez');
-  expect(await count()).not.toBe('1');
+  expect(await count()).toBe('2');
   session.destroy();
-  await eventually(async () => (await count()) === '1', { what: 'the end of all requests' });
+  await eventually(async () => (await count()) === '1', { what: 'the end of the connection' });
+  // Requests that were left over would count toward the limit of 64.
+  await call(watching, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
+  const streams = Array.from({ length: 60 }, () => send(watching, `GET ${RECORDS}`, { accept: 'text/event-stream' }));
+  await eventually(() => streams.every((one) => statusOf(one) === 200), { what: 'all event streams' });
 });
 
 test.each(['request', 'connection'])(
@@ -145,9 +182,13 @@ test.each(['request', 'connection'])(
     stream.on('error', () => undefined);
     stream.write('a pa');
     await call(session, 'GET /livez');
-    if (what === 'request') given.abort();
-    else session.destroy();
-    await eventually(async () => (await connectionsOf(watching)) === '1', { what: 'the end of the request' });
+    if (what === 'request') {
+      given.abort();
+      await call(session, 'GET /livez');
+    } else {
+      session.destroy();
+      await eventually(async () => (await connectionsOf(watching)) === '1', { what: 'the end of the connection' });
+    }
     const next = await call(watching, `POST ${RECORDS}`, {}, 'whole');
     expect(JSON.parse(next.text)).toMatchObject({ offset: 0 });
   },

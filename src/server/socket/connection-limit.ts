@@ -1,0 +1,64 @@
+/**
+ * Enforces `limits.connectionsMax`. A few connections above the limit stay open briefly, so that their clients learn
+ * that the node is full. A dropped connection would look like a dead node.
+ */
+import type { Server, Socket } from 'node:net';
+import type { Timers } from '../../base/env.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import { LogError } from '../../protocol/index.ts';
+import { addressesOf } from './identity.ts';
+
+/** Further connections are dropped without a response. */
+export const EXCESS_CONNECTIONS_MAX = 32;
+/** How long an excess connection stays open at most. */
+const EXCESS_MS = 5_000;
+const RETRY_MS = 1_000;
+
+export class ConnectionLimit {
+  readonly #timers: Timers;
+  readonly #metrics: Metrics;
+  readonly #connectionsMax: number;
+  /** By addressesOf(), because TLS and HTTP/2 wrap a connection in sockets of their own. */
+  readonly #excess = new Set<string>();
+  #admitted = 0;
+
+  constructor(timers: Timers, metrics: Metrics, connectionsMax: number) {
+    this.#timers = timers;
+    this.#metrics = metrics;
+    this.#connectionsMax = connectionsMax;
+  }
+
+  /** Counts the TCP connections that the server accepts from now on. */
+  guard(server: Server): void {
+    server.maxConnections = this.#connectionsMax + EXCESS_CONNECTIONS_MAX;
+    server.on('drop', () => this.#countRefusal());
+    server.prependListener('connection', (socket) => this.#add(socket));
+  }
+
+  /** The error for the requests of an excess connection; undefined for an admitted one. */
+  refusalOf(socket: Socket): LogError | undefined {
+    if (this.#excess.size === 0 || !this.#excess.has(addressesOf(socket))) return undefined;
+    const what = `This node is full: it accepts at most ${this.#connectionsMax} connections (limits.connectionsMax).`;
+    return new LogError('OVERLOADED', what, { details: { retryAfterMs: RETRY_MS } });
+  }
+
+  #add(socket: Socket): void {
+    if (this.#admitted < this.#connectionsMax) {
+      this.#admitted++;
+      socket.once('close', () => this.#admitted--);
+      return;
+    }
+    this.#countRefusal();
+    const addresses = addressesOf(socket);
+    const deadline = this.#timers.after(EXCESS_MS, () => socket.destroy());
+    this.#excess.add(addresses);
+    socket.once('close', () => {
+      deadline.cancel();
+      this.#excess.delete(addresses);
+    });
+  }
+
+  #countRefusal(): void {
+    this.#metrics.add('logdrive_connections_refused_total', 1, { face: 'http' });
+  }
+}

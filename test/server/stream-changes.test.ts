@@ -1,0 +1,44 @@
+/** What HTTP clients see of a stream after it was trimmed or deleted, and of the reserved paths. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { closeAll } from './support/closing.ts';
+import { call, node, startNode } from './support/real-node.ts';
+
+const STREAM = '/v1/topics/streams/streams/notes';
+
+const durable = (method: string, body?: string, headers: Record<string, string> = {}): Promise<Response> =>
+  fetch(`${node.httpUrl}/v1/stream/notes`, { method, headers, ...(body !== undefined && { body }) });
+
+beforeEach(async () => {
+  await startNode();
+  await durable('PUT', 'address, ');
+  await durable('POST', 'greeting');
+});
+afterEach(closeAll);
+
+test('a trim changes the ETag of a Durable Stream', async () => {
+  const headers = { 'if-none-match': (await durable('GET')).headers.get('etag')! };
+  expect((await durable('GET', undefined, headers)).status).toBe(304);
+  const { earliest } = (await call(`GET ${STREAM}/info`)).json;
+  await call(`POST ${STREAM}/trim`, { before: earliest + 1 });
+  const changed = await durable('GET', undefined, headers);
+  expect([changed.status, await changed.text()]).toEqual([200, 'greeting']);
+});
+
+test('an EventSource ends after the event delete, also when the name is in use again', async () => {
+  const follow = (query: string, headers = {}): Promise<Response> =>
+    fetch(node.httpUrl + STREAM + query, { headers: { accept: 'text/event-stream', ...headers } });
+  const events = await follow('');
+  await call(`DELETE ${STREAM}`);
+  const id = /id: (\d+)\nevent: delete/.exec(await events.text())![1];
+  expect((await follow('', { 'last-event-id': id })).status).toBe(204);
+  await fetch(`${node.httpUrl}${STREAM}?close=true`, { method: 'POST', body: 'new' });
+  expect((await follow('', { 'last-event-id': id })).status).toBe(204);
+  // A program may ask for the next stream of that name.
+  expect(await (await follow(`?after=${id}`)).text()).toContain('"new"');
+});
+
+test('a request for a subscription does not become a stream', async () => {
+  const path = '/v1/stream/__ds/subscriptions/mails';
+  expect(await call(`PUT ${path}`, { type: 'webhook' })).toMatchObject({ status: 501, json: { code: 'UNSUPPORTED' } });
+  expect((await call(`GET ${path}`)).status).toBe(404);
+});
