@@ -28,19 +28,26 @@ export interface PackLog {
   writing<T>(work: Promise<T>): Promise<T>;
 }
 
-/** Ends a copy whose segment is no longer listed. */
-class Unlisted extends Error {}
+export interface PackControl {
+  readonly pace: Throttle;
+  /** Whether more urgent work waits for the end of this packing. */
+  isPreempted(): boolean;
+}
+
+/** Ends a copy that was preempted, or whose segment is no longer listed. */
+class Abandoned extends Error {}
 
 /**
  * Packs the sealed segment that contains `index`; a packed one is packed again. Undefined when nothing was replaced:
- * there is no such segment, it may still be cut, it has known damage, or it was removed meanwhile.
+ * there is no such segment, it may still be cut, it has known damage, it was removed meanwhile, or the packing was
+ * preempted.
  * @throws StorageError CORRUPT when damage is found, which the log then lists; FULL when the disk is full.
  */
 export async function pack(
   parts: PackParts,
   log: PackLog,
   index: LogIndex,
-  pace: Throttle,
+  control: PackControl,
 ): Promise<Packed | undefined> {
   const { context, segments, damage, reader } = parts;
   log.assertOpen();
@@ -48,10 +55,10 @@ export async function pack(
   if (segment === undefined || !mayPack(segment, log.commitHint(), damage)) return undefined;
   let packed: Packed | undefined;
   try {
-    packed = await replace(parts, log, segment, pace);
+    packed = await replace(parts, log, segment, control);
     return packed;
   } catch (error) {
-    if (error instanceof Unlisted || (isStorageError(error) && !segments.isListed(segment))) return undefined;
+    if (error instanceof Abandoned || (isStorageError(error) && !segments.isListed(segment))) return undefined;
     if (isStorageError(error, 'CORRUPT')) await reader.checkSegment(segment);
     throw error;
   } finally {
@@ -69,14 +76,14 @@ async function replace(
   parts: PackParts,
   log: PackLog,
   segment: StoredSegment,
-  pace: Throttle,
+  { pace, isPreempted }: PackControl,
 ): Promise<Packed | undefined> {
   const { disk, own, directory, scheduler } = parts.context;
   const writing = <T>(write: () => Promise<T>): Promise<T> => log.writing(scheduler.run('files', write));
   const throttle = async (bytes: ByteCount): Promise<void> => {
     await pace(bytes);
     log.assertOpen();
-    if (!parts.segments.isListed(segment)) throw new Unlisted();
+    if (isPreempted() || !parts.segments.isListed(segment)) throw new Abandoned();
   };
   // The old file stays open until the end, so that the file system frees its blocks outside the write queue.
   return withSegment(disk, segment.path, async (source) => {

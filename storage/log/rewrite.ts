@@ -67,6 +67,8 @@ export class Rewriter {
   readonly #log: RewriterLog;
   /** The last rewrite. Only one runs at a time. */
   #work: Promise<unknown> = Promise.resolve();
+  /** Number of repairs that are queued or running. */
+  #repairs = 0;
 
   constructor(parts: RewriterParts, log: RewriterLog) {
     this.#parts = parts;
@@ -82,12 +84,21 @@ export class Rewriter {
    *   fit its neighbours, FULL when the disk is full.
    */
   rewrite(first: LogIndex, last: LogIndex, plan: RewritePlan): Promise<Rewritten | undefined> {
-    return this.#enqueue(() => this.#rewrite(first, last, plan));
+    const rewriting = this.#enqueue(() => this.#rewrite(first, last, plan));
+    if (plan.supply !== undefined) {
+      const end = (): void => void this.#repairs--;
+      this.#repairs++;
+      rewriting.then(end, end);
+    }
+    return rewriting;
   }
 
-  /** See pack.ts. It shares the queue with rewrites, so that no copy of erased records appears after their erasure. */
+  /**
+   * See pack.ts. It shares the queue with rewrites, so that no copy of erased records appears after their erasure. It
+   * is throttled, so it gives way to a repair, for which readers may be waiting.
+   */
   pack(index: LogIndex, pace: Throttle): Promise<Packed | undefined> {
-    return this.#enqueue(() => pack(this.#parts, this.#log, index, pace));
+    return this.#enqueue(() => pack(this.#parts, this.#log, index, { pace, isPreempted: () => this.#repairs > 0 }));
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {

@@ -26,6 +26,8 @@ import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameHeader, frameSeed, parseFram
 import { IndexTable, MARK_EVERY_BYTES, type Mark } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogPoint } from './log-point.ts';
+import { withSegment } from './open-segment.ts';
+import { PackedFile } from './packed-file.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { cutFault, type Fault, type ScanResult, scanProven } from './segment-scan.ts';
 import type { CutPosition } from './segments.ts';
@@ -163,9 +165,12 @@ export class SegmentReader {
 
   /** Scans a whole segment, all of which was flushed. */
   async scan(segment: StoredSegment, onEntry: (found: Found) => void = () => undefined): Promise<ScanResult> {
-    const { handles, own } = this.#context;
+    const { disk, handles, own } = this.#context;
+    const scan = (file: ReadableFile): Promise<ScanResult> =>
+      scanProven(file, own, segment, (header, position, frame) => onEntry({ header, position, frame }));
+    // A packed file is opened again, because cached blocks would hide damage on the disk.
     return handles.use(segment.path, (file) =>
-      scanProven(file, own, segment, (header, position, frame) => onEntry({ header, position, frame })),
+      file instanceof PackedFile ? withSegment(disk, segment.path, scan) : scan(file),
     );
   }
 

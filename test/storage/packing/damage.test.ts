@@ -1,6 +1,7 @@
 /** Damaged and hostile packed files. */
 import { brotliCompressSync, constants } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
+import { isUnreadable } from '../../../storage/disk/errors.ts';
 import {
   crc32c,
   DryRunDisk,
@@ -14,6 +15,8 @@ import {
   verifyFiles,
 } from '../../../storage/index.ts';
 import { frameSeed } from '../../../storage/log/frame.ts';
+import { withSegment } from '../../../storage/log/open-segment.ts';
+import type { PackedFile } from '../../../storage/log/packed-file.ts';
 import {
   decodeBlock,
   decodePackedHeader,
@@ -33,6 +36,7 @@ import {
   isSameBytes,
   open,
   prepare,
+  readSegment,
   SECOND,
   temporaryFiles,
   UNTHROTTLED,
@@ -108,6 +112,56 @@ describe('a damaged packed file', () => {
       await expectEntries(log, entries, story);
       expect([...(await findings(disk)), ...fatal], story).toEqual([]);
     }
+  });
+
+  test('every byte of a small one is covered by a check', { tags: 'slow' }, async () => {
+    const disk = packed.copy();
+    const small = packed.peek(SECOND);
+    const intact = await readSegment(disk, SECOND);
+    const { tablePosition } = decodePackedHeader(small, SECOND)!;
+    for (let position = 0; position < small.length; position++) {
+      flipBit(disk, SECOND, position);
+      if (position >= 4096 && position < tablePosition) {
+        const error = await readSegment(disk, SECOND).catch((thrown: unknown) => thrown);
+        if (!isUnreadable(error)) expect.fail(`byte ${position} of a block is not noticed`);
+      } else {
+        const found = await withSegment(disk, SECOND, (file) => (file as PackedFile).findDerivedDamage());
+        if (found === undefined) expect.fail(`byte ${position} is not noticed`);
+        if (!isSameBytes(await readSegment(disk, SECOND), intact)) expect.fail(`byte ${position} changes the content`);
+      }
+      flipBit(disk, SECOND, position);
+    }
+  });
+
+  test('is found by the scrub although readers have its blocks in the cache', async () => {
+    const disk = guardedCopy();
+    const { log } = await open(disk);
+    await expectEntries(log, entries);
+    flipBit(disk, FIRST, positions[1]! + 30);
+    expect(await log.scrub(UNTHROTTLED)).toBe(2);
+    expect(log.damage).toMatchObject([{ firstIndex: 4 }, { lastIndex: 9 }]);
+    await repairFromPeer(log);
+    await expectEntries(log, entries);
+    expect(await findings(disk)).toEqual([]);
+  });
+
+  test('is repaired without waiting until another segment is packed', async () => {
+    const { disk } = await prepare('plain');
+    const { log } = await open(disk);
+    await log.pack(13, UNTHROTTLED);
+    flipBit(disk, SECOND, 4096 + 30);
+    expect(await refusedIndexes(log)).toEqual([13, 14]);
+    let reads = 0;
+    let repairing: Promise<unknown> | undefined;
+    const supply = async (index: number): Promise<LogEntry> => entries[index - 1]!;
+    const outcome = await log.pack(1, async () => {
+      if (++reads === 3)
+        repairing = log.rewrite(13, 13, { keep: ({ payload }) => payload, throttle: UNTHROTTLED, supply });
+    });
+    await repairing;
+    expect([outcome, reads, temporaryFiles(disk)]).toEqual([undefined, 3, []]);
+    await expectEntries(log, entries);
+    expect(await log.pack(1, UNTHROTTLED)).toBeDefined();
   });
 
   test('one bad bit costs the entries of one block', async () => {
