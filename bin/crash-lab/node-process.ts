@@ -7,7 +7,11 @@ import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, within } from './eventually.ts';
+
+const OVERLOAD_RETRIES_MAX = 20;
+const OVERLOAD_PAUSE_MS = 500;
 
 export interface NodeProcessOptions {
   /** Path of logdrive.cjs. */
@@ -189,7 +193,13 @@ export class NodeProcess {
 
   /** Sends a GET request to this node. */
   async get(path: string): Promise<unknown> {
-    const response = await fetch(`http://${this.address}${path}`);
+    let response = await fetch(`http://${this.address}${path}`);
+    // On a busy machine a node sheds reads for a few seconds. That must not restart the reading of a whole replica.
+    for (let retries = 0; response.status === 429 && retries < OVERLOAD_RETRIES_MAX; retries++) {
+      await response.body?.cancel();
+      await delay(OVERLOAD_PAUSE_MS);
+      response = await fetch(`http://${this.address}${path}`);
+    }
     if (!response.ok) throw new Error(`${this.id}: GET ${path} returned ${response.status}: ${await response.text()}`);
     return response.json();
   }

@@ -38,7 +38,7 @@ const DAMAGES: Readonly<Record<string, Damage>> = {
     const blocks = blocksOf(await readFile(file));
     const block = lab.random.pick(blocks);
     const to = blocks.indexOf(lab.random.pick(blocks.filter((other) => !other.equals(block))));
-    await patch(file, to * BLOCK_BYTES, BLOCK_BYTES, (there) => there.set(block));
+    await patch(file, to * BLOCK_BYTES, BLOCK_BYTES, (there) => there.set(block.subarray(0, there.length)));
     return `block ${blocks.indexOf(block)} over block ${to}`;
   },
   'cut file': async (file, lab) => {
@@ -163,9 +163,9 @@ function filesOf({ disk }: LabNode): Promise<string[]> {
   return segmentsOf(disk.dataDir, TOPIC_LOG);
 }
 
-/** Splits a file into complete blocks. */
+/** Splits a file into blocks. The last one may be shorter: a small packed file has only one complete block. */
 function blocksOf(bytes: Buffer): Buffer[] {
-  const count = Math.floor(bytes.length / BLOCK_BYTES);
+  const count = Math.ceil(bytes.length / BLOCK_BYTES);
   return Array.from({ length: count }, (_, at) => bytes.subarray(at * BLOCK_BYTES, (at + 1) * BLOCK_BYTES));
 }
 

@@ -45,6 +45,7 @@ export const PROCESSES: readonly SurvivalRow[] = [
           'SIGKILL again and again while a node recovers',
           'SIGKILL while a log is compacted',
           'SIGKILL of a node while it rolls a segment',
+          'SIGKILL of a node while it packs a segment',
           'SIGKILL of a node while it writes a snapshot',
           'SIGKILL while leadership is transferred',
         ],
