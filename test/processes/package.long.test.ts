@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { buildSync } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
@@ -45,7 +46,7 @@ function projectWith(name: string, source: string): string {
 }
 
 /** Starts a node, produces and consumes, all by `npx logdrive`. */
-async function expectMainJob(project: string): Promise<void> {
+async function expectFirstSteps(project: string): Promise<void> {
   const [port] = await freePorts(1);
   const server = `127.0.0.1:${port}`;
   const words = ['--no', 'logdrive', 'serve', '--bootstrap', '--data-dir', join(project, 'data'), '--listen', server];
@@ -66,6 +67,23 @@ async function expectMainJob(project: string): Promise<void> {
     process.kill(-(node.pid as number), 'SIGTERM');
     await ended;
   }
+}
+
+/** Runs test/processes/main-job.ts with the installed command line, which it finds below its working directory. */
+function expectMainJob(project: string): void {
+  const outfile = join(sources, 'dist/main-job.js');
+  const entryPoints = ['test/processes/main-job.ts'];
+  buildSync({
+    entryPoints,
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    packages: 'external',
+    target: 'node20',
+  });
+  const output = run(join(project, 'node_modules/logdrive'), process.execPath, outfile, '300');
+  expect(output).toContain('The same bytes came back from every node.');
 }
 
 /** What the package consists of. Anything else is published by mistake. */
@@ -103,21 +121,22 @@ describe('what is published', () => {
   });
 });
 
-describe('npm install', () => {
-  test(
-    'from a folder, a packed file and a git URL gives a working package',
-    async () => {
-      const linked = projectWith('from-folder', sources);
-      await expectMainJob(linked);
+describe('npm install gives a working package', { timeout: INSTALL_MS_MAX }, () => {
+  test('from a folder', async () => {
+    await expectFirstSteps(projectWith('from-folder', sources));
+  });
 
-      const unpacked = projectWith('from-tarball', pack(sources));
-      await expectMainJob(unpacked);
-      const files = readdirSync(join(unpacked, 'node_modules/logdrive'), { recursive: true, encoding: 'utf8' });
-      expect(files).toEqual(expect.arrayContaining(['dist/browser/client.js', 'dist/console/app.js']));
-      expect(files.filter((file) => file.endsWith('.map'))).toEqual([]);
+  test('from a packed file', async () => {
+    const project = projectWith('from-tarball', pack(sources));
+    await expectFirstSteps(project);
+    const files = readdirSync(join(project, 'node_modules/logdrive'), { recursive: true, encoding: 'utf8' });
+    expect(files).toEqual(expect.arrayContaining(['dist/browser/client.js', 'dist/console/app.js']));
+    expect(files.filter((file) => file.endsWith('.map'))).toEqual([]);
+    expectMainJob(project);
+  });
 
-      await expectMainJob(projectWith('from-git', `git+file://${sources}`));
-    },
-    INSTALL_MS_MAX,
-  );
+  test('from a git URL', async () => {
+    const project = projectWith('from-git', `git+file://${sources}`);
+    await expectFirstSteps(project);
+  });
 });
