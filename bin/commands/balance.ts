@@ -35,9 +35,9 @@ const LOAD_COLUMNS: readonly Column<BalanceStatus['nodes'][number]>[] = [
 ];
 
 function describePlan({ nodes, moves, leaderChanges, bytes, seconds }: BalancePlan): string {
-  const changes = `${countOf(moves, 'replica')} and ${countOf(leaderChanges, 'leadership')} would move`;
   const copying = `${formatBytes(bytes)} to copy, about ${formatAge(1_000 * seconds)} at the rate limit`;
-  const summary = moves + leaderChanges === 0 ? 'Nothing would move' : moves === 0 ? changes : `${changes}: ${copying}`;
+  const leaders = `${leaderChanges === 0 ? 'Nothing' : countOf(leaderChanges, 'leadership')} would move`;
+  const summary = moves === 0 ? leaders : `${countOf(moves, 'replica')} would move: ${copying}`;
   return `${renderTable(PLAN_COLUMNS, nodes)}\n${summary}.\n`;
 }
 

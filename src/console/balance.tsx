@@ -60,9 +60,9 @@ function Preview({ client }: Pick<BalanceProps, 'client'>): JSX.Element {
 }
 
 function summaryOf({ moves, leaderChanges, bytes, seconds }: BalancePlan): string {
-  if (moves + leaderChanges === 0) return 'Nothing would move.';
-  const copying = moves === 0 ? '' : `: ${size(bytes)} to copy, about ${duration(1_000 * Math.max(1, seconds))}`;
-  return `${counted(moves, 'replica')} and ${counted(leaderChanges, 'leadership')} would move${copying}.`;
+  if (moves === 0) return `${leaderChanges === 0 ? 'Nothing' : counted(leaderChanges, 'leadership')} would move.`;
+  const time = duration(1_000 * Math.max(1, seconds));
+  return `${counted(moves, 'replica')} would move: ${size(bytes)} to copy, about ${time}.`;
 }
 
 const MOVE_COLUMNS: readonly Column<BalanceStatus['moves'][number]>[] = [

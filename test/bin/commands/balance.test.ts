@@ -69,7 +69,7 @@ test('an emptied node is filled again by a run, which the dry run foretells', as
   await run('cluster drain n4 --off');
   const plan = JSON.parse(await run('cluster balance --dry-run --output json'));
   expect(await run('cluster balance --dry-run')).toMatch(
-    new RegExp(`^n4 +0 -> ${plan.moves} [^]*replicas and .* would move`, 'm'),
+    new RegExp(`^n4 +0 -> ${plan.moves} [^]*replicas? would move`, 'm'),
   );
   expect((await client.admin.describeBalance()).isDone).toBe(true);
   expect(await run('cluster balance --wait')).toMatch(new RegExp(`^n4 +${plan.moves} `, 'm'));
