@@ -191,6 +191,8 @@ export class Sender<Batch> {
       const state = source.state();
       if (state?.inFlight !== undefined) {
         await this.#resend(state);
+        // An operator's decision about that batch must not hit the next one.
+        this.#stall = undefined;
         continue;
       }
       const batch = await source.next();

@@ -102,8 +102,9 @@ export class DeadLetterLeader {
    * @returns how many records that were.
    */
   async resolve(name: string, isDropped: boolean): Promise<number> {
-    const stalled = this.#stalled(name).filter(({ sender }) => isDropped || sender.stall!.isInDoubt);
-    const aborted = await Promise.all(stalled.map((delivery) => this.#abandon(delivery)));
+    const isMeant = ({ sender }: Delivery): boolean => isDropped || sender.stall?.isInDoubt === true;
+    const stalled = this.#stalled(name).filter(isMeant);
+    const aborted = await Promise.all(stalled.map((delivery) => this.#abandon(delivery, isMeant)));
     if (!isDropped) return aborted.reduce((sum, records) => sum + records, 0);
     const queue = this.#partition.machine.get(name);
     return queue === undefined || (stalled.length === 0 && !this.#withoutTopic.has(name)) ? 0 : await this.#drop(queue);
@@ -126,10 +127,15 @@ export class DeadLetterLeader {
     return isInDoubt && this.#isDeleted(queue);
   }
 
-  /** Aborts the batch in flight, whatever became of it. @returns the number of its records. */
-  #abandon({ source, sender }: Delivery): Promise<number> {
+  /**
+   * Aborts the batch in flight, whatever became of it.
+   * @param isMeant Asked once the sender is idle, because a retry may have delivered the batch and begun the next one.
+   * @returns the number of its records.
+   */
+  #abandon(delivery: Delivery, isMeant: (delivery: Delivery) => boolean = () => true): Promise<number> {
+    const { source, sender } = delivery;
     return sender.decide(async () => {
-      const records = source.inFlight.length;
+      const records = isMeant(delivery) ? source.inFlight.length : 0;
       if (records > 0) await sender.abandon();
       return records;
     });

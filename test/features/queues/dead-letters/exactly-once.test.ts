@@ -1,6 +1,7 @@
 /** Dead letters when processes end, answers are lost and records are trimmed, at each step of a batch. */
 import { describe, expect, test } from 'vitest';
 import { ProducerTable } from '../../../../src/partition/state/producer-table.ts';
+import { LogError } from '../../../../src/protocol/index.ts';
 import { Prng } from '../../../raft/support/prng.ts';
 import { amount, firstSeed } from '../../../support/amount.ts';
 import { aboutOf, textOf } from './support/queue-cluster.ts';
@@ -115,6 +116,26 @@ describe('a batch that the other topic may have forgotten', () => {
     expect(await logs.leader.resolve('send', true)).toBe(2);
     await logs.run(2);
     expect([numbersIn(logs), logs.leader.counts]).toEqual([[0, 1, 2, 3], { pending: 0, stalled: 0 }]);
+  });
+
+  test('is the only one that an operator sends again, also if a retry delivers it meanwhile', async () => {
+    const logs = new TwoLogs();
+    logs.reject(values(0, 1));
+    logs.fateOf = (step) => (step === 'append' ? 'failed before' : 'done');
+    await logs.run(1);
+    logs.fateOf = () => 'done';
+    logs.refusal = new LogError('FORBIDDEN');
+    await logs.run(1);
+    expect(logs.leader.stallReason('send')).toContain('refuses them now');
+    logs.refusal = undefined;
+    logs.reject(values(1, 1));
+    const fates: Fate[] = ['slow', 'failed after'];
+    logs.fateOf = (step) => (step === 'append' ? (fates.shift() ?? 'done') : 'done');
+    await logs.run(4);
+    const resolved = logs.leader.resolve('send', false);
+    await logs.arriveLate();
+    await logs.run();
+    expect([numbersIn(logs), await resolved]).toEqual([[0, 1], 0]);
   });
 
   test('does not exist after a pause of days: the sender begins a new epoch', async () => {
