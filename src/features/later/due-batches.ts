@@ -77,6 +77,8 @@ interface Selection {
 /** The first due batches were refused with STREAMS_FULL. */
 interface Blockage {
   readonly keys: BlockedKeys;
+  /** The ids of the refused batches. */
+  readonly ids: ReadonlySet<number>;
   readonly rewinds: number;
   readonly stall: Stall;
   /** Monotonic time at which the refused batches are sent again. */
@@ -360,13 +362,17 @@ export class DueBatches implements Source<Selection> {
 
   #block({ rewinds, isOutOfOrder }: Selection, refused: readonly Revision[], error: LogError): void {
     const known = this.#blockage;
-    const keys = known?.keys ?? new BlockedKeys();
     assert(refused.length > 0, 'an append is refused for one of its records');
+    const ids = new Set(refused.map(({ original }) => original.id));
+    // The scan of all that waits starts again only if a batch is no longer refused, because its stream exists by now.
+    const isKept = known !== undefined && (isOutOfOrder || [...known.ids].every((id) => ids.has(id)));
+    const keys = isKept ? known.keys : new BlockedKeys();
     for (const { original } of refused) keys.block(original);
     if (isOutOfOrder) return;
     const stall = { error, isInDoubt: false, needsOperator: false };
     if (known === undefined) this.onStall(stall);
-    this.#blockage = { keys, rewinds, stall, retryAtMs: this.#partition.env.clock.monotonicMs() + BLOCKED_RETRY_MS };
+    const retryAtMs = this.#partition.env.clock.monotonicMs() + BLOCKED_RETRY_MS;
+    this.#blockage = { keys, ids, rewinds, stall, retryAtMs };
   }
 
   /**

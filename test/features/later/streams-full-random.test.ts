@@ -49,7 +49,7 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('each record arrives
 
   const calls: Call[] = [];
   for (let round = 0; round < 150; round += 1) {
-    if (round % 40 === 0) refusedKeys = [random.pick(KEYS)];
+    if (round % 20 === 0) refusedKeys = [random.pick(KEYS), ...refusedKeys.slice(0, 1)];
     const values = Array.from({ length: 1 + random.below(5) / 4 }, (_, at) => `${random.pick(KEYS)} ${round}.${at}`);
     logs
       .acceptKeyed(values, random.below(3_000))

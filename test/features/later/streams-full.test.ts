@@ -4,12 +4,13 @@ import { bucketAt } from '../../../src/features/later/machine/index.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import { type Fate, LaterLogs, type Step } from './support/later-logs.ts';
 
-/** Target 1 refuses the keys that start with "new". */
-async function full(): Promise<LaterLogs> {
+/** Target 1 refuses the keys that contain "new", except those in `created`. */
+async function full(created: readonly string[] = []): Promise<LaterLogs> {
   const logs = new LaterLogs();
   await logs.time.advance(100);
   logs.targets.get(1)!.refusalOf = ({ batch }) => {
-    const refused = decodeRecords(batch).flatMap(({ key }, at) => (Buffer.from(key!).includes('new') ? [at] : []));
+    const keys = decodeRecords(batch).map(({ key }) => Buffer.from(key!).toString());
+    const refused = keys.flatMap((key, at) => (key.includes('new') && !created.includes(key) ? [at] : []));
     const details = { records: refused.join() };
     return refused.length === 0 ? undefined : new LogError('STREAMS_FULL', undefined, { details });
   };
@@ -105,6 +106,17 @@ test('the refused records are listed, and dropping them frees the keys of their 
   expect(await settled(logs, logs.leader.resolve([1], true))).toBe(1);
   await logs.time.advance(2_000);
   expect([logs.valuesOf(1), logs.dropped, logs.leader.stalled]).toEqual([['bob 1', 'ann 1', 'ann 2'], 1, 0]);
+});
+
+test('a refused batch is delivered once its stream exists, although others are still refused', async () => {
+  const created: string[] = [];
+  const logs = await full(created);
+  for (const list of [['new-a 1'], ['new-b 1', 'ann 1'], ['ann 2']]) await settled(logs, logs.acceptKeyed(list, 10));
+  await logs.time.advance(7_000);
+  created.push('new-b');
+  await settled(logs, logs.acceptKeyed(['new-b 2'], 10));
+  await logs.time.advance(7_000);
+  expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([['new-b 1', 'ann 1', 'ann 2', 'new-b 2'], 1]);
 });
 
 test('nothing overtakes while a node of 0.3.0 could become the leader', async () => {
