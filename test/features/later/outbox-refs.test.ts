@@ -205,3 +205,14 @@ test('verdicts and refs outlast the deleted streams of a node', { tags: 'slow', 
   expect(await client.topic('orders').tail()).toMatchObject({ offset: 1 });
   expect(await broker.metrics()).toMatch(/^logdrive_outbox_repeated_total(\{.*\})? 1$/m);
 });
+
+test('refs that differ only in an unpaired surrogate are different refs', async () => {
+  const attempts = new Attempts();
+  await attempts.commit('a', 'order \ud83d');
+  await attempts.commit('b', 'order \ud83e');
+  await attempts.commit('c', 'order \ufffd');
+  await attempts.commit('d', 'order \ud83c');
+  await attempts.commit('e', 'order \ud83d');
+  await attempts.logs.time.advance(1_000);
+  expect(attempts.logs.valuesOf(1)).toEqual(['a', 'b', 'c', 'd']);
+});

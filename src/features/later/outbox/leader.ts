@@ -45,6 +45,7 @@ import {
   PREPARED_MAX,
   type PreparedInfo,
   readBatchHeader,
+  textProblem,
   type Verdict,
 } from '../../../protocol/index.ts';
 import { offsetsAfter, readAt, withoutIndex } from '../bucket.ts';
@@ -253,7 +254,8 @@ export class OutboxLeader {
     if (row === undefined) throw withoutIndex();
     const parts = decodeParts((await this.#recordAt(row.last)).value);
     const verdict = [...this.#verdictRecords(name, 'commit'), this.#verdicts.recordOf(refOf(open), 'commit')];
-    if (open.ref !== open.id) verdict.push(deletionOf(Buffer.from(refOf(open))));
+    const refStream = refStreamOf(open);
+    if (refStream !== undefined && open.ref !== open.id) verdict.push(deletionOf(refStream));
     const commit = async (marks: readonly NewRecord[]): Promise<void> => {
       const { delivery } = await later.commit(parts, [...verdict, ...marks], TRACKED_MS);
       this.#track(name, delivery);
@@ -306,7 +308,8 @@ export class OutboxLeader {
   async #isRefCommitted(open: Transaction): Promise<boolean> {
     const { reads } = this.#parts.log;
     const remembered = await this.#verdicts.find(refOf(open));
-    const offset = Math.max(remembered?.offset ?? -1, reads.streamRow(Buffer.from(refOf(open)))?.last ?? -1);
+    const refStream = refStreamOf(open);
+    const offset = Math.max(remembered?.offset ?? -1, (refStream && reads.streamRow(refStream))?.last ?? -1);
     if (offset < 0) return false;
     const oldest = await reads.offsetOfTime(open.preparedMs - REMEMBERED_MS);
     if (oldest.kind !== 'offset') throw unreadable(offset, oldest.kind);
@@ -557,9 +560,14 @@ function nameOf({ outbox, id }: Pick<Transaction, 'outbox' | 'id'>): string {
   return `${outbox}/${id}`;
 }
 
-/** The stream of a ref. No transaction has such a name, because an id has no equals sign. */
+/** The name of a ref. No transaction has such a name, because an id has no equals sign. */
 function refOf({ outbox, ref }: Pick<Transaction, 'outbox' | 'ref'>): string {
   return `${outbox}/=${ref}`;
+}
+
+/** The stream by which 0.3.0 knows a ref. Undefined: UTF-8 would turn the ref into that of another transaction. */
+function refStreamOf(open: Transaction): Uint8Array | undefined {
+  return textProblem(open.ref) === undefined ? Buffer.from(refOf(open)) : undefined;
 }
 
 function verdictOf(outcome: Outcome): Verdict {

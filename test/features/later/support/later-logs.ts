@@ -265,7 +265,7 @@ export class LaterLogs {
     this.#batches.push(batch);
     this.#tail += count;
     for (const record of decodeRecords(batch)) {
-      const stream = Buffer.from(record.key!).toString();
+      const stream = textOf(record.key!);
       const isDeleted = markerOf(record) === 'delete';
       const known = this.#streams.get(stream);
       const offsets = isDeleted || known === undefined || known.isDeleted ? [] : known.offsets;
