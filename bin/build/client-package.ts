@@ -4,7 +4,7 @@
  * the function.
  */
 import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build } from 'esbuild';
 import { copyDeclarations } from './declarations.ts';
@@ -60,10 +60,12 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
   await copyFile(join(root, 'dist/browser/client.js'), join(outDir, 'browser.js'));
   await copyFile(join(root, 'LICENSE'), join(outDir, 'LICENSE'));
   await copyFile(join(root, 'bin/build/client-package.md'), join(outDir, 'README.md'));
-  const declarations = { from: join(root, 'dist/src'), to: join(outDir, 'types') };
-  const entries = Object.values(ENTRIES);
-  await copyDeclarations({ ...declarations, entries: [...entries, 'client/browser'], format: 'module' });
-  await copyDeclarations({ ...declarations, entries, format: 'commonjs' });
+  const entries = [...Object.values(ENTRIES), 'client/browser'];
+  await copyDeclarations({ from: join(root, 'dist/src'), to: join(outDir, 'types'), entries });
+  // Both module formats share one set of declarations.
+  for (const entry of entries) {
+    await writeFile(join(outDir, `types/${entry}.d.ts`), `export * from './${basename(entry)}.cjs';\n`);
+  }
   const manifest = manifestOf(JSON.parse(await readFile(join(root, 'package.json'), 'utf8')));
   await writeFile(join(outDir, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
 }

@@ -100,5 +100,4 @@ await copyDeclarations({
     'src/client/tokens/index',
     'src/client/webhook/index',
   ],
-  format: 'commonjs',
 });

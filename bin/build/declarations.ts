@@ -1,7 +1,4 @@
-/**
- * Copies declarations of types. TypeScript takes a `.d.ts` in this package for those of an ES module, and `.d.cts` for
- * CommonJS.
- */
+/** Copies type declarations as `.d.cts` files, which TypeScript takes for those of CommonJS modules. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 
@@ -12,10 +9,9 @@ export interface DeclarationCopy {
   readonly to: string;
   /** Relative to `from`, without `.d.ts`. What they import is copied too. */
   readonly entries: readonly string[];
-  readonly format: 'module' | 'commonjs';
 }
 
-export async function copyDeclarations({ from, to, entries, format }: DeclarationCopy): Promise<void> {
+export async function copyDeclarations({ from, to, entries }: DeclarationCopy): Promise<void> {
   const found = new Set(entries.map((path) => join(from, path)));
   for (const path of found) {
     const text = withTabs(await readFile(`${path}.d.ts`, 'utf8'));
@@ -25,8 +21,7 @@ export async function copyDeclarations({ from, to, entries, format }: Declaratio
     }
     const copy = join(to, relative(from, path));
     await mkdir(dirname(copy), { recursive: true });
-    if (format === 'module') await writeFile(`${copy}.d.ts`, text);
-    else await writeFile(`${copy}.d.cts`, text.replaceAll(IMPORT, '$1cjs$2'));
+    await writeFile(`${copy}.d.cts`, text.replaceAll(IMPORT, '$1cjs$2'));
   }
 }
 

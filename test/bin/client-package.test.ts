@@ -1,7 +1,7 @@
 /** The package `logdrive-client`: small, with one dependency, and the same client as that of `logdrive`. */
 // @module-tag slow
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -62,4 +62,21 @@ test('connects, also from CommonJS', async () => {
   } finally {
     await broker.stop();
   }
+});
+
+test.each(['nodenext', 'preserve'])('has types for both module formats with module %s', async (module) => {
+  const program = `
+    import { type Client, connect } from 'logdrive-client';
+    import * as tokens from 'logdrive-client/tokens';
+    import * as webhook from 'logdrive-client/webhook';
+    export const used: [Promise<Client>, object, object] = [connect('localhost'), tokens, webhook];
+    export const wrong: number = connect('localhost');`;
+  const files = ['typed.cts', 'typed.mts'];
+  for (const file of files) await writeFile(join(project, file), program);
+  const flags = ['--noEmit', '--strict', '--module', module, '--types', 'node'];
+  const typeRoots = ['--typeRoots', resolve('node_modules/@types')];
+  const { stdout } = await promisify(execFile)(resolve('node_modules/.bin/tsc'), [...flags, ...typeRoots, ...files], {
+    cwd: project,
+  }).catch((error) => error);
+  expect(stdout.match(/^\S+: error TS\d+/gm)).toEqual(files.map((file) => `${file}(6,18): error TS2322`));
 });
