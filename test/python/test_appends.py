@@ -1,5 +1,6 @@
 """Appending and reading records."""
 
+import contextlib
 import itertools
 import json
 import os
@@ -9,7 +10,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from logdrive import NewRecord, _producers, _topics
+from logdrive import LogError, NewRecord, _producers, _topics
 from logdrive._partitioning import murmur2
 from support.calls import create_topic, fails_with, values
 from support.processes import ROOT, eventually
@@ -231,3 +232,23 @@ def test_a_delayed_record_can_be_canceled(request, cluster):
         later = client.append_later(topic, "tomorrow", at=due)
         assert later.due_ms == due.timestamp() * 1000
         assert later.cancel() is True
+
+
+def test_the_append_after_a_refusal_by_a_proxy_is_not_taken_for_a_duplicate(client, proxy, proxied):
+    # A proxy that repeats a request may pass on the refusal of the repetition, although the original was stored.
+    topic = create_topic(client)
+    proxy.responses_to_lose, proxy.gateway_status = 1, 403
+    with fails_with("CONNECTION"):
+        proxied.append(topic, "stored")
+    proxied.append(topic, "next")
+    assert values(client.read(topic)) == ["stored", "next"]
+
+
+def test_keys_find_their_partition_in_a_topic_that_was_recreated_with_fewer(client):
+    topic = create_topic(client, partitions=2)
+    assert client.append(topic, "old", key="abc").partition == 1
+    client.request("DELETE", f"/v1/topics/{topic}")
+    create_topic(client, name=topic)
+    with contextlib.suppress(LogError):
+        client.append(topic, "may be refused", key="abc")
+    assert client.append(topic, "new", key="abc").partition == 0

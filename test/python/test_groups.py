@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from logdrive import _topics
 from support.calls import create_topic, fails_with
 from support.processes import DEADLINE, eventually
 
@@ -121,3 +122,24 @@ def test_a_permanent_failure_ends_the_loop(client):
         list(subscription)
     with fails_with("CLOSED"):
         list(subscription)
+
+
+def test_an_empty_page_does_not_move_the_position_past_unhandled_records(client, monkeypatch):
+    # The page after the first is empty, and is waiting by the time a partition moves.
+    monkeypatch.setattr(_topics, "POLL_MS", 10)
+    topic = create_topic(client, partitions=2)
+    # The second consumer gets partition 1.
+    client.append_batch(topic, range(100), partition=1)
+    first, second = [], []
+
+    def slowly(record):
+        first.append(record.value)
+        if not second:
+            time.sleep(0.1)
+
+    with consuming(client, topic, slowly):
+        eventually(lambda: len(first) >= 3)
+        with consuming(client, topic, lambda record: second.append(record.value)):
+            eventually(lambda: [row["next"] for row in partitions_of(client, topic)] == [0, 100])
+    assert sorted(first + second) == list(range(100))
+    assert second

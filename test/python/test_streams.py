@@ -95,3 +95,10 @@ def test_a_retry_passes_over_a_node_that_ignores_producers(client, topic, proxy,
         mixed.stream(topic, "cart").append(1)
         assert (len(proxy.posts), len(old.posts)) == (2, 0)
     assert values(client.stream(topic, "cart").read(follow=False)) == [1]
+
+
+@pytest.mark.parametrize("value", ["abc", b"abc", bytearray(b"abc"), {"a": 1}], ids=repr)
+def test_one_value_is_not_taken_for_a_batch(client, topic, value):
+    for append_batch in (client.stream(topic, "chat").append_batch, lambda items: client.append_batch(topic, items)):
+        with fails_with("INVALID"):
+            append_batch(value)

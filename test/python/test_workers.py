@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -76,10 +77,49 @@ def test_a_failure_is_reported_with_its_traceback_and_cause(client, caplog):
 
     work_off(client, topic, embed)
     [reason] = dead_reasons(client, topic)
-    assert reason.startswith("ValueError: no image\n")
+    assert reason.startswith("ValueError: no image (at test_workers.py:")
+    assert "[…]" not in reason
+    assert "run_handler" not in reason
     assert "in embed" in reason
     assert "KeyError: 'url'" in reason
     assert [str(record.exc_info[1]) for record in caplog.records] == ["no image"]
+
+
+@pytest.mark.parametrize("deliveries", [1, 2])
+def test_a_long_traceback_keeps_what_matters_and_marks_its_cuts(client, deliveries):
+    topic = create_queue(client, maxDeliveries=deliveries, backoffMs=[3_600_000])
+    client.append(topic, 1)
+
+    def embed(job):
+        def fail():
+            raise ValueError("a line\n" * 500)
+
+        def descend(depth):
+            return descend(depth - 1) if depth % 2 else (lambda: descend(depth - 1) if depth else fail())()
+
+        descend(20)
+
+    with working(client, topic, embed):
+        [job] = eventually(lambda: jobs_in(client, topic, "dead" if deliveries == 1 else "postponed"))
+    headline = (dead_reasons(client, topic)[0] if deliveries == 1 else job["error"]).splitlines()[0]
+    assert re.fullmatch(
+        r"ValueError: a line .*\[…\] \(at test_workers.py:\d+ in fail; full traceback .* log\)", headline
+    )
+    if deliveries == 1:
+        _, cut, *frames = dead_reasons(client, topic)[0].splitlines()
+        assert cut == "[…]"
+        assert frames[-3].endswith("in fail")
+
+
+def test_the_headline_names_the_application_and_not_a_library(client):
+    topic = create_queue(client, maxDeliveries=1)
+    client.append(topic, "{")
+
+    def parse(job):
+        json.loads(job.value)
+
+    work_off(client, topic, parse)
+    assert " in parse; " in dead_reasons(client, topic)[0].splitlines()[0]
 
 
 @pytest.mark.parametrize("message", ["", "😀" * 3_000, "\udcff"], ids=["empty", "long", "surrogate"])

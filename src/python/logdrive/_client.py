@@ -12,7 +12,7 @@ from typing import Any, Literal
 from ._errors import LogError, check_range
 from ._jobs import Handler
 from ._producers import Producers
-from ._records import Headers, Json, Key, NewRecord, Record, encode_record
+from ._records import Headers, Json, Key, NewRecord, Record, check_batch, encode_record
 from ._streams import Stream
 from ._subscription import Subscription
 from ._topics import Ack, Later, Start, Topics
@@ -95,8 +95,7 @@ class Client:
         A `NewRecord` among the values overrides `key` and `headers`. Each partition gets all of its records or none. If
         one fails after others succeeded, the error's outcome is "unknown", and `details["acks"]` lists the successes.
         """
-        if isinstance(values, (str, bytes, dict)):
-            raise LogError("INVALID", f"append_batch() takes a list of values, not one {type(values).__name__}.")
+        check_batch(values)
 
         def encode(item: Any) -> tuple[Key | None, Json]:
             if not isinstance(item, NewRecord):

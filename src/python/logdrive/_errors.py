@@ -38,5 +38,5 @@ class LogError(Exception):
 
 def check_range(name: str, value: int, lowest: int, highest: int) -> None:
     """Refuse an option that is not an integer within the bounds."""
-    if not isinstance(value, int) or not lowest <= value <= highest:
+    if isinstance(value, bool) or not isinstance(value, int) or not lowest <= value <= highest:
         raise LogError("INVALID", f"{name} must be an integer from {lowest} to {highest}, not {value!r}.")

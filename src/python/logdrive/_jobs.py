@@ -1,18 +1,14 @@
 """Jobs, and how the end of a handler becomes a settlement."""
 
 import threading
-import traceback
 from collections.abc import Callable
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, NoReturn
 
 from ._errors import check_range
+from ._reasons import describe_error, shorten
 from ._records import Json, Record
 from ._transport import logger
-
-#: Nodes refuse a longer reason. They count UTF-16 code units, as JavaScript does.
-_REASON_UNITS_MAX = 1_000
-_SUMMARY_UNITS_MAX = 300
 
 
 class Reject(Exception):
@@ -78,39 +74,9 @@ def run_handler(handler: Handler, job: Job) -> Json:
 def settle_failure(job: Job, error: BaseException) -> Json:
     """Log a failure and return the settlement that reports it to the cluster."""
     if isinstance(error, (Reject, Retry)):
-        logger.warning("Job %s of %s ended in delivery %d with %r.", job.id, job.topic, job.deliveries, error)
-        reason = _head(_well_formed(str(error) or type(error).__name__), _REASON_UNITS_MAX)
+        message = "Job %s of %s ended in delivery %d with %r."
+        logger.warning(message, job.id, job.topic, job.deliveries, error, exc_info=error.__cause__)
         how = {"how": "retry", "afterMs": error.after_ms} if isinstance(error, Retry) else {"how": "reject"}
-        return {**how, "reason": reason}
+        return {**how, "reason": shorten(str(error) or type(error).__name__)}
     logger.error("Job %s of %s failed in delivery %d.", job.id, job.topic, job.deliveries, exc_info=error)
-    return {"how": "retry", **describe_error(error)}
-
-
-def describe_error(error: BaseException) -> Json:
-    """Return the fields of a settlement that describe an exception.
-
-    The reason starts with type and message, because lists of jobs show only its beginning. The traceback follows. If it
-    does not fit, its end is kept, where the innermost frames are.
-    """
-    summary = _well_formed("".join(traceback.format_exception_only(error)).strip())
-    stack = _well_formed("".join(traceback.format_exception(error))).strip()
-    head = _head(summary, _SUMMARY_UNITS_MAX) + "\n"
-    # A long message at the end of the traceback would crowd out the frames.
-    if stack.endswith(summary):
-        stack = stack.removesuffix(summary) + _head(summary, _SUMMARY_UNITS_MAX)
-    room = _REASON_UNITS_MAX - _units(head)
-    if _units(stack) > room:
-        stack = "…" + _head(stack[::-1], room - 1)[::-1]
-    return {"reason": head + stack}
-
-
-def _well_formed(text: str) -> str:
-    return text.encode(errors="backslashreplace").decode()
-
-
-def _units(text: str) -> int:
-    return len(text.encode("utf-16-le")) // 2
-
-
-def _head(text: str, units: int) -> str:
-    return text[:units].encode("utf-16-le")[: 2 * units].decode("utf-16-le", errors="ignore")
+    return {"how": "retry", "reason": describe_error(error)}

@@ -50,7 +50,9 @@ class Producers:
                 replace(request, headers={**request.headers, **numbering}, idempotent=True)
             )
         except LogError as error:
-            if error.outcome == "none" and error.code != "SEQUENCE_GAP":
+            # Only this refusal comes after the node's check for duplicates. Any other might be the response to a
+            # proxy's repetition of a request that was stored.
+            if error.code == "VERSION_CONFLICT" and error.outcome == "none":
                 self._release(scope, producer)
             raise
         producer.sequence += count

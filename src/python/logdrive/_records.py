@@ -2,7 +2,7 @@
 
 import json
 from base64 import b64decode, b64encode
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -108,6 +108,12 @@ def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
     if headers:
         fields["headers"] = [_set_content({"key": name}, "value", content) for name, content in headers.items()]
     return fields
+
+
+def check_batch(values: Iterable[Any]) -> None:
+    """Refuse a single value that is iterable, which would be stored as its characters, bytes or keys."""
+    if isinstance(values, (str, bytes, bytearray, memoryview, Mapping)):
+        raise LogError("INVALID", f"append_batch() takes a list of values, not one {type(values).__name__}.")
 
 
 def _set_content(fields: Json, name: str, content: str | bytes) -> Json:

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from ._errors import LogError
 from ._producers import Producers
-from ._records import Headers, Record, encode_record
+from ._records import Headers, Record, check_batch, encode_record
 from ._topics import POLL_MS
 from ._transport import Request, Transport, route
 
@@ -62,6 +62,7 @@ class Stream:
         close: bool = False,
     ) -> StreamAck:
         """Append all of the values or none. The options are those of `append`."""
+        check_batch(values)
         request = Request(
             "POST",
             self._route(close="true" if close else None),

@@ -132,7 +132,9 @@ class Subscription:
             yield record
             claim.position = record.offset + 1
             claim.is_busy = False
-        claim.position = page.next_offset
+        # A revoked claim may have left the previous page unfinished, and an empty page must not skip the rest of it.
+        if not claim.is_revoked:
+            claim.position = page.next_offset
 
     def _fetch(self, claim: _Claim, start: Start) -> None:
         try:

@@ -84,6 +84,9 @@ class Topics:
             try:
                 result = self._producers.send(("records", topic, target), request, len(batch))
             except LogError as error:
+                # The topic may have been recreated with fewer partitions.
+                if error.code == "PARTITION_NOT_FOUND":
+                    self._layouts.pop(topic, None)
                 if acks:
                     error.outcome = "unknown"
                     error.details["acks"] = acks
