@@ -268,8 +268,10 @@ export class DataDirectory {
   async #renameAway(names: readonly string[]): Promise<string[]> {
     const removed: string[] = [];
     for (const name of names) {
-      if ((await this.#disk.stat(joinPath(logsPath(this.#path), name))) === undefined) continue;
-      removed.push(await this.#rename(name, name + REMOVED_SUFFIX));
+      const path = joinPath(logsPath(this.#path), name);
+      if ((await this.#disk.stat(path)) !== undefined) removed.push(await this.#rename(name, name + REMOVED_SUFFIX));
+      // An earlier attempt failed after its rename, for example on a full disk.
+      else if ((await this.#disk.stat(path + REMOVED_SUFFIX)) !== undefined) removed.push(path + REMOVED_SUFFIX);
     }
     if (removed.length > 0) await this.#logsSync.sync();
     return removed;

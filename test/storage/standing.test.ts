@@ -178,6 +178,22 @@ test('never has an empty log without a marker, after a crash at any call of a lo
   expect(stops).toBeGreaterThan(60);
 });
 
+test('keeps the marker of a returning replica, whichever call of the earlier removal found the disk full', async () => {
+  for (let n = 1, hasFailed = true; hasFailed; n += 1) {
+    let callsLeft = Number.POSITIVE_INFINITY;
+    const disk = (await usedDisk(false)).afterCrash(0, { onCall: () => (--callsLeft === 0 ? 'ENOSPC' : undefined) });
+    const directory = await open(disk);
+    callsLeft = n;
+    await directory.removeLog(1).catch(() => directory.removeLog(1));
+    hasFailed = callsLeft <= 0;
+    callsLeft = Number.POSITIVE_INFINITY;
+    await directory.mark(1, MARKER);
+    for (let seed = 0; seed < 4; seed += 1) {
+      expect(await (await open(disk.afterCrash(seed))).marker(1), `call ${n} failed`).toEqual(MARKER);
+    }
+  }
+});
+
 type Work = (directory: DataDirectory) => Promise<unknown>;
 
 /** Runs `work` until the process is killed at call `n`. Returns whether it ended before. */
