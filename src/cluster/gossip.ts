@@ -106,10 +106,13 @@ export class Gossip {
 
   /** Sends the status to one peer and learns the peer's. The answer to news may only have `mayLead`. */
   async exchange(peer: string, call: CallOf<'status'> = this.call()): Promise<void> {
-    const { peers, env } = this.#parts;
+    const { peers, env, leaders } = this.#parts;
+    // Newer news may be processed before the answer, so the answer ends only leaderships that were known before it.
+    const known = call.isNews === true ? [] : leaders.ledBy(peer);
     try {
       const { head } = await ask(peers, peer, 'status', call, { timeoutMs: CALL_TIMEOUT_MS });
-      this.learnFrom(peer, { ...head, isNews: call.isNews });
+      this.learnFrom(peer, { ...head, isNews: true });
+      this.#endUnlisted(peer, known, head.leads);
     } catch (error) {
       if (!LogError.is(error)) throw error;
       const isNews = error.code === 'INTERNAL' && !this.#incompatible.has(peer);
@@ -141,15 +144,17 @@ export class Gossip {
     else this.#unwilling.add(peer);
     if (isFull !== undefined) this.#full.set(peer, isFull);
     for (const { groupId, term } of leads) this.learn(groupId, { term, leader: peer });
-    if (isNews !== true) this.#endUnlisted(peer, new Set(leads.map(({ groupId }) => groupId)));
+    if (isNews !== true) this.#endUnlisted(peer, this.#parts.leaders.ledBy(peer), leads);
   }
 
   /** A leader that steps down without a successor is replaced by no report. Only its whole status shows the end. */
-  #endUnlisted(peer: string, listed: ReadonlySet<number>): void {
+  #endUnlisted(peer: string, known: Status['leads'], leads: Status['leads']): void {
     const { leaders, followedLeader } = this.#parts;
-    for (const { groupId } of leaders.ledBy(peer)) {
+    const listed = new Set(leads.map(({ groupId }) => groupId));
+    for (const { groupId, term } of known) {
+      if (listed.has(groupId) || leaders.get(groupId)?.term !== term) continue;
       // A replica may have heard of the leadership after the status was sent.
-      if (!listed.has(groupId) && followedLeader(groupId) !== peer) leaders.lost(groupId, peer);
+      if (followedLeader(groupId) !== peer) leaders.lost(groupId, peer);
     }
   }
 

@@ -93,3 +93,13 @@ test('a whole status ends the leaderships that it does not list, and news end no
   await gossip.exchange('b');
   expect(led()).toEqual([FOLLOWED]);
 });
+
+test('the answer to a whole status does not end a leadership that was reported after the request', async () => {
+  const { gossip, leaders } = await told();
+  const news = (term: number) => ({ leads: [{ groupId: 5_001, term }], mayLead: true, isNews: true });
+  gossip.learnFrom('b', news(2));
+  const answered = gossip.exchange('b');
+  gossip.learnFrom('b', news(3));
+  await answered;
+  expect(leaders.ledBy('b')).toEqual([{ groupId: 5_001, term: 3 }]);
+});
