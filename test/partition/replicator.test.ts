@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { decodePeerMessage } from '../../src/partition/replication/peer-codec.ts';
 import { Replicator, type ReplicatorParts } from '../../src/partition/replication/replicator.ts';
+import type { SnapshotPace } from '../../src/partition/snapshots/snapshot-pace.ts';
 import { CacheBudget, TailCache } from '../../src/partition/state/tail-cache.ts';
 import type { Append, InstallSnapshot } from '../../src/raft/index.ts';
 import { EMPTY_CHAIN, type LogEntry, type Snapshot, StorageError } from '../../storage/index.ts';
@@ -29,12 +30,13 @@ interface Bench {
   isOvertaken: boolean;
   /** The term the core has for the entries by now. */
   term: number;
+  learners: string[];
   /** What the log has on disk, or why it cannot be read. */
   disk: readonly LogEntry[] | Error;
   snapshot: Snapshot | undefined;
 }
 
-function bench(cached: readonly LogEntry[]): Bench {
+function bench(cached: readonly LogEntry[], pace?: Pick<SnapshotPace, 'delayMs'>): Bench {
   const cache = new TailCache(new CacheBudget(1_000_000));
   cache.append(cached);
   const time = new HandTimers();
@@ -46,15 +48,18 @@ function bench(cached: readonly LogEntry[]): Bench {
     isLinkUp: true,
     isOvertaken: false,
     term: 1,
+    learners: [],
     disk: FOUR,
     snapshot: SNAPSHOT,
     replicator: new Replicator({
       groupId: 1,
       cache,
+      pace,
       timers: time,
       isClosed: () => false,
       membershipOf: () => ({ voters: ['n1', 'n2'], votersOutgoing: [], learners: [] }),
       log: {
+        bytes: 0,
         lastIndex: 4,
         lastChain: FOUR[3]!.header.chain,
         base: { term: 1, index: 2 },
@@ -67,6 +72,9 @@ function bench(cached: readonly LogEntry[]): Bench {
         snapshotAt: async () => made.snapshot,
       },
       raft: {
+        get membership() {
+          return { learners: made.learners };
+        },
         appendFor: (to: string, from: number, last: number): Append | undefined => {
           if (made.isOvertaken) return undefined;
           const metas = Array.from({ length: last - from + 1 }, (_, at) => ({
@@ -120,6 +128,24 @@ describe('entries for a follower', () => {
     expect(list.map(({ header }) => header.index)).toEqual([3, 4]);
     expect(previousChain).toEqual(FOUR[1]!.header.chain);
     expect(made.sent[0]!.lane).toBe('bulk');
+  });
+
+  test('wait for the rate limit only as long as it is a learner', async () => {
+    const made = bench(
+      entries({ values: ['x'.repeat(10_000)] }, { kind: 'no-op' }, { kind: 'no-op' }, { kind: 'no-op' }),
+      { delayMs: () => 60_000 },
+    );
+    const sentAfter = async (ms: number): Promise<number> => {
+      await settled();
+      made.time.advance(ms);
+      await settled();
+      return made.sent.length;
+    };
+    made.learners = ['n2'];
+    made.replicator.sendEntries('n2', 1, 1_000_000);
+    expect(await sentAfter(1_000)).toBe(0);
+    made.learners = [];
+    expect(await sentAfter(1_000)).toBe(1);
   });
 
   test('stay within the bytes that are asked for, with at least one', () => {
