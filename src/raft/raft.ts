@@ -471,10 +471,11 @@ export class Raft {
     return { match, next, state, standing, isActive: replication.isActive(this.#state, peer) };
   }
 
-  /** Leader: whether a member lacks no more than the entries of a moment. */
+  /** Leader: whether a member replies, and lacks no more than the entries of a moment. */
   isUpToDate(node: NodeId): boolean {
     const { leading, options } = this.#state;
-    return leading !== undefined && (node === options.id || reconfiguration.isInStep(this.#state, leading, node));
+    if (leading === undefined || node === options.id) return leading !== undefined;
+    return replication.isActive(this.#state, node) && reconfiguration.isInStep(this.#state, leading, node);
   }
 
   /** Leader: whether a member stores the log durably up to the entry of the membership in force. */

@@ -253,6 +253,55 @@ test('a topic gets fewer replicas, below three only by force, and more again', a
   expect([await loads(), await cluster.missing()]).toEqual([[4, 4, 4, 4], []]);
 });
 
+describe('fewer replicas', () => {
+  /** Partition 0 of "t" is on n1, n2 and n3 of five nodes, at the balancing level. */
+  async function raised(): Promise<Growing> {
+    const cluster = await Growing.of(5, { replicas: 3 });
+    await cluster.append();
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 3 });
+    return cluster;
+  }
+
+  test('begin with the one on a node that is down', async () => {
+    const cluster = await raised();
+    await cluster.crash('n3');
+    await cluster.time.advance(3_000);
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 1, force: true });
+    await cluster.done();
+    expect([(await cluster.replicas())[0]!.length, await cluster.missing()]).toEqual([1, []]);
+  });
+
+  test('do not block the removal of a node that died with a replica that was to stay', async () => {
+    const cluster = await raised();
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 2, force: true });
+    while ((await cluster.run('listTopics', {})).topics[0]!.partitions[0]!.move === undefined)
+      await cluster.time.advance(1);
+    await cluster.crash('n3');
+    await cluster.status(({ moves }) => (moves[0]?.stalledMs ?? 0) > 3_000);
+    await cluster.run('removeNode', { node: 'n3' });
+    await cluster.until(() => cluster.stateOf('n3') === undefined, 'n3 has left');
+    expect([await cluster.replicas(), await cluster.missing()]).toEqual([[['n1', 'n2']], []]);
+  });
+
+  test('give up no intact replica while another one is out of sync', async () => {
+    const cluster = await Growing.of(4, { replicas: 4 });
+    await cluster.append();
+    const peers = cluster.network.node('n1')!;
+    const send = peers.send.bind(peers);
+    peers.send = (to, lane, groupId, chunks) => (to === 'n4' && groupId === 1) || send(to, lane, groupId, chunks);
+    await cluster.append(0, MIB);
+    await cluster.append(0, MIB);
+    await cluster.time.advance(3_000);
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 3 });
+    await cluster.time.advance(3_000);
+    expect(await cluster.replicas()).toEqual([['n1', 'n2', 'n3', 'n4']]);
+    await cluster.status(({ waitsFor }) => waitsFor?.includes('out of sync') === true);
+    peers.send = send;
+    await cluster.done();
+    expect((await cluster.replicas())[0]).toHaveLength(3);
+  });
+});
+
 test('a transfer changes the preferred leader, once the cluster can store that', async () => {
   const cluster = await Growing.of(3, {}, () => ({ zone: 'z' }));
   await cluster.until(() => cluster.broker('n1').cluster().featureLevel === 10, 'the level is raised');

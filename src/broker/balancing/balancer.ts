@@ -10,6 +10,7 @@ import {
   BALANCING_LEVEL,
   CATALOG_GROUP,
   type Catalog,
+  isGivingUp,
   isMovable,
   type PlannedMove,
   type WantedMove,
@@ -41,7 +42,9 @@ interface Schedule {
   readonly sizes: ReadonlyMap<number, number>;
   /** Some moves could not be planned, for this reason. */
   readonly obstacle: string | undefined;
-  /** Why the moves of the last step did not begin. */
+  /** Queued moves that could not begin. They wait for the next plan, because each attempt polls all nodes. */
+  readonly deferred: Set<PlannedMove>;
+  /** Why the last of those could not begin. */
   delay: string | undefined;
 }
 
@@ -140,7 +143,8 @@ export class Balancer {
     }
     const noRoom = `No node that is up has room for ${unplaced} replicas: start one, free disk space, or add a node.`;
     const expiresAtMs = env.clock.monotonicMs() + REPLAN_MS + sizes.size * REPLAN_MS_PER_PARTITION;
-    return { premises, expiresAtMs, queues, sizes, obstacle: unplaced > 0 ? noRoom : runObstacle, delay: undefined };
+    const obstacle = unplaced > 0 ? noRoom : runObstacle;
+    return { premises, expiresAtMs, queues, sizes, obstacle, deferred: new Set(), delay: undefined };
   }
 
   /** Such a move would never end. A required one is planned again, to another node. */
@@ -164,18 +168,20 @@ export class Balancer {
     const logs = [...inventories.values()].flatMap((inventory) => inventory.logs);
     const inSync = new Set(logs.filter(({ isInSync }) => isInSync).map(({ groupId }) => groupId));
     const moves: WantedMove[] = [];
-    schedule.delay = undefined;
     for (const move of due) {
       const { groupId, from, to, isRequired } = move;
       const target = to === undefined ? undefined : inventories.get(to);
       // An old log would bring back records that were compacted or erased since. A former target has kept up its own.
       const hasNoOldLog = target?.vacant.includes(groupId) || host.catalog.holdersOf(groupId)?.includes(to!);
       const isTargetReady = to === undefined || hasNoOldLog === true;
-      if (isTargetReady && (isRequired || inSync.has(groupId))) {
+      // Dropping a live replica could leave the partition with fewer intact copies than it is to have.
+      const isDropping = to === undefined && inventories.has(from!) && !isGivingUp(host.catalog.node(from!));
+      if (isTargetReady && ((isRequired && !isDropping) || inSync.has(groupId))) {
         moves.push({ groupId, from, to, vacantAt: target?.appliedIndex, reason: isRequired ? 'required' : 'run' });
         continue;
       }
       schedule.queues.get(to ?? NO_NODE)!.push(move);
+      schedule.deferred.add(move);
       const topic = `topic "${host.catalog.topicOfGroup(groupId)?.name}"`;
       schedule.delay = isTargetReady
         ? `A partition of ${topic} has no leader, or a replica that is out of sync.`
@@ -186,7 +192,7 @@ export class Balancer {
   }
 
   /** Takes as many moves from each queue as its node has room for, at most one for each partition. */
-  #takeDue({ queues, sizes }: Schedule): PlannedMove[] {
+  #takeDue({ queues, sizes, deferred }: Schedule): PlannedMove[] {
     const { catalog } = this.#context.host;
     const { moving } = catalog;
     const due = new Map<number, PlannedMove>();
@@ -200,7 +206,8 @@ export class Balancer {
         const placed = catalog.partitionOf(move.groupId);
         if (placed === undefined) continue;
         // Only a required move may overtake the removal of a former target, which may be waiting for a dead node.
-        if (due.has(move.groupId) || !(move.isRequired ? isMovable(placed) : placed.move === undefined)) {
+        const isFree = move.isRequired ? isMovable(placed) : placed.move === undefined;
+        if (!isFree || due.has(move.groupId) || deferred.has(move)) {
           queue.push(move);
           continue;
         }

@@ -180,6 +180,9 @@ function removeNode(
   if (isBusy && !isAwaited && isDown !== true) return 'busy';
   update(catalog, id, member.state, { state: 'leaving', replacedBy: by });
   replan(catalog, (placed) => {
+    // The group cannot give up a live replica if the rest is no majority, so it gives up the dead one instead.
+    if (isDown === true && placed.replicas.includes(id) && replicasAfterMove(placed).length < placed.replicas.length)
+      return { ...placed, move: { from: id, to: undefined, id: index } };
     if (placed.move?.to !== id) return placed;
     if (catalog.level >= BALANCING_LEVEL) return withoutTarget(placed, id, index);
     return { ...placed, move: undefined, formerTargets: [...(placed.formerTargets ?? []), id] };

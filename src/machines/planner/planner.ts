@@ -115,9 +115,8 @@ function needsMove({ sites, of }: Item): boolean {
 /** Step 1 for one partition. Returns the number of moves that have to wait for a node. */
 function makeRequiredMoves({ sites }: Layout, item: Item): number {
   while (item.sites.length > item.of.replicasWanted) {
-    const isUnwanted = (site: Site): boolean => site.node.isDown === true || isGivingUp(site);
-    const worth = (site: Site): number =>
-      -((isUnwanted(site) ? 1e12 : 0) + crowding(item, site, site) * 1e7 + site.size);
+    const unwanted = (site: Site): number => (site.node.isDown === true ? 2 : isGivingUp(site) ? 1 : 0);
+    const worth = (site: Site): number => -(unwanted(site) * 1e12 + crowding(item, site, site) * 1e7 + site.size);
     move(item, cheapest(item.sites, worth), undefined);
   }
   const missing = Array.from({ length: item.of.replicasWanted - item.sites.length }, () => undefined);
@@ -215,7 +214,9 @@ function movesOf({ of: { groupId, bytes }, sites, sitesBefore }: Item): PlannedM
   const others: Site[] = [];
   for (const from of going) {
     const at = coming.findIndex(({ zone }) => zone === from.zone);
-    if (at < 0) others.push(from);
+    // A surplus replica that is down goes first: without a live one instead, the rest might be no majority.
+    if (from.node.isDown === true && !isGivingUp(from)) moves.unshift(between(from, undefined));
+    else if (at < 0) others.push(from);
     else moves.push(between(from, coming.splice(at, 1)[0]));
   }
   for (const from of others) moves.push(between(from, coming.shift()));
