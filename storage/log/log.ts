@@ -38,7 +38,7 @@ import { type LogEvent, type LogOptions, limitsOf } from './options.ts';
 import { mayPack, type Packed } from './pack.ts';
 import { eventsOf, type Recovered } from './recovery.ts';
 import { repairEntry, repairFrameHeaders } from './repair.ts';
-import { type RewritePlan, Rewriter, type Rewritten } from './rewrite.ts';
+import { LOCAL_REPAIR, type RewritePlan, Rewriter, type Rewritten } from './rewrite.ts';
 import { scrub, type Throttle } from './scrub.ts';
 import { SegmentReader } from './segment-reader.ts';
 import type { Fault } from './segment-scan.ts';
@@ -116,7 +116,9 @@ export class Log {
       writing,
     });
     const observe = (event: LogEvent): void => options.observe?.(event);
-    this.scrub = (pace) => scrub(parts, { assertOpen, observe, pack: (index) => this.pack(index, pace) }, pace);
+    const rewrite = (index: LogIndex): Promise<Rewritten | undefined> => this.rewrite(index, index, LOCAL_REPAIR);
+    this.scrub = (pace) =>
+      scrub(parts, { assertOpen, observe, rewrite, pack: (index) => this.pack(index, pace) }, pace);
     for (const event of eventsOf(recovered)) options.observe?.(event);
   }
 

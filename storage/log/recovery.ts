@@ -248,16 +248,20 @@ async function checkSealed(
       const packed = file instanceof PackedFile ? file : undefined;
       const header = { path, segmentId, before };
       const isHeaderSound = isOwnHeader(context.own, firstPage, header);
-      // A packed file is never written. The scrub replaces it.
-      if (!isHeaderSound && packed === undefined) badHeaders.push(header);
       const fileBytes = await file.bytes();
-      files.push({ summary, fileBytes, packedBytes: packed?.diskBytes });
+      let packedBytes = packed?.diskBytes;
       // With a wrong header, the rest may belong to another segment as well. Otherwise the entries are checked when
       // they are read.
       if (fileBytes < summary.dataEnd || packed?.isTruncated || !isHeaderSound) {
         const scan = await scanProven(file, context.own, { ...summary, path }, () => undefined);
         damage.note({ segmentId, path, isSealed: true }, scan.faults);
+        // With an unreadable first page and no intact frame, it may be a packed file that is readable again later.
+        const hasNoFrame = scan.faults.some((fault) => fault.missing?.count === summary.frames);
+        if (firstPage.length === 0 && fileBytes > 0 && hasNoFrame) packedBytes ??= fileBytes;
       }
+      // A packed file is never written. The scrub or a repair replaces it.
+      if (!isHeaderSound && packedBytes === undefined) badHeaders.push(header);
+      files.push({ summary, fileBytes, packedBytes });
     } finally {
       await file.close();
     }

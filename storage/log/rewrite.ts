@@ -41,6 +41,13 @@ export interface RewritePlan {
   supply?(index: LogIndex): Promise<LogEntry | undefined>;
 }
 
+/** A repair that needs no entry of a peer. Not throttled, since other repairs wait for it. */
+export const LOCAL_REPAIR: RewritePlan = {
+  keep: ({ payload }) => payload,
+  throttle: async () => undefined,
+  supply: async () => undefined,
+};
+
 export interface Rewritten {
   /** Size of the files, before and after. */
   readonly bytesBefore: ByteCount;

@@ -44,6 +44,8 @@ export interface ScrubLog {
   observe(event: LogEvent): void;
   /** Packs the segment with this entry. Undefined when nothing was replaced. */
   pack(index: LogIndex): Promise<object | undefined>;
+  /** Rewrites the segment with this entry from its own entries. Undefined when nothing was replaced. */
+  rewrite(index: LogIndex): Promise<object | undefined>;
 }
 
 /**
@@ -73,7 +75,7 @@ export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): P
 }
 
 async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSegment, pace: Throttle): Promise<number> {
-  const { context, segments, reader, damage } = parts;
+  const { context, segments, commit, reader, damage } = parts;
   // A separate handle, so that the pass does not evict the handles of readers from the cache.
   const file = await openSegment(context.disk, segment.path);
   try {
@@ -90,10 +92,16 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
     if (faults.length > 0) {
       const known = damage.countIn(segment.segmentId);
       await reader.checkSegment(segment);
-      return Math.max(0, damage.countIn(segment.segmentId) - known);
+      const found = Math.max(0, damage.countIn(segment.segmentId) - known);
+      // Damaged empty frames that cannot be written in place have no entry whose repair would replace the file.
+      const left = damage.all.filter(({ segmentId }) => segmentId === segment.segmentId);
+      if (left.length > 0 && left.every(({ fault }) => fault.before.index === fault.after.index) && !commit.isFull) {
+        await replaceFile(log, segment, 'rewrite');
+      }
+      return found;
     }
     if (file instanceof PackedFile) {
-      if (await needsRepacking(file, { own: context.own, segment })) await repack(log, segment);
+      if (await needsRepacking(file, { own: context.own, segment })) await replaceFile(log, segment, 'pack');
     } else if ((await readFooter(paced, segment)) === undefined) {
       await rewriteDerived(parts, log, segment, () => segments.rewriteFooter(segment, marks.marks));
     }
@@ -103,10 +111,10 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
   }
 }
 
-/** Repairs the derived data of a packed file by packing it again. A full disk leaves that to the next pass. */
-async function repack(log: ScrubLog, { path, last }: StoredSegment): Promise<void> {
+/** Repairs the derived data of a file that cannot be written in place. A full disk leaves that to the next pass. */
+async function replaceFile(log: ScrubLog, { path, last }: StoredSegment, how: 'pack' | 'rewrite'): Promise<void> {
   try {
-    if ((await log.pack(last.index)) !== undefined) log.observe({ kind: 'repaired', file: path });
+    if ((await log[how](last.index)) !== undefined) log.observe({ kind: 'repaired', file: path });
   } catch (error) {
     if (!canPass(error)) throw error;
   }

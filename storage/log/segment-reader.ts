@@ -27,7 +27,6 @@ import { IndexTable, MARK_EVERY_BYTES, type Mark } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogPoint } from './log-point.ts';
 import { withSegment } from './open-segment.ts';
-import { PackedFile } from './packed-file.ts';
 import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { cutFault, type Fault, type ScanResult, scanProven } from './segment-scan.ts';
 import type { CutPosition } from './segments.ts';
@@ -168,10 +167,11 @@ export class SegmentReader {
     const { disk, handles, own } = this.#context;
     const scan = (file: ReadableFile): Promise<ScanResult> =>
       scanProven(file, own, segment, (header, position, frame) => onEntry({ header, position, frame }));
-    // A packed file is opened again, because cached blocks would hide damage on the disk.
-    return handles.use(segment.path, (file) =>
-      file instanceof PackedFile ? withSegment(disk, segment.path, scan) : scan(file),
-    );
+    if (segment.packedBytes === undefined) return handles.use(segment.path, scan);
+    // The open handle of a packed file may disagree with the disk: its cached blocks hide damage, and after a read
+    // error it may have a wrong form or wrong block positions. The scan's own handle evicts no blocks of readers.
+    await handles.drop(segment.path);
+    return withSegment(disk, segment.path, scan);
   }
 
   /** Adds marks behind damaged regions, so that readers reach the entries there. Returns whether any is new. */

@@ -46,8 +46,12 @@ export async function* unpackLog(
     const result = await withSegment(disk, file, async (source): Promise<UnpackResult | undefined> => {
       const segment = { ...summary, path: file };
       // This throws for a segment of another log, or of a newer format.
-      await hasOwnHeader({ own }, source, segment);
-      if (!(source instanceof PackedFile)) return undefined;
+      const isHeaderIntact = await hasOwnHeader({ own }, source, segment);
+      if (!(source instanceof PackedFile)) {
+        return isHeaderIntact
+          ? undefined
+          : { kind: 'refused', file, what: 'its header is damaged, so it may be packed' };
+      }
       const { plainBytes } = await replaceByCopy({ disk, own, segment, source, form: 'plain' });
       return { kind: 'unpacked', file, packedBytes: source.diskBytes, bytes: plainBytes };
     }).catch(contentError);

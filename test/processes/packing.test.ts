@@ -1,5 +1,5 @@
 /** Packed segments on real nodes and disks: readers, tools, repair, erasing, backups, and the way back to 0.3.0. */
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { chown, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
@@ -134,6 +134,15 @@ test('a stream in packed segments is read, erased, and the rest is packed again'
   const log = join(cluster.dir, 'n1', 'logs', '0000000001');
   const files = Buffer.concat(await Promise.all((await readdir(log)).map((name) => readFile(join(log, name)))));
   expect([files.includes('line 7:'), files.includes('secret')]).toEqual([true, false]);
+});
+
+test.runIf(process.geteuid?.() === 0)('`wal unpack` refuses to write as root for another user', async () => {
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
+  await cluster.nodes[0]!.kill();
+  const dataDir = join(cluster.dir, 'n1');
+  await chown(join(dataDir, 'identity'), 1234, 1234);
+  const { code, stderr } = await logdrive(['wal', 'unpack', dataDir]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining("sudo -u '#1234'")]);
 });
 
 test.runIf(hasReleased)(
