@@ -11,7 +11,7 @@ import threading
 import pytest
 
 import logdrive
-from support.calls import create_queue, fails_with, is_settled, jobs_in, working
+from support.calls import create_queue, create_topic, fails_with, is_settled, jobs_in, working
 from support.processes import DEADLINE, PROGRAMS, eventually, running
 
 
@@ -202,6 +202,38 @@ def test_lost_responses_neither_lose_nor_repeat_a_job(client, proxy, proxied):
     with working(proxied, topic, handle, concurrency=2):
         eventually(lambda: is_settled(client, topic))
     assert sorted(runs) == list(range(6))
+
+
+def test_a_job_of_a_deleted_topic_does_not_settle_one_of_the_recreated_topic(client):
+    topic = create_queue(client)
+    client.append(topic, "old")
+    taken = []
+
+    def recreate(job):
+        client.request("DELETE", f"/v1/topics/{topic}")
+        create_topic(client, name=topic)
+        client.request("POST", f"/v1/topics/{topic}/queues", {"queue": "jobs"})
+        client.append(topic, "new")
+        taken.extend(client.request("POST", f"/v1/topics/{topic}/queues/jobs/take", {"worker": "other"})["jobs"])
+
+    with fails_with("TOPIC_NOT_FOUND"), working(client, topic, recreate, concurrency=1) as worker:
+        eventually(lambda: worker.done() or (taken and is_settled(client, topic)))
+    assert len(jobs_in(client, topic, "running")) == 1
+
+
+def test_a_worker_goes_on_at_a_node_that_refuses_the_topic_id(client, proxy, proxied, released_node):
+    topic = create_queue(client)
+    client.append(topic, "here")
+    seen = []
+    with released_node.client() as old:
+        create_topic(old, name=topic)
+        old.request("POST", f"/v1/topics/{topic}/queues", {"queue": "jobs"})
+        old.append(topic, "there")
+        with working(proxied, topic, lambda job: seen.append(job.value)) as worker:
+            eventually(lambda: is_settled(client, topic))
+            proxy.node_port = released_node.ports["n1"]
+            eventually(lambda: worker.done() or is_settled(old, topic))
+    assert seen == ["here", "there"]
 
 
 def test_a_worker_that_cannot_work_says_so(client):

@@ -98,7 +98,12 @@ describe('a worker', () => {
     expect(again.json.jobs).toEqual(lost.json.jobs);
     const held = again.json.jobs.map(placeOf);
     for (let at = 0; at < 4; at += 1) {
-      expect((await take('w1', { held, waitMs: 1_000 })).json).toEqual({ jobs: [], notHeld: [], holdMs: 1_500 });
+      expect((await take('w1', { held, waitMs: 1_000 })).json).toEqual({
+        jobs: [],
+        notHeld: [],
+        holdMs: 1_500,
+        topicId: expect.any(Number),
+      });
       expect((await take('w2')).json.jobs).toEqual([]);
     }
     // Silent for too long: another worker has it.

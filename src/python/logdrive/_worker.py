@@ -11,6 +11,7 @@ from concurrent.futures import Executor, Future
 from queue import Empty, SimpleQueue
 from typing import NamedTuple
 
+from ._errors import LogError
 from ._jobs import Handler, Job, run_handler, settle_failure
 from ._records import Json
 from ._transport import Request, Transport, logger, route
@@ -55,6 +56,8 @@ class Worker:
         self._topic = topic
         self._path = route("topics", topic, "queues", queue, "take")
         self._identity = {"worker": secrets.token_hex(16)} | ({} if partition is None else {"partition": partition})
+        #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
+        self._topic_id: int | None = None
         self._handler = handler
         self._executor = executor
         self._timeout_ms = timeout_ms
@@ -97,15 +100,26 @@ class Worker:
         wait_ms = _IDLE_WAIT_MS if room and not self._running else 0
         held = [lease._asdict() for lease in self._running]
         body = {**self._identity, "max": room, "waitMs": wait_ms, "held": held, "settle": self._settlements}
+        if self._topic_id is not None:
+            body["topicId"] = self._topic_id
         request = Request("POST", self._path, body, idempotent=True, wait_ms=wait_ms)
         if not is_stopping:
             request.is_canceled = self._is_stopping
         # Only the last results may fail the worker: until then it waits for the cluster.
         is_last = is_stopping and not self._running
-        response = self._transport.send(request) if is_last else self._transport.try_send(request)
+        try:
+            response = self._transport.send(request) if is_last else self._transport.try_send(request)
+        except LogError as error:
+            # Nodes of 0.3.0 refuse the field. After a lost response, their refusal is the cause of the error.
+            refusal = error.__cause__ if isinstance(error.__cause__, LogError) else error
+            if refusal.code != "INVALID" or self._topic_id is None:
+                raise
+            self._topic_id = None
+            return self._take()
         if response is None:
             return False
         self._settlements = []
+        self._topic_id = response.get("topicId")
         self._renewal_interval = response["holdMs"] / 3_000
         for fields in response["notHeld"]:
             if running := self._running.pop(_Lease(fields["partition"], fields["offset"], fields["grant"]), None):

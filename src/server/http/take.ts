@@ -54,6 +54,8 @@ interface Settlement extends JobPlace {
 
 interface TakeFields {
   readonly worker: string;
+  /** The topic that the worker's jobs came from. A recreated topic reuses their offsets and grants. */
+  readonly topicId: number | undefined;
   readonly partition: number | undefined;
   readonly held: readonly JobPlace[];
   readonly settle: readonly Settlement[];
@@ -77,7 +79,10 @@ export async function takeJobs(
   const { broker, env, turns, onRead } = dependencies;
   const fields = fieldsOf(body);
   const { partition, waitMs } = fields;
-  const { partitions: count } = await broker.findTopic(topic);
+  const { id: topicId, partitions: count } = await broker.findTopic(topic);
+  if (fields.topicId !== undefined && fields.topicId !== topicId) {
+    throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic}" was deleted and created again.`, { details: { topic } });
+  }
   const all = partition === undefined ? Array.from({ length: count }, (_, at) => at) : [partition];
   if (all.length > PARTITIONS_MAX) {
     throw new LogError(
@@ -87,7 +92,7 @@ export async function takeJobs(
   }
   // Begins with another one each time, so that all have their turn while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
-  const taking = new Taking(dependencies, { topic, queue }, fields, [...all.slice(first), ...all.slice(0, first)]);
+  const taking = new Taking(dependencies, { topicId, queue }, fields, [...all.slice(first), ...all.slice(0, first)]);
   await taking.settle();
   await taking.take();
   if (taking.isEmpty && waitMs > 0) {
@@ -101,7 +106,7 @@ export async function takeJobs(
 class Taking {
   readonly #broker: BrokerApi;
   readonly #env: Env;
-  readonly #names: { readonly topic: string; readonly queue: string };
+  readonly #names: { readonly topicId: number; readonly queue: string };
   readonly #worker: string;
   readonly #partitions: readonly number[];
   readonly #max: number;
@@ -110,7 +115,7 @@ class Taking {
   #unsettled: Settlement[];
   readonly #taken = new Map<string, TakenJob>();
   readonly #notHeld: JobPlace[] = [];
-  readonly #batches: { readonly partition: number; readonly topicId: number; readonly batch: Uint8Array }[] = [];
+  readonly #batches: { readonly partition: number; readonly batch: Uint8Array }[] = [];
   #bytesLeft = READ_BYTES_MAX;
   /** Absent: no partition has answered. */
   #holdMs: number | undefined;
@@ -118,7 +123,7 @@ class Taking {
 
   constructor(
     { broker, env }: TakeDependencies,
-    names: { readonly topic: string; readonly queue: string },
+    names: { readonly topicId: number; readonly queue: string },
     { worker, held, settle, max }: TakeFields,
     partitions: readonly number[],
   ) {
@@ -188,8 +193,9 @@ class Taking {
 
   async answer(): Promise<string> {
     if (this.#holdMs === undefined) throw this.#failure ?? new LogError('NO_LEADER');
+    const { topicId } = this.#names;
     const jobs: ShownJob[] = [];
-    for (const { partition, topicId, batch } of this.#batches) {
+    for (const { partition, batch } of this.#batches) {
       const { records, problem } = recordsOfJobs(batch);
       for (const record of records) {
         const key = keyOf({ partition, offset: record.offset });
@@ -207,7 +213,7 @@ class Taking {
         });
       }
     }
-    const answer = JSON.stringify({ jobs, notHeld: this.#notHeld, holdMs: this.#holdMs });
+    const answer = JSON.stringify({ jobs, notHeld: this.#notHeld, holdMs: this.#holdMs, topicId });
     for (const partition of new Set(this.#unsettled.map((job) => job.partition))) await this.#tryToAsk(partition, 0);
     return answer;
   }
@@ -232,9 +238,9 @@ class Taking {
       return { ...rangeOf(job), how, delayMs, reason };
     });
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
-    const { topic, queue } = this.#names;
-    const { topicId, taken, notHeld, holdMs, batches } = await this.#broker.take({
-      ...{ topic: { name: topic }, partition, queue, worker: this.#worker, settle, waitMs, isLeaving: false },
+    const { topicId, queue } = this.#names;
+    const { taken, notHeld, holdMs, batches } = await this.#broker.take({
+      ...{ topic: { id: topicId }, partition, queue, worker: this.#worker, settle, waitMs, isLeaving: false },
       held: [...this.#held.values()].filter(isHere).map(rangeOf),
       recordsMax: max,
       bytesMax: Math.max(1, this.#bytesLeft),
@@ -252,7 +258,7 @@ class Taking {
     }
     for (const batch of batches) {
       this.#bytesLeft -= batch.byteLength;
-      this.#batches.push({ partition, topicId, batch });
+      this.#batches.push({ partition, batch });
     }
   }
 }
@@ -272,10 +278,11 @@ const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return
 /** @throws LogError INVALID */
 function fieldsOf(body: unknown): TakeFields {
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
-  const members = ['worker', 'partition', 'held', 'settle', 'max', 'waitMs'];
-  const { worker, partition, held, settle, max, waitMs } = objectOf(parseJson(bytes), members, 'the body');
+  const members = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs'];
+  const { worker, topicId, partition, held, settle, max, waitMs } = objectOf(parseJson(bytes), members, 'the body');
   return {
     worker: idOf(FIELD_CHECKS.text(worker, 'worker')),
+    topicId: topicId === undefined ? undefined : integerOf(topicId, 'topicId', 0),
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
     held: listOf(held, 'held').map((job) => placeOf(objectOf(job, PLACE, 'each of held'), 'held')),
     settle: listOf(settle, 'settle').map((job) => {
