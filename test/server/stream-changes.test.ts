@@ -42,3 +42,12 @@ test('a request for a subscription does not become a stream', async () => {
   expect(await call(`PUT ${path}`, { type: 'webhook' })).toMatchObject({ status: 501, json: { code: 'UNSUPPORTED' } });
   expect((await call(`GET ${path}`)).status).toBe(404);
 });
+
+test.each([
+  ['application/json', '{"type":"note"}'],
+  ['application/json', ''],
+  ['text/plain', '{"type":"webhook"}'],
+])('another request under that path creates a stream, as in 0.3.0: %s %s', async (type, body) => {
+  const url = `${node.httpUrl}/v1/stream/__ds/subscriptions/mails`;
+  expect((await fetch(url, { method: 'PUT', headers: { 'content-type': type }, body })).status).toBe(201);
+});

@@ -2,6 +2,7 @@
  * Creates Durable Streams, also forks: a fork begins with the records of another stream up to some point, which are
  * read from there. That stream gets a marker that names the fork, and is kept as long as the fork is.
  */
+import { parseJson } from '../../base/json.ts';
 import { type HeaderTexts, idOfSource, LogError, lastOffsetOf, type NewRecord, SOURCE } from '../../protocol/index.ts';
 import type { Preconditions } from '../http/preconditions.ts';
 import { headerText } from '../http/values.ts';
@@ -54,6 +55,7 @@ const PARTITIONS = 8;
 const PATH = '/v1/stream/';
 /** The protocol reserves these paths for subscriptions, which logdrive does not have. */
 const SUBSCRIPTIONS = '__ds/subscriptions/';
+const SUBSCRIPTION_TYPES: readonly unknown[] = ['webhook', 'pull-wake'];
 const [FROM, AT, WITHIN] = ['stream-forked-from', 'stream-fork-offset', 'stream-fork-sub-offset'] as const;
 
 export async function createStream(stream: DurableStream, creation: Creation): Promise<Created> {
@@ -70,11 +72,8 @@ export async function createStream(stream: DurableStream, creation: Creation): P
         throw conflict('the stream exists with another type, lifetime, state or source');
       return { isNew: false, settings: known.settings, end: endOf(known) };
     }
-    if (stream.name.startsWith(SUBSCRIPTIONS)) {
-      throw new Refusal(
-        501,
-        new LogError('UNSUPPORTED', `${SUBSCRIPTIONS} is reserved: logdrive has no subscriptions`),
-      );
+    if (isSubscription(stream.name, wanted, body)) {
+      throw new Refusal(501, new LogError('UNSUPPORTED', 'logdrive has no subscriptions: read the streams instead'));
     }
     if (known !== undefined && (await stream.hasForks(known))) {
       throw conflict('a stream that had this path before is kept for its forks: delete these first');
@@ -94,6 +93,12 @@ export async function createStream(stream: DurableStream, creation: Creation): P
     const [began, offset] = [appended.baseOffset!, lastOffsetOf(appended)!];
     return { isNew: true, settings, end: { segment: fork?.segments.length ?? 0, began, offset } };
   });
+}
+
+/** Whether a request asks for a subscription. Other requests create streams under that path, as they always have. */
+function isSubscription(name: string, settings: Settings, body: Uint8Array): boolean {
+  if (!name.startsWith(SUBSCRIPTIONS) || !isJson(settings) || body.length === 0) return false;
+  return SUBSCRIPTION_TYPES.includes((parseJson(body) as { readonly type?: unknown } | null)?.type);
 }
 
 /** Whether a request would create the stream as it is. What a fork does not say, it has from its source. */
