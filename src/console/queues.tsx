@@ -12,6 +12,8 @@ import type { Session } from './session.ts';
 import { Action, Facts, Heading, hasText, NameFilter, Table, Tabs, Trouble } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
+/** A node sends this in place of a dead-letter topic that the user may not know. */
+const HIDDEN_TOPIC = '(hidden)';
 const STATES: readonly JobState[] = ['dead', 'running', 'postponed', 'waiting'];
 
 export function Queues(now: Session): JSX.Element {
@@ -148,11 +150,16 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
               ['Lost after a silence of', duration(holdMs)],
               ['Jobs a second', ratePerSecond == null ? 'no limit' : count(ratePerSecond)],
               ['Deleted without workers', expiresAfterMs == null ? 'never' : `after ${duration(expiresAfterMs)}`],
-              ['Dead letters', deadLetters ? <a href={linkTo(['topics', deadLetters])}>{deadLetters}</a> : 'dropped'],
+              ['Dead letters', deadLetterTopic(deadLetters)],
             ]}
           />
         </section>
       </div>
     </>
   );
+}
+
+function deadLetterTopic(name: string | false): JSX.Element | string {
+  if (name === false) return 'dropped';
+  return name === HIDDEN_TOPIC ? name : <a href={linkTo(['topics', name])}>{name}</a>;
 }

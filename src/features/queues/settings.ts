@@ -54,7 +54,9 @@ export function changedSettings<Settings extends QueueSettings>(before: Settings
 export function differencesOf(queue: QueueSettings, fields: GivenSettings): readonly string[] {
   return Object.entries(givenIn(fields)).flatMap(([name, given]) => {
     const [is, wanted] = [queue[name as keyof QueueSettings], given].map((value) => JSON.stringify(value) ?? 'none');
-    return is === wanted ? [] : [`${name} is ${is}, not ${wanted}`];
+    // The caller may have no permission to know the dead-letter topic.
+    const shown = name === 'deadLetters' && queue.deadLetters !== false ? 'another topic' : is;
+    return is === wanted ? [] : [`${name} is ${shown}, not ${wanted}`];
   });
 }
 

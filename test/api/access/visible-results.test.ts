@@ -23,6 +23,31 @@ test('a queue names its dead-letter topic only to users who may know it', async 
   expect(await seenBy('audit', ['orders', 'suspects'])).toEqual(['orders.dead', 'suspects', 'suspects', 'suspects']);
 });
 
+test('the error about different settings does not name the dead-letter topic', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders' });
+  await admin.ensureQueue({ topic: 'orders', name: 'checks', deadLetters: 'suspects' });
+  await admin.setUser({ name: 'shop', read: ['orders'] });
+  const user = broker.client({ auth: { token: (await admin.createToken('shop')).token } }).admin;
+  await expect(user.ensureQueue({ topic: 'orders', name: 'checks', deadLetters: false })).rejects.toThrow(
+    'exists with other settings: deadLetters is another topic, not false.',
+  );
+});
+
+test('a permission on some streams does not show the size of their topic', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'chats', streams: true });
+  await admin.setUser({ name: 'guest', read: ['chats/u42~*'] });
+  const user = broker.client({ auth: { token: (await admin.createToken('guest')).token } }).admin;
+  expect((await admin.describeTopic('chats')).partitions[0]!.storedBytes).toBeDefined();
+  const seen = [await user.describeTopic('chats')];
+  for await (const topic of user.listTopics()) seen.push(topic);
+  expect(seen).toHaveLength(2);
+  expect(JSON.stringify(seen)).not.toMatch(/"(storedBytes|diskBytes)":\d/);
+});
+
 test('a queue that was saved with a hidden dead-letter topic is restored with the default one', async () => {
   await using broker = await testBroker();
   const client = broker.client();
