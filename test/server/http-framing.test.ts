@@ -12,6 +12,7 @@ afterEach(closeAll);
 
 const RECORDS = '/v1/topics/t/records';
 const HOST = 'Host: 127.0.0.1\r\n';
+const JSON_BODY = 'Content-Type: application/json\r\n';
 const CLOSE = 'Connection: close\r\n';
 
 const post = (path: string, body: string, lines = ''): string =>
@@ -37,10 +38,7 @@ async function values(): Promise<string[]> {
 }
 
 describe('a client that closes its sending side', () => {
-  const REQUESTS = [
-    post('/v1/topics', '{"name":"new"}', 'Content-Type: application/json\r\n'),
-    `GET /v1/topics HTTP/1.1\r\n${HOST}\r\n`,
-  ].join('');
+  const REQUESTS = [post('/v1/topics', '{"name":"new"}', JSON_BODY), `GET /v1/topics HTTP/1.1\r\n${HOST}\r\n`].join('');
 
   test('gets all responses, and its reads do not wait', async () => {
     await start();
@@ -50,6 +48,48 @@ describe('a client that closes its sending side', () => {
     );
     expect(statusesOf(text)).toEqual([201, 200, 200, 200, 200]);
     expect(text).toContain('"value":"hello"');
+  });
+
+  test('is told that it has a lock', async () => {
+    await start();
+    for (const [lock, body] of Object.entries({ a: '{"owner":"me"}', b: '{"owner":"me","waitMs":1000}' })) {
+      const text = await textOf(dial().end(post(`/v1/locks/${lock}`, body, JSON_BODY)));
+      expect(text).toMatch(/^HTTP\/1.1 200 .*"token":\d/s);
+    }
+  });
+
+  test('gets the jobs that are there, and does not wait for others', async () => {
+    await start();
+    await call('POST /v1/topics/t/queues', { queue: 'q', holdMs: 300_000 });
+    const take = (worker: string): Promise<string> => {
+      // The FIN arrives while the body is decompressed, and so before the wait would begin.
+      const body = gzipSync(JSON.stringify({ worker, waitMs: 30_000 })).toString('latin1');
+      const request = post('/v1/topics/t/queues/q/take', body, `${JSON_BODY}Content-Encoding: gzip\r\n`);
+      return textOf(dial().end(request, 'latin1'));
+    };
+    await call(`POST ${RECORDS}`, { records: [{ value: 'job' }] });
+    expect(await take('first')).toContain('"value":"job"');
+    // If the worker is gone, a wait would lease the next job to nobody.
+    expect(await take('second')).toContain('"jobs":[]');
+  });
+
+  test('reads and forks a Durable Stream', async () => {
+    await start();
+    await fetch(`${node.httpUrl}/v1/stream/s`, { method: 'PUT', body: 'hello' });
+    const fork = `PUT /v1/stream/f HTTP/1.1\r\n${HOST}Stream-Forked-From: /v1/stream/s\r\n\r\n`;
+    const text = await textOf(dial().end(`${fork}GET /v1/stream/f HTTP/1.1\r\n${HOST}\r\n`));
+    expect(statusesOf(text)).toEqual([201, 200]);
+    expect(text).toMatch(/hello$/);
+  });
+
+  test('stores nothing of a body that is cut short', async () => {
+    await start();
+    const chunked = `POST ${RECORDS} HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n`;
+    const lines = post(RECORDS, '{"value":"a"} \n', 'Content-Type: application/x-ndjson\r\n');
+    for (const cut of [post(RECORDS, 'hello').slice(0, -2), chunked, lines.slice(0, -2)]) {
+      expect(statusesOf(await textOf(dial().end(cut)))).not.toContain(200);
+    }
+    expect(await values()).toEqual([]);
   });
 
   test('gets them over TLS too', { tags: 'slow' }, async () => {
@@ -72,6 +112,9 @@ test('a transfer coding is removed, or refused if it is unknown', async () => {
   expect(await send('Transfer-Encoding: gzip, chunked\r\nContent-Encoding: gzip', gzipSync(gzipSync('two')))).toEqual([
     200,
   ]);
+  // These 4 MB decode to nothing, so the limit of the body would never end them.
+  const padded = Buffer.concat([...Array(200_000).fill(gzipSync('')), gzipSync('three')]);
+  expect(await send('Transfer-Encoding: gzip, chunked\r\nContent-Encoding: gzip', gzipSync(padded))).toEqual([413]);
   expect(await send('Transfer-Encoding: gzip, chunked', Buffer.from('no gzip'))).toEqual([400]);
   expect(await send('Transfer-Encoding: compress, chunked', Buffer.from('x'))).toEqual([501]);
   expect(await values()).toEqual(['one', 'two']);

@@ -3,7 +3,7 @@
  */
 import { IncomingMessage } from 'node:http';
 import type { Readable, Transform } from 'node:stream';
-import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib';
+import { createBrotliDecompress, createGunzip, createInflate, type Zlib } from 'node:zlib';
 import { LogError } from '../../protocol/index.ts';
 import { Refusal } from '../durable-streams/refusal.ts';
 import { GatheredBytes } from '../socket/gathered-bytes.ts';
@@ -17,6 +17,9 @@ const DECODERS: Readonly<Record<string, () => Transform>> = {
   br: createBrotliDecompress,
 };
 const BODY_CODINGS = 'gzip, deflate, br';
+/** How far a transfer coding may expand content that is compressed already: by this factor, plus these bytes. */
+const NESTED_RATIO_MAX = 16;
+const NESTED_SLACK_BYTES = 1024 * 1024;
 
 /**
  * The body without its transfer coding and content coding, decoded only as fast as it is read.
@@ -36,7 +39,19 @@ export function decodedBody(request: IncomingMessage): Readable {
     const what = `the Content-Encoding of a body is one of ${BODY_CODINGS}`;
     throw new Refusal(415, httpError(415, what), { 'accept-encoding': BODY_CODINGS });
   }
-  return decoded(decoded(request, outer), inner);
+  const transferred = decoded(request, outer);
+  if (outer !== undefined && inner !== undefined) limitExpansion(transferred as Transform & Zlib);
+  return decoded(transferred, inner);
+}
+
+/** The limits of a body count its decoded bytes, but gigabytes between two decoders can decode to nothing. */
+function limitExpansion(decoder: Transform & Zlib): void {
+  let bytes = 0;
+  decoder.on('data', (chunk: Buffer) => {
+    bytes += chunk.byteLength;
+    if (bytes <= NESTED_RATIO_MAX * decoder.bytesWritten + NESTED_SLACK_BYTES) return;
+    decoder.destroy(new LogError('TOO_LARGE', 'the body is compressed twice and expands too far: compress it once'));
+  });
 }
 
 function codingOf(header: string | undefined): string | undefined {

@@ -16,6 +16,9 @@ import type { ConnectionUsers } from './connection-users.ts';
  */
 const WAITING_MAX = 1_024;
 
+/** What a waiting request does when its client closes the sending side. */
+export type AtHalfClose = 'returns' | 'continues';
+
 interface ShownCaller {
   readonly shown: string;
   readonly broker: Promise<BrokerApi>;
@@ -40,8 +43,9 @@ export class HttpConnection {
   readonly #timers: Pick<Timers, 'soon'>;
   readonly #users: ConnectionUsers;
   /** One for each request that may wait for records, jobs or a lock. */
-  readonly #waits = new Set<AbortController>();
+  readonly #waits = new Map<AbortController, AtHalfClose>();
   #mayWait = true;
+  #isHalfClosed = false;
   #waiting = 0;
   #isClosed = false;
   /** Ends the login of the present caller. */
@@ -93,11 +97,17 @@ export class HttpConnection {
     this.stopWaiting();
   }
 
+  /** The client has closed its sending side. It may read its responses, or be gone: both look the same. */
+  halfClosed(): void {
+    this.#isHalfClosed = true;
+    for (const [wait, atHalfClose] of this.#waits) if (atHalfClose === 'returns') wait.abort();
+  }
+
   /** A signal that is aborted when the request must not wait any more, or nobody reads its response. */
-  signalOf(request: IncomingMessage, response: ServerResponse): AbortSignal {
+  signalOf(request: IncomingMessage, response: ServerResponse, atHalfClose: AtHalfClose): AbortSignal {
     const wait = new AbortController();
-    this.#waits.add(wait);
-    if (!this.#mayWait) wait.abort();
+    this.#waits.set(wait, atHalfClose);
+    if (!this.#mayWait || (this.#isHalfClosed && atHalfClose === 'returns')) wait.abort();
     response.once('close', () => {
       // Of the events that a HEAD begins, nobody reads more than the headers.
       if (!response.writableFinished || request.method === 'HEAD') wait.abort();
@@ -108,7 +118,7 @@ export class HttpConnection {
 
   /** Requests that are waiting return now. */
   endWaits(): void {
-    for (const wait of this.#waits) wait.abort();
+    for (const wait of this.#waits.keys()) wait.abort();
   }
 
   /** As endWaits(), and later requests do not wait either. */

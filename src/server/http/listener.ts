@@ -21,7 +21,7 @@ import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import type { Certificates } from '../tls/certificates.ts';
 import { TlsOrPlain } from '../tls/first-byte.ts';
 import { decodedBody, wholeBody } from './body.ts';
-import { HttpConnection } from './connection.ts';
+import { type AtHalfClose, HttpConnection } from './connection.ts';
 import { ConnectionUsers } from './connection-users.ts';
 import { consoleRoutes } from './console.ts';
 import { isClosing, markClosing } from './early-response.ts';
@@ -175,7 +175,7 @@ export class HttpListener {
     });
     const open = healthRoutes(world, (request, broker) => this.#login(request, broker));
     for (const route of [...open, ...(options.hasConsole ? consoleRoutes() : [])]) this.#add('GET', route);
-    const routes = new Routes({ ...world, ...options, halfSent, signalOf: (reply) => this.#signalOf(reply) });
+    const routes = new Routes({ ...world, ...options, halfSent, signalOf: this.#signalOf.bind(this) });
     for (const route of routes.table) this.#add(route.method, route);
   }
 
@@ -434,8 +434,7 @@ export class HttpListener {
       return connection;
     }
     this.#connections.set(socket, connection);
-    // A half-close looks the same as a client that is gone, for which nothing may wait.
-    socket.once('end', () => connection.stopWaiting());
+    socket.once('end', () => connection.halfClosed());
     socket.once('close', () => {
       connection.closed();
       this.#connections.delete(socket);
@@ -467,10 +466,10 @@ export class HttpListener {
     return true;
   }
 
-  #signalOf({ request, raw }: HttpReply): AbortSignal {
+  #signalOf({ request, raw }: HttpReply, atHalfClose: AtHalfClose = 'returns'): AbortSignal {
     const connection = this.#connection(request.raw.socket);
     if (this.#isClosing) connection.stopWaiting();
-    return connection.signalOf(request.raw, raw);
+    return connection.signalOf(request.raw, raw, atHalfClose);
   }
 
   /** JSON may take six bytes for one, base64 four for three; NDJSON is counted by the line instead. */

@@ -13,6 +13,7 @@ import { toLogError } from '../socket/client-errors.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import { WS_PATH } from '../websocket/listener.ts';
 import { type AppendDependencies, type AppendTarget, appendJson, appendRaw } from './append.ts';
+import type { AtHalfClose } from './connection.ts';
 import { EVENT_HEADERS } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
 import { sendPage } from './gzip.ts';
@@ -56,7 +57,7 @@ export interface RoutesWorld {
   /** The topic of Durable Streams. */
   readonly streamsTopic: string;
   /** Aborted when nobody waits for the response any more. */
-  readonly signalOf: (reply: HttpReply) => AbortSignal;
+  readonly signalOf: (reply: HttpReply, atHalfClose?: AtHalfClose) => AbortSignal;
 }
 
 /** Answers by itself, or returns the content of the response. */
@@ -87,7 +88,9 @@ export class Routes {
         status,
         query: 'own',
         run: async (request, reply, broker) => {
-          const answer = await runOperation(broker, name as OperationName, request, this.#world.signalOf(reply));
+          // An aborted operation still takes effect: a lock would be granted without its owner being told.
+          const signal = this.#world.signalOf(reply, 'continues');
+          const answer = await runOperation(broker, name as OperationName, request, signal);
           return status === 204 ? undefined : reply.type(JSON_TYPE).send(answer);
         },
       };

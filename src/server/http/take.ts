@@ -95,9 +95,10 @@ export async function takeJobs(
   const taking = new Taking(dependencies, { topicId, queue }, fields, [...all.slice(first), ...all.slice(0, first)]);
   await taking.settle();
   await taking.take();
-  if (taking.isEmpty && waitMs > 0) {
+  // After an abort the worker may be gone, and jobs taken for it would be stuck until their lease expires.
+  if (taking.isEmpty && waitMs > 0 && !signal.aborted) {
     await taking.wait(waitMs, signal);
-    await taking.take();
+    if (!signal.aborted) await taking.take();
   }
   onRead(taking);
   return await turns.run(undefined, () => taking.answer());
