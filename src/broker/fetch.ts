@@ -127,12 +127,14 @@ export class Fetch implements LocalReads {
   }
 
   /** Serves a read that a node without a replica forwarded. */
-  async onForwarded({ topicId, ...rest }: CallOf<'read'>, caller: Caller): Promise<WithBytes<AnswerOf<'read'>>> {
+  async onForwarded(call: CallOf<'read'>, caller: Caller): Promise<WithBytes<AnswerOf<'read'>>> {
+    const { topicId, unlessStranded, ...rest } = call;
     const { routes } = this.#parts;
     const route = routes.partition({ id: topicId }, rest.partition);
     // A read is forwarded only once, so this node refuses what it cannot serve itself.
     if (!routes.isHosted(route.partition)) throw routes.noLeader('The node asked has no replica of this partition.');
-    this.#source(route);
+    const { partition } = this.#source(route);
+    if (unlessStranded && this.isStranded(partition)) throw routes.noLeader('This replica receives no new records.');
     const { batches, ...answer } = await this.read({ ...rest, topic: { id: topicId } }, caller);
     return new WithBytes(answer, batches);
   }
@@ -146,24 +148,31 @@ export class Fetch implements LocalReads {
   }
 
   async #readThere(route: Route, request: ReadRequest, caller: Caller): Promise<ReadResult> {
-    const { env, routes, peers, levels } = this.#parts;
+    const { env, routes, levels } = this.#parts;
     const { start, bytesMax, waitMs, level, token, stream, isContinued, isSource } = request;
     // An invalid request would fail on every node, so it is not forwarded.
     levels.check(route, request);
     const { partition } = route.partition;
     const where = { topicId: route.topic.id, partition, start, bytesMax, waitMs, level, token };
     const call = { ...where, stream, isContinued, isSource };
-    const timeoutMs = waitMs + READ_LEVEL_MS + CALL_SLACK_MS;
-    const deadlineMs = env.clock.monotonicMs() + waitMs + READ_LEVEL_MS;
+    const follower = routes.followerInZone(route.partition);
+    if (follower !== undefined) {
+      const startMs = env.clock.monotonicMs();
+      try {
+        return await this.#readOn(follower, { ...call, unlessStranded: true }, caller);
+      } catch (error) {
+        // The zone is only a preference: whatever keeps this follower from answering, the leader decides.
+        if (!LogError.is(error)) throw error;
+        call.waitMs = Math.max(0, waitMs - Math.floor(env.clock.monotonicMs() - startMs));
+      }
+    }
+    const deadlineMs = env.clock.monotonicMs() + call.waitMs + READ_LEVEL_MS;
     const failed = new Set<string>();
     for (;;) {
       const node = routes.replica(route.partition, failed);
       if (node === undefined) throw routes.withoutReplica(route);
       try {
-        const { head, bytes } = await ask(peers, node, 'read', call, { timeoutMs });
-        return await this.scheduler.run(caller, () => {
-          return { ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) };
-        });
+        return await this.#readOn(node, call, caller);
       } catch (error) {
         failed.add(node);
         // The node is stopping or starting. A read has no effect, so it is retried on the next replica.
@@ -172,6 +181,12 @@ export class Fetch implements LocalReads {
         if (!isTransient || isLast || env.clock.monotonicMs() >= deadlineMs) throw error;
       }
     }
+  }
+
+  async #readOn(node: string, call: CallOf<'read'>, caller: Caller): Promise<ReadResult> {
+    const timeoutMs = call.waitMs + READ_LEVEL_MS + CALL_SLACK_MS;
+    const { head, bytes } = await ask(this.#parts.peers, node, 'read', call, { timeoutMs });
+    return this.scheduler.run(caller, () => ({ ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) }));
   }
 
   #source(route: Route): ReadSource {

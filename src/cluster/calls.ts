@@ -45,6 +45,7 @@ const ROWS = {
       stream: 'text?',
       isContinued: 'flag?', // see StreamView
       isSource: 'flag?',
+      unlessStranded: 'flag?', // a replica that receives no new records refuses, because the caller has another one
     },
     answer: {
       appendTimes: 'count[]?', // not from 0.1.0

@@ -114,14 +114,20 @@ export class Routes {
     return this.#leaders.get(groupId)?.leader;
   }
 
-  /** A node that is up and has a replica: one in this node's zone if there is any, and among those the leader. */
+  /** A node with a replica: the leader if it is known and up, else any that is up. */
   replica({ groupId, replicas }: CatalogPartition, except: ReadonlySet<string> = new Set()): string | undefined {
     const mayServe = (node: string): boolean => this.#peers.isUp(node) && !except.has(node);
     const leader = this.leader(groupId);
-    const nodes = (leader === undefined ? replicas : [leader, ...replicas]).filter(mayServe);
+    return leader !== undefined && mayServe(leader) ? leader : replicas.find(mayServe);
+  }
+
+  /** A follower in this node's zone that is up. Undefined if there is none, or if the leader is in that zone too. */
+  followerInZone({ groupId, replicas }: CatalogPartition): string | undefined {
     const { catalog } = this.#host;
     const zone = catalog.node(this.#nodeId)?.zone;
-    return nodes.find((node) => zone !== undefined && catalog.node(node)?.zone === zone) ?? nodes[0];
+    if (zone === undefined) return undefined;
+    const near = replicas.filter((node) => catalog.node(node)?.zone === zone && this.#peers.isUp(node));
+    return near.some((node) => node === this.leader(groupId)) ? undefined : near[0];
   }
 
   /** Resolves when a leader is known, or after `waitMs`. */

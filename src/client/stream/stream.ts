@@ -265,8 +265,9 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     onMarker?: (marker: string, record: DecodedRecord) => void,
   ): AsyncGenerator<LogRecord<V, string>> {
     const { topic, topicId: id, partition } = await this.#place();
-    const { requests, directory, platform, turns } = this.#host;
-    const prefer = { oneOf: directory.known(topic)?.partitions[partition]?.replicas };
+    const { requests, directory, settings, platform, turns } = this.#host;
+    // Without a zone the connected node is asked: it forwards the read, and the replicas may be out of reach.
+    const prefer = { oneOf: settings.zone ? directory.known(topic)?.partitions[partition]?.replicas : undefined };
     let steps = 0;
     for (let offset = from; ; ) {
       const start = offset === 0 ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
