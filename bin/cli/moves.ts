@@ -14,13 +14,15 @@ const POLL_MS = 500;
 /** Without a terminal, the progress is one line per this many polls. */
 const POLLS_PER_LINE = 20;
 const BAR_CHARS = 20;
+/** Time limit for optional details. A node waits 2 s for each of the others. */
+const DETAILS_MS = 4_000;
 
 /** For details that a command can do without. Undefined: the caller lacks `monitor`, or the node cannot tell. */
 export async function balanceIfKnown({ admin }: Client): Promise<BalanceStatus | undefined> {
   try {
-    return await admin.describeBalance();
+    return await admin.describeBalance({ signal: AbortSignal.timeout(DETAILS_MS) });
   } catch (error) {
-    if (LogError.is(error) && (error.code === 'FORBIDDEN' || error.code === 'UNSUPPORTED')) return undefined;
+    if (LogError.is(error)) return undefined;
     throw error;
   }
 }

@@ -1,5 +1,5 @@
 /** `logdrive cluster balance` and `logdrive topic move`. */
-import type { BalancePlan, BalanceStatus } from '../../src/client/index.ts';
+import type { BalancePlan, BalanceStatus, Client } from '../../src/client/index.ts';
 import { CLIENT_FLAGS, type Command, type Invocation } from '../cli/command.ts';
 import { UsageError } from '../cli/exit.ts';
 import { WAIT_FLAG, waitForMoves } from '../cli/moves.ts';
@@ -55,7 +55,7 @@ export const clusterBalance: Command = {
   },
   examples: [
     ['$0 cluster balance --dry-run', 'replicas, leaders and bytes of each node, before and after'],
-    ['$0 cluster balance --rate 20MiB --wait', 'balance slowly, or slow down the run that is on'],
+    ['$0 cluster balance --rate 20MiB --wait', 'balance slowly, or slow down the current run'],
   ],
   run: async (invocation) => {
     const { terminal, output } = invocation;
@@ -80,9 +80,18 @@ export const clusterBalance: Command = {
       if (!isWaiting) return;
       const status = await waitForMoves(client, terminal);
       terminal.out.writeText(renderDocument(output, status, () => renderTable(LOAD_COLUMNS, status.nodes)));
+      if (!isStop) await expectBalanced(client);
     });
   },
 };
+
+/** A run ends by itself only when its plan is empty, so moves that remain mean that it was stopped. */
+async function expectBalanced({ admin }: Client): Promise<void> {
+  const { moves } = await admin.planBalance();
+  if (moves === 0) return;
+  const left = `${countOf(moves, 'replica')} would still move`;
+  throw new Error(`The run has ended, but ${left}: it was stopped, or the cluster has changed since.`);
+}
 
 export const topicMove: Command = {
   flags: {

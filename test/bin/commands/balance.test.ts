@@ -105,6 +105,22 @@ test('a slow move is shown, and --stop takes it back', async () => {
   expect(await inZoneC('large')).toEqual([from, to]);
 }, 60_000);
 
+test('--wait fails if someone else stops the run', async () => {
+  // The run has to copy one of two partitions of 10 MiB, at 1 MiB per second.
+  const [, empty] = await inZoneC('large');
+  await client.admin.createTopic({ name: 'many', partitions: 2 });
+  await run(`cluster drain ${empty} --replicas --wait`);
+  for (let at = 0; at < 40; at++) {
+    await client.topic('many').append({ value: new Uint8Array(512 * 1024), partition: at % 2 });
+  }
+  await run(`cluster drain ${empty} --off`);
+  const waiting = logdrive(['cluster', 'balance', '--wait', ...server()]);
+  await eventually(async () => (await client.admin.describeBalance()).isRunning, { what: 'the run' });
+  await client.admin.stopBalance();
+  const { code, stderr } = await waiting;
+  expect([code, stderr]).toEqual([1, expect.stringContaining('would still move: it was stopped')]);
+}, 60_000);
+
 test.each([
   ['cluster balance --dry-run --wait', '--dry-run changes nothing'],
   ['cluster balance --stop --rate 2MiB', 'omit --rate'],

@@ -1,0 +1,24 @@
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { connect } from '../../../src/client/index.ts';
+import { LiveCluster } from '../../e2e/support/live-cluster.ts';
+import { logdriveOk } from '../../support/command.ts';
+import { eventually } from '../../support/eventually.ts';
+
+test('`cluster info` describes a node that was removed while it was down', async () => {
+  const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'disk' });
+  try {
+    await using client = await connect(cluster.httpUrl('n1'), { discover: false });
+    await cluster.stopNode('n3');
+    await client.admin.removeNode('n3');
+    await eventually(async () => (await client.admin.cluster()).nodes.length === 2, { what: 'n3 to leave' });
+    await cluster.startNode('n3');
+    await using removed = await connect(cluster.httpUrl('n3'), { discover: false });
+    const isRefused = async (): Promise<boolean> => JSON.stringify(await removed.admin.overview()).includes('removed');
+    await eventually(isRefused, { what: 'the others to refuse n3' });
+    const { stdout } = await logdriveOk(['cluster', 'info', '-s', cluster.httpUrl('n3'), '--timeout', '5s']);
+    expect(`${stdout}`).toContain('seen by n3');
+  } finally {
+    await cluster.stop();
+  }
+}, 30_000);
