@@ -1,6 +1,6 @@
 /**
- * The state of the cluster for `GET /v1/overview`: each node reports about itself, and the one that was asked adds up.
- * Nothing is computed while nobody asks; the server keeps the points of the charts.
+ * The state of the cluster for `GET /v1/overview`: each node reports about itself, and the node that got the request
+ * merges the reports. Reports are computed on demand; only the time series of the charts are collected continuously.
  */
 
 import { onLogError } from '../../base/background.ts';
@@ -24,11 +24,13 @@ import {
   LogError,
   type NodeOverview,
   type Overview,
+  type Problem,
   type QueueCount,
   type QueueOverview,
   SERIES_POINTS_MAX,
   type TopicOverview,
 } from '../../protocol/index.ts';
+import { CachedResult } from './cached-result.ts';
 import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
 import type { NodeReport } from './node-report.ts';
 import { placementProblems } from './placement-problems.ts';
@@ -45,24 +47,20 @@ export interface OverviewParts extends NodeContext {
   cluster(): ClusterInfo;
   /** @throws LogError on a node that belongs to no cluster. */
   balance(): Promise<BalanceStatus>;
-  /** See Authenticator. */
+  /** The time of each token's last use on this node, by token id. */
   tokenUses(): Readonly<Record<string, number>>;
 }
 
-/** The first node that knows the call. */
+/** The feature level from which nodes answer the overview calls. */
 const LEVEL = 8;
 const ANSWER_MS = 2_000;
 const ROWS_MAX = 100;
-/** All of them, in nearly all clusters: people look for one by its name. */
+/** High enough to list every queue of most clusters, because users search the list by name. */
 const QUEUES_MAX = 1_000;
-/** How long a report is used once it is made. So many people may look without more work. */
-const FRESH_MS = 1_000;
-/** How long others wait for a report that is being made. */
-const SHARED_MS = 10_000;
 
 interface Facts {
   readonly report: Omit<NodeReport, 'series'>;
-  /** All of them. */
+  /** All topics of the node; the report has only the busiest. */
   readonly topics: readonly TopicOverview[];
 }
 
@@ -73,53 +71,59 @@ export class Overviews {
     overview: async ({ points }) => ({ report: await this.#report(points) }),
   });
   readonly #parts: OverviewParts;
-  #last: Promise<Facts> | undefined;
-  #freshUntilMs = 0;
+  readonly #facts: CachedResult<Facts>;
+  readonly #placementProblems: CachedResult<readonly Problem[]>;
 
   constructor(parts: OverviewParts) {
     this.#parts = parts;
+    this.#facts = new CachedResult(parts.env.clock, () => this.#collectFacts());
+    this.#placementProblems = new CachedResult(parts.env.clock, () =>
+      parts.balance().then(
+        (status) => placementProblems(parts.host.catalog, status),
+        onLogError(() => []),
+      ),
+    );
   }
 
   async overview({ points = 0 }: FieldsOf<'overview'>): Promise<Overview> {
     if (points > SERIES_POINTS_MAX) throw new LogError('INVALID', `points is at most ${SERIES_POINTS_MAX}`);
     const { nodeId, host, leaders } = this.#parts;
     const cluster = this.#parts.cluster();
-    const [balance, ...reports] = await Promise.all([
-      this.#parts.balance().catch(onLogError(() => undefined)),
+    const [placement, ...reports] = await Promise.all([
+      this.#placementProblems.get(),
       ...cluster.nodes.map(({ id, isUp }) => {
         if (id === nodeId) return this.#report(points);
         return isUp ? this.#reportOf(id, points) : missing(id, 'it is down');
       }),
     ]);
-    const ofPlacement = balance === undefined ? [] : placementProblems(host.catalog, balance);
     const leaderless = host.catalog.topics().flatMap(({ name: topic, partitions }) => {
       const without = partitions.filter(({ groupId }) => leaders.get(groupId)?.leader === undefined);
       return without.map(({ partition }) => ({ topic, partition }));
     });
-    const queues = joinedQueues(reports);
+    const queues = mergeQueues(reports);
     return {
-      problems: problemsOf({ cluster, reports, queues, leaderless, ofPlacement, nowMs: this.#parts.env.clock.nowMs() }),
-      nodes: reports.map((report) => shownNode(report)),
+      problems: problemsOf({ cluster, reports, queues, leaderless, placement, nowMs: this.#parts.env.clock.nowMs() }),
+      nodes: reports.map((report) => publicFields(report)),
       topics: await this.#topics(reports.flatMap((report) => report.topics)),
       queues,
     };
   }
 
-  /** A topic may be among the busiest ones of one node alone: the others add what they know of it. */
+  /** A topic may rank among the busiest on one node only, so the other nodes are asked for their share of it. */
   async #topics(busiest: readonly TopicOverview[]): Promise<readonly TopicOverview[]> {
-    const topics = joinedTopics(busiest);
+    const topics = mergeTopics(busiest);
     if (this.#parts.host.catalog.topics().length <= ROWS_MAX) return topics;
     const names = topics.map(({ topic }) => topic);
     const others = await this.#askOthers('topic-overviews', { points: 0, ofTopics: names });
-    return joinedTopics([...(await this.#topicsOf(names)), ...others.flatMap(({ report }) => report)]);
+    return mergeTopics([...(await this.#topicsOf(names)), ...others.flatMap(({ report }) => report)]);
   }
 
   async #topicsOf(names: readonly string[]): Promise<readonly TopicOverview[]> {
     const wanted = new Set(names);
-    return (await this.#latest()).topics.filter(({ topic }) => wanted.has(topic));
+    return (await this.#facts.get()).topics.filter(({ topic }) => wanted.has(topic));
   }
 
-  /** When each token of a user was last used, by its id, as far as the nodes know that are up. */
+  /** The time of each token's last use, by token id, according to the nodes that are up. */
   async tokenUses(): Promise<ReadonlyMap<string, number>> {
     const others = await this.#askOthers('token-uses', { points: 0, ofTokens: true });
     const latest = new Map<string, number>();
@@ -158,22 +162,10 @@ export class Overviews {
   }
 
   async #report(points: number): Promise<NodeReport> {
-    return { ...(await this.#latest()).report, series: this.#parts.measure?.series(points) ?? {} };
+    return { ...(await this.#facts.get()).report, series: this.#parts.measure?.series(points) ?? {} };
   }
 
-  #latest(): Promise<Facts> {
-    const { clock } = this.#parts.env;
-    if (this.#last === undefined || clock.monotonicMs() > this.#freshUntilMs) {
-      // A busy node may need longer than it stays fresh: others wait for the same one.
-      this.#freshUntilMs = clock.monotonicMs() + SHARED_MS;
-      this.#last = this.#facts().finally(() => {
-        this.#freshUntilMs = clock.monotonicMs() + FRESH_MS;
-      });
-    }
-    return this.#last;
-  }
-
-  async #facts(): Promise<Facts> {
+  async #collectFacts(): Promise<Facts> {
     const { nodeId, version, env, host, usages, features, readiness, shedding, measure } = this.#parts;
     const uses = await usages.list(env.timers);
     const lags = [...(await features.groups.lags())].sort((a, b) => b.records - a.records);
@@ -203,7 +195,7 @@ function missing(node: string, why: string): NodeReport {
   return { node, missing: why, isDiskLow: false, ...nothing };
 }
 
-function shownNode(report: NodeReport): NodeOverview {
+function publicFields(report: NodeReport): NodeOverview {
   const { isDiskLow: _, topics: __, lags: ___, queues: ____, ...node } = report;
   return node;
 }
@@ -216,8 +208,8 @@ function busiest(topics: readonly TopicOverview[]): readonly TopicOverview[] {
   return [...topics].sort(byRate).slice(0, ROWS_MAX);
 }
 
-/** Each topic once, with what all nodes know of it. */
-function joinedTopics(rows: readonly TopicOverview[]): readonly TopicOverview[] {
+/** Sums the rows of all nodes by topic. */
+function mergeTopics(rows: readonly TopicOverview[]): readonly TopicOverview[] {
   const topics = new Map<string, TopicOverview>();
   for (const row of rows) {
     const { topic, furthest } = row;
@@ -238,14 +230,14 @@ function joinedTopics(rows: readonly TopicOverview[]): readonly TopicOverview[] 
   return busiest([...topics.values()]);
 }
 
-/** Each node reports the partitions that it leads. */
-function joinedQueues(reports: readonly NodeReport[]): readonly QueueOverview[] {
-  const joined = new Map<string, QueueOverview>();
+/** Sums the rows of all nodes by queue. Each node counts the partitions that it leads. */
+function mergeQueues(reports: readonly NodeReport[]): readonly QueueOverview[] {
+  const merged = new Map<string, QueueOverview>();
   for (const row of reports.flatMap(({ queues }) => queues)) {
     const { topic, queue, oldestSeconds } = row;
-    const known = joined.get(`${topic} ${queue}`);
+    const known = merged.get(`${topic} ${queue}`);
     const sum = (name: QueueCount): number => row[name] + (known?.[name] ?? 0);
-    joined.set(`${topic} ${queue}`, {
+    merged.set(`${topic} ${queue}`, {
       topic,
       queue,
       waiting: sum('waiting'),
@@ -256,7 +248,7 @@ function joinedQueues(reports: readonly NodeReport[]): readonly QueueOverview[] 
       oldestSeconds: Math.max(oldestSeconds, known?.oldestSeconds ?? 0),
     });
   }
-  return mostJobs([...joined.values()]);
+  return mostJobs([...merged.values()]);
 }
 
 function mostJobs(queues: readonly QueueOverview[]): readonly QueueOverview[] {

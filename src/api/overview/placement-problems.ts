@@ -1,4 +1,4 @@
-/** Problems with where replicas are. Each is reported only if its remedy would change something. */
+/** Problems with the placement of replicas. Each is reported only if its remedy would change something. */
 import { type Catalog, type CatalogTopic, isInternalName, replicasWanted } from '../../machines/index.ts';
 import type { BalanceStatus, NodeBalance, Problem } from '../../protocol/index.ts';
 
@@ -6,8 +6,8 @@ const STALLED_MS = 60_000;
 /** Nodes are uneven if their numbers of replicas differ by more than both of these. */
 const UNEVEN_REPLICAS = 2;
 const UNEVEN_SHARE = 0.1;
-/** The planner evens out numbers only onto disks below this share. */
-const ROOMY_SHARE = 0.6;
+/** The planner evens out replica counts only onto disks whose use is below this share. */
+const DISK_USE_MAX = 0.6;
 const BALANCE = 'run `logdrive cluster balance`';
 
 type Domain = 'zone' | 'machine';
@@ -27,7 +27,7 @@ export function placementProblems(catalog: Catalog, status: BalanceStatus): read
   // A node that does not report its zone or machine might share it with any other.
   const domains = (['zone', 'machine'] as const).filter((domain) => status.nodes.every((node) => node[domain]));
   return [
-    ...ofMoves(status),
+    ...moveProblems(status),
     ...singleReplicas(placement),
     ...domains.flatMap((domain) => catalogMajority(status.nodes, domain)),
     // Moves that are under way may be the remedy already.
@@ -35,7 +35,7 @@ export function placementProblems(catalog: Catalog, status: BalanceStatus): read
   ];
 }
 
-function ofMoves({ moves, waitsFor }: BalanceStatus): readonly Problem[] {
+function moveProblems({ moves, waitsFor }: BalanceStatus): readonly Problem[] {
   const problems: Problem[] = [];
   const stalled = moves.filter(({ stalledMs = 0 }) => stalledMs >= STALLED_MS);
   if (stalled[0] !== undefined) {
@@ -117,7 +117,7 @@ function uneven({ topics, nodes, open }: Placement): readonly Problem[] {
 }
 
 function hasRoom({ bytes, diskFreeBytes }: NodeBalance): boolean {
-  return bytes !== undefined && diskFreeBytes !== undefined && bytes < ROOMY_SHARE * (bytes + diskFreeBytes);
+  return bytes !== undefined && diskFreeBytes !== undefined && bytes < DISK_USE_MAX * (bytes + diskFreeBytes);
 }
 
 /** Whether a replica shares no more zones and machines with the others on `to` than on `from`. */

@@ -1,4 +1,4 @@
-/** What is wrong in a cluster, in sentences for the people who run it. */
+/** Derives the problems of a cluster from the reports of its nodes, as sentences for operators. */
 import type { ClusterInfo, Problem, QueueOverview } from '../../protocol/index.ts';
 import type { NodeReport } from './node-report.ts';
 
@@ -8,23 +8,27 @@ interface Facts {
   readonly queues: readonly QueueOverview[];
   readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
   /** See placement-problems.ts. */
-  readonly ofPlacement: readonly Problem[];
+  readonly placement: readonly Problem[];
   readonly nowMs: number;
 }
 
 const DAY_MS = 24 * 3_600_000;
 const CERTIFICATE_DAYS = 30;
 const URGENT_DAYS = 7;
-/** Fewer records are what a group has in hand. */
+/** A smaller lag is normal: it is about what the consumers of a group have in flight. */
 const LAG_RECORDS = 10_000;
 const PROBLEMS_MAX = 50;
 const ORDER = { error: 0, warning: 1, note: 2 } as const;
-/** Their facts are listed once for the cluster, not for each node. */
-const OF_CLUSTER = ['leaders', 'catalog'];
+/** The readiness checks whose failures are reported once for the cluster, not for each node. */
+const CLUSTER_CHECKS = ['leaders', 'catalog'];
 
 export function problemsOf(facts: Facts): readonly Problem[] {
-  const all = [...ofNodes(facts), ...ofPartitions(facts), ...facts.reports.flatMap((report) => ofNode(report, facts))];
-  const sorted = [...all, ...facts.ofPlacement, ...ofConsumers(facts)].sort(
+  const all = [
+    ...memberProblems(facts),
+    ...partitionProblems(facts),
+    ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
+  ];
+  const sorted = [...all, ...facts.placement, ...consumerProblems(facts)].sort(
     (a, b) => ORDER[a.severity] - ORDER[b.severity],
   );
   if (sorted.length <= PROBLEMS_MAX) return sorted;
@@ -32,7 +36,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
   return [...sorted.slice(0, PROBLEMS_MAX), { severity: 'note', kind: 'more', text }];
 }
 
-function ofNodes({ cluster: { nodes, catalogLeader }, reports }: Facts): readonly Problem[] {
+function memberProblems({ cluster: { nodes, catalogLeader }, reports }: Facts): readonly Problem[] {
   const problems: Problem[] = [];
   const down = nodes.filter(({ isUp }) => !isUp);
   for (const { id } of down)
@@ -59,7 +63,7 @@ function ofNodes({ cluster: { nodes, catalogLeader }, reports }: Facts): readonl
   return problems;
 }
 
-function ofPartitions({ leaderless }: Facts): readonly Problem[] {
+function partitionProblems({ leaderless }: Facts): readonly Problem[] {
   const [first] = leaderless;
   if (first === undefined) return [];
   const which = `partition ${first.partition} of ${first.topic}`;
@@ -70,10 +74,10 @@ function ofPartitions({ leaderless }: Facts): readonly Problem[] {
   return [{ severity: 'error', kind: 'no-leader', text, topic: first.topic }];
 }
 
-function ofNode(report: NodeReport, { nowMs }: Facts): readonly Problem[] {
+function nodeProblems(report: NodeReport, { nowMs }: Facts): readonly Problem[] {
   const { node, checks, isDiskLow, certificateExpiresAtMs } = report;
   const problems: Problem[] = checks
-    .filter(({ name, isOk }) => !isOk && !OF_CLUSTER.includes(name))
+    .filter(({ name, isOk }) => !isOk && !CLUSTER_CHECKS.includes(name))
     .map(({ name, detail }) => ({
       severity: 'error',
       kind: `check-${name}`,
@@ -98,8 +102,8 @@ function ofNode(report: NodeReport, { nowMs }: Facts): readonly Problem[] {
   return problems;
 }
 
-function ofConsumers({ reports, queues }: Facts): readonly Problem[] {
-  const letters = queues
+function consumerProblems({ reports, queues }: Facts): readonly Problem[] {
+  const deadJobs = queues
     .filter(({ dead }) => dead > 0)
     .map(({ topic, queue, dead }): Problem => {
       const text = `Queue ${queue} of ${topic} has ${counted(dead, 'job')} that no worker could handle.`;
@@ -117,7 +121,7 @@ function ofConsumers({ reports, queues }: Facts): readonly Problem[] {
         group,
       };
     });
-  return [...letters, ...lags];
+  return [...deadJobs, ...lags];
 }
 
 function counted(count: number, unit: string): string {
