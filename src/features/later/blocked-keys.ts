@@ -14,6 +14,8 @@ const KEYS_MAX = 100_000;
 export class BlockedKeys {
   /** Every batch up to this position was delivered or is blocked. */
   scanned: Due = { dueMs: 0, id: -1 };
+  /** Monotonic time at which the scan starts again with no blocked keys. Undefined: it has not caught up yet. */
+  expiresAtMs: number | undefined;
   /** The first blocked batch of each key, by the key's checksum. A collision only blocks one key more. */
   readonly #first = new Map<number, Due>();
 

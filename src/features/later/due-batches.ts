@@ -86,6 +86,8 @@ interface Blockage {
 }
 
 const BLOCKED_RETRY_MS = 5_000;
+/** The pause between two scans of all blocked batches. A scan retries those that were refused after the first append. */
+const RESCAN_MS = 60_000;
 /** As the `last` of an append, it advances no watermark. */
 const BEFORE_ALL: Due = { dueMs: 0, id: 0 };
 
@@ -182,7 +184,7 @@ export class DueBatches implements Source<Selection> {
   }
 
   async next(): Promise<Selection | undefined> {
-    const { env, machine, cache, isEnded } = this.#partition;
+    const { env, machine, cache, readyMs, isEnded } = this.#partition;
     while (!isEnded()) {
       for (const bucket of this.#revised) {
         await cache.load(bucket, Number.POSITIVE_INFINITY);
@@ -193,6 +195,10 @@ export class DueBatches implements Source<Selection> {
       const blocked = env.clock.monotonicMs() < (this.#blockage?.retryAtMs ?? 0) ? this.#blockage?.keys : undefined;
       if (blocked === undefined) this.#refused = undefined;
       const due = blocked?.isFull === true ? [] : await this.#due(blocked);
+      // The pause begins when the scan has caught up, so that a long scan is not restarted before its end.
+      if (blocked !== undefined && due.every(({ dueMs }) => bucketAt(dueMs) >= bucketAt(readyMs()))) {
+        blocked.expiresAtMs ??= env.clock.monotonicMs() + RESCAN_MS;
+      }
       if (due.length === 0) {
         if (blocked === undefined) [this.#blockage, this.#oldestMs] = [undefined, undefined];
         return undefined;
@@ -364,15 +370,16 @@ export class DueBatches implements Source<Selection> {
     const known = this.#blockage;
     assert(refused.length > 0, 'an append is refused for one of its records');
     const ids = new Set(refused.map(({ original }) => original.id));
-    // The scan of all that waits starts again only if a batch is no longer refused, because its stream exists by now.
-    const isKept = known !== undefined && (isOutOfOrder || [...known.ids].every((id) => ids.has(id)));
+    const nowMs = this.#partition.env.clock.monotonicMs();
+    const isExpired = nowMs >= (known?.keys.expiresAtMs ?? Number.POSITIVE_INFINITY);
+    // The scan starts again early if a batch is no longer refused, because its stream exists by now.
+    const isKept = known !== undefined && (isOutOfOrder || (!isExpired && [...known.ids].every((id) => ids.has(id))));
     const keys = isKept ? known.keys : new BlockedKeys();
     for (const { original } of refused) keys.block(original);
     if (isOutOfOrder) return;
     const stall = { error, isInDoubt: false, needsOperator: false };
     if (known === undefined) this.onStall(stall);
-    const retryAtMs = this.#partition.env.clock.monotonicMs() + BLOCKED_RETRY_MS;
-    this.#blockage = { keys, ids, rewinds, stall, retryAtMs };
+    this.#blockage = { keys, ids, rewinds, stall, retryAtMs: nowMs + BLOCKED_RETRY_MS };
   }
 
   /**

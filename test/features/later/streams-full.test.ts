@@ -126,3 +126,16 @@ test('nothing overtakes while a node of 0.3.0 could become the leader', async ()
   await logs.time.advance(3_000);
   expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([[], 1]);
 });
+
+test('a refused batch of a later bucket is delivered once its stream exists', async () => {
+  const created: string[] = [];
+  const logs = await full(created);
+  await settled(logs, logs.acceptKeyed(['new-a 1'], 10));
+  for (const list of [['new-b 1', 'ann 1'], ['ann 2'], ['new-c 1']]) await settled(logs, logs.acceptKeyed(list, 61_000));
+  await logs.time.advance(130_000);
+  expect(logs.valuesOf(1)).toEqual([]);
+  created.push('new-b');
+  await settled(logs, logs.acceptKeyed(['new-b 2'], 10));
+  await logs.time.advance(70_000);
+  expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([['new-b 1', 'ann 1', 'ann 2', 'new-b 2'], 1]);
+});
