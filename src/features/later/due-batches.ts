@@ -206,10 +206,9 @@ export class DueBatches implements Source<Selection> {
       if (blocked === undefined) this.#oldestMs = due[0]!.dueMs;
       const { dueMs, id } = due.at(-1)!;
       const batches = blocked?.filter(due) ?? due;
-      if (batches.length === 0) blocked!.scanned = { dueMs, id };
-      else if (!(await this.#reroute(batches, rewinds))) {
-        return { batches, rewinds, isOutOfOrder: blocked !== undefined, scanned: { dueMs, id } };
-      }
+      const selection = { batches, rewinds, isOutOfOrder: blocked !== undefined, scanned: { dueMs, id } };
+      if (batches.length === 0) blocked!.scanned = selection.scanned;
+      else if (!(await this.#reroute(selection))) return selection;
     }
     return undefined;
   }
@@ -350,14 +349,23 @@ export class DueBatches implements Source<Selection> {
   }
 
   /** Moves the records whose keys belong to other partitions by now. @returns false if there are none to move. */
-  async #reroute(batches: readonly DelayedBatch[], rewinds: number): Promise<boolean> {
+  async #reroute(selection: Selection): Promise<boolean> {
+    const { batches, rewinds } = selection;
     const topic = this.#partition.catalog().topicOfGroup(this.#target);
     if (topic === undefined) throw new LogError('NOT_YET', 'This node does not know the topic yet.');
     const strays = batches.filter((delayed) => hasStrayKeys(topic, delayed) && followsKeys(topic, delayed));
     if (!strays.every((delayed) => this.#mayMove(delayed))) await this.#partition.tryRaiseLevel(ROUTING_LEVEL);
     const movable = strays.filter((delayed) => this.#mayMove(delayed));
     if (movable.length === 0) return false;
-    await this.#revise(rerouted(topic, movable), rewinds);
+    const revisions = rerouted(topic, movable);
+    try {
+      await this.#revise(revisions, rewinds);
+    } catch (error) {
+      // A move needs new streams in `.later`. Without memory for them, it blocks only the keys of its batches.
+      const isFull = LogError.is(error) && error.code === 'STREAMS_FULL';
+      if (!isFull || !(await this.#partition.tryRaiseLevel(ROUTING_LEVEL))) throw error;
+      this.#block(selection, revisions, error);
+    }
     return true;
   }
 

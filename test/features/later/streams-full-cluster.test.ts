@@ -5,18 +5,24 @@ import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { failure, started } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
+import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { cancel, valuesIn } from './support/later.ts';
 
 afterEach(crashAll);
 
-test('records of existing streams overtake once, also across a restart, and the others follow', async () => {
-  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
-  const send = (topic: string, values: readonly string[], delayMs?: number) => {
+/** The first word of each value is its key. */
+function senderTo(cluster: SimCluster) {
+  return (topic: string, values: readonly string[], delayMs?: number) => {
     const records = values.map((value) => ({ key: Buffer.from(value.split(' ')[0]!), value: Buffer.from(value) }));
     const batch = encodeRecordBatch(records, { nowMs: 1, crc32c });
     const request = { topic: { name: topic }, partition: 0, batch, producer: undefined, redirect: false };
     return cluster.wait(cluster.broker('n1').append({ ...request, ...(delayMs && { later: { delayMs } }) }));
   };
+}
+
+test('records of existing streams overtake once, also across a restart, and the others follow', async () => {
+  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
+  const send = senderTo(cluster);
   for (const name of ['chats', 'filler']) {
     await cluster.wait(cluster.broker('n1').run('createTopic', { name, streams: true }));
   }
@@ -36,4 +42,28 @@ test('records of existing streams overtake once, also across a restart, and the 
   await cluster.start('n1', { streamsBytesMax: 10_000_000 });
   await cluster.time.advance(10_000);
   expect(await valuesIn(cluster, 'chats')).toEqual(['ann 0', 'bob 0', 'bob 1', 'new 1', 'ann 1', 'ann 2']);
+});
+
+test('records that cannot be moved to an added partition block only the keys of their lists', async () => {
+  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
+  const send = senderTo(cluster);
+  await cluster.createTopic('orders');
+  await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'filler', streams: true }));
+  // The keys d and f will belong to the added partition.
+  for (const list of [['a 1', 'd 1'], ['b 1'], ['a 2']]) await send('orders', list, 10_000);
+  for (const list of [['f 1'], ['c 1'], ['d 2']]) await send('orders', list, 12_000);
+  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'orders', partitions: 2 }));
+  const names = Array.from({ length: 20_000 }, (_, at) => `s${at}`);
+  await send('filler', names);
+  await cluster.time.advance(18_000);
+  const arrived = async () => [await valuesIn(cluster), await valuesIn(cluster, 'orders', 1)];
+  expect(await arrived()).toEqual([['b 1', 'c 1'], []]);
+
+  await cluster.crash('n1');
+  await cluster.start('n1', { streamsBytesMax: 10_000_000 });
+  await cluster.time.advance(10_000);
+  expect(await arrived()).toEqual([
+    ['b 1', 'c 1', 'a 1', 'a 2'],
+    ['d 1', 'f 1', 'd 2'],
+  ]);
 });

@@ -131,7 +131,8 @@ test('a refused batch of a later bucket is delivered once its stream exists', as
   const created: string[] = [];
   const logs = await full(created);
   await settled(logs, logs.acceptKeyed(['new-a 1'], 10));
-  for (const list of [['new-b 1', 'ann 1'], ['ann 2'], ['new-c 1']]) await settled(logs, logs.acceptKeyed(list, 61_000));
+  for (const list of [['new-b 1', 'ann 1'], ['ann 2'], ['new-c 1']])
+    await settled(logs, logs.acceptKeyed(list, 61_000));
   await logs.time.advance(130_000);
   expect(logs.valuesOf(1)).toEqual([]);
   created.push('new-b');
