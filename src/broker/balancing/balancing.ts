@@ -28,7 +28,7 @@ import { obstacleToRun, type Survey, survey } from './survey.ts';
 
 /** The lowest value of `raft.snapshotBytesPerSecond`, which the rate of a run replaces. */
 const RATE_MIN = 1024 * 1024;
-/** Fewer replicas survive the loss of no node. */
+/** A partition with fewer replicas is unavailable as soon as one of them is down. */
 const SAFE_REPLICAS = 3;
 /** How long a move waits until its target has removed the replica that it had before. */
 const VACANCY_MS = 3_000;
@@ -110,7 +110,7 @@ export class Balancing implements Feature {
     return { isRunning: true, bytesPerSecond };
   }
 
-  /** Also takes back moves that were requested one by one. Those that a removal or an emptied node needs go on. */
+  /** Also cancels moves that were requested individually. Moves off a leaving or emptied node continue. */
   async stopBalance(): Promise<object> {
     const { routes, host, topics, levels } = this.#context;
     routes.expectMember();

@@ -39,14 +39,14 @@ const ROWS = {
     answer: {
       zone: 'text?',
       machine: 'text?',
-      appliedIndex: 'count', // of its catalog
-      storedBytes: 'count', // of all its partitions
-      spareBytes: 'count', // that it can store before it refuses appends
+      appliedIndex: 'count', // of the node's catalog
+      storedBytes: 'count', // total of the node's partitions
+      spareBytes: 'count', // space left before the node refuses appends
       diskFreeBytes: 'count',
       diskTotalBytes: 'count',
       isFull: 'flag',
       logs: 'log[]',
-      vacant: 'count[]', // those of `groups` of which it had no log after it had applied `appliedIndex`
+      vacant: 'count[]', // the requested groups that have no log on the node, as of `appliedIndex` or later
       backlog: 'backlog?', // from the leader of the catalog
     },
     isRepeatable: true,
@@ -89,7 +89,7 @@ export class Inventories {
     this.#parts = parts;
   }
 
-  /** By node. Members that are down, too old or too slow are left out. */
+  /** The inventories by node. Members that are down, run an older version or time out are omitted. */
   async ofAll(groups?: readonly number[]): Promise<ReadonlyMap<string, Inventory>> {
     const ids = this.#parts.host.catalog.nodes.map(({ id }) => id);
     const answers = await Promise.all(ids.map((id) => this.of(id, groups)));

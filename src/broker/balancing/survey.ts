@@ -16,14 +16,14 @@ import {
 import type { Inventory } from './inventory.ts';
 
 export interface Survey extends Plan {
-  /** By group: the size of its largest replica. */
+  /** The size of the largest replica, by group. */
   readonly sizes: ReadonlyMap<number, number>;
 }
 
 const LOGS_WITHOUT_PAUSE = 200;
 
 export function* survey(catalog: Catalog, inventories: ReadonlyMap<string, Inventory>, isRun: boolean): Pieces<Survey> {
-  // The catalog goes on changing between the pieces.
+  // The catalog can change at every yield, so its topics are copied.
   const topics = [...catalog.topics()];
   const members = catalog.nodes.filter(({ state }) => state !== 'joining');
   const nodes = members.map((member) => planNode(member, inventories.get(member.id)));
