@@ -1,6 +1,6 @@
 /** Balancing, emptying, single moves and fewer replicas: whole brokers in simulated time. */
 // @module-tag slow
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { killAll } from './support/endings.ts';
 import { Growing, MIB } from './support/growth.ts';
 
@@ -281,6 +281,33 @@ describe('fewer replicas', () => {
     await cluster.run('removeNode', { node: 'n3' });
     await cluster.until(() => cluster.stateOf('n3') === undefined, 'n3 has left');
     expect([await cluster.replicas(), await cluster.missing()]).toEqual([[['n1', 'n2']], []]);
+  });
+
+  test('do not block a removal whose node dies after it was requested', async () => {
+    const cluster = await raised();
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 2, force: true });
+    while ((await cluster.run('listTopics', {})).topics[0]!.partitions[0]!.move === undefined)
+      await cluster.time.advance(1);
+    await cluster.run('removeNode', { node: 'n3' });
+    await cluster.crash('n3');
+    await cluster.until(() => cluster.stateOf('n3') === undefined, 'n3 has left');
+    expect([await cluster.replicas(), await cluster.missing()]).toEqual([[['n1', 'n2']], []]);
+  });
+
+  test('do not block the removal of a live and a dead node at once', async () => {
+    const cluster = await Growing.of(4, { replicas: 3 });
+    await cluster.append();
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 3 });
+    // n4 cannot take its replica yet, like a node with many moves queued. So the other replica is dropped first.
+    const groups = vi.spyOn(cluster.node('n4').directory!, 'groups').mockResolvedValue([0, 1]);
+    await cluster.crash('n2');
+    await cluster.time.advance(3_000);
+    await cluster.run('removeNode', { node: 'n3' });
+    await cluster.run('removeNode', { node: 'n2' });
+    await cluster.time.advance(2_000);
+    groups.mockRestore();
+    await cluster.until(() => cluster.broker('n1').cluster().nodes.length === 2, 'both have left');
+    expect([await cluster.replicas(), await cluster.missing()]).toEqual([[['n1', 'n4']], []]);
   });
 
   test('give up no intact replica while another one is out of sync', async () => {

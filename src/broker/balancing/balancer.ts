@@ -2,14 +2,15 @@
  * Begins moves, on the leader of the catalog and from BALANCING_LEVEL on. It moves replicas only where the catalog
  * records a request: a run is on, a node is removed or emptied, or a topic is to have more or fewer replicas.
  *
- * The plan lives in memory, and a few of its moves are proposed for each receiving node at a time. It is made again
- * regularly and by every new leader, from the replicas as they will be after the moves under way.
+ * The plan lives in memory, and a few of its moves are proposed for each receiving node at a time. It is recomputed
+ * periodically and by every new leader, from the replicas as they will be after the moves under way.
  */
 import { overTurns } from '../../base/pieces.ts';
 import {
   BALANCING_LEVEL,
   CATALOG_GROUP,
   type Catalog,
+  dropsAnother,
   isGivingUp,
   isMovable,
   type PlannedMove,
@@ -20,11 +21,11 @@ import type { Context } from '../feature.ts';
 import type { Backlog, Inventories, Inventory } from './inventory.ts';
 import { hasWork, obstacleToRun, survey } from './survey.ts';
 
-/** Moves to one node at a time: at least the first number, and up to the second while they are small. */
+/** Concurrent moves per receiving node: MOVES_MIN, or up to MOVES_MAX while their total is at most SMALL_BYTES. */
 const MOVES_MIN = 4;
 const MOVES_MAX = 64;
 const SMALL_BYTES = 64 * 1024 * 1024;
-/** Queued moves to one node that are looked at in one step. */
+/** Maximum number of queued moves per node that one step examines. */
 const LOOKED_AT_MAX = 256;
 const LEADERS_PER_COMMAND = 1_000;
 /** The time between two plans grows with the cluster, so that planning takes a small share of a core. */
@@ -37,7 +38,7 @@ interface Schedule {
   /** What the plan assumes about the members and the run. */
   readonly premises: string;
   readonly expiresAtMs: number;
-  /** By receiving node. */
+  /** Moves that have not begun, by receiving node. */
   readonly queues: ReadonlyMap<string, PlannedMove[]>;
   readonly sizes: ReadonlyMap<number, number>;
   /** Some moves could not be planned, for this reason. */
@@ -49,14 +50,14 @@ interface Schedule {
 }
 
 export class Balancer {
-  readonly #context: Pick<Context, 'env' | 'peers' | 'host' | 'topics'>;
+  readonly #context: Pick<Context, 'nodeId' | 'env' | 'peers' | 'host' | 'topics'>;
   readonly #inventories: Inventories;
   #schedule: Schedule | undefined;
   #isStepping = false;
-  /** The catalog in which there was nothing to do. */
+  /** The last catalog version that had no work. */
   #idle: { readonly catalog: Catalog; readonly version: number } | undefined;
 
-  constructor(context: Pick<Context, 'env' | 'peers' | 'host' | 'topics'>, inventories: Inventories) {
+  constructor(context: Pick<Context, 'nodeId' | 'env' | 'peers' | 'host' | 'topics'>, inventories: Inventories) {
     this.#context = context;
     this.#inventories = inventories;
   }
@@ -115,12 +116,13 @@ export class Balancer {
     if (this.#isLeading() && this.#schedule?.premises === this.#premises()) await this.#begin(this.#schedule);
   }
 
-  /** Makes a plan, and does at once what copies nothing. Undefined: that changed the catalog. */
+  /** Makes a plan, and applies the changes that copy no data at once. Undefined: the plan is outdated already. */
   async #plan(): Promise<Schedule | undefined> {
     const { env, host, topics } = this.#context;
     const premises = this.#premises();
     const inventories = await this.#inventories.ofAll();
     if (!this.#isLeading() || (await this.#cancelMovesToFullDisks(inventories))) return undefined;
+    await this.#dropDeadReplicasFirst();
     const { catalog } = host;
     const runObstacle = catalog.balance && obstacleToRun(catalog, inventories);
     const isRun = catalog.balance !== undefined && runObstacle === undefined;
@@ -147,7 +149,7 @@ export class Balancer {
     return { premises, expiresAtMs, queues, sizes, obstacle, deferred: new Set(), delay: undefined };
   }
 
-  /** Such a move would never end. A required one is planned again, to another node. */
+  /** A move to a full disk would never end. A required one is planned again, to another node. */
   async #cancelMovesToFullDisks(inventories: ReadonlyMap<string, Inventory>): Promise<boolean> {
     const { env, host, topics } = this.#context;
     const targets = host.catalog.moving.flatMap(({ groupId, move }) =>
@@ -158,6 +160,17 @@ export class Balancer {
     env.logger.warn({ moves: targets.length, nodes }, 'moves of replicas are canceled: their target has a full disk');
     await topics.change({ kind: 'cancel-moves', targets });
     return true;
+  }
+
+  /** A move that drops a live replica may wait forever for a majority that includes a dead node which is leaving. */
+  async #dropDeadReplicasFirst(): Promise<void> {
+    const { nodeId, host, peers, topics } = this.#context;
+    const isUp = (node: string): boolean => node === nodeId || peers.isUp(node);
+    for (const { id, state, replacedBy } of host.catalog.nodes) {
+      if (state !== 'leaving' || isUp(id)) continue;
+      if (host.catalog.moving.some((placed) => dropsAnother(placed, id) && isUp(placed.move!.from!)))
+        await topics.change({ kind: 'remove-node', id, by: replacedBy, isDown: true });
+    }
   }
 
   async #begin(schedule: Schedule): Promise<void> {

@@ -31,7 +31,7 @@ export type MemberCommand =
       readonly kind: 'remove-node';
       readonly id: string;
       readonly by?: string | undefined;
-      /** The node is down, so another removal may be waiting for it. Needs BALANCING_LEVEL. */
+      /** The node is down, so other moves may be waiting for it. May be repeated later. Needs BALANCING_LEVEL. */
       readonly isDown?: true | undefined;
     }
   | {
@@ -170,7 +170,11 @@ function removeNode(
   const { members, topics } = catalog;
   const member = members.find((other) => other.id === id);
   if (member === undefined) return 'not-found';
-  if (member.state === 'leaving') return member.replacedBy === by ? 'done' : 'busy';
+  if (member.state === 'leaving') {
+    if (member.replacedBy !== by) return 'busy';
+    if (isDown === true) replan(catalog, (placed) => droppingInstead(placed, id, index) ?? placed);
+    return 'done';
+  }
   const staying = members.filter((other) => other.id !== id && other.state === 'member');
   if (staying.length === 0) return 'last';
   if (by !== undefined && !staying.some((other) => other.id === by)) return 'invalid';
@@ -180,14 +184,22 @@ function removeNode(
   if (isBusy && !isAwaited && isDown !== true) return 'busy';
   update(catalog, id, member.state, { state: 'leaving', replacedBy: by });
   replan(catalog, (placed) => {
-    // The group cannot give up a live replica if the rest is no majority, so it gives up the dead one instead.
-    if (isDown === true && placed.replicas.includes(id) && replicasAfterMove(placed).length < placed.replicas.length)
-      return { ...placed, move: { from: id, to: undefined, id: index } };
-    if (placed.move?.to !== id) return placed;
+    if (placed.move?.to !== id) return (isDown === true && droppingInstead(placed, id, index)) || placed;
     if (catalog.level >= BALANCING_LEVEL) return withoutTarget(placed, id, index);
     return { ...placed, move: undefined, formerTargets: [...(placed.formerTargets ?? []), id] };
   });
   return 'done';
+}
+
+/** A group cannot drop a live replica if the rest is no majority, so it drops the one on the dead node instead. */
+function droppingInstead(placed: CatalogPartition, dead: string, index: number): CatalogPartition | undefined {
+  return dropsAnother(placed, dead) ? { ...placed, move: { from: dead, to: undefined, id: index } } : undefined;
+}
+
+/** Whether the move under way drops a replica without a replacement, and keeps the one on `node`. */
+export function dropsAnother(placed: CatalogPartition, node: string): boolean {
+  const kept = replicasAfterMove(placed);
+  return kept.length < placed.replicas.length && kept.includes(node);
 }
 
 function isMovingTo(id: string): (placed: CatalogPartition) => boolean {
