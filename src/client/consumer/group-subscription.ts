@@ -142,8 +142,11 @@ export class ConsumerSubscription<V, K>
   readonly #hands = new Set<Hand>();
   #topicId: number | undefined;
   #hasAssignment = false;
-  /** Calls of seek() that wait for the assignment. */
-  #earlySeeks: { readonly start: WireStartAt; readonly partition: number | undefined }[] = [];
+  /**
+   * Calls of seek() that wait for the first assignment; undefined after it. Later calls never wait: by the time a
+   * partition returns, its position may have moved, and a stale seek would skip or repeat records.
+   */
+  #earlySeeks: [start: WireStartAt, partition: number | undefined][] | undefined = [];
   /** Nothing more is delivered. */
   #isDraining = false;
   #ending: Ending | undefined;
@@ -228,12 +231,28 @@ export class ConsumerSubscription<V, K>
   seek(at: StartAt, partition?: number): void {
     const start = wireStartAt(at);
     if (this.#isDraining) throw closedError('subscription');
-    if (seekIn([...this.#owned.values()], start, partition)) this.onChange();
-    else if (!this.#hasAssignment) this.#earlySeeks.push({ start, partition });
-    else
-      this.#host.platform.warn(
-        `logdrive: seek() did nothing: this consumer of "${this.#options.group}" has no such partition.`,
-      );
+    if (this.#earlySeeks === undefined) this.#seek(start, partition);
+    else this.#earlySeeks.push([start, partition]);
+  }
+
+  #seek(start: WireStartAt, partition: number | undefined): void {
+    const all = [...this.#owned.values()];
+    const chosen = all.filter((owned) => !owned.isLeaving && owned.partition === (partition ?? owned.partition));
+    for (const owned of chosen) {
+      owned.isRewound = true;
+      owned.reader.seek(start);
+    }
+    if (chosen.length === 0) {
+      const why = `this consumer of "${this.#options.group}" has no such partition`;
+      this.#host.platform.warn(`logdrive: seek() did nothing: ${why}. Call it in onGained.`);
+    }
+    this.onChange();
+  }
+
+  #applyEarlySeeks(): void {
+    const seeks = this.#earlySeeks ?? [];
+    this.#earlySeeks = undefined;
+    for (const [start, partition] of seeks) this.#seek(start, partition);
   }
 
   // Partitions.
@@ -260,7 +279,7 @@ export class ConsumerSubscription<V, K>
     if (leaving.length > 0) void this.#giveUp(leaving);
     if (unwanted.length > 0) this.#member.release(unwanted.map(grantOf));
     this.#hasAssignment ||= isFinal;
-    if (isFinal) this.#earlySeeks = [];
+    if (isFinal) this.#applyEarlySeeks();
     this.onChange();
   }
 
@@ -270,7 +289,7 @@ export class ConsumerSubscription<V, K>
       this.#topicId = owned.row.topicId;
       this.#owned.set(owned.partition, owned);
     }
-    for (const { start, partition } of this.#earlySeeks) seekIn(gained, start, partition);
+    this.#applyEarlySeeks();
     try {
       const result = this.#options.onGained?.(gained.map(({ partition }) => partition));
       await warnIfSlow(
@@ -565,14 +584,4 @@ function callbackError(name: string, cause: unknown): LogError {
 function checkName(kind: 'group' | 'consumer', name: string): void {
   const problem = nameProblem(kind, name);
   if (problem !== undefined) throw new LogError('INVALID', problem);
-}
-
-/** @returns false if none of the partitions is affected. */
-function seekIn(all: readonly OwnedPartition[], start: WireStartAt, partition: number | undefined): boolean {
-  const chosen = all.filter((owned) => !owned.isLeaving && owned.partition === (partition ?? owned.partition));
-  for (const owned of chosen) {
-    owned.isRewound = true;
-    owned.reader.seek(start);
-  }
-  return chosen.length > 0;
 }

@@ -1,5 +1,5 @@
 /** Consumers in a group, as applications use them, on a real broker in memory. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import {
   type Client,
   type GroupSubscribeOptions,
@@ -290,6 +290,20 @@ describe('a consumer', () => {
       if (firsts.size === 2) void subscription.drain();
     }
     expect(Object.fromEntries(firsts)).toEqual({ 0: 0, 1: 2 });
+  });
+
+  test('warns of a seek() for a partition that it does not get or have', async (context) => {
+    const topic = await topicWith(1, 1);
+    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    context.onTestFinished(() => write.mockRestore());
+    const warnings = () => write.mock.calls.filter(([line]) => String(line).includes('seek() did nothing')).length;
+    await using subscription = connect().topic(topic).subscribe({ group: topic });
+    subscription.seek('earliest', 0);
+    subscription.seek('earliest', 1);
+    await subscription.started();
+    expect(warnings()).toBe(1);
+    subscription.seek('earliest', 1);
+    expect(warnings()).toBe(2);
   });
 
   test('ends with the error of its callback, and leaves the group', { tags: 'slow' }, async () => {

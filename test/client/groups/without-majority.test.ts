@@ -42,6 +42,8 @@ test('they stop with their session, since others may have the rest, and go on wh
   await expect(subscription.save()).rejects.toMatchObject({ retriable: true });
   await expect.poll(() => signal.aborted, { timeout: 10_000 }).toBe(true);
   const before = seen.length;
+  // The consumer has no partition now. If it kept this call for later, it would skip the remaining records.
+  subscription.seek('latest');
   await new Promise((resolve) => setTimeout(resolve, 500));
   expect(seen).toHaveLength(before);
   expect(unsaved.length).toBeGreaterThan(0);
