@@ -40,11 +40,17 @@ export function readCertificates(path: string, owner?: string): readonly X509Cer
  * @throws LogError INVALID if the file is not valid now.
  */
 export function certificateReader(path: string, owner: string): () => string {
-  let pem = readCertificates(path, owner).join('');
+  let parsed: Buffer | undefined;
+  let pem = '';
+  const parseIfChanged = (bytes: Buffer): void => {
+    if (parsed?.equals(bytes) !== true) pem = certificatesIn(pemTextOf(bytes)).join('');
+    parsed = bytes;
+  };
+  read(path, owner, parseIfChanged);
   return () => {
     try {
       // A pipe can be read only once.
-      if (statSync(path).isFile()) pem = readCertificates(path, owner).join('');
+      if (statSync(path).isFile()) parseIfChanged(bytesOf(path));
     } catch {
       // If the last certificates are outdated, the handshake fails with an error that names the CA file.
     }

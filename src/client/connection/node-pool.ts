@@ -498,6 +498,13 @@ function trustOf({ trust }: Platform, ca: string | (() => string)): () => Trust 
       'The option ca works in Node.js only: a browser trusts the authorities of its system.',
     );
   }
-  const first = trust(typeof ca === 'function' ? ca() : ca);
-  return typeof ca === 'function' ? () => trust(ca()) : () => first;
+  const read = typeof ca === 'function' ? ca : () => ca;
+  let pem = read();
+  let trusted = trust(pem);
+  return () => {
+    // Parsing a large bundle blocks the event loop, so unchanged text is not parsed again.
+    const current = read();
+    if (current !== pem) [trusted, pem] = [trust(current), current];
+    return trusted;
+  };
 }
