@@ -122,13 +122,18 @@ export interface LoadedConfig {
 /** Merges the sources. @throws ConfigError with all problems. */
 export function loadConfig(sources: ConfigSources = {}): LoadedConfig {
   try {
-    return load(sources, (path) => CONFIG_SCHEMA.properties?.[path]?.properties !== undefined);
+    return load(sources, isCombinedBlock);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     // Releases up to 0.3.0 read only the last of two blocks with one name. A file that worked there still does.
     const loaded = load(sources, () => false);
     return { ...loaded, warnings: [...loaded.warnings, ...error.problems] };
   }
+}
+
+/** `auth` and `tls` are not combined: an upgrade must not change who can connect by reviving an overridden block. */
+function isCombinedBlock(path: string): boolean {
+  return path !== 'auth' && path !== 'tls' && CONFIG_SCHEMA.properties?.[path]?.properties !== undefined;
 }
 
 /** @param isMerged Whether repeated blocks of this name in the file are combined. */

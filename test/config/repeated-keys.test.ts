@@ -30,6 +30,15 @@ test('a repeated key has its last value and causes a warning, also if the value 
   );
 });
 
+test.for([
+  ['auth', '{ "anonymous": "yes" }'],
+  ['tls', '{ "dir": "/etc/old" }'],
+] as const)('an upgrade does not put an overridden %s block into effect', ([name, earlier]) => {
+  const { config, warnings } = load(`{ "${name}": ${earlier}, "${name}": {} }`);
+  expect(config[name]).toEqual(load('{}').config[name]);
+  expect(warnings).toEqual([`node.json: ${name} is given more than once; only the last value is used`]);
+});
+
 test('an error in an earlier block is a warning, because released versions start with such a file', () => {
   const { config, warnings } = load('{ "log": { "levle": "debug" }, "log": { "level": "warn" } }');
   expect(config.log.level).toBe('warn');
