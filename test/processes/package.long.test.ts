@@ -138,5 +138,6 @@ describe('npm install gives a working package', { timeout: INSTALL_MS_MAX }, () 
   test('from a git URL', async () => {
     const project = projectWith('from-git', `git+file://${sources}`);
     await expectFirstSteps(project);
+    expectMainJob(project);
   });
 });
