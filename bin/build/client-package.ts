@@ -64,7 +64,8 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
   await copyDeclarations({ from: join(root, 'dist/src'), to: join(outDir, 'types'), entries });
   // Both module formats share one set of declarations.
   for (const entry of entries) {
-    await writeFile(join(outDir, `types/${entry}.d.ts`), `export * from './${basename(entry)}.cjs';\n`);
+    const shared = JSON.stringify(`./${basename(entry)}.cjs`);
+    await writeFile(join(outDir, `types/${entry}.d.ts`), `export * from ${shared};\n`);
   }
   const manifest = manifestOf(JSON.parse(await readFile(join(root, 'package.json'), 'utf8')));
   await writeFile(join(outDir, 'package.json'), `${JSON.stringify(manifest, undefined, 2)}\n`);
