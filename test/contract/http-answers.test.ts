@@ -164,7 +164,7 @@ function withoutChance(text: string): string {
     text
       .replaceAll(/"(id|term|index|nextOffset|timestamp|partitionsLed)":\d+/g, '"$1":0')
       // Members that came later are no change to programs written before.
-      .replaceAll(/,"featureLevel":\d+/g, '')
+      .replaceAll(/,"(featureLevel|storedBytes|diskBytes)":\d+/g, '')
       .replaceAll(/"(url|peerAddress|clusterId|diskUuid|version|token|catalogLeader)":"[^"]*"/g, '"$1":"..."')
       .replaceAll(/("partition":\d+,"leader":)(?:"n\d"|null)(,"term")/g, '$1"..."$2')
       .replaceAll(/("tail":\d+,"state":)"(?:ok|unknown)"/g, '$1"..."')
