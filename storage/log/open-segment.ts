@@ -41,19 +41,27 @@ export async function openSegment(disk: Disk, path: string, cache?: BlockCache):
   return (await openWithFirstPage(disk, path, cache)).file;
 }
 
-/** As openSegment. Also returns the first page of the plain segment, which saves recovery a read of each file. */
+interface OpenedSegment {
+  readonly file: ReadableFile;
+  /** The first page of the plain segment, which saves recovery a read of each file. */
+  readonly firstPage: Uint8Array;
+  /** The file was opened as plain, but a copy of the header that could say otherwise was unreadable. */
+  readonly mayBePacked: boolean;
+}
+
+/** As openSegment, with what recovery needs to know about the header. */
 export async function openWithFirstPage(
   disk: Disk,
   path: string,
   cache: BlockCache = new BlockCache(PASS_CACHE_BYTES),
-): Promise<{ readonly file: ReadableFile; readonly firstPage: Uint8Array }> {
+): Promise<OpenedSegment> {
   const file = await disk.open(path, 'read');
   try {
     const firstPage = await readOrNothing(file, 0, SEGMENT_HEADER_BYTES);
     const header = await findPackedHeader(file, path, firstPage);
-    if (header === undefined) return { file, firstPage };
+    if (header === undefined || header === 'unreadable') return { file, firstPage, mayBePacked: header !== undefined };
     const packed = new PackedFile({ file, path, header, diskBytes: await file.bytes() }, cache);
-    return { file: packed, firstPage: encodeSegmentHeader(header) };
+    return { file: packed, firstPage: encodeSegmentHeader(header), mayBePacked: false };
   } catch (error) {
     await file.close();
     throw error;
@@ -68,10 +76,11 @@ async function findPackedHeader(
   file: ReadableFile,
   path: string,
   start: Uint8Array,
-): Promise<PackedHeader | undefined> {
+): Promise<PackedHeader | 'unreadable' | undefined> {
   if (isHeaderOf(path, start)) return decodePackedHeader(start, path);
   const diskBytes = await file.bytes();
   const trailer = await readOrNothing(file, Math.max(0, diskBytes - TRAILER_BYTES), TRAILER_BYTES);
   const copy = decodePackedHeader(trailer, path);
-  return copy?.segmentId === segmentIdIn(path) && packedFileBytes(copy) === diskBytes ? copy : undefined;
+  if (copy?.segmentId === segmentIdIn(path) && packedFileBytes(copy) === diskBytes) return copy;
+  return diskBytes > 0 && (start.length === 0 || trailer.length === 0) ? 'unreadable' : undefined;
 }

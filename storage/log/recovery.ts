@@ -243,7 +243,7 @@ async function checkSealed(
       damage.note({ segmentId, path, isSealed: true }, [allOf(summary)]);
       continue;
     }
-    const { file, firstPage } = await openWithFirstPage(context.disk, path);
+    const { file, firstPage, mayBePacked } = await openWithFirstPage(context.disk, path);
     try {
       const packed = file instanceof PackedFile ? file : undefined;
       const header = { path, segmentId, before };
@@ -255,9 +255,9 @@ async function checkSealed(
       if (fileBytes < summary.dataEnd || packed?.isTruncated || !isHeaderSound) {
         const scan = await scanProven(file, context.own, { ...summary, path }, () => undefined);
         damage.note({ segmentId, path, isSealed: true }, scan.faults);
-        // With an unreadable first page and no intact frame, it may be a packed file that is readable again later.
+        // Only an intact frame proves that such a file is plain. Without one, it counts as packed.
         const hasNoFrame = scan.faults.some((fault) => fault.missing?.count === summary.frames);
-        if (firstPage.length === 0 && fileBytes > 0 && hasNoFrame) packedBytes ??= fileBytes;
+        if (mayBePacked && hasNoFrame) packedBytes = fileBytes;
       }
       // A packed file is never written. The scrub or a repair replaces it.
       if (!isHeaderSound && packedBytes === undefined) badHeaders.push(header);
