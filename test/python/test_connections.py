@@ -8,7 +8,8 @@ import pytest
 import logdrive
 from logdrive._connections import Address
 from support.calls import create_topic, fails_with, values
-from support.cluster import Cluster, free_ports
+from support.cluster import EXECUTABLE, Cluster, free_ports
+from support.processes import output_of
 
 
 @pytest.mark.parametrize(
@@ -104,3 +105,14 @@ def test_a_closed_client_refuses_requests(client):
     client.close()
     with fails_with("CLOSED"):
         client.request("GET", "/v1/topics")
+
+
+def test_the_ca_file_is_read_for_each_new_connection(tmp_path):
+    with Cluster(tmp_path, secure=True) as cluster:
+        output_of("node", EXECUTABLE, "cert", "create", "n1=127.0.0.1", "--out", tmp_path / "other")
+        ca = tmp_path / "other/ca.crt"
+        with cluster.client(ca=ca, request_timeout_ms=2_000) as client:
+            with fails_with("CONNECTION"):
+                client.request("GET", "/v1/topics")
+            ca.write_bytes(cluster.ca.read_bytes())
+            assert client.request("GET", "/v1/topics")["topics"] == []

@@ -7,8 +7,9 @@ import os
 import re
 import ssl
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from ipaddress import ip_address
+from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -49,6 +50,18 @@ def is_loopback(host: str) -> bool:
         return ip_address(host).is_loopback
     except ValueError:
         return host == "localhost"
+
+
+def tls_contexts(ca: str | os.PathLike[str] | None) -> Callable[[], ssl.SSLContext]:
+    """Return the source of each connection's TLS context. It reads the CA file again, so that the CA can be rotated."""
+    try:
+        context = ssl.create_default_context(cafile=ca)
+    except OSError as error:
+        raise LogError("INVALID", f"ca must be the path of a PEM file: {error}") from error
+    if ca is None:
+        return lambda: context
+    path = Path(ca).absolute()
+    return lambda: ssl.create_default_context(cafile=path)
 
 
 class Response(NamedTuple):
@@ -115,7 +128,7 @@ class Connection:
 class ConnectionPool:
     """The idle connections to one node. It has no lock, so a fork cannot leave one locked in the child."""
 
-    def __init__(self, address: Address, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, address: Address, tls: Callable[[], ssl.SSLContext] | None) -> None:
         self.address = address
         self.is_closed = False
         self._tls = tls
@@ -126,7 +139,7 @@ class ConnectionPool:
             if connection.is_reusable():
                 return connection
             connection.close()
-        return Connection(self.address, self._tls, timeout)
+        return Connection(self.address, self._tls() if self._tls else None, timeout)
 
     def release(self, connection: Connection) -> None:
         self._idle.append(connection)

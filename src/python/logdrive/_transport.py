@@ -5,7 +5,6 @@ import logging
 import os
 import random
 import re
-import ssl
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +12,7 @@ from http.client import HTTPException
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._connections import Address, ConnectionPool, Response, is_loopback
+from ._connections import Address, ConnectionPool, Response, is_loopback, tls_contexts
 from ._errors import LogError, Outcome
 from ._records import to_json
 
@@ -71,11 +70,8 @@ class Transport:
             if token and not (address.uses_tls or plaintext or is_loopback(address.host)):
                 advice = "Use https://, or plaintext=True if the network itself is encrypted."
                 raise LogError("INVALID", f"The token would be sent to {address} without TLS. {advice}")
-        try:
-            tls = ssl.create_default_context(cafile=ca) if any(each.uses_tls for each in addresses) else None
-        except OSError as error:
-            raise LogError("INVALID", f"ca must be the path of a PEM file: {error}") from error
-        self._pools = [ConnectionPool(address, tls) for address in addresses]
+        tls = tls_contexts(ca) if any(address.uses_tls for address in addresses) else None
+        self._pools = [ConnectionPool(address, tls if address.uses_tls else None) for address in addresses]
         self._current = 0
         self._token = token
         self._timeout = timeout
