@@ -1,6 +1,5 @@
 """Appending and reading records."""
 
-import contextlib
 import itertools
 import json
 import os
@@ -10,8 +9,8 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from logdrive import LogError, NewRecord, _producers, _topics
-from logdrive._partitioning import murmur2
+from logdrive import NewRecord, _producers, _topics
+from logdrive._partitioning import murmur2, partition_of_key
 from support.calls import create_topic, fails_with, values
 from support.processes import ROOT, eventually
 
@@ -244,11 +243,40 @@ def test_the_append_after_a_refusal_by_a_proxy_is_not_taken_for_a_duplicate(clie
     assert values(client.read(topic)) == ["stored", "next"]
 
 
-def test_keys_find_their_partition_in_a_topic_that_was_recreated_with_fewer(client):
-    topic = create_topic(client, partitions=2)
-    assert client.append(topic, "old", key="abc").partition == 1
+@pytest.mark.parametrize("old_partitions", [1, 2, 8])
+@pytest.mark.parametrize("first_key", ["21", "abc"])
+def test_keys_go_to_their_partition_at_once_in_a_recreated_topic(client, monkeypatch, old_partitions, first_key):
+    monkeypatch.setattr(_topics, "_LAYOUT_MAX_AGE", 3_600)
+    topic = create_topic(client, partitions=old_partitions)
+    client.append(topic, "old", key="abc")
+    client.request("DELETE", f"/v1/topics/{topic}")
+    create_topic(client, name=topic, partitions=3)
+    # A producer that has appended to the new topic says nothing about the cached number of partitions.
+    client.append(topic, "explicit", partition=0)
+    keys = [first_key, *"abcdefgh"]
+    client.append_batch(topic, [NewRecord(key, key=key) for key in keys])
+    stored = [record for partition in range(3) for record in client.read(topic, partition) if record.key]
+    assert sorted((record.key, record.partition) for record in stored) == sorted(
+        (key, partition_of_key(key, 3)) for key in keys
+    )
+
+
+def test_a_read_does_not_continue_in_a_recreated_topic(client):
+    topic = create_topic(client)
+    client.append_batch(topic, ["old"] * 1_500)
+    reader = client.read(topic)
+    next(reader)
     client.request("DELETE", f"/v1/topics/{topic}")
     create_topic(client, name=topic)
-    with contextlib.suppress(LogError):
-        client.append(topic, "may be refused", key="abc")
-    assert client.append(topic, "new", key="abc").partition == 0
+    client.append_batch(topic, ["new"] * 1_500)
+    with fails_with("STALE_TOKEN"):
+        list(reader)
+
+
+def test_a_cached_layout_is_not_loaded_again(client, monkeypatch):
+    monkeypatch.setattr(_topics, "_LAYOUT_MAX_AGE", 3_600)
+    topic = create_topic(client, partitions=2)
+    batch = [NewRecord(1, key="21"), NewRecord(2, key="abc")]
+    client.append_batch(topic, batch)
+    monkeypatch.delattr(_topics.Topics, "_load_layout")
+    assert [(ack.partition, ack.offset) for ack in client.append_batch(topic, batch)] == [(0, 1), (1, 1)]

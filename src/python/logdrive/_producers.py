@@ -34,14 +34,20 @@ class Producers:
 
     def send(self, scope: Hashable, request: Request, count: int = 1) -> Json:
         """Send an append that uses up `count` sequence numbers."""
+        return self.resume(scope, request, count) or self._send_as(_Producer(), scope, request, count)
+
+    def resume(self, scope: Hashable, request: Request, count: int) -> Json | None:
+        """Like `send`, but only as a producer that was used before. Return None, with nothing stored, if none is."""
         producer = self._acquire(scope)
+        if producer is None:
+            return None
         try:
             return self._send_as(producer, scope, request, count)
         except LogError as error:
             if error.code != "SEQUENCE_GAP" or error.outcome != "none":
                 raise
         # The cluster has forgotten the producer: it was idle for a week, or its topic or stream was deleted.
-        return self._send_as(_Producer(), scope, request, count)
+        return None
 
     def _send_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json:
         numbering = {"Producer-Id": producer.id, "Producer-Epoch": "0", "Producer-Seq": str(producer.sequence)}
@@ -59,14 +65,14 @@ class Producers:
         self._release(scope, producer)
         return result
 
-    def _acquire(self, scope: Hashable) -> _Producer:
+    def _acquire(self, scope: Hashable) -> _Producer | None:
         with contextlib.suppress(LookupError):
             self._idle.move_to_end(scope)
             producer = self._idle[scope].pop()
             # After fork(), the parent goes on using this producer.
             if producer.pid == os.getpid():
                 return producer
-        return _Producer()
+        return None
 
     def _release(self, scope: Hashable, producer: _Producer) -> None:
         self._idle.setdefault(scope, []).append(producer)
