@@ -44,7 +44,7 @@ import { Permissions, type Resources, refusalOf, streamsIn } from './access/perm
 import type { Credential, Principal } from './access/principal.ts';
 import type { QuotaRate } from './access/quotas.ts';
 import { admitScheduleState } from './access/schedule-states.ts';
-import { VISIBLE } from './access/visible-results.ts';
+import { VISIBLE, withoutTopic } from './access/visible-results.ts';
 import type { BrokerApi } from './broker-api.ts';
 import type { ApiContext } from './context.ts';
 import { GuardedReader } from './guarded-reader.ts';
@@ -358,8 +358,14 @@ export class Guard implements BrokerApi {
     if (operation.authorize !== undefined) await operation.authorize(fields, permissions);
     const wait = { waitMs: Number(fields.waitMs ?? 0), signal };
     const expectAllowed = (): void => permissions.expect(permission, resources);
-    const handle = async (waitSignal?: AbortSignal): Promise<object> =>
-      await operation.handle(fields, waitSignal, permissions);
+    const handle = async (waitSignal?: AbortSignal): Promise<object> => {
+      const hidden = operation.hiddenTopic?.(fields, permissions.principal.rights);
+      try {
+        return await operation.handle(fields, waitSignal, permissions);
+      } catch (error) {
+        throw hidden === undefined ? error : withoutTopic(error, hidden);
+      }
+    };
     const result = await this.#context.latest.confirmed(
       () => operation.withoutPermission?.(fields, permissions) ?? permissions.whileAllowed(expectAllowed, wait, handle),
     );

@@ -21,7 +21,7 @@ import {
 } from '../protocol/index.ts';
 import { type Permissions, type Resources, streamsIn } from './access/permissions.ts';
 import { deferredStateError } from './access/schedule-states.ts';
-import { VISIBLE } from './access/visible-results.ts';
+import { isHidden, VISIBLE } from './access/visible-results.ts';
 import type { ApiContext } from './context.ts';
 
 /** The steps of an operation, in the order in which the guard takes them. */
@@ -32,6 +32,8 @@ export interface Operation<Input = Fields, Result = object> {
   authorize?(fields: Input, caller: Permissions): Promise<void>;
   /** Answers a caller that lacks the row's permission but may get a result anyway. Returns undefined for others. */
   withoutPermission?(fields: Input, caller: Permissions): Promise<Result> | undefined;
+  /** Returns a topic that the handler's errors may name, although the caller may not know it. */
+  hiddenTopic?(fields: Input, rights: Rights): string | undefined;
   handle(fields: Input, signal: AbortSignal | undefined, caller: Permissions): Result | Promise<Result>;
   /** Removes from the result what the caller may not see. */
   visible?(result: Result, rights: Rights, fields: Input): Result;
@@ -68,6 +70,10 @@ function rulesOf(context: ApiContext): Rules {
   const changesGroup = {
     authorize: (fields: GroupFields, caller: Permissions) => expectOnGroup(context, fields, caller),
   };
+  const hiddenTopic = ({ topic, queue }: { topic: string; queue: string }, rights: Rights): string | undefined => {
+    const { deadLetters = false } = queues.find(topic, queue) ?? {};
+    return deadLetters !== false && isHidden({ topic, deadLetters }, rights) ? deadLetters : undefined;
+  };
   return {
     cluster: { handle: (_, _signal, { principal }) => nodes.clusterFor(principal.identity) },
     overview: { handle: (fields) => overviews.overview(fields) },
@@ -78,6 +84,7 @@ function rulesOf(context: ApiContext): Rules {
 
     createQueue: {
       resources: withDeadLetterTopic,
+      hiddenTopic,
       // A worker that starts with ensureQueue() finds its queue without the permission to create it, like its topic.
       withoutPermission: (fields, { principal: { rights } }) => {
         const { topic, queue } = fields;
@@ -87,7 +94,9 @@ function rulesOf(context: ApiContext): Rules {
     },
     setQueue: {
       resources: (fields) => (fields.deadLetters === undefined ? namedResources(fields) : withDeadLetterTopic(fields)),
+      hiddenTopic,
     },
+    redriveQueue: { hiddenTopic },
 
     syncConsumer: { handle: (fields, signal, caller) => syncConsumer(context, fields, signal, caller) },
     removeConsumer: changesGroup,

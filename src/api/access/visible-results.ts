@@ -4,6 +4,7 @@ import {
   type FieldsOf,
   HIDDEN_TOPIC,
   isCovered,
+  LogError,
   mayDescribeTopic,
   mayKnowTopic,
   type OperationsWith,
@@ -79,8 +80,16 @@ function visibleQueue(queue: QueueInfo, rights: Rights): QueueInfo {
 }
 
 /** Whether the caller may not know the dead-letter topic. The default name follows from that of the queue's topic. */
-function isHidden({ topic, deadLetters }: Pick<QueueInfo, 'topic' | 'deadLetters'>, rights: Rights): boolean {
+export function isHidden({ topic, deadLetters }: Pick<QueueInfo, 'topic' | 'deadLetters'>, rights: Rights): boolean {
   return deadLetters !== false && deadLetters !== deadLettersOf(topic, undefined) && !mayKnowTopic(rights, deadLetters);
+}
+
+/** Replaces the name of a hidden topic in the message and the details of an error. */
+export function withoutTopic(error: unknown, topic: string): unknown {
+  if (!LogError.is(error)) return error;
+  const message = error.message.replace(/(?<=topic ")[^"]*/gi, (name) => (name === topic ? HIDDEN_TOPIC : name));
+  const details = error.details.topic === topic ? { ...error.details, topic: HIDDEN_TOPIC } : error.details;
+  return new LogError(error.code, message, { outcome: error.outcome, details, cause: error });
 }
 
 function maySeeAll({ admin, monitor }: Rights): boolean {

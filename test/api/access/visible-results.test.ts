@@ -35,6 +35,26 @@ test('the error about different settings does not name the dead-letter topic', a
   );
 });
 
+test('errors about a dead-letter topic name it only to users who may know it', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders' });
+  await admin.ensureQueue({ topic: 'orders', name: 'checks', deadLetters: 'suspects' });
+  await admin.setUser({ name: 'shop', manage: ['orders'] });
+  const user = broker.client({ auth: { token: (await admin.createToken('shop')).token } }).admin;
+  const expectHidden = async (code: string, request: (caller: typeof admin) => Promise<unknown>): Promise<void> => {
+    const [known, hidden] = await Promise.all([admin, user].map((caller) => request(caller).catch((error) => error)));
+    expect([known.code, hidden.code]).toEqual([code, code]);
+    expect(JSON.stringify(known)).toContain('suspects');
+    expect(JSON.stringify(hidden)).not.toContain('suspects');
+  };
+  await expectHidden('PARTITION_NOT_FOUND', (caller) => caller.redriveQueue('orders', 'checks', { partition: 7 }));
+  await admin.deleteTopic('suspects');
+  await expectHidden('TOPIC_NOT_FOUND', (caller) => caller.redriveQueue('orders', 'checks', { offset: 0 }));
+  await admin.createTopic({ name: 'suspects', compaction: { tombstoneRetentionMs: 1_000 } });
+  await expectHidden('INVALID', (caller) => caller.setQueue('orders', 'checks', { holdMs: 5_000 }));
+});
+
 test('a permission on some streams does not show the size of their topic', async () => {
   await using broker = await testBroker();
   const { admin } = broker.client();
