@@ -82,8 +82,11 @@ export interface BrokerApi {
    * @returns the time of its last use, in ms since the epoch.
    */
   touchStream(topic: string, stream: string, everyMs: number): Promise<number>;
-  /** @throws LogError TOPIC_NOT_FOUND, NO_LEADER */
-  findTopic(name: string): Promise<FoundTopic>;
+  /**
+   * @param expectedId If given, a topic with another id is not found.
+   * @throws LogError TOPIC_NOT_FOUND, NO_LEADER
+   */
+  findTopic(name: string, expectedId?: number): Promise<FoundTopic>;
   /** Returns the range of offsets of a partition. The default level is linearizable. */
   tail(topic: TopicRef, partition: number, wanted?: WantedLevel): Promise<TailResult>;
   cluster(): ClusterInfo;

@@ -309,10 +309,14 @@ export class Guard implements BrokerApi {
     return await this.#context.features.streams.touchStream(topic, stream, everyMs);
   }
 
-  findTopic(name: string): Promise<FoundTopic> {
+  findTopic(name: string, expectedId?: number): Promise<FoundTopic> {
     return this.#context.latest.confirmed(() => {
       this.#permissions.expect(NEEDED.findTopic, { topics: [{ name }] });
       const { id, partitions } = this.#context.routes.topic({ name });
+      if (expectedId !== undefined && expectedId !== id) {
+        const what = `Topic "${name}" was deleted and created again.`;
+        throw new LogError('TOPIC_NOT_FOUND', what, { details: { topic: name } });
+      }
       return { id, partitions: partitions.length };
     });
   }

@@ -1,8 +1,11 @@
 /** A node whose catalog is behind gives no final answer from it. */
 import { afterEach, expect, test } from 'vitest';
+import { ReadScheduler } from '../../src/api/index.ts';
+import { takeJobs } from '../../src/server/http/take.ts';
 import { append, failure, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
 import type { SimCluster } from '../broker/support/sim-cluster.ts';
+import { simEnv } from '../broker/support/sim-env.ts';
 
 afterEach(crashAll);
 
@@ -56,6 +59,31 @@ test('a topic, a partition, a queue and a user that another node has made are fo
     async () => (await n3.login({ ...credential, token })).run('whoami', {}),
   );
   expect(rights).toMatchObject({ name: 'shop' });
+});
+
+test('a worker of a recreated topic is served by a node that still has the old one', async () => {
+  const cluster = await started(THREE);
+  const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
+  const names = { topic: 'orders', queue: 'mails' };
+  const create = async (): Promise<number> => {
+    const { id } = await n1.run('createTopic', { name: 'orders' });
+    await n1.run('createQueue', { ...names, deadLetters: false });
+    return id;
+  };
+  const env = simEnv(cluster.time, 1, []);
+  const dependencies = { broker: n3, env, turns: new ReadScheduler(env), onRead: () => undefined };
+  const take = (topicId: number): Promise<string> => {
+    const body = Buffer.from(JSON.stringify({ worker: 'w', topicId }));
+    return takeJobs(dependencies, names, body, new AbortController().signal);
+  };
+  const oldId = await cluster.wait(create());
+  let newId = oldId;
+  const recreate = async (): Promise<void> => {
+    await n1.run('deleteTopic', { topic: 'orders' });
+    newId = await create();
+  };
+  expect(JSON.parse(await behind(cluster, recreate, () => take(newId))).topicId).toBe(newId);
+  expect(await cluster.wait(failure(take(oldId)))).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
 });
 
 test('what does not exist is refused at once, and soon without a majority', async () => {

@@ -79,10 +79,7 @@ export async function takeJobs(
   const { broker, env, turns, onRead } = dependencies;
   const fields = fieldsOf(body);
   const { partition, waitMs } = fields;
-  const { id: topicId, partitions: count } = await broker.findTopic(topic);
-  if (fields.topicId !== undefined && fields.topicId !== topicId) {
-    throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic}" was deleted and created again.`, { details: { topic } });
-  }
+  const { id: topicId, partitions: count } = await broker.findTopic(topic, fields.topicId);
   const all = partition === undefined ? Array.from({ length: count }, (_, at) => at) : [partition];
   if (all.length > PARTITIONS_MAX) {
     throw new LogError(
