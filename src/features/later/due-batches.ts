@@ -86,7 +86,9 @@ interface Blockage {
 }
 
 const BLOCKED_RETRY_MS = 5_000;
-/** The pause between two scans of all blocked batches. A scan retries those that were refused after the first append. */
+/**
+ * The pause between two scans of all blocked batches. A scan retries those that were refused after the first append.
+ */
 const RESCAN_MS = 60_000;
 /** As the `last` of an append, it advances no watermark. */
 const BEFORE_ALL: Due = { dueMs: 0, id: 0 };
