@@ -5,7 +5,7 @@ test.each([
   [['pro'], ['produce']],
   [
     ['topic', ''],
-    ['create', 'ls', 'info', 'set', 'replicas', 'retention', 'rm'],
+    ['create', 'ls', 'info', 'set', 'replicas', 'move', 'retention', 'rm'],
   ],
   [['topic', 'cr'], ['create']],
   [['topic', 'list', '--se'], ['--server']],
