@@ -1,5 +1,5 @@
 // @module-tag slow
-/** Delivery past refused records under random faults, cancellations and clock jumps. */
+/** Delivery past refused records and moves under random faults, cancellations and clock jumps. */
 import { expect, test } from 'vitest';
 import { bucketAt } from '../../../src/features/later/machine/index.ts';
 import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
@@ -14,7 +14,9 @@ interface Call {
   canceled: 'no' | 'maybe' | 'yes';
 }
 
-const SEEDS = 20;
+const SEEDS = 24;
+/** From this seed on, a partition is added. It gets the keys d and f. */
+const FIRST_SEED_WITH_MOVES = 20;
 const KEYS = ['ann', 'bob', 'cem', 'dee', 'eve', 'fay'];
 const FAULTS: readonly Fate[] = ['killed before', 'killed after', 'failed before', 'failed after', 'late'];
 
@@ -29,6 +31,9 @@ function ignoreLogError(error: unknown): void {
 test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('each record arrives once with seed %i', async (seed) => {
   const random = new Prng(seed);
   const hasJumps = seed % 2 === 1;
+  const hasMoves = seed >= FIRST_SEED_WITH_MOVES;
+  const allKeys = hasMoves ? [...KEYS.slice(2), 'd', 'f'] : KEYS;
+  let targets: readonly number[] = [1];
   const logs = new LaterLogs();
   await logs.time.advance(100);
   let refusedKeys: readonly string[] = [];
@@ -49,10 +54,12 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('each record arrives
 
   const calls: Call[] = [];
   for (let round = 0; round < 150; round += 1) {
-    if (round % 20 === 0) refusedKeys = [random.pick(KEYS), ...refusedKeys.slice(0, 1)];
-    const values = Array.from({ length: 1 + random.below(5) / 4 }, (_, at) => `${random.pick(KEYS)} ${round}.${at}`);
+    if (round % 20 === 0) refusedKeys = [random.pick(allKeys), ...refusedKeys.slice(0, 1)];
+    if (hasMoves && round === 40) targets = logs.grow(2);
+    if (hasMoves && round % 10 === 0) logs.refusesMoves = random.chance(0.6);
+    const values = Array.from({ length: 1 + random.below(5) / 4 }, (_, at) => `${random.pick(allKeys)} ${round}.${at}`);
     logs
-      .acceptKeyed(values, random.below(3_000))
+      .acceptKeyed(values, random.below(hasMoves && seed % 3 === 0 ? 70_000 : 3_000), hasMoves || undefined)
       .then(({ id, dueMs }) => calls.push({ values, id, dueMs, canceled: 'no' }), ignoreLogError);
     const call = calls.at(-1 - random.below(20));
     if (call?.canceled === 'no' && random.chance(0.3)) {
@@ -70,12 +77,14 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('each record arrives
   }
   logs.fateOf = () => 'done';
   refusedKeys = [];
+  logs.refusesMoves = false;
   logs.life.skewMs = Math.max(0, ...calls.map(({ dueMs }) => dueMs - logs.time.nowMs));
   logs.elect();
   await logs.time.advance(15_000);
   await logs.arriveLate();
 
-  const arrived = logs.valuesOf(1);
+  const arrived = targets.flatMap((target) => logs.valuesOf(target));
+  for (const target of targets) expect(logs.valuesOf(target)).not.toEqual([]);
   expect(arrived).toEqual([...new Set(arrived)]);
   const valuesOf = (canceled: Call['canceled']): readonly string[] =>
     calls
@@ -86,7 +95,7 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))('each record arrives
   const owed = valuesOf('no');
   expect(owed.filter((value) => !arrived.includes(value))).toEqual([]);
   // After the clock has gone back, a new record can be due before one that was delivered.
-  for (const key of hasJumps ? [] : KEYS) {
+  for (const key of hasJumps ? [] : allKeys) {
     const isOwed = (value: string): boolean => keyOf(value) === key && owed.includes(value);
     expect(arrived.filter(isOwed)).toEqual(owed.filter(isOwed));
   }

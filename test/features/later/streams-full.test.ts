@@ -1,7 +1,8 @@
 /** Records that are refused for lack of memory for their stream block only their own keys. */
 import { expect, test, vi } from 'vitest';
 import { bucketAt } from '../../../src/features/later/machine/index.ts';
-import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
+import { crc32c } from '../../../src/partition/index.ts';
+import { decodeRecords, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
 import { type Fate, LaterLogs, type Step } from './support/later-logs.ts';
 
 /** Target 1 refuses the keys that contain "new", except those in `created`. */
@@ -139,4 +140,31 @@ test('a refused batch of a later bucket is delivered once its stream exists', as
   await settled(logs, logs.acceptKeyed(['new-b 2'], 10));
   await logs.time.advance(70_000);
   expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([['new-b 1', 'ann 1', 'ann 2', 'new-b 2'], 1]);
+});
+
+test('below level 10 a refused move holds up the partition, and others overtake it once the level has risen', async () => {
+  const logs = await full();
+  const level = vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(9);
+  logs.targets.get(1)!.isFull = true;
+  // The key d will belong to the added partition.
+  for (const value of ['d 1', 'b 1', 'd 2']) {
+    const record = { key: Buffer.from(value[0]!), value: Buffer.from(value) };
+    await settled(
+      logs,
+      logs.leader.commit([{ target: 1, batch: encodeRecordBatch([record], { nowMs: 1, crc32c }) }], []),
+    );
+  }
+  const targets = logs.grow(2);
+  const arrived = () => targets.map((target) => logs.valuesOf(target));
+  logs.refusesMoves = true;
+  await logs.time.advance(3_000);
+  logs.targets.get(1)!.isFull = false;
+  await logs.time.advance(12_000);
+  expect([arrived(), logs.leader.stalled]).toEqual([[[], []], 1]);
+  level.mockRestore();
+  await logs.time.advance(12_000);
+  expect(arrived()).toEqual([['b 1'], []]);
+  logs.refusesMoves = false;
+  await logs.time.advance(7_000);
+  expect([arrived(), logs.leader.stalled]).toEqual([[['b 1'], ['d 1', 'd 2']], 0]);
 });

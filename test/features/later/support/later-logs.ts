@@ -71,6 +71,8 @@ export class LaterLogs {
   /** How long it takes to find the records of a minute. */
   readMs = 1;
   fateOf: (step: Step) => Fate = () => 'done';
+  /** Whether `.later` has no memory for the streams that a move to an added partition needs. */
+  refusesMoves = false;
   leader: LaterLeader;
   outbox!: OutboxLeader;
   /** Of `.later`. */
@@ -145,9 +147,9 @@ export class LaterLogs {
   }
 
   /** Accepts one list for target 1. The first word of each value is its key. */
-  acceptKeyed(values: readonly string[], delayMs: number): Promise<Accepted> {
+  acceptKeyed(values: readonly string[], delayMs: number, isByKey?: boolean): Promise<Accepted> {
     const records = values.map((value) => ({ key: Buffer.from(value.split(' ')[0]!), value: Buffer.from(value) }));
-    return this.leader.accept(1, { delayMs }, encodeRecordBatch(records, { nowMs: 1, crc32c }));
+    return this.leader.accept(1, { delayMs, isByKey }, encodeRecordBatch(records, { nowMs: 1, crc32c }));
   }
 
   /** Requests of dead processes arrive. */
@@ -196,6 +198,8 @@ export class LaterLogs {
         // Some take longer than others.
         this.#appends += 1;
         await new Promise<void>((resolve) => this.time.add((this.#appends * 3) % 5, undefined, resolve));
+        const at = this.refusesMoves ? decodeRecords(batch).findIndex(({ key }) => /^moved-/.test(textOf(key!))) : -1;
+        if (at >= 0) return { kind: 'streams-full', at: [at] };
         return await write('accept', () => this.#write(batch, header.recordCount, producer));
       },
       trim: (before) =>
