@@ -310,6 +310,36 @@ describe('fewer replicas', () => {
     expect([await cluster.replicas(), await cluster.missing()]).toEqual([[['n1', 'n4']], []]);
   });
 
+  /** Five replicas, n4 and n5 dead. After `request`, groups have dropped one of them and not reported it yet. */
+  async function droppingDead(request: (cluster: Growing) => Promise<object>): Promise<[Growing, string]> {
+    const cluster = await Growing.of(5, { partitions: 3, replicas: 5 });
+    await cluster.append();
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 5 });
+    for (const id of ['n4', 'n5']) await cluster.crash(id);
+    await cluster.time.advance(5_000);
+    await request(cluster);
+    for (; ; await cluster.time.advance(1)) {
+      const { move } = (await cluster.run('listTopics', {})).topics[0]!.partitions[0]!;
+      if (move === undefined) continue;
+      await cluster.time.advance(200);
+      return [cluster, move.from === 'n4' ? 'n5' : 'n4'];
+    }
+  }
+
+  test('do not block the removal of a dead node while another dead replica is dropped', async () => {
+    const [cluster, node] = await droppingDead((on) => on.run('reduceReplicas', { topic: 't', replicas: 3 }));
+    await cluster.run('removeNode', { node });
+    await cluster.until(() => cluster.stateOf(node) === undefined, 'it has left');
+    expect(await cluster.missing()).toEqual([]);
+  });
+
+  test.each([1, 2])('do not block the removal of a second dead node, requested %i times', async (times) => {
+    const [cluster, node] = await droppingDead((on) => on.run('removeNode', { node: 'n4' }));
+    for (let left = times; left > 0; left -= 1) await cluster.run('removeNode', { node });
+    await cluster.until(() => cluster.broker('n1').cluster().nodes.length === 3, 'both have left');
+    expect([(await cluster.replicas())[0], await cluster.missing()]).toEqual([['n1', 'n2', 'n3'], []]);
+  });
+
   test('give up no intact replica while another one is out of sync', async () => {
     const cluster = await Growing.of(4, { replicas: 4 });
     await cluster.append();

@@ -31,6 +31,8 @@ const LEADERS_PER_COMMAND = 1_000;
 /** The time between two plans grows with the cluster, so that planning takes a small share of a core. */
 const REPLAN_MS = 1_000;
 const REPLAN_MS_PER_PARTITION = 0.5;
+/** Dropping a replica copies nothing, so a drop that takes this long is stuck. */
+const STALLED_MS = 10_000;
 /** The queue of the moves that only remove a replica. */
 const NO_NODE = '';
 
@@ -122,7 +124,7 @@ export class Balancer {
     const premises = this.#premises();
     const inventories = await this.#inventories.ofAll();
     if (!this.#isLeading() || (await this.#cancelMovesToFullDisks(inventories))) return undefined;
-    await this.#dropDeadReplicasFirst();
+    await this.#dropDeadReplicasFirst(inventories);
     const { catalog } = host;
     const runObstacle = catalog.balance && obstacleToRun(catalog, inventories);
     const isRun = catalog.balance !== undefined && runObstacle === undefined;
@@ -162,15 +164,21 @@ export class Balancer {
     return true;
   }
 
-  /** A move that drops a live replica may wait forever for a majority that includes a dead node which is leaving. */
-  async #dropDeadReplicasFirst(): Promise<void> {
+  /**
+   * A move that drops another replica may wait forever for a dead node which is leaving: the group needs it for a
+   * majority, or had dropped it already when the move was redirected, and now waits for it to catch up.
+   */
+  async #dropDeadReplicasFirst(inventories: ReadonlyMap<string, Inventory>): Promise<void> {
     const { nodeId, host, peers, topics } = this.#context;
     const isUp = (node: string): boolean => node === nodeId || peers.isUp(node);
-    for (const { id, state, replacedBy } of host.catalog.nodes) {
-      if (state !== 'leaving' || isUp(id)) continue;
-      if (host.catalog.moving.some((placed) => dropsAnother(placed, id) && isUp(placed.move!.from!)))
-        await topics.change({ kind: 'remove-node', id, by: replacedBy, isDown: true });
-    }
+    const logs = [...inventories.values()].flatMap((inventory) => inventory.logs);
+    const stalled = new Set(logs.filter(({ stalledMs = 0 }) => stalledMs >= STALLED_MS).map(({ groupId }) => groupId));
+    const { nodes, moving } = host.catalog;
+    const isAwaited = (id: string): boolean =>
+      moving.some((placed) => dropsAnother(placed, id) && (isUp(placed.move!.from!) || stalled.has(placed.groupId)));
+    // One node per plan: the command for a second one would redirect the same moves again.
+    const dead = nodes.find(({ id, state }) => state === 'leaving' && !isUp(id) && isAwaited(id));
+    if (dead) await topics.change({ kind: 'remove-node', id: dead.id, by: dead.replacedBy, isDown: true });
   }
 
   async #begin(schedule: Schedule): Promise<void> {

@@ -31,7 +31,7 @@ export type MemberCommand =
       readonly kind: 'remove-node';
       readonly id: string;
       readonly by?: string | undefined;
-      /** The node is down, so other moves may be waiting for it. May be repeated later. Needs BALANCING_LEVEL. */
+      /** The node is down. If it is leaving already, moves that wait for it are redirected. Needs BALANCING_LEVEL. */
       readonly isDown?: true | undefined;
     }
   | {
@@ -184,7 +184,7 @@ function removeNode(
   if (isBusy && !isAwaited && isDown !== true) return 'busy';
   update(catalog, id, member.state, { state: 'leaving', replacedBy: by });
   replan(catalog, (placed) => {
-    if (placed.move?.to !== id) return (isDown === true && droppingInstead(placed, id, index)) || placed;
+    if (placed.move?.to !== id) return placed;
     if (catalog.level >= BALANCING_LEVEL) return withoutTarget(placed, id, index);
     return { ...placed, move: undefined, formerTargets: [...(placed.formerTargets ?? []), id] };
   });
