@@ -182,7 +182,10 @@ export class Runner {
     const interrupted = AbortSignal.any([this.#aborted.signal, lock.signal]);
     if (stored === undefined || interrupted.aborted) return 'continue';
     const timeout = new AbortController();
-    const signal = AbortSignal.any([interrupted, timeout.signal]);
+    // On Node.js 24, AbortSignal.any() without a listener may report a later reason than the first.
+    const attempt = new AbortController();
+    for (const source of [interrupted, timeout.signal]) onAbort(source, () => attempt.abort(source.reason));
+    const { signal } = attempt;
     const timer = this.#watch(stored, dueMs, timeout);
     try {
       // After the timeout the handler is not awaited: it may never return.
