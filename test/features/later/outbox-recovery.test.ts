@@ -5,11 +5,15 @@ import { crashAll } from '../../broker/support/endings.ts';
 
 afterEach(crashAll);
 
-test('a recovering node answers NO_LEADER, and the commit succeeds once it has caught up', { tags: 'slow' }, async () => {
+test('a recovering node answers NO_LEADER, and the commit succeeds once it has caught up', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const transaction = { outbox: 'shop', id: 't1' };
-  await cluster.wait(cluster.broker('n1').run('prepare', { ...transaction, records: [{ topic: 'orders', value: 'a' }] }));
+  await cluster.wait(
+    cluster.broker('n1').run('prepare', { ...transaction, records: [{ topic: 'orders', value: 'a' }] }),
+  );
   await cluster.crash('n2');
   await cluster.launch('n2');
   const api = cluster.broker('n2');
