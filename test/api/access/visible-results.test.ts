@@ -44,7 +44,7 @@ test('errors about a dead-letter topic name it only to users who may know it', a
   const user = broker.client({ auth: { token: (await admin.createToken('shop')).token } }).admin;
   const expectHidden = async (code: string, request: (caller: typeof admin) => Promise<unknown>): Promise<void> => {
     const [known, hidden] = await Promise.all([admin, user].map((caller) => request(caller).catch((error) => error)));
-    expect([known.code, hidden.code]).toEqual([code, code]);
+    expect([known, hidden]).toMatchObject([{ code }, { code }]);
     expect(JSON.stringify(known)).toContain('suspects');
     expect(JSON.stringify(hidden)).not.toContain('suspects');
   };
