@@ -27,7 +27,7 @@ export function useKeys(own: readonly Key[]): void {
 addEventListener('keydown', (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
   const target = event.target as HTMLElement;
-  if (target.closest('input, textarea, select, dialog') !== null) return;
+  if (target.closest('input, textarea, select, dialog[open]') !== null) return;
   // Space presses a button, and Enter follows a link.
   if (event.key === ' ' && target.closest('button, a, summary') !== null) return;
   const found = keys.findLast(({ key }) => key === event.key);

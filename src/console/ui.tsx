@@ -255,8 +255,12 @@ export function Dialog({
 }): JSX.Element {
   const element = useRef<HTMLDialogElement>(null);
   useEffect(() => element.current?.showModal(), []);
+  // The browser reports the close in a later task. By then a key may have replaced this dialog with another one.
+  const closed = (): void => {
+    if (element.current !== null) onClose();
+  };
   return (
-    <dialog ref={element} aria-label={title} onClose={onClose}>
+    <dialog ref={element} aria-label={title} onClose={closed}>
       <h2>{title}</h2>
       {children}
     </dialog>
