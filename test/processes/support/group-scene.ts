@@ -72,12 +72,24 @@ export class GroupScene implements AsyncDisposable {
       { what: 'all records to be handled', timeoutMs: 30_000 },
     ).catch(() => undefined);
     await Promise.all(this.runs.map((run) => run.stop()));
-    const { partitions } = await this.#client.admin.describeGroup(this.name);
     return {
       ...outcomeOf(this.runs, this.appended),
-      lag: partitions.reduce((sum, row) => sum + (row.lag ?? Number.NaN), 0),
+      lag: await this.#lag(),
       failures: this.runs.flatMap(({ failure }) => failure ?? []),
     };
+  }
+
+  /** Waits until every partition reports its lag: it is unknown while the partition elects a leader. */
+  async #lag(): Promise<number> {
+    const { lag } = await eventually(
+      async () => {
+        const { partitions } = await this.#client.admin.describeGroup(this.name);
+        const lag = partitions.reduce((sum, row) => sum + (row.lag ?? Number.NaN), 0);
+        return Number.isNaN(lag) ? undefined : { lag };
+      },
+      { what: `a saved position and a leader for each partition of ${this.name}`, timeoutMs: 30_000 },
+    );
+    return lag;
   }
 
   /** The node that coordinates the group: only this one reports its lag. */
