@@ -45,7 +45,8 @@ export const grow: Scenario = defineScenario({
       acked += samples.length;
       return [...samples];
     };
-    await appendFor(2);
+    // The new nodes are still starting, and the old ones still write the topic back.
+    await appendFor(seconds);
     const calm = distributionOf(await appendFor(seconds));
     const plan = await admin.planBalance();
     context.log(`${plan.moves} replicas with ${Math.round(plan.bytes / 1e6)} MB move`);

@@ -49,7 +49,7 @@ export const clusterBalance: Command = {
     stop: { kind: 'switch', description: 'End the run, and take back the moves that are under way.' },
     rate: {
       kind: 'text',
-      description: 'Bytes per second that each node sends during this run. Default: raft.snapshotBytesPerSecond.',
+      description: 'Bytes per second that each node sends. Default: raft.snapshotBytesPerSecond, less on a busy node.',
       placeholder: 'SIZE',
     },
   },

@@ -27,6 +27,7 @@ import {
   type WantedEntry,
 } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
+import { CopyRate } from './copy-rate.ts';
 import type { DiskHealth } from './disk-health.ts';
 import { EarlyMessages } from './early-messages.ts';
 import { ElectionLimit } from './election-limit.ts';
@@ -98,8 +99,8 @@ export class Host {
     this.#events = events;
     const { env, metrics, directory, peers: transport } = dependencies;
     const { bytesPerSecond = Number.POSITIVE_INFINITY, chunkBytes } = options.snapshots ?? {};
-    const rate = (): number => this.catalog.balance?.bytesPerSecond ?? bytesPerSecond;
-    const snapshotPace = new SnapshotPace(rate, env.clock, chunkBytes);
+    const rate = new CopyRate(env, bytesPerSecond);
+    const snapshotPace = new SnapshotPace(() => rate.bytesPerSecond(this.catalog.balance), env.clock, chunkBytes);
     const shared = { env, metrics, directory, transport, cacheBudget, snapshotPace };
     this.#partitionDependencies = { ...shared, diskSpace: diskHealth, fetchEntry };
     const { logger } = env;
