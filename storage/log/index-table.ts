@@ -49,6 +49,12 @@ export class IndexTable {
     return true;
   }
 
+  /** Corrects the position of the mark of an entry that has moved. */
+  move(mark: Mark): void {
+    const at = this.#lastWhere((other) => other.index <= mark.index);
+    if (this.#marks[at]?.index === mark.index) this.#marks[at] = mark;
+  }
+
   byIndex(index: LogIndex): Mark | undefined {
     return this.#marks[this.#lastWhere((mark) => mark.index <= index)];
   }

@@ -246,10 +246,10 @@ export class LogReader {
     // If the log changed meanwhile, the next check of this segment finds what is still there.
   }
 
-  /** Scans a whole segment. Returns true when it found anything new: damage, a way around it, or repaired bytes. */
+  /** Scans a whole segment. Returns true when it found damage, a way around it, moved entries or repaired bytes. */
   async #checkSegment(segment: StoredSegment, generation: number): Promise<boolean> {
     const { damage, files } = this.#parts;
-    const { faults } = await files.scan(segment);
+    const { faults, hasMoved } = await files.check(segment);
     const left: Fault[] = [];
     for (const fault of faults) if (!(await this.#state.repairFrameHeaders(segment, fault))) left.push(fault);
     if (generation !== this.#generation) return false;
@@ -260,6 +260,6 @@ export class LogReader {
       this.#state.observe({ kind: 'damage', file: segment.path, position, index: before.index + 1 });
     }
     const hasWayAround = await files.addResumePoints(segment, left);
-    return hasWayAround || newFaults.length > 0 || left.length < faults.length;
+    return hasWayAround || hasMoved || newFaults.length > 0 || left.length < faults.length;
   }
 }

@@ -185,7 +185,8 @@ function placeOf(fault: Fault): ByteCount {
 
 /**
  * Writes the lost frame headers of a region that begins with the first of them. It is unknown how the entries were
- * spread over the frames, and irrelevant: the first frame gets them all, and the others follow at the end, empty.
+ * spread over the frames, so the first frame gets them all, and the others follow at the end, empty. That moves
+ * entries away from their marks, which SegmentReader.check() corrects.
  */
 async function writeLostFrames(
   context: LogContext,

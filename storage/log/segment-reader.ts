@@ -155,15 +155,32 @@ export class SegmentReader {
       if (!isStorageError(error, 'CORRUPT')) throw error;
     }
     const ends: CutPosition[] = [];
-    const { faults } = await this.scan(segment, ({ header, position, frame }) => {
+    const { faults } = await this.#scan(segment, ({ header, position, frame }) => {
       if (header.index === last.index) ends.push({ position: position + storedBytes(header), frame });
     });
     const hiding = faults.find(({ after }) => after.index >= last.index);
     return ends[0] ?? { position: cutFault(hiding!, last).end, frame: hiding!.frame };
   }
 
+  /**
+   * Scans a segment for damage, and corrects the marks of entries that a repair in place has moved (repair.ts). The
+   * footer keeps its marks, so the correction is repeated when they are loaded again.
+   */
+  async check(segment: StoredSegment): Promise<{ readonly faults: readonly Fault[]; readonly hasMoved: boolean }> {
+    const before = await this.#marks(segment);
+    const moved: Mark[] = [];
+    const { faults } = await this.#scan(segment, ({ header, position, frame }) => {
+      const mark = before.byIndex(header.index);
+      if (mark?.index === header.index && mark.position !== position) moved.push({ ...mark, position, frame });
+    });
+    // The marks may have been evicted during the scan.
+    const marks = await this.#marks(segment);
+    for (const mark of moved) marks.move(mark);
+    return { faults, hasMoved: moved.length > 0 };
+  }
+
   /** Scans a whole segment, all of which was flushed. */
-  async scan(segment: StoredSegment, onEntry: (found: Found) => void = () => undefined): Promise<ScanResult> {
+  async #scan(segment: StoredSegment, onEntry: (found: Found) => void): Promise<ScanResult> {
     const { disk, handles, own } = this.#context;
     const scan = (file: ReadableFile): Promise<ScanResult> =>
       scanProven(file, own, segment, (header, position, frame) => onEntry({ header, position, frame }));
@@ -224,7 +241,7 @@ export class SegmentReader {
     const stored = await this.#context.handles.use(segment.path, (file) => readIndex(segment, file));
     if (stored.marks !== undefined && stored.marks.length > 0) return new IndexTable(stored.marks);
     const rebuilt = new IndexTable();
-    const scan = await this.scan(segment, ({ header, position, frame }) => rebuilt.add(header, position, frame));
+    const scan = await this.#scan(segment, ({ header, position, frame }) => rebuilt.add(header, position, frame));
     // Marks around damage are too far apart to be stored. They are used until it is repaired.
     if (scan.faults.length === 0 && !stored.isUnreadable) this.#onRebuilt(segment, rebuilt.marks);
     return rebuilt;
