@@ -63,6 +63,7 @@ export class DryRunDisk implements Disk {
     const found = await this.stat(path);
     if (mode === 'create') {
       if (found !== undefined) throw missing('EEXIST', path);
+      this.#removed.delete(path);
       this.#overlays.set(path, new Overlay(undefined, 0));
       this.#steps.push({ kind: 'create', file: path });
     } else if (found === undefined) {

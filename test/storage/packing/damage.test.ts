@@ -201,6 +201,15 @@ describe('a damaged packed file', () => {
     expect(isSameBytes(unpacked.peek(FIRST), plain)).toBe(true);
   });
 
+  test('is repaired by a dry run although an earlier repair left its copy', async () => {
+    const disk = guardedCopy();
+    flipBit(disk, FIRST, 40);
+    await (await disk.open(`${FIRST}.new`, 'create')).close();
+    const dryRun = new DryRunDisk(disk);
+    expect(await repairDirectory(dryRun, DATA_PATH)).toEqual([]);
+    expect(dryRun.steps).toEqual([{ kind: 'replace', file: FIRST, bytes: original.length }]);
+  });
+
   const LOSSES: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
     'cut inside a block': (bytes) => bytes.slice(0, positions[2]! + 20),
     'cut after its header': (bytes) => bytes.slice(0, 300),
