@@ -31,9 +31,17 @@ export async function openDirectory(invocation: Invocation, path: string): Promi
 }
 
 /** @throws UsageError with `advice` if a node is running on the directory. */
-export async function rejectRunning(disk: NodeDisk, path: string, advice: string): Promise<void> {
-  const pid = await disk.lockHolder(join(path, 'lock'));
+export async function rejectRunning(path: string, advice: string): Promise<void> {
+  const pid = await new NodeDisk().lockHolder(join(path, 'lock'));
   if (pid !== undefined) throw new UsageError(`process ${pid} is running on ${path}: ${advice}`);
+}
+
+/** The disk for a command that changes files. Files have mode 0600, so root gives its new ones to the node's user. */
+export function writingDisk(path: string): NodeDisk {
+  if (process.geteuid?.() !== 0) return new NodeDisk();
+  // Only the node creates `logs`, whereas the data directory may be a volume that belongs to root.
+  const { uid, gid } = statSync(join(path, 'logs'), { throwIfNoEntry: false }) ?? statSync(path);
+  return new NodeDisk(uid === 0 ? undefined : { uid, gid });
 }
 
 /** Takes the lock for a command that changes files. The process ends if the lock is lost. */

@@ -2,13 +2,11 @@
  * `logdrive wal unpack`: makes the packed segments of a stopped node plain again, so that a release before 0.4.0 can
  * open them. It can be interrupted and run again. Exit code 1 if a file could not be unpacked.
  */
-import { statSync } from 'node:fs';
-import { join } from 'node:path';
-import { isStorageError, NodeDisk, type UnpackResult, unpackLog } from '../../storage/index.ts';
+import { isStorageError, type UnpackResult, unpackLog } from '../../storage/index.ts';
 import type { Command } from '../cli/command.ts';
 import { EXIT_OTHER, ExitError, UsageError } from '../cli/exit.ts';
 import { formatBytes, groupDigits, renderDocument } from '../cli/render.ts';
-import { LOG_FLAG, lockDirectory, openDirectory, rejectRunning, selectLogs } from './wal-directory.ts';
+import { LOG_FLAG, lockDirectory, openDirectory, rejectRunning, selectLogs, writingDisk } from './wal-directory.ts';
 
 interface UnpackReport {
   readonly path: string;
@@ -21,12 +19,11 @@ export const walUnpack: Command = {
   examples: [['$0 wal unpack ./data', 'prepare a stopped node for a downgrade']],
   run: async (invocation) => {
     const path = invocation.argument('data-dir');
-    const disk = new NodeDisk();
-    await rejectRunning(disk, path, 'stop the node first');
+    await rejectRunning(path, 'stop the node first');
     const found = await openDirectory(invocation, path);
     const logs = selectLogs(invocation, found);
     if (found.identity === undefined) throw new UsageError(`${path} has no readable identity: see logdrive wal verify`);
-    rejectOtherUser(path);
+    const disk = writingDisk(path);
     const lock = await lockDirectory(invocation, disk, path);
     const files: UnpackResult[] = [];
     try {
@@ -45,14 +42,6 @@ export const walUnpack: Command = {
     if (!report.isComplete) throw new ExitError(EXIT_OTHER);
   },
 };
-
-/** The new files belong to the caller and have mode 0600, so the node could not read those that root wrote. */
-function rejectOtherUser(path: string): void {
-  const { uid } = statSync(join(path, 'identity'));
-  if (process.geteuid?.() !== 0 || uid === 0) return;
-  const advice = `run this command as that user, for example with sudo -u '#${uid}'`;
-  throw new UsageError(`the files in ${path} belong to user ${uid}, who could not read files of root: ${advice}`);
-}
 
 function describe({ files, isComplete }: UnpackReport): string {
   const lines: string[] = [];

@@ -48,6 +48,12 @@ export interface Disk {
   lock(path: string, onLost: (error: StorageError) => void): Promise<DiskLock>;
 }
 
+/** The user and group that own a file. */
+export interface FileOwner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
 export interface DiskLock {
   release(): Promise<void>;
 }

@@ -8,7 +8,7 @@
 
 import fs from 'node:fs';
 import net from 'node:net';
-import { baseName, joinPath, parentPath } from './disk.ts';
+import { baseName, type FileOwner, joinPath, parentPath } from './disk.ts';
 import { diskError } from './errors.ts';
 import { ownStamp, type ProcessStamp } from './process-stamp.ts';
 
@@ -42,7 +42,7 @@ export class LockSocket {
 
   /** Listens beside the lock at `lockPath`; undefined where sockets are not supported, as on some network file
    *  systems. */
-  static async listen(lockPath: string): Promise<LockSocket | undefined> {
+  static async listen(lockPath: string, owner?: FileOwner): Promise<LockSocket | undefined> {
     const directory = await openDirectory(parentPath(lockPath));
     for (let tried = 0; tried < NAMES_TRIED_MAX; tried++) {
       const path = joinPath(parentPath(lockPath), nameOf(lockPath, ownStamp(), ++count));
@@ -53,6 +53,7 @@ export class LockSocket {
       const socket = new LockSocket(path, server, directory);
       try {
         await fs.promises.chmod(temporary, 0o600);
+        if (owner !== undefined) await fs.promises.lchown(temporary, owner.uid, owner.gid);
         // It gets its final name only when it is listening. Before, it refuses connections, like that of a dead
         // process.
         await fs.promises.link(temporary, path);

@@ -9,7 +9,7 @@
  *   longer than that second before it writes anything else.
  */
 import fs from 'node:fs';
-import type { DiskLock } from './disk.ts';
+import type { DiskLock, FileOwner } from './disk.ts';
 import { diskError, isStorageError, StorageError } from './errors.ts';
 import { type FoundSocket, findSockets, LockSocket } from './lock-socket.ts';
 import { decodeStamp, encodeStamp, isSeenAlive, ownStamp } from './process-stamp.ts';
@@ -24,11 +24,16 @@ const ATTEMPTS_MAX = 100;
  * Resolves when no other process writes in the directory any more.
  * @param onLost The lock was deleted or taken, perhaps with the whole directory. Nothing more may be written. Called at
  *   most once.
+ * @param owner Gets the stamp and the socket, so that this user can take the lock over after a kill.
  * @throws StorageError LOCKED while a living process has it.
  */
-export async function acquireLock(path: string, onLost: (error: StorageError) => void): Promise<DiskLock> {
-  const socket = await LockSocket.listen(path);
-  const lock = new HeldLock(path, socket);
+export async function acquireLock(
+  path: string,
+  onLost: (error: StorageError) => void,
+  owner: FileOwner | undefined,
+): Promise<DiskLock> {
+  const socket = await LockSocket.listen(path, owner);
+  const lock = new HeldLock(path, socket, owner);
   try {
     const others = await deadSockets(path, socket);
     const isProven = await removeStaleStamp(path, others);
@@ -57,21 +62,24 @@ export async function lockHolder(path: string): Promise<number | undefined> {
 class HeldLock implements DiskLock {
   readonly #path: string;
   readonly #socket: LockSocket | undefined;
+  readonly #owner: FileOwner | undefined;
   readonly #text = encodeStamp(ownStamp());
   #isStamped = false;
   #timer: NodeJS.Timeout | undefined;
   /** The check that runs now, or ran last. It may write the stamp. */
   #check: Promise<void> = Promise.resolve();
 
-  constructor(path: string, socket: LockSocket | undefined) {
+  constructor(path: string, socket: LockSocket | undefined, owner: FileOwner | undefined) {
     this.#path = path;
     this.#socket = socket;
+    this.#owner = owner;
   }
 
   /** On a full disk the socket is enough, since it needs no space. The stamp is written once there is some. */
   async stamp(): Promise<void> {
     try {
-      if (!(await createExclusive(this.#path, this.#text))) throw lockedBy(this.#path, await read(this.#path));
+      const isCreated = await createExclusive(this.#path, this.#text, this.#owner);
+      if (!isCreated) throw lockedBy(this.#path, await read(this.#path));
       this.#isStamped = true;
     } catch (error) {
       if (!isStorageError(error, 'FULL') || this.#socket === undefined) throw error;
@@ -175,7 +183,7 @@ function lockedBy(path: string, text: string | undefined): StorageError {
 }
 
 /** Returns false when the file exists. */
-async function createExclusive(path: string, text: string): Promise<boolean> {
+async function createExclusive(path: string, text: string, owner: FileOwner | undefined): Promise<boolean> {
   let file: fs.promises.FileHandle;
   try {
     file = await fs.promises.open(path, 'wx', 0o600);
@@ -184,6 +192,7 @@ async function createExclusive(path: string, text: string): Promise<boolean> {
     throw diskError(error, 'create', path);
   }
   try {
+    if (owner !== undefined) await file.chown(owner.uid, owner.gid);
     await file.writeFile(text);
     return true;
   } catch (error) {

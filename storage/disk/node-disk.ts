@@ -15,6 +15,7 @@ import {
   type Disk,
   type DiskLock,
   type File,
+  type FileOwner,
   type OpenMode,
   PAGE_BYTES,
   parentPath,
@@ -119,6 +120,13 @@ class NodeFile implements File {
 }
 
 export class NodeDisk implements Disk {
+  readonly #fileOwner: FileOwner | undefined;
+
+  /** @param fileOwner Gets the new files and the lock, but no directories. Only root can name another user. */
+  constructor(fileOwner?: FileOwner) {
+    this.#fileOwner = fileOwner;
+  }
+
   async open(path: string, mode: OpenMode, hint?: 'durable-writes'): Promise<File> {
     const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_NOFOLLOW, O_DSYNC } = fs.constants;
     const isSynchronous = IS_LINUX && mode !== 'read' && hint === 'durable-writes';
@@ -126,7 +134,17 @@ export class NodeDisk implements Disk {
     const fd = await call<number>(mode === 'read' ? 'open' : 'open to write', path, (done) =>
       fs.open(path, flags | O_NOFOLLOW | (isSynchronous ? O_DSYNC : 0), 0o600, done),
     );
-    return new NodeFile(path, fd, isSynchronous);
+    const file = new NodeFile(path, fd, isSynchronous);
+    if (mode !== 'create' || this.#fileOwner === undefined) return file;
+    const { uid, gid } = this.#fileOwner;
+    try {
+      await call<void>('fchown', path, (done) => fs.fchown(fd, uid, gid, (error) => done(error, undefined)));
+      return file;
+    } catch (error) {
+      await file.close();
+      await this.remove(path);
+      throw error;
+    }
   }
 
   async stat(path: string): Promise<{ kind: 'file' | 'directory'; bytes: number } | undefined> {
@@ -200,7 +218,7 @@ export class NodeDisk implements Disk {
   }
 
   lock(path: string, onLost: (error: StorageError) => void): Promise<DiskLock> {
-    return acquireLock(path, onLost);
+    return acquireLock(path, onLost, this.#fileOwner);
   }
 
   /** The pid of the living process that holds the lock at `path`; undefined when there is none. Changes nothing. */

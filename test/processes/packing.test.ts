@@ -1,6 +1,6 @@
 /** Packed segments on real nodes and disks: readers, tools, repair, erasing, backups, and the way back to 0.3.0. */
-import { chown, readdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { chown, readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { inspectDirectory, NodeDisk, type SegmentReport } from '../../storage/index.ts';
@@ -136,14 +136,38 @@ test('a stream in packed segments is read, erased, and the rest is packed again'
   expect([files.includes('line 7:'), files.includes('secret')]).toEqual([true, false]);
 });
 
-test.runIf(process.geteuid?.() === 0)('`wal unpack` refuses to write as root for another user', async () => {
-  await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
-  await cluster.nodes[0]!.kill();
-  const dataDir = join(cluster.dir, 'n1');
-  await chown(join(dataDir, 'identity'), 1234, 1234);
-  const { code, stderr } = await logdrive(['wal', 'unpack', dataDir]);
-  expect([code, stderr]).toEqual([2, expect.stringContaining("sudo -u '#1234'")]);
-});
+test.runIf(process.geteuid?.() === 0)(
+  "`wal repair` and `wal unpack` of root leave only files of the node's user",
+  { timeout: 120_000 },
+  async () => {
+    const flags = [...SMALL, '--wal-pack-after-ms', '0'];
+    await using cluster = await TestCluster.create({ isNear: true, nodes: 1, flags });
+    const [node] = cluster.nodes as [TestNode];
+    {
+      await using client = await connect(cluster.servers);
+      await fill(client, 'lines');
+    }
+    await allPacked(cluster);
+    await node.kill();
+    const paths = async (): Promise<string[]> =>
+      (await readdir(node.dataDir, { recursive: true })).map((name) => join(node.dataDir, name));
+    const owners = async (): Promise<Set<string>> =>
+      new Set((await Promise.all((await paths()).map((path) => stat(path)))).map(({ uid, gid }) => `${uid}:${gid}`));
+    for (const path of await paths()) await chown(path, 1234, 5678);
+    const [{ path: segment }] = (await sealedSegments(cluster, node)) as [SegmentReport];
+    for (const path of [join(node.dataDir, 'identity'), join(dirname(segment), 'manifest'), segment]) {
+      const bytes = await readFile(path);
+      bytes[40]! ^= 1;
+      await writeFile(path, bytes);
+    }
+    const repair = await logdriveOk(['wal', 'repair', node.dataDir]);
+    expect(repair.stdout.toString().match(/^replace /gm)).toHaveLength(3);
+    expect(await owners()).toEqual(new Set(['1234:5678']));
+    const unpack = await logdriveOk(['wal', 'unpack', node.dataDir]);
+    expect(unpack.stdout.toString()).toContain('unpacked segments');
+    expect(await owners()).toEqual(new Set(['1234:5678']));
+  },
+);
 
 test.runIf(hasReleased)(
   '0.3.0 changes no packed byte, and reads everything after `wal unpack`',

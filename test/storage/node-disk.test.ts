@@ -196,3 +196,24 @@ test('free space is counted in the unit of the file system, not in its preferred
   expect(spaceUnit({ type: 0x65735546, bsize: 128 * 1024 })).toBe(128 * 1024);
   expect(spaceUnit({ type: 0xef53, bsize: 1024 })).toBe(1024);
 });
+
+describe('a disk with a file owner', () => {
+  const owner = { uid: 1234, gid: 5678 };
+
+  test.runIf(process.geteuid?.() === 0)('gives away new files, the stamp of the lock and its socket', async () => {
+    const disk = new NodeDisk(owner);
+    await (await disk.open(path, 'write')).close();
+    await (await disk.open(join(directory, 'new'), 'create')).close();
+    const lock = await disk.lock(join(directory, 'lock'), (error) => expect.fail(error.message));
+    const owners = fs.readdirSync(directory).map((name) => [name.split('.')[0], fs.statSync(join(directory, name)).uid]);
+    await lock.release();
+    expect(Object.fromEntries(owners)).toEqual({ file: 0, held: 1234, lock: 1234, new: 1234 });
+  });
+
+  test('leaves no file that it could not give away', async () => {
+    const refusal = Object.assign(new Error('EPERM'), { code: 'EPERM' });
+    vi.spyOn(fs, 'fchown').mockImplementation((_fd, _uid, _gid, done) => done(refusal));
+    await expect(new NodeDisk(owner).open(join(directory, 'new'), 'create')).rejects.toThrow('fchown failed: EPERM');
+    expect(fs.readdirSync(directory)).toEqual(['file']);
+  });
+});
