@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { appendFile, copyFile, open, readFile, rename, rm, stat, truncate } from 'node:fs/promises';
 import { eventually } from '../eventually.ts';
-import { segmentsOf, TOPIC_LOG } from '../files.ts';
+import { listedSegments, segmentsOf, TOPIC_LOG } from '../files.ts';
 import type { Lab, LabNode } from '../lab.ts';
 import type { Evidence, Fault } from './fault.ts';
 
@@ -58,7 +58,7 @@ export const CORRUPTIONS: readonly Fault[] = [
     fault(`${name}, sealed segments of one node`, FILES_DAMAGED, async (lab) => {
       const victim = await lab.pick(lab.random.chance(0.5) ? 'leader' : 'follower');
       return damaged(lab, [victim], async (node) => {
-        const sealed = (await filesOf(node)).slice(0, -1);
+        const sealed = await sealedOf(node);
         const done: string[] = [];
         for (let n = 0; n < FILES_DAMAGED; n++) {
           const [file] = sealed.splice(lab.random.below(sealed.length), 1) as [string];
@@ -72,7 +72,7 @@ export const CORRUPTIONS: readonly Fault[] = [
     fault(`${name}, different sealed segments of all nodes`, 3, async (lab) => {
       const at = [0.1, 0.4, 0.7];
       return damaged(lab, lab.nodes, async (node) => {
-        const sealed = (await filesOf(node)).slice(0, -1);
+        const sealed = await sealedOf(node);
         const file = sealed[Math.floor(at[lab.nodes.indexOf(node)]! * sealed.length)]!;
         return `${node.node.id} ${short(file)}: ${await DAMAGES[name]!(file, lab)}`;
       });
@@ -81,7 +81,7 @@ export const CORRUPTIONS: readonly Fault[] = [
   fault('two sealed segments swapped', 1, async (lab) => {
     const victim = await lab.pick('follower');
     return damaged(lab, [victim], async (node) => {
-      const sealed = (await filesOf(node)).slice(0, -1);
+      const sealed = await sealedOf(node);
       const at = lab.random.below(sealed.length - 1);
       const [one, other] = [sealed[at]!, sealed[at + 1]!];
       await rename(one, `${one}.aside`);
@@ -93,7 +93,7 @@ export const CORRUPTIONS: readonly Fault[] = [
   fault('flipped bit, last segment of one node', 1, async (lab) => {
     const victim = await lab.pick('follower');
     return damaged(lab, [victim], async (node) => {
-      const file = (await filesOf(node)).at(-1)!;
+      const file = await activeOf(node);
       const bytes = await readFile(file);
       // Segment files are allocated in advance; the trailing zeros are unused.
       const written = bytes.findLastIndex((byte) => byte !== 0) + 1;
@@ -107,7 +107,7 @@ export const CORRUPTIONS: readonly Fault[] = [
   fault('garbage behind the last segment', 1, async (lab) => {
     const victim = await lab.pick('follower');
     return damaged(lab, [victim], async (node) => {
-      const file = (await filesOf(node)).at(-1)!;
+      const file = await activeOf(node);
       const garbage = Buffer.alloc(1 + lab.random.below(GARBAGE_BYTES_MAX));
       for (let at = 0; at < garbage.length; at++) garbage[at] = lab.random.below(256);
       await appendFile(file, garbage);
@@ -117,7 +117,7 @@ export const CORRUPTIONS: readonly Fault[] = [
   fault('sealed segment with the bytes of another', 1, async (lab) => {
     const victim = await lab.pick('follower');
     return damaged(lab, [victim], async (node) => {
-      const sealed = (await filesOf(node)).slice(0, -1);
+      const sealed = await sealedOf(node);
       const file = lab.random.pick(sealed);
       const older = sealed[(sealed.indexOf(file) + 1) % sealed.length]!;
       await copyFile(older, file);
@@ -146,7 +146,9 @@ async function damaged(
   let tookEffect = true;
   for (const victim of victims) {
     const before = await digestOf(victim);
-    details.push(await damage(victim));
+    const listed = await listedSegments(victim.disk.dataDir, TOPIC_LOG);
+    const packed = listed.filter(({ packedBytes }) => packedBytes !== undefined).length;
+    details.push(`${await damage(victim)}${packed === 0 ? '' : ` (${packed} of ${listed.length} segments packed)`}`);
     tookEffect &&= (await digestOf(victim)) !== before;
   }
   return { tookEffect, detail: details.join('; ') };
@@ -161,6 +163,14 @@ async function digestOf(node: LabNode): Promise<string> {
 
 function filesOf({ disk }: LabNode): Promise<string[]> {
   return segmentsOf(disk.dataDir, TOPIC_LOG);
+}
+
+async function sealedOf({ disk }: LabNode): Promise<string[]> {
+  return (await listedSegments(disk.dataDir, TOPIC_LOG)).slice(0, -1).map(({ path }) => path);
+}
+
+async function activeOf({ disk }: LabNode): Promise<string> {
+  return (await listedSegments(disk.dataDir, TOPIC_LOG)).at(-1)!.path;
 }
 
 /** Splits a file into blocks. The last one may be shorter: a small packed file has only one complete block. */
