@@ -75,11 +75,6 @@ export class IndexTable {
     ];
   }
 
-  /** The first mark behind `position`. */
-  after(position: ByteCount): Mark | undefined {
-    return this.#marks[this.#lastWhere((mark) => mark.position <= position) + 1];
-  }
-
   /** Removes the marks of entries from `index` on. */
   cut(index: LogIndex): void {
     this.#marks.length = this.#lastWhere((mark) => mark.index < index) + 1;
