@@ -205,7 +205,9 @@ describe('a disk with a file owner', () => {
     await (await disk.open(path, 'write')).close();
     await (await disk.open(join(directory, 'new'), 'create')).close();
     const lock = await disk.lock(join(directory, 'lock'), (error) => expect.fail(error.message));
-    const owners = fs.readdirSync(directory).map((name) => [name.split('.')[0], fs.statSync(join(directory, name)).uid]);
+    const owners = fs
+      .readdirSync(directory)
+      .map((name) => [name.split('.')[0], fs.statSync(join(directory, name)).uid]);
     await lock.release();
     expect(Object.fromEntries(owners)).toEqual({ file: 0, held: 1234, lock: 1234, new: 1234 });
   });
