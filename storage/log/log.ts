@@ -362,6 +362,11 @@ export class Log {
     return this.#snapshots.upTo(index);
   }
 
+  /** Reads every snapshot from disk. CORRUPT when one is damaged. */
+  verifySnapshots(): Promise<void> {
+    return this.#snapshots.verify();
+  }
+
   /** All segments, oldest first; the last one is active. */
   segments(): SegmentInfo[] {
     return this.#segments.infos();

@@ -33,7 +33,15 @@ export class SnapshotFiles {
 
   /** The snapshot at `index`, verified as it is read; undefined when there is none. */
   async at(index: LogIndex): Promise<Snapshot | undefined> {
-    if (this.#latest?.index === index) return this.#latest;
+    return this.#latest?.index === index ? this.#latest : this.#load(index);
+  }
+
+  /** Reads every snapshot from disk, also the latest. @throws StorageError when one is damaged. */
+  async verify(): Promise<void> {
+    for (const index of this.#indexes) await this.#load(index);
+  }
+
+  async #load(index: LogIndex): Promise<Snapshot | undefined> {
     if (!this.#indexes.includes(index)) return undefined;
     const { disk, directory, own } = this.#context;
     try {

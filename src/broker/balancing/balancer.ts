@@ -11,7 +11,6 @@ import {
   CATALOG_GROUP,
   type Catalog,
   dropsAnother,
-  isGivingUp,
   isMovable,
   type PlannedMove,
   type WantedMove,
@@ -19,6 +18,7 @@ import {
 import { LogError } from '../../protocol/index.ts';
 import type { Context } from '../feature.ts';
 import type { Backlog, Inventories, Inventory } from './inventory.ts';
+import { checkMove, soleSurvivor } from './preconditions.ts';
 import { hasWork, obstacleToRun, survey } from './survey.ts';
 
 /** Concurrent moves per receiving node: MOVES_MIN, or up to MOVES_MAX while their total is at most SMALL_BYTES. */
@@ -185,28 +185,18 @@ export class Balancer {
     const { host, topics } = this.#context;
     const due = this.#takeDue(schedule);
     if (due.length === 0) return;
-    const inventories = await this.#inventories.ofAll(due.map(({ groupId }) => groupId));
-    const logs = [...inventories.values()].flatMap((inventory) => inventory.logs);
-    const inSync = new Set(logs.filter(({ isInSync }) => isInSync).map(({ groupId }) => groupId));
+    const groups = due.map(({ groupId }) => groupId);
+    const survivors = due.map((move) => soleSurvivor(host.catalog, move));
+    const toVerify = groups.filter((_, at) => survivors[at] !== undefined);
+    const inventories = await this.#inventories.ofAll(groups, toVerify);
     const moves: WantedMove[] = [];
-    for (const move of due) {
-      const { groupId, from, to, isRequired } = move;
-      const target = to === undefined ? undefined : inventories.get(to);
-      // An old log would bring back records that were compacted or erased since. A former target has kept up its own.
-      const hasNoOldLog = target?.vacant.includes(groupId) || host.catalog.holdersOf(groupId)?.includes(to!);
-      const isTargetReady = to === undefined || hasNoOldLog === true;
-      // Dropping a live replica could leave the partition with fewer intact copies than it is to have.
-      const isDropping = to === undefined && inventories.has(from!) && !isGivingUp(host.catalog.node(from!));
-      if (isTargetReady && ((isRequired && !isDropping) || inSync.has(groupId))) {
-        moves.push({ groupId, from, to, vacantAt: target?.appliedIndex, reason: isRequired ? 'required' : 'run' });
-        continue;
-      }
-      schedule.queues.get(to ?? NO_NODE)!.push(move);
-      schedule.deferred.add(move);
-      const topic = `topic "${host.catalog.topicOfGroup(groupId)?.name}"`;
-      schedule.delay = isTargetReady
-        ? `A partition of ${topic} has no leader, or a replica that is out of sync.`
-        : `Node "${to}" has not confirmed that its old replica of ${topic} is removed.`;
+    for (const [at, move] of due.entries()) {
+      const checked = checkMove(host.catalog, inventories, move, survivors[at]);
+      if ('waitsFor' in checked) {
+        schedule.queues.get(move.to ?? NO_NODE)!.push(move);
+        schedule.deferred.add(move);
+        schedule.delay = checked.waitsFor;
+      } else moves.push(checked);
     }
     // A move that the catalog skips is part of the next plan, if it is still needed.
     if (moves.length > 0 && this.#isLeading()) await topics.change({ kind: 'move-replicas', moves });

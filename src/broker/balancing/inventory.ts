@@ -16,6 +16,7 @@ import {
 import { BALANCING_LEVEL, CATALOG_GROUP } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { Context } from '../feature.ts';
+import { Verifier } from './verifier.ts';
 
 export interface LogReport {
   readonly groupId: number;
@@ -24,6 +25,8 @@ export interface LogReport {
   readonly isInSync?: boolean | undefined;
   /** From the leader only: how long the move of the partition has not advanced. */
   readonly stalledMs?: number | undefined;
+  /** Whether the log passed its verification. Absent: none was requested, or it has not ended. */
+  readonly isIntact?: boolean | undefined;
 }
 
 /** The part of the balancer's plan that has not begun. */
@@ -35,7 +38,10 @@ export interface Backlog {
 
 const ROWS = {
   inventory: {
-    fields: { groups: 'count[]?' }, // absent: all that the node hosts
+    fields: {
+      groups: 'count[]?', // absent: all that the node hosts
+      verify: 'count[]?', // those of the groups whose logs the node is to verify
+    },
     answer: {
       zone: 'text?',
       machine: 'text?',
@@ -64,6 +70,7 @@ export const INVENTORY_CALLS: CallTable<typeof ROWS, Types> = defineCalls<typeof
     bytes: isCount,
     isInSync: optional(isFlag),
     stalledMs: optional(isCount),
+    isIntact: optional(isFlag),
   }),
   backlog: having<Backlog>({
     queued: optional(listOf(having({ node: isText, moves: isCount, bytes: isCount }))),
@@ -82,27 +89,32 @@ export interface InventoriesParts extends Pick<Context, 'nodeId' | 'options' | '
 const ANSWER_MS = 2_000;
 
 export class Inventories {
-  readonly calls: CallServer = serveCalls(INVENTORY_CALLS, { inventory: ({ groups }) => this.#own(groups) });
+  readonly calls: CallServer = serveCalls(INVENTORY_CALLS, {
+    inventory: ({ groups, verify }) => this.#own(groups, verify),
+  });
   readonly #parts: InventoriesParts;
+  readonly #verifier: Verifier;
 
   constructor(parts: InventoriesParts) {
     this.#parts = parts;
+    this.#verifier = new Verifier(parts);
   }
 
   /** The inventories by node. Members that are down, run an older version or time out are omitted. */
-  async ofAll(groups?: readonly number[]): Promise<ReadonlyMap<string, Inventory>> {
+  async ofAll(groups?: readonly number[], verify?: readonly number[]): Promise<ReadonlyMap<string, Inventory>> {
     const ids = this.#parts.host.catalog.nodes.map(({ id }) => id);
-    const answers = await Promise.all(ids.map((id) => this.of(id, groups)));
+    const answers = await Promise.all(ids.map((id) => this.#of(id, groups, verify)));
     return new Map(answers.flatMap((answer, at) => (answer === undefined ? [] : [[ids[at]!, answer] as const])));
   }
 
-  async of(node: string, groups?: readonly number[]): Promise<Inventory | undefined> {
+  async #of(node: string, groups?: readonly number[], verify?: readonly number[]): Promise<Inventory | undefined> {
     const { nodeId, peers, env } = this.#parts;
     const { isUp = false, featureLevel = 0 } = peers.list.find(({ id }) => id === node) ?? {};
     if (node !== nodeId && (!isUp || featureLevel < BALANCING_LEVEL)) return undefined;
     try {
-      if (node === nodeId) return await this.#own(groups);
-      return (await sendCall(peers, node, INVENTORY_CALLS.inventory, { groups }, { timeoutMs: ANSWER_MS })).head;
+      if (node === nodeId) return await this.#own(groups, verify);
+      const call = { groups, verify };
+      return (await sendCall(peers, node, INVENTORY_CALLS.inventory, call, { timeoutMs: ANSWER_MS })).head;
     } catch (error) {
       if (!LogError.is(error)) throw error;
       env.logger.debug({ peer: node, err: error }, 'a node did not report its logs');
@@ -110,7 +122,7 @@ export class Inventories {
     }
   }
 
-  async #own(groups: readonly number[] | undefined): Promise<Inventory> {
+  async #own(groups: readonly number[] | undefined, verify: readonly number[] = []): Promise<Inventory> {
     const { options, host, stalledMs, backlog } = this.#parts;
     const appliedIndex = host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
     const vacant = await host.vacantAmong(groups ?? []).catch((cause: unknown) => {
@@ -119,12 +131,14 @@ export class Inventories {
     const wanted = groups && new Set(groups);
     const logs: LogReport[] = [];
     let storedBytes = 0;
-    for (const { groupId, status, isReadyLeader, membership } of host.open()) {
+    for (const partition of host.open()) {
+      const { groupId, status, isReadyLeader, membership } = partition;
       if (groupId === CATALOG_GROUP) continue;
       storedBytes += status.bytes;
       if (wanted?.has(groupId) === false) continue;
       const ofLeader = isReadyLeader && { isInSync: membership.areVotersUpToDate, stalledMs: stalledMs(groupId) };
-      logs.push({ groupId, bytes: status.bytes, ...ofLeader });
+      const verified = verify.includes(groupId) && { isIntact: this.#verifier.poll(partition) };
+      logs.push({ groupId, bytes: status.bytes, ...ofLeader, ...verified });
     }
     const { space, spareBytes, isFull } = host.diskHealth;
     const disk = { storedBytes, spareBytes, diskFreeBytes: space.freeBytes, diskTotalBytes: space.totalBytes, isFull };

@@ -3,7 +3,7 @@
  * the damage, this replica's right to vote, acknowledge and lead is updated before the core runs again (R19).
  * EntryRepair finds and places the entries; VotingEligibility knows the rights.
  */
-import { type Log, type LogIndex, StorageError } from '../../../storage/index.ts';
+import { entryBytes, isStorageError, type Log, type LogIndex, StorageError } from '../../../storage/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { VotingEligibility } from '../state/voting-eligibility.ts';
@@ -22,6 +22,9 @@ export interface DamageRepairParts {
   yieldLeadership(): void;
   onTrouble(what: string, error: unknown): void;
 }
+
+/** Size of one read of verify(), and the unit of its throttling. */
+const VERIFY_BYTES = 256 * 1024;
 
 export class DamageRepair {
   readonly #parts: DamageRepairParts;
@@ -55,6 +58,33 @@ export class DamageRepair {
     this.changed();
     await entryRepair.repairAll();
     this.changed();
+  }
+
+  /**
+   * Reads all snapshots and entries from disk, including the active segment. False: something could not be read. The
+   * log records damaged entries, so the next repairAll() repairs them.
+   * @param throttle Called with the size of each read. The next one waits for it.
+   */
+  async verify(throttle: (bytes: number) => Promise<void>): Promise<boolean> {
+    const { log, isClosed, onTrouble } = this.#parts;
+    if (isClosed()) return false;
+    const { lastIndex } = log;
+    try {
+      await log.verifySnapshots();
+      for (let index = log.firstIndex; index <= Math.min(lastIndex, log.lastIndex); ) {
+        const entries = await log.read(index, VERIFY_BYTES).catch((error: unknown) => {
+          if (!isStorageError(error, 'TRIMMED')) throw error;
+          return [];
+        });
+        await throttle(entries.reduce((sum, entry) => sum + entryBytes(entry), 0));
+        index = Math.max(index + entries.length, log.firstIndex);
+      }
+      return true;
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error;
+      if (!isClosed()) onTrouble('verifying a replica failed', error);
+      return false;
+    }
   }
 
   /** One entry, for a peer whose copy is damaged. */

@@ -3,6 +3,7 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const HOST = 'src/node/host.ts';
 const BALANCER = 'src/broker/balancing/balancer.ts';
+const PRECONDITIONS = 'src/broker/balancing/preconditions.ts';
 
 export const BALANCING_MUTANTS: readonly Mutant[] = [
   {
@@ -15,7 +16,7 @@ export const BALANCING_MUTANTS: readonly Mutant[] = [
     mistake: 'The balancer evens out replicas whenever it works, although no run is on.',
     edits: [
       { file: BALANCER, from: 'survey(catalog, inventories, isRun)', to: 'survey(catalog, inventories, true)' },
-      { file: BALANCER, from: "reason: isRequired ? 'required' : 'run'", to: 'reason: undefined' },
+      { file: PRECONDITIONS, from: "reason: isRequired ? 'required' : 'run'", to: 'reason: undefined' },
     ],
   },
 ];
@@ -39,6 +40,12 @@ export const TESTED_BALANCING_MUTANTS: readonly TestedMutant[] = [
         to: 'const idle = [...groups]; if (idle) return idle;',
       },
     ],
+  },
+  {
+    id: 'last-replica-unverified',
+    mistake: 'A partition is reduced to one replica without a check that this one is intact.',
+    test: 'test/broker/last-replica.test.ts',
+    edits: [{ file: PRECONDITIONS, from: 'if (survivor === undefined) return move;', to: 'if (groupId > 0) return move;' }],
   },
   {
     id: 'move-before-target-knows',
