@@ -340,6 +340,14 @@ describe('fewer replicas', () => {
     expect([(await cluster.replicas())[0], await cluster.missing()]).toEqual([['n1', 'n2', 'n3'], []]);
   });
 
+  test('can be given a higher target while they have not been dropped', async () => {
+    const cluster = await Growing.of(5, { replicas: 5 });
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 1, force: true });
+    await cluster.run('reduceReplicas', { topic: 't', replicas: 3 });
+    await cluster.done();
+    expect((await cluster.replicas())[0]).toHaveLength(3);
+  });
+
   test('give up no intact replica while another one is out of sync', async () => {
     const cluster = await Growing.of(4, { replicas: 4 });
     await cluster.append();

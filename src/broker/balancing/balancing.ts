@@ -202,7 +202,9 @@ export class Balancing implements Feature {
   async reduceReplicas({ topic: name, replicas, force }: FieldsOf<'reduceReplicas'>): Promise<object> {
     const { routes, topics } = this.#context;
     const topic = routes.topic({ name });
-    const present = Math.max(...topic.partitions.map((placed) => replicasWanted(placed, topic)));
+    // The replicas that an unfinished reduction has yet to drop count too, so that its target can be raised again.
+    const counts = topic.partitions.map((placed) => Math.max(replicasWanted(placed, topic), placed.replicas.length));
+    const present = Math.max(...counts);
     if (replicas > present) throw invalid(`Topic "${name}" has ${present} replicas: ${replicas} are not fewer.`);
     if (replicas < Math.min(present, SAFE_REPLICAS) && force !== true) {
       const risk = replicas === 1 ? 'loses its records with one disk' : 'takes no records while one node is down';
