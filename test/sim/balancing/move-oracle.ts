@@ -17,10 +17,11 @@ import {
 import { type Invariant, type View, Violation } from '../invariants/view.ts';
 
 export class MoveOracle {
-  readonly effects: Record<'replica moved' | 'replica returned' | 'move canceled', number> = {
+  readonly effects: Record<'replica moved' | 'replica returned' | 'move canceled' | 'third replica dropped', number> = {
     'replica moved': 0,
     'replica returned': 0,
     'move canceled': 0,
+    'third replica dropped': 0,
   };
   readonly #view: () => View;
   readonly #requested = new Set<string>();
@@ -87,17 +88,16 @@ export class MoveOracle {
     throw new Violation(`${what}, and nobody has asked for it`);
   }
 
-  #ended({ groupId, move }: CatalogPartition): void {
+  #ended({ groupId, move, replicas: before }: CatalogPartition): void {
     if (move === undefined) throw new Violation(`group ${groupId}: its replicas change without a move`);
     const { from, to } = move;
     this.#left.add(`${groupId}/${from}`);
-    if (to === undefined) return;
-    this.effects[this.#left.has(`${groupId}/${to}`) ? 'replica returned' : 'replica moved'] += 1;
+    if (to !== undefined) this.effects[this.#left.has(`${groupId}/${to}`) ? 'replica returned' : 'replica moved'] += 1;
+    else if (before.length === 3) this.effects['third replica dropped'] += 1;
     const replicas = [...(this.#view().groups.get(groupId)?.replicas.values() ?? [])];
-    const isInForce = replicas.some(
-      ({ membership }) =>
-        membership === undefined || (membership.voters.includes(to) && !membership.voters.includes(from!)),
-    );
+    const isChanged = (voters: readonly string[]): boolean =>
+      (to === undefined || voters.includes(to)) && !voters.includes(from!);
+    const isInForce = replicas.some(({ membership }) => membership === undefined || isChanged(membership.voters));
     if (!isInForce)
       throw new Violation(`group ${groupId}: the move from ${from} to ${to} ends before its group has made it`);
   }

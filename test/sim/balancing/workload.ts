@@ -3,7 +3,7 @@
  * of the run takes part, so the oracles of the other workloads check queues, streams and delayed records on the move.
  */
 import { hasWork } from '../../../src/broker/balancing/survey.ts';
-import { isInternalName } from '../../../src/machines/index.ts';
+import { isInternalName, replicasWanted } from '../../../src/machines/index.ts';
 import type { FieldsOf, OperationName } from '../../../src/protocol/index.ts';
 import { failure, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -44,6 +44,8 @@ class Operator {
   readonly #hasMemberChanges: boolean;
   /** By group: the node that its last move left. */
   readonly #left = new Map<number, string>();
+  /** The topics that were reduced from three replicas to two at least once. */
+  readonly #reduced = new Set<string>();
 
   constructor(it: SimClient, oracle: MoveOracle, view: View, hasMemberChanges: boolean) {
     this.#it = it;
@@ -68,6 +70,7 @@ class Operator {
       () => this.#ask('stopBalance', {}),
       () => this.#empty(),
       () => this.#changeReplicas(),
+      ...(random.chance(0.6) ? [() => this.#changeBetweenThreeAndTwo()] : []),
     ];
     while (!world.isHealed) {
       random.pick(acts)();
@@ -120,6 +123,22 @@ class Operator {
   #changeReplicas(): void {
     if (this.#it.random.chance(0.3)) this.#ask('setReplicas', { topic: SMALL, replicas: 2 });
     else this.#ask('reduceReplicas', { topic: SMALL, replicas: 1, force: true });
+  }
+
+  /** Reduces a topic of another client, whose oracle then checks its records, or restores its third replica. */
+  #changeBetweenThreeAndTwo(): void {
+    const { random, world } = this.#it;
+    const topic = random.pick(this.#view.catalog.topics().filter(({ name }) => !isInternalName(name) && name !== SMALL));
+    const { name, partitions } = topic;
+    if (replicasWanted(partitions[0]!, topic) !== 3) {
+      if (this.#reduced.has(name)) this.#ask('setReplicas', { topic: name, replicas: 3 });
+      return;
+    }
+    // One of two replicas that has lost its log cannot rejoin, because the other one is no majority.
+    if ([...world.cluster.nodes.values()].some(({ faults }) => faults.mayLackData)) return;
+    for (const { groupId } of partitions) this.#view.reducedGroups.add(groupId);
+    this.#reduced.add(name);
+    this.#ask('reduceReplicas', { topic: name, replicas: 2, force: true });
   }
 
   /** Asks any node in its own process, and does not wait: requests overlap, as those of several operators would. */

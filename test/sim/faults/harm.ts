@@ -61,6 +61,7 @@ export class Harm {
       (voters.filter((voter) => present.some(({ node }) => node === voter)).length - 1) * 2 > voters.length;
     return (
       !this.#view.hasForgedEntry(this.unlucky, id) &&
+      !this.#view.reducedGroups.has(id) &&
       present.length >= 3 &&
       memberships.every(({ voters, votersOutgoing }) => isLeft(voters) && votersOutgoing.length === 0)
     );
