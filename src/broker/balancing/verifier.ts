@@ -40,7 +40,9 @@ export class Verifier {
     if (!this.#queued.has(partition)) {
       this.#queued.add(partition);
       // A rejection means a broken invariant, and ends the process.
-      void this.#queue.run(() => this.#verify(partition)).then((isIntact) => this.#record(partition, isIntact, movedAt));
+      void this.#queue
+        .run(() => this.#verify(partition))
+        .then((isIntact) => this.#record(partition, isIntact, movedAt));
     }
     return result?.isIntact === false ? false : undefined;
   }

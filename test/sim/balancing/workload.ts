@@ -128,7 +128,9 @@ class Operator {
   /** Reduces a topic of another client, whose oracle then checks its records, or restores its third replica. */
   #changeBetweenThreeAndTwo(): void {
     const { random, world } = this.#it;
-    const topic = random.pick(this.#view.catalog.topics().filter(({ name }) => !isInternalName(name) && name !== SMALL));
+    const topic = random.pick(
+      this.#view.catalog.topics().filter(({ name }) => !isInternalName(name) && name !== SMALL),
+    );
     const { name, partitions } = topic;
     if (replicasWanted(partitions[0]!, topic) !== 3) {
       if (this.#reduced.has(name)) this.#ask('setReplicas', { topic: name, replicas: 3 });

@@ -45,7 +45,9 @@ export const TESTED_BALANCING_MUTANTS: readonly TestedMutant[] = [
     id: 'last-replica-unverified',
     mistake: 'A partition is reduced to one replica without a check that this one is intact.',
     test: 'test/broker/last-replica.test.ts',
-    edits: [{ file: PRECONDITIONS, from: 'if (survivor === undefined) return move;', to: 'if (groupId > 0) return move;' }],
+    edits: [
+      { file: PRECONDITIONS, from: 'if (survivor === undefined) return move;', to: 'if (groupId > 0) return move;' },
+    ],
   },
   {
     id: 'move-before-target-knows',
