@@ -1,11 +1,9 @@
 /**
  * Every operation on topics, nodes, consumer groups, locks and users, once: its fields, its HTTP route, whether it may
- * be repeated, the permission it needs. HTTP, WebSocket, the client, the help of the command line and docs/http.md read
- * these tables.
+ * be repeated, the permission it needs. HTTP, WebSocket, the client and docs/http.md read these tables.
  *
- * To add one, write a row here and a method of that name in src/broker/topics.ts, src/broker/nodes.ts or
- * src/features/groups/groups.ts, which do not compile without it. Append, read, tail and subscribe are not here: they
- * have messages of their own.
+ * To add one, write a row here, a sentence in descriptions.ts, and a method of that name in src/broker or in its
+ * feature. Nothing compiles while one is missing. Append, read, tail and subscribe have messages of their own.
  */
 import type { CallerInfo, ExportedUser, IssuerSettings, NewToken, UserInfo } from './access.ts';
 import type { BalancePlan, BalanceStatus } from './balance.ts';
@@ -19,24 +17,21 @@ import type { JobList, QueueInfo, QueueSettings } from './queues.ts';
 import type { StreamInfo, StreamList } from './streams.ts';
 import type { ClusterInfo, MissingPartition, TopicInfo } from './topics.ts';
 
-/** What an operation needs of its caller. Administrators may do everything. */
-export const PERMISSIONS = {
-  anyone: 'nothing',
-  listed: 'nothing; the answer has only what the caller has a right on',
-  find: 'any right on the topic or on streams of it, or `monitor`',
-  describe: 'any right on the topic, or `monitor`',
-  append: '`append` on the topic, or on the streams that the request names',
-  read: '`read` on the topic, or on the stream that the request names',
-  work: '`work` on the topic',
-  manage: '`manage` on the topic, or on the stream that the request names; and on the chosen topic for dead letters',
-  use: '`names` on the group or lock, and `read` on its topics',
-  prepare: '`names` on the outbox, and `append` on the topics of the records that the request has',
-  inspect: '`names` on the group, or `monitor`',
-  monitor: '`monitor`',
-  admin: '`admin`',
-} as const;
-
-export type Permission = keyof typeof PERMISSIONS;
+/** What an operation needs of its caller. descriptions.ts explains each one. */
+export type Permission =
+  | 'anyone'
+  | 'listed'
+  | 'find'
+  | 'describe'
+  | 'append'
+  | 'read'
+  | 'work'
+  | 'manage'
+  | 'use'
+  | 'prepare'
+  | 'inspect'
+  | 'monitor'
+  | 'admin';
 
 /** What the operations need that have messages of their own. */
 export const RECORD_PERMISSIONS = {
@@ -57,7 +52,6 @@ export interface OperationRow {
    * mislead, so that a client repeats it only when it surely had no effect yet.
    */
   readonly effect: 'none' | 'idempotent' | 'once';
-  /** What the caller needs; PERMISSIONS explains it. */
   readonly permission: Permission;
   /** Types by name; one that ends with a question mark may be absent. */
   readonly fields: Readonly<Record<string, keyof FieldTypes | `${keyof FieldTypes}?`>>;
@@ -68,8 +62,6 @@ export interface OperationRow {
   readonly secretFields?: readonly string[];
   /** Running clients send it all the time: the log shows it at level debug. */
   readonly isRoutine?: true;
-  /** For the command line and for docs/http.md. */
-  readonly sentence: string;
 }
 
 /**
@@ -140,7 +132,6 @@ export const TOPIC_OPERATIONS = {
       streamsFrom: 'numbers?',
     },
     result: 'topic',
-    sentence: 'Create a topic.',
   },
   listTopics: {
     http: 'GET /v1/topics',
@@ -149,7 +140,6 @@ export const TOPIC_OPERATIONS = {
     permission: 'listed',
     fields: {},
     result: 'topics',
-    sentence: 'List the topics.',
   },
   describeTopic: {
     http: 'GET /v1/topics/:topic',
@@ -158,7 +148,6 @@ export const TOPIC_OPERATIONS = {
     permission: 'find',
     fields: { topic: 'text' },
     result: 'topic',
-    sentence: 'Describe a topic and its partitions.',
   },
   deleteTopic: {
     http: 'DELETE /v1/topics/:topic',
@@ -167,7 +156,6 @@ export const TOPIC_OPERATIONS = {
     permission: 'manage',
     fields: { topic: 'text' },
     result: 'done',
-    sentence: 'Delete a topic and its records.',
   },
   setRetention: {
     http: 'POST /v1/topics/:topic/retention',
@@ -183,7 +171,6 @@ export const TOPIC_OPERATIONS = {
       settled: 'flag?',
     },
     result: 'done',
-    sentence: 'Change how long the records of a topic are kept.',
   },
   setReplicas: {
     http: 'POST /v1/topics/:topic/replicas',
@@ -192,7 +179,6 @@ export const TOPIC_OPERATIONS = {
     permission: 'manage',
     fields: { topic: 'text', replicas: 'count' },
     result: 'done',
-    sentence: 'Increase the number of replicas of a topic.',
   },
   setPartitions: {
     http: 'POST /v1/topics/:topic/partitions',
@@ -202,7 +188,6 @@ export const TOPIC_OPERATIONS = {
     fields: { topic: 'text', partitions: 'count' },
     result: 'done',
     level: 1,
-    sentence: 'Add partitions to a topic. Keys move: later records of a key may go to another partition.',
   },
   enableStreams: {
     http: 'POST /v1/topics/:topic/streams',
@@ -212,7 +197,6 @@ export const TOPIC_OPERATIONS = {
     fields: { topic: 'text' },
     result: 'done',
     level: 5,
-    sentence: 'Make the records of each key a stream, also those that are there. There is no way back.',
   },
   trim: {
     http: 'POST /v1/topics/:topic/trim',
@@ -221,7 +205,6 @@ export const TOPIC_OPERATIONS = {
     permission: 'manage',
     fields: { topic: 'text', before: 'number', partition: 'number?', mirrorEpoch: 'count?' },
     result: 'done',
-    sentence: 'Delete the records of a partition below an offset.',
   },
   setMirror: {
     http: 'POST /v1/topics/:topic/mirror',
@@ -231,7 +214,6 @@ export const TOPIC_OPERATIONS = {
     fields: { topic: 'text', mirror: 'mirror', again: 'flag?' },
     result: 'done',
     level: 9,
-    sentence: 'Make a topic a copy that only its mirror writes, or promote it: everybody may write to it again.',
   },
   transferLeader: {
     http: 'POST /v1/topics/:topic/partitions/:partition/transfer',
@@ -240,7 +222,6 @@ export const TOPIC_OPERATIONS = {
     permission: 'manage',
     fields: { topic: 'text', partition: 'number', to: 'text' },
     result: 'done',
-    sentence: 'Transfer the leadership of a partition to a node.',
   },
   takeSnapshot: {
     http: 'POST /v1/topics/:topic/partitions/:partition/snapshot',
@@ -249,7 +230,6 @@ export const TOPIC_OPERATIONS = {
     permission: 'manage',
     fields: { topic: 'text', partition: 'number' },
     result: 'snapshot',
-    sentence: 'Take a snapshot of the state of a partition.',
   },
 } as const;
 
@@ -261,7 +241,6 @@ export const NODE_OPERATIONS = {
     permission: 'listed',
     fields: {},
     result: 'cluster',
-    sentence: 'List the nodes and the number of partitions each one leads.',
   },
   overview: {
     http: 'GET /v1/overview',
@@ -271,7 +250,6 @@ export const NODE_OPERATIONS = {
     fields: { points: 'number?' },
     result: 'overview',
     level: 8,
-    sentence: 'Describe the state of all nodes: what is wrong, the busiest topics, and up to 360 points of charts.',
   },
   addNode: {
     http: 'POST /v1/cluster/nodes',
@@ -280,7 +258,6 @@ export const NODE_OPERATIONS = {
     permission: 'admin',
     fields: { id: 'text', peerAddress: 'text' },
     result: 'done',
-    sentence: 'Add a running node with an empty data directory to the cluster.',
   },
   removeNode: {
     http: 'DELETE /v1/cluster/nodes/:node',
@@ -289,7 +266,6 @@ export const NODE_OPERATIONS = {
     permission: 'admin',
     fields: { node: 'text' },
     result: 'done',
-    sentence: 'Move the replicas of a node to other nodes, then remove it.',
   },
   replaceNode: {
     http: 'POST /v1/cluster/nodes/:node/replace',
@@ -298,7 +274,6 @@ export const NODE_OPERATIONS = {
     permission: 'admin',
     fields: { node: 'text', by: 'text', peerAddress: 'text?' },
     result: 'done',
-    sentence: 'Move all replicas of a node to another node, then remove it.',
   },
   drainNode: {
     http: 'POST /v1/cluster/nodes/:node/drain',
@@ -307,7 +282,6 @@ export const NODE_OPERATIONS = {
     permission: 'admin',
     fields: { node: 'text', drained: 'flag?' },
     result: 'done',
-    sentence: 'Move all leaderships away from a node, or allow them again.',
   },
 } as const;
 
@@ -320,7 +294,6 @@ export const BALANCE_OPERATIONS = {
     fields: { bytesPerSecond: 'count?' },
     result: 'balancePlan',
     level: 10,
-    sentence: 'Show what balancing would move.',
   },
   startBalance: {
     http: 'POST /v1/cluster/balance',
@@ -330,7 +303,6 @@ export const BALANCE_OPERATIONS = {
     fields: { bytesPerSecond: 'count?' },
     result: 'done',
     level: 10,
-    sentence: 'Spread replicas and leaders evenly over nodes, zones and machines, once.',
   },
   stopBalance: {
     http: 'DELETE /v1/cluster/balance',
@@ -340,7 +312,6 @@ export const BALANCE_OPERATIONS = {
     fields: {},
     result: 'done',
     level: 10,
-    sentence: 'Stop balancing, and take back the moves under way.',
   },
   describeBalance: {
     http: 'GET /v1/cluster/balance',
@@ -350,7 +321,6 @@ export const BALANCE_OPERATIONS = {
     fields: {},
     result: 'balance',
     level: 10,
-    sentence: 'Describe the load of each node and the replicas that move.',
   },
   emptyNode: {
     http: 'POST /v1/cluster/nodes/:node/empty',
@@ -360,7 +330,6 @@ export const BALANCE_OPERATIONS = {
     fields: { node: 'text' },
     result: 'done',
     level: 10,
-    sentence: 'Drain a node and move its replicas away. It stays a member.',
   },
   moveReplica: {
     http: 'POST /v1/topics/:topic/partitions/:partition/move',
@@ -370,7 +339,6 @@ export const BALANCE_OPERATIONS = {
     fields: { topic: 'text', partition: 'number', from: 'text', to: 'text' },
     result: 'done',
     level: 10,
-    sentence: 'Move a replica to another node.',
   },
   reduceReplicas: {
     http: 'POST /v1/topics/:topic/replicas/reduce',
@@ -380,7 +348,6 @@ export const BALANCE_OPERATIONS = {
     fields: { topic: 'text', replicas: 'count', force: 'flag?' },
     result: 'done',
     level: 10,
-    sentence: 'Reduce the number of replicas of a topic. Below 3 it needs `force`.',
   },
 } as const;
 
@@ -407,7 +374,6 @@ export const GROUP_OPERATIONS = {
     result: 'assignment',
     level: 2,
     isRoutine: true,
-    sentence: 'Join a consumer group, or stay in it, and get the partitions to read.',
   },
   removeConsumer: {
     http: 'DELETE /v1/groups/:group/consumers/:consumer',
@@ -417,7 +383,6 @@ export const GROUP_OPERATIONS = {
     fields: { group: 'text', consumer: 'text' },
     result: 'done',
     level: 2,
-    sentence: 'Leave a consumer group. Its other consumers get the partitions.',
   },
   savePositions: {
     http: 'PUT /v1/groups/:group/positions',
@@ -428,7 +393,6 @@ export const GROUP_OPERATIONS = {
     result: 'done',
     level: 2,
     isRoutine: true,
-    sentence: 'Save positions of a consumer group: all or none.',
   },
   describeGroup: {
     http: 'GET /v1/groups/:group',
@@ -438,7 +402,6 @@ export const GROUP_OPERATIONS = {
     fields: { group: 'text' },
     result: 'group',
     level: 2,
-    sentence: 'Describe a consumer group: consumers, positions, lag.',
   },
   listGroups: {
     http: 'GET /v1/groups',
@@ -448,7 +411,6 @@ export const GROUP_OPERATIONS = {
     fields: { partial: 'flag?' },
     result: 'groups',
     level: 2,
-    sentence: 'List the consumer groups and the locks in use.',
   },
   setGroup: {
     http: 'POST /v1/groups/:group/settings',
@@ -458,7 +420,6 @@ export const GROUP_OPERATIONS = {
     fields: { group: 'text', expiresAfterMs: 'bound?' },
     result: 'done',
     level: 8,
-    sentence: 'Delete a consumer group by itself when nobody has used it for `expiresAfterMs`. `null`: keep it.',
   },
   deleteGroup: {
     http: 'DELETE /v1/groups/:group',
@@ -468,7 +429,6 @@ export const GROUP_OPERATIONS = {
     fields: { group: 'text' },
     result: 'done',
     level: 2,
-    sentence: 'Delete a consumer group without consumers, and its positions.',
   },
   acquireLock: {
     http: 'POST /v1/locks/:lock',
@@ -479,7 +439,6 @@ export const GROUP_OPERATIONS = {
     result: 'lock',
     level: 2,
     isRoutine: true,
-    sentence: 'Wait in line for a lock, or keep it.',
   },
   releaseLock: {
     http: 'DELETE /v1/locks/:lock/:owner',
@@ -489,7 +448,6 @@ export const GROUP_OPERATIONS = {
     fields: { lock: 'text', owner: 'text' },
     result: 'done',
     level: 2,
-    sentence: 'Release a lock, or leave the line.',
   },
 } as const;
 
@@ -519,7 +477,6 @@ export const QUEUE_OPERATIONS = {
     },
     result: 'queue',
     level: 3,
-    sentence: 'Create a work queue: each record of the topic goes to one worker, until it is settled.',
   },
   setQueue: {
     http: 'POST /v1/topics/:topic/queues/:queue/settings',
@@ -543,7 +500,6 @@ export const QUEUE_OPERATIONS = {
     },
     result: 'queue',
     level: 7,
-    sentence: 'Change settings of a work queue: those that are given. `null` removes a limit.',
   },
   listQueues: {
     http: 'GET /v1/topics/:topic/queues',
@@ -553,7 +509,6 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text' },
     result: 'queues',
     level: 3,
-    sentence: 'List the work queues of a topic.',
   },
   describeQueue: {
     http: 'GET /v1/topics/:topic/queues/:queue',
@@ -563,7 +518,6 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text', queue: 'text', partial: 'flag?' },
     result: 'queue',
     level: 3,
-    sentence: 'Describe a work queue: settings, open jobs, lag.',
   },
   deleteQueue: {
     http: 'DELETE /v1/topics/:topic/queues/:queue',
@@ -573,7 +527,6 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text', queue: 'text' },
     result: 'done',
     level: 3,
-    sentence: 'Delete a work queue. The records of the topic stay.',
   },
   redriveQueue: {
     http: 'POST /v1/topics/:topic/queues/:queue/redrive',
@@ -596,7 +549,6 @@ export const QUEUE_OPERATIONS = {
     },
     result: 'redriven',
     level: 3,
-    sentence: 'Give dead letters to the workers of their queue again, or to another queue of the topic.',
   },
   listJobs: {
     http: 'GET /v1/topics/:topic/queues/:queue/jobs',
@@ -606,7 +558,6 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text', queue: 'text', state: 'text', after: 'text?', max: 'count?', partial: 'flag?' },
     result: 'jobs',
     level: 7,
-    sentence: 'List the jobs of a work queue that are waiting, running, postponed or dead.',
   },
   dropJobs: {
     http: 'POST /v1/topics/:topic/queues/:queue/drop',
@@ -627,7 +578,6 @@ export const QUEUE_OPERATIONS = {
     },
     result: 'redriven',
     level: 7,
-    sentence: 'Cancel one job in any state, or all that are in one state. No worker gets them again.',
   },
   answerJob: {
     http: 'POST /v1/topics/:topic/queues/:queue/answers',
@@ -638,7 +588,6 @@ export const QUEUE_OPERATIONS = {
     secretFields: ['value'],
     result: 'done',
     level: 7,
-    sentence: 'Give a job the `value` for which it waits under this name, or will wait. The first answer counts.',
   },
   resolveDeadLetters: {
     http: 'POST /v1/topics/:topic/queues/:queue/dead-letters',
@@ -648,7 +597,6 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text', queue: 'text', drop: 'flag?' },
     result: 'resolved',
     level: 3,
-    sentence: 'Send rejected records again that may have reached the dead letters, or drop those that cannot.',
   },
 } as const;
 
@@ -662,7 +610,6 @@ export const STREAM_OPERATIONS = {
     fields: { topic: 'text', max: 'count?', after: 'cursor?', partial: 'flag?' },
     result: 'streams',
     level: 5,
-    sentence: 'List the streams of a topic, the most recently written first.',
   },
   describeStream: {
     http: 'GET /v1/topics/:topic/streams/:stream/info',
@@ -672,7 +619,6 @@ export const STREAM_OPERATIONS = {
     fields: { topic: 'text', stream: 'text' },
     result: 'stream',
     level: 5,
-    sentence: 'Describe a stream: version, number of records, whether it is closed, or deleted and erased.',
   },
   closeStream: {
     http: 'POST /v1/topics/:topic/streams/:stream/close',
@@ -682,7 +628,6 @@ export const STREAM_OPERATIONS = {
     fields: { topic: 'text', stream: 'text', ifVersion: 'number?' },
     result: 'stream',
     level: 5,
-    sentence: 'Close a stream: it takes no more records.',
   },
   trimStream: {
     http: 'POST /v1/topics/:topic/streams/:stream/trim',
@@ -692,7 +637,6 @@ export const STREAM_OPERATIONS = {
     fields: { topic: 'text', stream: 'text', before: 'number', ifVersion: 'number?' },
     result: 'stream',
     level: 5,
-    sentence: 'Delete the records of a stream below an offset. Its version stays.',
   },
   deleteStream: {
     http: 'DELETE /v1/topics/:topic/streams/:stream',
@@ -702,7 +646,6 @@ export const STREAM_OPERATIONS = {
     fields: { topic: 'text', stream: 'text', ifVersion: 'number?' },
     result: 'done',
     level: 5,
-    sentence: 'Delete a stream and its records. Its name can be used again.',
   },
 } as const;
 
@@ -716,7 +659,6 @@ export const LATER_OPERATIONS = {
     fields: { topic: 'text', max: 'count?', after: 'text?', batches: 'flag?', partial: 'flag?' },
     result: 'later',
     level: 8,
-    sentence: 'List the records that are to be appended later, the next one first.',
   },
   cancelLater: {
     http: 'DELETE /v1/topics/:topic/later/:id',
@@ -726,7 +668,6 @@ export const LATER_OPERATIONS = {
     fields: { topic: 'text', id: 'text', topicId: 'count?' },
     result: 'cancelled',
     level: 8,
-    sentence: 'Cancel a record that is to be appended later. `cancelled` is false when it was too late.',
   },
   resolveLater: {
     http: 'POST /v1/topics/:topic/later/resolve',
@@ -736,7 +677,6 @@ export const LATER_OPERATIONS = {
     fields: { topic: 'text', drop: 'flag?' },
     result: 'resolved',
     level: 8,
-    sentence: 'Send records again that were due and may have been appended, or drop them.',
   },
 } as const;
 
@@ -751,7 +691,6 @@ export const OUTBOX_OPERATIONS = {
     result: 'prepared',
     level: 8,
     isRoutine: true,
-    sentence: 'Prepare records for one or more topics. None is appended before `decide` commits them.',
   },
   decide: {
     http: 'PUT /v1/outboxes/:outbox/records/:id',
@@ -762,7 +701,6 @@ export const OUTBOX_OPERATIONS = {
     result: 'verdict',
     level: 8,
     isRoutine: true,
-    sentence: 'Commit or roll back prepared records. The first verdict counts. `waitMs` waits for their delivery.',
   },
   takeChecks: {
     http: 'POST /v1/outboxes/:outbox/checks',
@@ -773,7 +711,6 @@ export const OUTBOX_OPERATIONS = {
     result: 'preparedList',
     level: 8,
     isRoutine: true,
-    sentence: 'Get what waits for a verdict for too long. The caller finds out what became of it, and decides.',
   },
   listPrepared: {
     http: 'GET /v1/outboxes',
@@ -783,7 +720,6 @@ export const OUTBOX_OPERATIONS = {
     fields: { outbox: 'text?', partial: 'flag?' },
     result: 'preparedList',
     level: 8,
-    sentence: 'List prepared records that wait for a verdict, the oldest first: at most 1,000 of each partition.',
   },
 } as const;
 
@@ -808,7 +744,6 @@ export const ACCESS_OPERATIONS = {
     },
     result: 'user',
     level: 4,
-    sentence: 'Create a user, or replace its rights and its quota.',
   },
   listUsers: {
     http: 'GET /v1/access/users',
@@ -818,7 +753,6 @@ export const ACCESS_OPERATIONS = {
     fields: { uses: 'flag?' },
     result: 'users',
     level: 4,
-    sentence: 'List the users with their rights and the ids of their tokens.',
   },
   deleteUser: {
     http: 'DELETE /v1/access/users/:user',
@@ -828,7 +762,6 @@ export const ACCESS_OPERATIONS = {
     fields: { user: 'text' },
     result: 'done',
     level: 4,
-    sentence: 'Delete a user. Its tokens are refused at once.',
   },
   createToken: {
     http: 'POST /v1/access/users/:user/tokens',
@@ -838,7 +771,6 @@ export const ACCESS_OPERATIONS = {
     fields: { user: 'text', expiresInMs: 'count?' },
     result: 'token',
     level: 4,
-    sentence: 'Create a token for a user. Only this answer contains it.',
   },
   deleteToken: {
     http: 'DELETE /v1/access/users/:user/tokens/:token',
@@ -848,7 +780,6 @@ export const ACCESS_OPERATIONS = {
     fields: { user: 'text', token: 'text' },
     result: 'done',
     level: 4,
-    sentence: 'Delete a token by its id. It is refused at once.',
   },
   exportUser: {
     http: 'GET /v1/access/exports/:user',
@@ -858,7 +789,6 @@ export const ACCESS_OPERATIONS = {
     fields: { user: 'text' },
     result: 'exportedUser',
     level: 4,
-    sentence: 'Describe a user with the hashes of its tokens, for `importUser`.',
   },
   importUser: {
     http: 'PUT /v1/access/exports/:user',
@@ -881,7 +811,6 @@ export const ACCESS_OPERATIONS = {
     secretFields: ['tokens'],
     result: 'user',
     level: 4,
-    sentence: 'Create or replace a user as `exportUser` described it. Its tokens work as before.',
   },
   setIssuer: {
     http: 'PUT /v1/access/issuers/:issuer',
@@ -899,7 +828,6 @@ export const ACCESS_OPERATIONS = {
     },
     result: 'issuer',
     level: 4,
-    sentence: 'Accept the tokens that an application or an identity provider signs, with the rights that they get.',
   },
   listIssuers: {
     http: 'GET /v1/access/issuers',
@@ -909,7 +837,6 @@ export const ACCESS_OPERATIONS = {
     fields: {},
     result: 'issuers',
     level: 4,
-    sentence: 'List the issuers of tokens.',
   },
   deleteIssuer: {
     http: 'DELETE /v1/access/issuers/:issuer',
@@ -919,7 +846,6 @@ export const ACCESS_OPERATIONS = {
     fields: { issuer: 'text' },
     result: 'done',
     level: 4,
-    sentence: 'Delete an issuer. Its tokens are refused at once.',
   },
   revokeSubject: {
     http: 'POST /v1/access/issuers/:issuer/revocations',
@@ -929,7 +855,6 @@ export const ACCESS_OPERATIONS = {
     fields: { issuer: 'text', subject: 'text' },
     result: 'done',
     level: 4,
-    sentence: 'Refuse the tokens that an issuer has signed for a subject until now.',
   },
   createSession: {
     http: 'POST /v1/access/session',
@@ -939,7 +864,6 @@ export const ACCESS_OPERATIONS = {
     fields: { expiresInMs: 'count?' },
     result: 'token',
     level: 8,
-    sentence: 'Exchange the token of the caller for one that a browser keeps for 12 hours at most.',
   },
   endSession: {
     http: 'DELETE /v1/access/session',
@@ -949,7 +873,6 @@ export const ACCESS_OPERATIONS = {
     fields: {},
     result: 'done',
     level: 8,
-    sentence: 'End the session of the caller: log out.',
   },
   whoami: {
     http: 'GET /v1/access/me',
@@ -959,7 +882,6 @@ export const ACCESS_OPERATIONS = {
     fields: {},
     result: 'caller',
     level: 4,
-    sentence: 'Describe the caller: its name and its rights.',
   },
 } as const;
 

@@ -1,11 +1,13 @@
 /** docs/http.md lists the operations as their table has them. `UPDATE_DOCS=1` writes its tables anew. */
 import { test } from 'vitest';
+import { DESCRIPTIONS } from '../../src/protocol/descriptions.ts';
 import {
   ACCESS_OPERATIONS,
   BALANCE_OPERATIONS,
   GROUP_OPERATIONS,
   LATER_OPERATIONS,
   NODE_OPERATIONS,
+  type OperationName,
   type OperationRow,
   OUTBOX_OPERATIONS,
   QUEUE_OPERATIONS,
@@ -15,13 +17,14 @@ import {
 import { expectPart } from '../support/document-part.ts';
 
 function operationsText(operations: Readonly<Record<string, OperationRow>>): string {
-  const rows = Object.entries(operations).map(([name, { http, status, fields, sentence }]) => {
+  const rows = Object.entries(operations).map(([name, { http, status, fields }]) => {
     const members = Object.entries(fields)
       .filter(([field]) => !http.split('/').includes(`:${field}`))
       .map(([field, type]) => (type.endsWith('?') ? `${field}?` : field));
     const listed = http.startsWith('GET ') ? `?${members.join('&').replaceAll('?', '=')}` : `{${members.join(', ')}}`;
     const body = members.length === 0 ? '' : ` \`${listed}\``;
-    return `| \`${name}\` | \`${http.replace(/:(\w+)/g, '{$1}')}\`${body} | ${status} | ${sentence} |`;
+    const effect = DESCRIPTIONS[name as OperationName];
+    return `| \`${name}\` | \`${http.replace(/:(\w+)/g, '{$1}')}\`${body} | ${status} | ${effect} |`;
   });
   return ['| Operation | Request | Status | Effect |', '| --- | --- | --- | --- |', ...rows].join('\n');
 }

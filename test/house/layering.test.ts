@@ -65,6 +65,8 @@ const MODULES: readonly Module[] = [
   {
     name: 'protocol',
     at: 'src/protocol/',
+    // Browsers need neither file, so index.ts leaves them out.
+    entries: ['descriptions.ts', 'copied-batch.ts'],
     modules: [],
     packages: [],
     homes: { 'wire.ts': ['protobufjs'] },

@@ -1,6 +1,7 @@
 /** docs/security.md lists what each operation needs, as the tables have it. `UPDATE_DOCS=1` writes the list anew. */
 import { test } from 'vitest';
-import { OPERATIONS, PERMISSIONS, type Permission, RECORD_PERMISSIONS } from '../../src/protocol/index.ts';
+import { PERMISSIONS } from '../../src/protocol/descriptions.ts';
+import { OPERATIONS, type Permission, RECORD_PERMISSIONS } from '../../src/protocol/index.ts';
 import { expectPart } from '../support/document-part.ts';
 
 test('docs/security.md lists what each operation needs', () => {
