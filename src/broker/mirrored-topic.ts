@@ -10,8 +10,12 @@ import { LogError } from '../protocol/index.ts';
 export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
   const { name } = topic;
   const mirror = mirrorOf(topic);
-  if (mirror?.epoch === mirrorEpoch) return;
+  if (mirror?.epoch === mirrorEpoch && topic.isPromoting !== true) return;
   const details = { topic: name };
+  if (topic.isPromoting === true) {
+    const advice = `If that was interrupted: logdrive mirror promote -t ${name}`;
+    throw new LogError('FORBIDDEN', `Topic "${name}" is being promoted. ${advice}`, { details });
+  }
   if (mirror === undefined) {
     throw new LogError('FORBIDDEN', `Topic "${name}" is no mirror any more: nothing is copied into it.`, { details });
   }

@@ -2,13 +2,14 @@
 import { SerialQueue } from '../base/serial-queue.ts';
 import { type AnswerOf, CALLS, type CallOf, type CallServer, type Gossip, serveCalls } from '../cluster/index.ts';
 import {
+  CATALOG_GROUP,
   type CatalogCommand,
   type CatalogOutcome,
   commandProblem,
   isAccessCommand,
   levelNeededBy,
 } from '../machines/index.ts';
-import type { NodeContext } from '../node/index.ts';
+import { type NodeContext, waitApplied } from '../node/index.ts';
 import type { Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
 import { mustRaise } from './feature-level.ts';
@@ -38,6 +39,9 @@ export interface TopicLeaderParts extends NodeContext {
   keepLeadership(groupId: number): void;
 }
 
+/** How long the leader of a partition waits for its replica of the catalog to catch up. */
+const CATALOG_WAIT_MS = 3_000;
+
 export class TopicLeader {
   readonly calls: CallServer;
   readonly placement: Placement;
@@ -54,10 +58,11 @@ export class TopicLeader {
     });
     const { catalog, transfer, trim, snapshot } = CALLS;
     this.calls = serveCalls(
-      { catalog, transfer, trim, snapshot },
+      { catalog, transfer, 'final-tail': CALLS['final-tail'], trim, snapshot },
       {
         catalog: (request) => this.#propose(this.#led(request.groupId), request),
         transfer: ({ groupId, to }) => this.#transfer(this.#led(groupId), to),
+        'final-tail': (request) => this.#finalTail(request),
         trim: ({ groupId, before }) => this.#trim(this.#led(groupId), before),
         snapshot: ({ groupId }) => this.#snapshot(this.#led(groupId)),
       },
@@ -89,6 +94,18 @@ export class TopicLeader {
     // A trim at or below the earliest offset has nothing to do, and a repeated one must not fail.
     if (before > earliest) expectAppended(await partition.proposeTrim(before));
     return {};
+  }
+
+  /** Step 2 of promotion.ts. */
+  async #finalTail({ groupId, catalogIndex }: CallOf<'final-tail'>): Promise<AnswerOf<'final-tail'>> {
+    const { host, env } = this.#parts;
+    const catalog = host.get(CATALOG_GROUP);
+    if (catalog !== undefined) await waitApplied(env.timers, catalog, catalogIndex, CATALOG_WAIT_MS);
+    if (catalog === undefined || catalog.reads.appliedIndex < catalogIndex) {
+      throw new LogError('NOT_YET', 'The leader of a partition has not learned of the promotion yet.');
+    }
+    // This trim deletes nothing. It queues behind the admitted appends, and is accepted on a full disk too.
+    return { tail: expectAppended(await this.#led(groupId).proposeTrim(0)).baseOffset! };
   }
 
   async #snapshot(partition: Partition): Promise<AnswerOf<'snapshot'>> {

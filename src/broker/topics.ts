@@ -38,6 +38,7 @@ import { LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 import { expectWriter } from './mirrored-topic.ts';
 import { withoutStreams } from './produce.ts';
+import { promote } from './promotion.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { TopicLeader, type TopicLeaderParts } from './topic-leader.ts';
 
@@ -110,6 +111,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       firstOffsets,
       streamsFrom,
       streams: hasStreams,
+      mirror,
+      timelines,
     } = request;
     routes.expectMember();
     const nodes = host.catalog.nodes.filter(({ state }) => state === 'member').length;
@@ -130,11 +133,16 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (streams && compaction !== undefined) {
       throw invalid('A topic has streams or compaction: compaction keeps only the last record of each stream.');
     }
+    if ((mirror === undefined) !== (timelines === undefined) || mirror?.isPromoted === true) {
+      throw invalid('A topic that is created as a copy needs both mirror and timelines, and is not promoted yet.');
+    }
     const deadlineMs = this.#deadline();
     if (!streams && retention.streamIdleMs !== undefined) throw withoutStreams(name);
     const policies = { retention, compaction, firstOffsets, streams, streamsFrom } as const;
-    const command = { kind: 'create-topic', name, partitions, replicas, ...policies } as const;
-    const outcome = await this.change(command, deadlineMs);
+    const command = { kind: 'create-topic', name, partitions, replicas, ...policies, mirror, timelines } as const;
+    let outcome = await this.change(command, deadlineMs);
+    // The topic would have had the number of one of its timelines as its id.
+    while (outcome === 'changed') outcome = await this.change(command, deadlineMs);
     if (outcome === 'exists')
       throw new LogError('TOPIC_EXISTS', `Topic "${name}" exists.`, { details: { topic: name } });
     if (outcome === 'too-many') throw tooManyTopics();
@@ -201,13 +209,35 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { topic, retention };
   }
 
-  async setMirror({ topic, mirror, again }: FieldsOf<'setMirror'>): Promise<object> {
+  async setMirror({ topic, mirror, again, timelines }: FieldsOf<'setMirror'>): Promise<object> {
     this.#parts.routes.expectMember();
-    const outcome = await this.change({ kind: 'set-mirror', name: topic, mirror, again }, this.#deadline());
+    if (timelines !== undefined && mirror.isPromoted === true) {
+      throw invalid('Only a copy takes the timelines of its source. To promote it, use promoteTopic.');
+    }
+    const outcome = await this.change({ kind: 'set-mirror', name: topic, mirror, again, timelines }, this.#deadline());
+    if (outcome === 'changed') {
+      // The command line of 0.3.0 promotes a copy that has a history.
+      await this.promoteTopic({ topic });
+      return { topic, mirror };
+    }
     if (outcome === 'not-found') throw topicNotFound(topic);
     if (outcome === 'exists') throw new LogError('FORBIDDEN', `Topic "${topic}" was promoted: it is no copy any more.`);
     if (outcome !== 'done') throw new LogError('PRODUCER_FENCED', `Another mirror copies topic "${topic}" now.`);
     return { topic, mirror };
+  }
+
+  async promoteTopic(fields: FieldsOf<'promoteTopic'>): Promise<TopicInfo> {
+    const { env, host, routes } = this.#parts;
+    const deadlineMs = this.#deadline();
+    const finalTail = async (groupId: number): Promise<number> => {
+      const catalogIndex = host.get(CATALOG_GROUP)?.reads.appliedIndex;
+      if (catalogIndex === undefined) throw new LogError('NOT_YET', 'This node is recovering its catalog.');
+      return (await this.#requests.send(groupId, 'final-tail', { groupId, catalogIndex }, deadlineMs)).head.tail;
+    };
+    const topic = (): CatalogTopic => routes.topic({ name: fields.topic });
+    const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.change(command, deadlineMs);
+    await promote({ random: env.random, topic, change, finalTail }, fields);
+    return await this.describeTopic(fields);
   }
 
   /** Resolves when the change is committed. The new replicas are created and catch up afterward. */
@@ -420,8 +450,9 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         ...(from !== undefined && { streamsFrom: from }),
       };
     });
-    const { name, id, retention, compaction, streams, mirror } = topic;
-    return { name, id, partitions, retention, compaction, ...(streams && { streams }), ...(mirror && { mirror }) };
+    const { name, id, retention, compaction, streams, mirror, timelines, isPromoting } = topic;
+    const copy = { ...(mirror && { mirror }), ...(timelines && { timelines }), ...(isPromoting && { isPromoting }) };
+    return { name, id, partitions, retention, compaction, ...(streams && { streams }), ...copy };
   }
 
   /** Returns the offsets of a group that this node hosts. */

@@ -32,12 +32,13 @@ import {
   readTopicNameProblem,
   STREAMS_PER_PAGE_MAX,
   stepsTopicOf,
+  type Timeline,
   type TopicInfo,
   topicNameProblem,
   type UserInfo,
   type Verdict,
 } from '../protocol/index.ts';
-import { withNewFields } from './connection/new-fields.ts';
+import { requiringNewFields, withNewFields } from './connection/new-fields.ts';
 import type { NodePool } from './connection/node-pool.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
 import type { RequestOptions, Requests } from './connection/requests.ts';
@@ -175,6 +176,17 @@ export interface TrimOptions extends AdminCallOptions {
   readonly mirrorEpoch?: number;
 }
 
+export interface SetMirrorOptions extends AdminCallOptions {
+  readonly again?: boolean;
+  /** The history of the source. Needs feature level 10. */
+  readonly timelines?: readonly Timeline[] | undefined;
+}
+
+export interface PromoteOptions extends AdminCallOptions {
+  /** Removes `mirror` from the topic, as a restore does. */
+  readonly forgetSource?: boolean;
+}
+
 export interface OverviewOptions extends AdminCallOptions {
   /** Points of the charts of each node, one for 10 seconds, at most 360. Default: none. */
   readonly points?: number;
@@ -223,14 +235,15 @@ export interface Admin {
   trim(topic: string, before: number, partition?: number, options?: TrimOptions): Promise<void>;
   /**
    * For tools that copy topics of another cluster: only the holder of this epoch appends to the topic, until it is
-   * promoted. With `again` it may be a copy once more after that.
+   * promoted. With `again` it may be a copy once more after that. `timelines` replaces its history.
    * @throws LogError PRODUCER_FENCED if the topic has a higher epoch, FORBIDDEN if it was promoted
    */
-  setMirror(
-    topic: string,
-    mirror: MirrorMark,
-    options?: { readonly again?: boolean } & AdminCallOptions,
-  ): Promise<void>;
+  setMirror(topic: string, mirror: MirrorMark, options?: SetMirrorOptions): Promise<void>;
+  /**
+   * Stops the mirror of a copy, starts a new timeline at its tails, and lets everybody write. It can be repeated, and
+   * does not change a topic that is no copy. Needs feature level 10.
+   */
+  promoteTopic(topic: string, options?: PromoteOptions): Promise<TopicInfo>;
   /**
    * Replaces the bounds of a topic: one that is left out is lifted. Resolves when that is decided; what is no longer
    * kept goes soon after.
@@ -398,6 +411,7 @@ export type {
   QueueSettings,
   Quota,
   Rights,
+  Timeline,
   TopicInfo,
   UserInfo,
 };
@@ -424,7 +438,8 @@ export class ClientAdmin implements Admin {
   async #create(spec: TopicSpec, options: RequestOptions): Promise<TopicInfo> {
     checkOptions('A topic', spec, TOPIC_OPTIONS);
     checkName(topicNameProblem(spec.name));
-    const topic = await this.#requests.run('createTopic', checkedFields('createTopic', { ...spec }), options);
+    const created = this.#requests.run('createTopic', checkedFields('createTopic', { ...spec }), options);
+    const topic = await requiringNewFields(['mirror', 'timelines'], created);
     this.#directory.learn(topic);
     return topic;
   }
@@ -524,13 +539,16 @@ export class ClientAdmin implements Admin {
     await this.#run('trim', { topic, before, partition, mirrorEpoch }, call);
   }
 
-  async setMirror(
-    topic: string,
-    mirror: MirrorMark,
-    options: { readonly again?: boolean } & AdminCallOptions = {},
-  ): Promise<void> {
-    const { again, ...call } = options;
-    await this.#run('setMirror', { topic, mirror, again }, call);
+  async setMirror(topic: string, mirror: MirrorMark, options: SetMirrorOptions = {}): Promise<void> {
+    const { again, timelines, ...call } = options;
+    await requiringNewFields(['timelines'], this.#run('setMirror', { topic, mirror, again, timelines }, call));
+  }
+
+  async promoteTopic(name: string, options: PromoteOptions = {}): Promise<TopicInfo> {
+    const { forgetSource, ...call } = options;
+    const topic = await this.#run('promoteTopic', { topic: name, forgetSource }, call);
+    this.#directory.learn(topic);
+    return topic;
   }
 
   async setRetention(topic: string, retention: RetentionSpec, options?: AdminCallOptions): Promise<void> {

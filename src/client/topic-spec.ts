@@ -1,5 +1,5 @@
 /** The specification of a topic, and how an existing topic differs from it. */
-import { TOMBSTONE_RETENTION_MS_DEFAULT, type TopicInfo } from '../protocol/index.ts';
+import { type MirrorMark, type Timeline, TOMBSTONE_RETENTION_MS_DEFAULT, type TopicInfo } from '../protocol/index.ts';
 import type { OptionNames } from './connection/options.ts';
 
 /** Only whole segments are deleted, so up to one segment more is kept. */
@@ -38,6 +38,10 @@ export interface TopicSpec {
   readonly streams?: boolean;
   /** To restore a topic that was switched to streams: `streamsFrom` of each partition. */
   readonly streamsFrom?: readonly number[];
+  /** For tools that copy topics: the topic is a copy from the start, as after setMirror(). Needs `timelines`. */
+  readonly mirror?: MirrorMark;
+  /** The history of the source. Needs `mirror`, and feature level 10. */
+  readonly timelines?: readonly Timeline[];
 }
 
 export const TOPIC_OPTIONS: OptionNames<TopicSpec> = {
@@ -49,6 +53,8 @@ export const TOPIC_OPTIONS: OptionNames<TopicSpec> = {
   compaction: true,
   streams: true,
   streamsFrom: true,
+  mirror: true,
+  timelines: true,
 };
 
 export interface TopicDifference {

@@ -128,6 +128,14 @@ const ROWS = {
     isRepeatable: false,
   },
   transfer: { fields: { groupId: 'count', to: 'text' }, answer: {}, isRepeatable: false },
+  // The tail of a copy, once its leader has applied the catalog up to the index that fences the mirror. From level 10.
+  'final-tail': {
+    method: 'trim',
+    form: 'catalogIndex',
+    fields: { groupId: 'count', catalogIndex: 'count' },
+    answer: { tail: 'count' },
+    isRepeatable: true,
+  },
   trim: { fields: { groupId: 'count', before: 'number' }, answer: {}, isRepeatable: false },
   snapshot: { fields: { groupId: 'count' }, answer: { index: 'count', nextOffset: 'count' }, isRepeatable: false },
 } as const;

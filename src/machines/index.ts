@@ -1,6 +1,7 @@
 /** What other folders use of src/machines. */
 export * from './catalog/access.ts';
 export * from './catalog/catalog.ts';
+export * from './catalog/copies.ts';
 export * from './catalog/members.ts';
 export * from './catalog/moves.ts';
 export * from './layout.ts';

@@ -15,6 +15,7 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   enableStreams: 'Make the records of each key a stream, also those that are there. There is no way back.',
   trim: 'Delete the records of a partition below an offset.',
   setMirror: 'Make a topic a copy that only its mirror writes, or promote it: everybody may write to it again.',
+  promoteTopic: 'Stop the mirror of a copy, start a new timeline at its tails, and let everybody write to it.',
   transferLeader: 'Transfer the leadership of a partition to a node.',
   takeSnapshot: 'Take a snapshot of the state of a partition.',
   cluster: 'List the nodes and the number of partitions each one leads.',

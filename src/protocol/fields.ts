@@ -22,6 +22,7 @@ import {
   POSITION_NOTE_BYTES_MAX,
   TOMBSTONE_RETENTION_MS_DEFAULT,
 } from './limits.ts';
+import { TIMELINES_MAX, type Timeline } from './timelines.ts';
 import type { Compaction, MirrorMark, Retention } from './topics.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -46,6 +47,7 @@ export interface FieldTypes {
   readonly retention: Partial<Retention> | undefined;
   readonly compaction: Compaction | undefined;
   readonly mirror: MirrorMark;
+  readonly timelines: readonly Timeline[];
   readonly texts: readonly string[];
   readonly grants: readonly GrantedPartition[];
   readonly positions: readonly PositionUpdate[];
@@ -123,6 +125,19 @@ export const FIELD_CHECKS: {
       epoch: integerOf(given.epoch, `${name}.epoch`, 1),
       ...(isPromoted && { isPromoted }),
     };
+  },
+  timelines(value, name) {
+    if (!Array.isArray(value) || value.length === 0 || value.length > TIMELINES_MAX) {
+      throw new LogError('INVALID', `${name} must be a list of 1 to ${TIMELINES_MAX} timelines`);
+    }
+    return value.map((item) => {
+      const given = objectOf(item, ['clusterId', 'number', 'firstOffsets'], `each of ${name}`);
+      return {
+        clusterId: FIELD_CHECKS.text(given.clusterId, `${name}.clusterId`),
+        number: integerOf(given.number, `${name}.number`, 1),
+        firstOffsets: FIELD_CHECKS.numbers(given.firstOffsets, `${name}.firstOffsets`),
+      };
+    });
   },
   texts: (value, name) => listOf(value, name, (item) => FIELD_CHECKS.text(item, `each of ${name}`)),
   grants: (value, name) =>

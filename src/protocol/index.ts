@@ -28,5 +28,6 @@ export * from './record-batch-builder.ts';
 export * from './records.ts';
 export * from './streams.ts';
 export * from './thin-batch.ts';
+export * from './timelines.ts';
 export * from './topics.ts';
 export * from './values.ts';

@@ -61,7 +61,9 @@ export const MESSAGES = {
       timeoutMs: [7, 'count32?'], // how long the server tries; at most 10,000, which 0 also means
       ifVersion: [8, 'version?'], // 1: the stream of the records must be new; above: must have this version plus 2
       isAnywhere: [9, 'flag?'], // records of a backup keep their partition, also if their streams lie in another one
-      mirrorEpoch: [10, 'count?'], // not 0: the batch is copied, and has its base offset already or is refused
+      // not 0: the batch is copied, and has its base offset already or is refused. At feature level 10 it may have
+      // fewer records than offsets, or none; the sequence and the ACK then count its offsets
+      mirrorEpoch: [10, 'count?'],
     },
   },
   // A majority of the replicas has flushed the batch. Its records have the offsets baseOffset to
@@ -327,12 +329,19 @@ export const PARTS = {
     '...': [1, 'JobRange', 'jobs'],
     deliveries: [2, 'u32'],
   },
+  // Jobs from first_offset on, up to the start of a later timeline, have the id NUMBER-PARTITION-OFFSET.
+  PartitionTimeline: {
+    clusterId: [1, 'text'], // the event id of a job is CLUSTER-ID
+    number: [2, 'u64'],
+    firstOffset: [3, 'u64'],
+  },
   // Payload: record batches with these records.
   Taken: {
     taken: [1, 'TakenRange[]'],
     notHeld: [2, 'JobRange[]'], // settled too late: other workers have them
     holdMs: [3, 'u32'], // silence after which the worker loses its jobs
     topicId: [4, 'u64'],
+    timelines: [5, 'PartitionTimeline[]?'], // oldest first; none: the ids of the cluster and the topic name the jobs
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {
@@ -456,6 +465,7 @@ export type ReadToken = MembersOf<Parts['ReadToken']>;
 export type JobRange = MembersOf<Parts['JobRange']>;
 export type JobSettlement = MembersOf<Parts['JobSettlement']>;
 export type TakenRange = MembersOf<Parts['TakenRange']>;
+export type PartitionTimeline = MembersOf<Parts['PartitionTimeline']>;
 export type StartAt = ChoiceOf<Choices['StartAt']>;
 
 /** The producer of an append, for de-duplication and fencing. */

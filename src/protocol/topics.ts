@@ -1,6 +1,7 @@
 /** Topics and the cluster, as requests and results have them. */
 import type { ReplicaMove } from './balance.ts';
 import type { NodeInfo } from './messages.ts';
+import type { Timeline } from './timelines.ts';
 
 /** undefined: no bound. */
 export interface Retention {
@@ -68,6 +69,10 @@ export interface TopicInfo {
   readonly streams?: true | undefined;
   /** Absent: it is no copy. */
   readonly mirror?: MirrorMark | undefined;
+  /** Its history, oldest first, if it was copied or restored. Job ids come from it. */
+  readonly timelines?: readonly Timeline[] | undefined;
+  /** A promotion has begun and not ended. Nobody can write until it is repeated. */
+  readonly isPromoting?: true | undefined;
 }
 
 export interface MemberInfo extends NodeInfo {

@@ -105,6 +105,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   createTopic: { name: 'orders.new', partitions: 1_000_000 },
   deleteTopic: { topic: 'orders.none' },
   setMirror: { topic: 'orders.none' },
+  promoteTopic: { topic: 'orders.none' },
   createQueue: { queue: 'not a name' },
   setGroup: { group: 'billing.none' },
   deleteGroup: { group: 'billing.none' },

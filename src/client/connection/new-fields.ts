@@ -1,3 +1,4 @@
+/** Requests with fields that older nodes do not know. */
 import { LogError } from '../../protocol/index.ts';
 
 /**
@@ -11,9 +12,22 @@ export async function withNewFields<Added extends object, Result>(
   try {
     return await send(added);
   } catch (error) {
-    const isUnknown = (name: string): boolean =>
-      LogError.is(error) && error.code === 'INVALID' && error.message.includes(`unknown member "${name}"`);
-    if (!Object.keys(added).some(isUnknown)) throw error;
+    if (!Object.keys(added).some((name) => isUnknownField(error, name))) throw error;
     return await send({});
   }
+}
+
+/** Turns an older node's refusal of one of these fields into UNSUPPORTED. For fields that cannot be left out. */
+export async function requiringNewFields<Result>(names: readonly string[], request: Promise<Result>): Promise<Result> {
+  try {
+    return await request;
+  } catch (error) {
+    const unknown = names.find((name) => isUnknownField(error, name));
+    if (unknown === undefined) throw error;
+    throw new LogError('UNSUPPORTED', `The node is too old for "${unknown}": upgrade it first.`, { cause: error });
+  }
+}
+
+function isUnknownField(error: unknown, name: string): boolean {
+  return LogError.is(error) && error.code === 'INVALID' && error.message.includes(`unknown member "${name}"`);
 }

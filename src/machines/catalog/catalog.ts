@@ -15,11 +15,13 @@ import {
   PARTITIONS_PER_TOPIC_MAX,
   QUEUES_PER_TOPIC_MAX,
   type Retention,
+  type Timeline,
   TOPICS_MAX,
   topicNameProblem,
 } from '../../protocol/index.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../machine.ts';
 import { type AccessCommand, type AccessState, applyToAccess, isAccessCommandSound, NO_ACCESS } from './access.ts';
+import { applyToCopy, type CopyCommand, TIMELINES_LEVEL } from './copies.ts';
 import {
   applyToMembers,
   type CatalogMember,
@@ -87,6 +89,9 @@ export type CatalogCommand =
       readonly streams?: true | undefined;
       /** Of a restored topic: where the streams of each partition began. Absent: at its first record. */
       readonly streamsFrom?: readonly number[] | undefined;
+      /** The topic is a copy from the start. Both fields come together, and need TIMELINES_LEVEL. */
+      readonly mirror?: MirrorMark | undefined;
+      readonly timelines?: readonly Timeline[] | undefined;
     }
   /** Has the leaders of a topic begin streams in their logs. There is no way back: markers would become records. */
   | { readonly kind: 'begin-streams'; readonly name: string }
@@ -106,14 +111,6 @@ export type CatalogCommand =
   /** Begins a work queue, or changes the settings of one. */
   | { readonly kind: 'set-queue'; readonly topic: string; readonly queue: Omit<CatalogQueue, 'partitions'> }
   | { readonly kind: 'delete-queue'; readonly topic: string; readonly name: string }
-  /** Makes a topic a copy that its mirror alone writes, names the next holder of its lock, or promotes it. */
-  | {
-      readonly kind: 'set-mirror';
-      readonly name: string;
-      readonly mirror: MirrorMark;
-      /** It may be a copy again after it was promoted. */
-      readonly again?: boolean | undefined;
-    }
   /** A topic of the cluster itself. Users' topics have no name that begins with a dot. */
   | {
       readonly kind: 'create-internal-topic';
@@ -126,6 +123,7 @@ export type CatalogCommand =
   /** Comes first and alone: what needs the level is written once this is committed. */
   | { readonly kind: 'raise-level'; readonly level: number }
   | AccessCommand
+  | CopyCommand
   | MemberCommand
   | MoveCommand;
 
@@ -150,6 +148,8 @@ export const COMMAND_TRAITS: Readonly<Record<CatalogCommand['kind'], CommandTrai
   'set-queue': { level: 3 },
   'delete-queue': { level: 3, makesRoom: true },
   'set-mirror': { level: 9 },
+  'fence-mirror': { level: TIMELINES_LEVEL },
+  'start-timeline': { level: TIMELINES_LEVEL },
   'set-user': { level: 4, makesRoom: true },
   'delete-user': { level: 4, makesRoom: true },
   'add-token': { level: 4, makesRoom: true },
@@ -205,6 +205,11 @@ export class Catalog implements StateMachine {
 
   get founding(): BootstrapCall | undefined {
     return this.#state.founding;
+  }
+
+  /** Empty until the first entry is applied. No topic exists before that. */
+  get clusterId(): string {
+    return this.#state.founding?.birth.clusterId ?? '';
   }
 
   get nodes(): readonly CatalogMember[] {
@@ -370,7 +375,9 @@ export class Catalog implements StateMachine {
       case 'delete-queue':
         return this.#deleteQueue(command);
       case 'set-mirror':
-        return this.#setMirror(command);
+      case 'fence-mirror':
+      case 'start-timeline':
+        return this.#changeCopy(command);
       case 'create-internal-topic':
         if (!isInternalName(command.name)) return 'invalid';
         return this.#createTopic({ ...command, retention: {} }, header.index);
@@ -452,6 +459,9 @@ export class Catalog implements StateMachine {
     if (!isValid) return 'invalid';
     if (this.#index.byName.has(name)) return 'exists';
     if (this.#state.topics.length >= TOPICS_MAX) return 'too-many';
+    const { mirror, timelines } = command;
+    // Workers before 0.4.0 derive job ids from the topic id. The next attempt gets another one.
+    if (timelines?.some(({ number }) => number === index)) return 'changed';
     const made = Array.from({ length: partitions }, (_, partition) => {
       const firstOffset = firstOffsets?.[partition] ?? 0;
       const from = streams === true ? (streamsFrom?.[partition] ?? 0) : 0;
@@ -459,7 +469,8 @@ export class Catalog implements StateMachine {
       return { ...this.#placed(partition, replicas, nodes, command.nodes?.[partition]), ...offsets };
     });
     const policies = { retention: boundsOf(retention), compaction: policyOf(compaction) };
-    const topic = { id: index, name, partitions: made, ...policies, ...(streams === true && { streams }) };
+    const copy = mirror && { mirror: mirrorInOrder(mirror), timelines };
+    const topic = { id: index, name, partitions: made, ...policies, ...(streams === true && { streams }), ...copy };
     this.#state.topics.push(topic);
     this.#index.set(topic);
     return 'done';
@@ -538,16 +549,13 @@ export class Catalog implements StateMachine {
     return 'done';
   }
 
-  #setMirror({ name, mirror, again }: Extract<CatalogCommand, { kind: 'set-mirror' }>): CatalogOutcome {
-    const topic = this.#index.byName.get(name);
+  #changeCopy(command: CopyCommand): CatalogOutcome {
+    const topic = command.kind === 'set-mirror' ? this.topic(command.name) : this.topicById(command.topicId);
     if (topic === undefined) return 'not-found';
-    if (isInternalName(name)) return 'invalid';
-    const { isPromoted, epoch = 0, clusterId } = topic.mirror ?? {};
-    // A mirror that goes on, or starts again, must not take the topic from those who write to it now.
-    if (isPromoted === true && mirror.isPromoted !== true && again !== true) return 'exists';
-    // An earlier holder of the lock is late.
-    if (mirror.isPromoted !== true && clusterId === mirror.clusterId && mirror.epoch < epoch) return 'used-up';
-    this.#replace(topic, { ...topic, mirror: mirrorInOrder(mirror) });
+    if (isInternalName(topic.name)) return 'invalid';
+    const changed = applyToCopy(topic, command, this.clusterId);
+    if (typeof changed === 'string') return changed;
+    this.#replace(topic, changed);
     return 'done';
   }
 
@@ -591,16 +599,12 @@ export function isInternalName(name: string): boolean {
   return name.startsWith('.') && topicNameProblem(name.slice(1)) === undefined;
 }
 
-/** Undefined: everybody may write to the topic. */
-export function mirrorOf({ mirror }: Pick<CatalogTopic, 'mirror'>): MirrorMark | undefined {
-  return mirror?.isPromoted === true ? undefined : mirror;
-}
-
 /** The feature level that the cluster has to have before a command is proposed. */
 export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'raise-level') return command.level;
   // An older node would drop these members, and have another catalog.
   if (hasBalancingFields(command)) return BALANCING_LEVEL;
+  if ('timelines' in command && command.timelines !== undefined) return TIMELINES_LEVEL;
   if (command.kind === 'create-topic' && command.streams === true) return 5;
   if (command.kind === 'create-internal-topic' && command.streams === true) return 8;
   if ('retention' in command && command.retention.streamIdleMs !== undefined) return 5;
@@ -652,6 +656,8 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
     (value ?? {}) as Record<string, unknown>;
   const isPlacing = COMMAND_TRAITS[kind as CatalogCommand['kind']]?.places === 'partitions';
   if (isPlacing && nodes !== undefined && !(Array.isArray(nodes) && nodes.every(Array.isArray))) return 'malformed';
+  const { timelines, topicId, number, firstOffsets } = (value ?? {}) as Record<string, unknown>;
+  if (timelines !== undefined && !isHistory(timelines)) return 'malformed';
   switch (kind as CatalogCommand['kind']) {
     case 'birth':
       return typeof clusterId === 'string' && Array.isArray(nodes) ? undefined : 'malformed';
@@ -670,6 +676,10 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
       return typeof topic === 'string' && isObject(queue) ? undefined : 'malformed';
     case 'set-mirror':
       return typeof name === 'string' && isObject(mirror) ? undefined : 'malformed';
+    case 'fence-mirror':
+      return Number.isSafeInteger(topicId) ? undefined : 'malformed';
+    case 'start-timeline':
+      return [topicId, number].every(Number.isSafeInteger) && Array.isArray(firstOffsets) ? undefined : 'malformed';
     case 'delete-queue':
       return typeof topic === 'string' && typeof name === 'string' ? undefined : 'malformed';
     case 'set-retention':
@@ -707,6 +717,10 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
 /** The kind alone: the rest of a command may be secret. */
 function kindOf(command: unknown): string {
   return JSON.stringify((command as { kind?: unknown } | null)?.kind)?.slice(0, 64) ?? 'unknown';
+}
+
+function isHistory(value: unknown): boolean {
+  return Array.isArray(value) && value.length > 0 && value.every((one) => Array.isArray(one?.firstOffsets));
 }
 
 function isObject(value: unknown): boolean {

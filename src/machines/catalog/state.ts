@@ -9,7 +9,13 @@
  */
 
 import type { Pieces } from '../../base/pieces.ts';
-import { type Compaction, FEATURE_LEVEL, type MirrorMark, type Retention } from '../../protocol/index.ts';
+import {
+  type Compaction,
+  FEATURE_LEVEL,
+  type MirrorMark,
+  type Retention,
+  type Timeline,
+} from '../../protocol/index.ts';
 import { UnsupportedEntry } from '../machine.ts';
 import { type AccessState, NO_ACCESS, type Revocation, type StoredUser } from './access.ts';
 import type {
@@ -134,7 +140,18 @@ type InOrder<T> = Readonly<Record<keyof T, unknown>>;
 function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
   const { id, name, partitions, replicas, retention, compaction, streams, wasSwitched, queues, mirror } = topic;
   const inOrder = { id, name, partitions: partitions.map(partitionInOrder), replicas, retention, compaction, streams };
-  return { ...inOrder, wasSwitched, queues: queues?.map(queueInOrder), mirror: mirror && mirrorInOrder(mirror) };
+  return {
+    ...inOrder,
+    wasSwitched,
+    queues: queues?.map(queueInOrder),
+    mirror: mirror && mirrorInOrder(mirror),
+    timelines: topic.timelines?.map(timelineInOrder),
+    isPromoting: topic.isPromoting,
+  };
+}
+
+function timelineInOrder({ clusterId, number, firstOffsets }: Timeline): InOrder<Timeline> {
+  return { clusterId, number, firstOffsets };
 }
 
 export function mirrorInOrder(mirror: MirrorMark): InOrder<MirrorMark> & MirrorMark {

@@ -1,5 +1,5 @@
 /** The types of the catalog: nodes, topics, replicas and the outcomes of commands. */
-import type { Compaction, MirrorMark, QueueSettings, Retention } from '../../protocol/index.ts';
+import type { Compaction, MirrorMark, QueueSettings, Retention, Timeline } from '../../protocol/index.ts';
 
 export interface CatalogNode {
   readonly id: string;
@@ -100,6 +100,10 @@ export interface CatalogTopic {
   readonly queues?: readonly CatalogQueue[] | undefined;
   /** Absent: it never was a copy. See mirrorOf(). */
   readonly mirror?: MirrorMark | undefined;
+  /** Absent: it has a single timeline. See historyOf(). */
+  readonly timelines?: readonly Timeline[] | undefined;
+  /** The mirror is fenced, and the new timeline has not started yet. */
+  readonly isPromoting?: true | undefined;
 }
 
 export interface CatalogQueue extends QueueSettings {

@@ -1,0 +1,48 @@
+/**
+ * Promotes the copy of a topic, and starts a new timeline at its tails.
+ *
+ *   1. A catalog entry fences the mirror. Applications are still refused.
+ *   2. The leader of each partition waits until it has applied that entry, and then commits an entry of its own. Every
+ *      append that it admitted before is ordered before that one, so the tail that it reports is final.
+ *   3. A catalog entry adds the timeline, and admits applications.
+ *
+ * After a crash between 1 and 3 nobody can write, and a repeated call continues at 2. Of two concurrent calls, the
+ * first one to reach 3 wins, and the other one changes nothing. No application appends before 3, so none of its
+ * records gets an id from the timeline of the source.
+ *
+ * A replica that has not applied 1 may become the leader after 2, and accept one more batch from the mirror. Such
+ * records count as new: they get ids of the new timeline, and a failback asks before it deletes them.
+ */
+import type { Random } from '../base/env.ts';
+import type { CatalogCommand, CatalogOutcome, CatalogTopic } from '../machines/index.ts';
+import { type FieldsOf, LogError } from '../protocol/index.ts';
+
+export interface PromotionParts {
+  readonly random: Random;
+  /** The topic in this node's catalog. @throws LogError TOPIC_NOT_FOUND */
+  topic(): CatalogTopic;
+  /** Resolves once this node has applied the command. */
+  change(command: CatalogCommand): Promise<CatalogOutcome>;
+  /** Step 2, for all catalog entries that this node has applied. */
+  finalTail(groupId: number): Promise<number>;
+}
+
+/** Timeline numbers are above every topic id, and have at most 15 digits like the other parts of a job id. */
+const NUMBER_MIN = 2 ** 32;
+const NUMBER_BYTES = 6;
+
+/** Does nothing to a topic that is not a copy. */
+export async function promote(parts: PromotionParts, { topic, forgetSource }: FieldsOf<'promoteTopic'>): Promise<void> {
+  const { id: topicId } = parts.topic();
+  let outcome = await parts.change({ kind: 'fence-mirror', topicId });
+  if (outcome === 'done') {
+    const firstOffsets = await Promise.all(parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId)));
+    const number = NUMBER_MIN + parts.random.bytes(NUMBER_BYTES).reduce((sum, byte) => sum * 256 + byte, 0);
+    outcome = await parts.change({ kind: 'start-timeline', topicId, number, firstOffsets, forgetSource });
+  }
+  if (outcome === 'done' || outcome === 'exists') return;
+  const options = { details: { topic } };
+  if (outcome === 'not-found') throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic}" was deleted.`, options);
+  if (outcome === 'invalid') throw new LogError('INVALID', `Topic "${topic}" is internal, and never a copy.`, options);
+  throw new LogError('FORBIDDEN', `A mirror has taken topic "${topic}" back during its promotion.`, options);
+}

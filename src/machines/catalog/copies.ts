@@ -1,0 +1,84 @@
+/** The catalog's commands for copies of topics: who may write, and the history of timelines. */
+import { historyOf, type MirrorMark, TIMELINES_MAX, type Timeline } from '../../protocol/index.ts';
+import { mirrorInOrder } from './state.ts';
+import type { CatalogOutcome, CatalogTopic } from './types.ts';
+
+/** The feature level at which topics store timelines, and copies accept gaps. */
+export const TIMELINES_LEVEL = 10;
+
+export type CopyCommand =
+  /** Makes a topic a copy that its mirror alone writes, names the next holder of its lock, or promotes it as 0.3.0. */
+  | {
+      readonly kind: 'set-mirror';
+      readonly name: string;
+      readonly mirror: MirrorMark;
+      /** It may be a copy again after it was promoted. */
+      readonly again?: boolean | undefined;
+      /** Replaces the history. Needs TIMELINES_LEVEL. */
+      readonly timelines?: readonly Timeline[] | undefined;
+    }
+  /** The first step of a promotion: nobody may write, so that the tails stay where they are. */
+  | { readonly kind: 'fence-mirror'; readonly topicId: number }
+  /** The second step: everybody may write. */
+  | {
+      readonly kind: 'start-timeline';
+      readonly topicId: number;
+      readonly number: number;
+      readonly firstOffsets: readonly number[];
+      readonly forgetSource?: boolean | undefined;
+    };
+
+/** Undefined: everybody may write to the topic. */
+export function mirrorOf({ mirror }: Pick<CatalogTopic, 'mirror'>): MirrorMark | undefined {
+  return mirror?.isPromoted === true ? undefined : mirror;
+}
+
+/** @returns the changed topic, or why it stays as it is. */
+export function applyToCopy(
+  topic: CatalogTopic,
+  command: CopyCommand,
+  clusterId: string,
+): CatalogTopic | CatalogOutcome {
+  switch (command.kind) {
+    case 'set-mirror':
+      return setMirror(topic, command);
+    case 'fence-mirror':
+      if (mirrorOf(topic) === undefined) return 'exists';
+      return { ...topic, timelines: historyOf(topic, clusterId), isPromoting: true };
+    case 'start-timeline': {
+      if (topic.isPromoting !== true) return mirrorOf(topic) === undefined ? 'exists' : 'changed';
+      const { number, firstOffsets, forgetSource } = command;
+      const timelines = withTimeline(topic.timelines!, { clusterId, number, firstOffsets });
+      const mirror = forgetSource === true ? undefined : mirrorInOrder({ ...topic.mirror!, isPromoted: true });
+      return { ...topic, mirror, timelines, isPromoting: undefined };
+    }
+    default:
+      return command satisfies never;
+  }
+}
+
+function setMirror(
+  topic: CatalogTopic,
+  { mirror, again, timelines = topic.timelines }: Extract<CopyCommand, { kind: 'set-mirror' }>,
+): CatalogTopic | CatalogOutcome {
+  const { isPromoted, epoch = 0, clusterId } = topic.mirror ?? {};
+  if (mirror.isPromoted === true) {
+    // New records would continue the timeline of the source, and get the ids of records that were lost.
+    if (timelines !== undefined && mirrorOf(topic) !== undefined) return 'changed';
+  } else {
+    // A mirror that goes on, or starts again, must not take the topic from those who write to it now.
+    if ((isPromoted === true || topic.isPromoting === true) && again !== true) return 'exists';
+    // An earlier holder of the lock is late.
+    if (clusterId === mirror.clusterId && mirror.epoch < epoch) return 'used-up';
+  }
+  return { ...topic, mirror: mirrorInOrder(mirror), timelines, isPromoting: undefined };
+}
+
+/** A copy may end before a timeline of its source starts. That timeline then has no records here. */
+function withTimeline(history: readonly Timeline[], started: Timeline): readonly Timeline[] {
+  const cut = history.map((timeline) => ({
+    ...timeline,
+    firstOffsets: timeline.firstOffsets.map((first, at) => Math.min(first, started.firstOffsets[at] ?? 0)),
+  }));
+  return [...cut, started].slice(-TIMELINES_MAX);
+}

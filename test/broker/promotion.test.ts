@@ -1,0 +1,109 @@
+/** A promotion starts its timeline exactly where the copy ends, whatever is under way or fails. */
+import { afterEach, expect, test } from 'vitest';
+import { crc32cPortable, encodeRecordBatch, LogError, patchBatch, type TopicInfo } from '../../src/protocol/index.ts';
+import { failure, started, THREE } from './support/clients.ts';
+import { crashAll } from './support/endings.ts';
+import type { SimCluster } from './support/sim-cluster.ts';
+
+afterEach(crashAll);
+
+const MARK = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+const TIMELINES = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+const TOPIC = { topic: 'orders' };
+const PROMOTE = { ...TOPIC, forgetSource: false };
+
+async function withCopy(spec: { readonly partitions?: number; readonly replicas?: number } = {}): Promise<SimCluster> {
+  const cluster = await started(THREE);
+  const fields = { name: 'orders', mirror: MARK, timelines: TIMELINES, ...spec };
+  await cluster.wait(cluster.broker('n1').run('createTopic', fields));
+  return cluster;
+}
+
+/** Appends one record: as the mirror at an offset, or else as an application. */
+function append(cluster: SimCluster, on: string, offset?: number, partition = 0): Promise<unknown> {
+  const batch = encodeRecordBatch([{ value: Buffer.from('x') }], { nowMs: 1, crc32c: crc32cPortable });
+  patchBatch(batch, offset ?? 0, 0);
+  const mirrorEpoch = offset === undefined ? undefined : MARK.epoch;
+  const request = { topic: { name: 'orders' }, partition, batch, producer: undefined, redirect: false, mirrorEpoch };
+  return cluster.broker(on).append(request);
+}
+
+function describeOn(cluster: SimCluster, node: string): Promise<TopicInfo> {
+  return cluster.wait(cluster.broker(node).run('describeTopic', TOPIC));
+}
+
+test.each(THREE)('a mirror that never pauses appends nothing after the fork, with the call on %s', async (node) => {
+  const cluster = await withCopy({ partitions: 3 });
+  const copying = [0, 1, 2].map(async (partition) => {
+    for (let offset = 0; ; offset += 1) {
+      try {
+        await append(cluster, 'n2', offset, partition);
+      } catch (error) {
+        return { tail: offset, code: LogError.is(error) && error.code };
+      }
+    }
+  });
+  await cluster.time.advance(50);
+  const { timelines, mirror } = await cluster.wait(cluster.broker(node).run('promoteTopic', PROMOTE));
+  const ends = await cluster.wait(Promise.all(copying));
+  expect(ends.map(({ code }) => code)).toEqual(['FORBIDDEN', 'FORBIDDEN', 'FORBIDDEN']);
+  expect(Math.min(...ends.map(({ tail }) => tail))).toBeGreaterThan(0);
+  expect(timelines!.at(-1)!.firstOffsets).toEqual(ends.map(({ tail }) => tail));
+  expect(mirror).toEqual({ ...MARK, isPromoted: true });
+});
+
+test('after an interrupted promotion nobody writes, and the next call completes it', { tags: 'slow' }, async () => {
+  const cluster = await withCopy({ replicas: 1 });
+  const holder = (await describeOn(cluster, 'n1')).partitions[0]!.replicas[0]!;
+  const other = THREE.find((node) => node !== holder)!;
+  await cluster.wait(append(cluster, other, 0));
+  await cluster.crash(holder);
+  await cluster.time.advance(5_000);
+  expect((await cluster.wait(failure(cluster.broker(other).run('promoteTopic', PROMOTE)))).retriable).toBe(true);
+  await cluster.start(holder);
+  await cluster.time.advance(5_000);
+  expect(await describeOn(cluster, holder)).toMatchObject({ isPromoting: true, timelines: TIMELINES });
+  for (const offset of [1, undefined]) {
+    expect((await cluster.wait(failure(append(cluster, holder, offset)))).message).toContain('is being promoted');
+  }
+  const promoted = await cluster.wait(cluster.broker(holder).run('promoteTopic', PROMOTE));
+  expect(promoted.timelines!.map(({ firstOffsets }) => firstOffsets)).toEqual([[], [1]]);
+  expect(promoted.isPromoting).toBeUndefined();
+  expect(await cluster.wait(append(cluster, holder))).toMatchObject({ baseOffset: 1 });
+});
+
+test('concurrent and repeated calls start one timeline', async () => {
+  const cluster = await withCopy();
+  const promote = (node: string): Promise<TopicInfo> => cluster.broker(node).run('promoteTopic', PROMOTE);
+  const results = await cluster.wait(Promise.all(THREE.map(promote)));
+  await cluster.wait(append(cluster, 'n1'));
+  results.push(await cluster.wait(promote('n2')));
+  expect(results[0]!.timelines).toHaveLength(2);
+  for (const { timelines } of results) expect(timelines).toEqual(results[0]!.timelines);
+});
+
+test('the promotion of 0.3.0 starts a timeline too if the copy has a history', async () => {
+  const cluster = await withCopy();
+  await cluster.wait(append(cluster, 'n1', 0));
+  await cluster.wait(cluster.broker('n1').run('setMirror', { ...TOPIC, mirror: { ...MARK, isPromoted: true } }));
+  expect((await describeOn(cluster, 'n1')).timelines![1]).toMatchObject({ firstOffsets: [1] });
+});
+
+test('a restored topic keeps its history, and forgets its source', async () => {
+  const cluster = await withCopy();
+  const topic = await cluster.wait(cluster.broker('n1').run('promoteTopic', { ...TOPIC, forgetSource: true }));
+  expect(topic.mirror).toBeUndefined();
+  expect(topic.timelines).toHaveLength(2);
+});
+
+test.each([
+  { mirror: MARK },
+  { timelines: TIMELINES },
+  { mirror: MARK, timelines: [] },
+  { mirror: MARK, timelines: [{ clusterId: 'eu', number: 0, firstOffsets: [] }] },
+  { mirror: { ...MARK, isPromoted: true }, timelines: TIMELINES },
+])('a copy is not created with %j', async (fields) => {
+  const cluster = await started(['n1']);
+  const created = cluster.broker('n1').run('createTopic' as string, { name: 'orders', ...fields });
+  expect((await cluster.wait(failure(created))).code).toBe('INVALID');
+});
