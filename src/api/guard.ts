@@ -175,7 +175,9 @@ export class Guard implements BrokerApi {
     const { topic } = request;
     permissions.expect(NEEDED.append, { topics: [topic], streams: () => streamsIn(request.batch) });
     const isTrusted = request.isOwn === true || permissions.principal.rights.admin === true;
-    const batch = isTrusted ? request.batch : permissions.allowedBatch(topic, request.batch, features.queues);
+    // A mirror needs `manage`, which permits every header.
+    const isUnchecked = isTrusted || request.mirrorEpoch !== undefined;
+    const batch = isUnchecked ? request.batch : permissions.allowedBatch(topic, request.batch, features.queues);
     permissions.quota?.use('requestsPerSecond', 1);
     permissions.quota?.use('appendBytesPerSecond', request.batch.byteLength);
     if (request.mirrorEpoch !== undefined) permissions.expect('manage', { topics: [topic] });
@@ -317,7 +319,7 @@ export class Guard implements BrokerApi {
         const what = `Topic "${name}" was deleted and created again.`;
         throw new LogError('TOPIC_NOT_FOUND', what, { details: { topic: name } });
       }
-      return { id, partitions: partitions.length };
+      return { clusterId: this.#context.host.catalog.clusterId, id, partitions: partitions.length };
     });
   }
 

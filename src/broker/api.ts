@@ -69,6 +69,8 @@ export interface AppendResult {
   /** The offset of the first record. Undefined if it is no longer known, or the records are not contiguous. */
   readonly baseOffset: number | undefined;
   readonly recordCount: number;
+  /** The offsets that a copied batch takes, if it has fewer records than that. */
+  readonly offsetCount?: number;
   readonly appendTimeMs: number;
   readonly term: number;
   /** The whole batch was already in the log. */
@@ -162,6 +164,7 @@ export interface TailResult extends ReadStamp {
 }
 
 export interface FoundTopic {
+  readonly clusterId: string;
   readonly id: number;
   /** The number of partitions. */
   readonly partitions: number;

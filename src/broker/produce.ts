@@ -8,8 +8,10 @@
 
 import { sleep } from '../base/sleep.ts';
 import { type AnswerOf, ask, type CallOf } from '../cluster/index.ts';
+import { TIMELINES_LEVEL } from '../machines/index.ts';
 import { type NodeContext, overloaded, type Route, withDeadline } from '../node/index.ts';
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
+import { baseOffsetOf, checkCopiedBatch, offsetsIn } from '../protocol/copied-batch.ts';
 import {
   APPEND_TIMEOUT_MS,
   BATCH_BYTES_MAX,
@@ -18,7 +20,6 @@ import {
   LogError,
   type LogErrorOptions,
   type ProducerTuple,
-  readBatchHeader,
   visitKeys,
 } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
@@ -86,6 +87,8 @@ export class Produce {
     const { batch, producer, ifVersion, isAnywhere, isFence, mirrorEpoch, redirect } = request;
     const route = routes.partition(request.topic, request.partition);
     const header = checkBatch(route, batch, this.#limitsOf(producer), mirrorEpoch);
+    const isThinned = offsetsIn(header) > header.recordCount;
+    if (isThinned) this.#expectThinnedAllowed(request);
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
     const timeoutMs = Math.min(request.timeoutMs ?? APPEND_TIMEOUT_MS, APPEND_TIMEOUT_MS);
     const nowMs = this.#parts.env.clock.monotonicMs();
@@ -118,6 +121,7 @@ export class Produce {
         topic: route.topic.name,
         partition: route.partition.partition,
         recordCount: header.recordCount,
+        ...(isThinned && { offsetCount: offsetsIn(header) }),
         ...answer,
       };
     } finally {
@@ -128,7 +132,8 @@ export class Produce {
 
   /** Appends a batch that another node forwarded. It is never forwarded again. */
   async onForwarded(head: CallOf<'append'>, bytes: Uint8Array): Promise<AnswerOf<'append'>> {
-    const header = checkProducedBatch(bytes, this.#limitsOf(head.producer), crc32c);
+    const check = head.mirrorEpoch === undefined ? checkProducedBatch : checkCopiedBatch;
+    const header = check(bytes, this.#limitsOf(head.producer), crc32c);
     const { host } = this.#parts;
     const partition = host.get(head.groupId);
     if (partition === undefined || partition.role !== 'leader') throw new LogError('NOT_LEADER');
@@ -136,6 +141,12 @@ export class Produce {
     if (topic !== undefined) expectWriter(topic, head.mirrorEpoch);
     const outcome = await partition.append(bytes, header, head.producer, conditionsOf(head));
     return answerOf(outcome, head.producer, bytes);
+  }
+
+  #expectThinnedAllowed({ ifVersion }: AppendRequest): void {
+    if (ifVersion !== undefined) throw new LogError('INVALID', 'A copied batch with gaps takes no wanted version.');
+    if (this.#parts.host.catalog.level >= TIMELINES_LEVEL) return;
+    throw new LogError('UNSUPPORTED', `A copied batch with gaps needs feature level ${TIMELINES_LEVEL}.`);
   }
 
   /** A batch that the cluster itself sends was admitted earlier, possibly under a higher limit. */
@@ -173,10 +184,13 @@ export class Produce {
     return (isSent ? deadlineMs : leaderByMs) - this.#parts.env.clock.monotonicMs();
   }
 
-  /** @throws LogError TOPIC_NOT_FOUND once the topic is deleted; 'unknown' if the batch may have been in its log. */
-  #expectTopic({ route, isSent }: Attempt): void {
+  /**
+   * The topic may have been deleted, made a copy or promoted while the append waited for a leader.
+   * @throws LogError TOPIC_NOT_FOUND, or as expectWriter(); 'unknown' if the batch may have been in its log.
+   */
+  #expectTopic({ route, isSent, mirrorEpoch }: Attempt): void {
     try {
-      this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition);
+      expectWriter(this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition).topic, mirrorEpoch);
     } catch (error) {
       throw LogError.is(error) && isSent ? asUnknown(error) : error;
     }
@@ -303,7 +317,7 @@ export function answerOf(
     }
     case 'not-next': {
       const { tail } = outcome;
-      const { baseOffset: offset } = readBatchHeader(batch);
+      const offset = baseOffsetOf(batch);
       throw new LogError('OUT_OF_RANGE', `The copy ends at offset ${tail}: a batch of ${offset} does not follow.`, {
         details: { offset, tail },
       });

@@ -6,6 +6,7 @@
  */
 import type { Route } from '../node/index.ts';
 import { crc32c, misplacedIn } from '../partition/index.ts';
+import { checkCopiedBatch } from '../protocol/copied-batch.ts';
 import {
   type BatchHeader,
   checkProducedBatch,
@@ -40,6 +41,7 @@ export function checkRecordSize({ key, value, headers = [] }: NewRecord, recordB
  */
 export function checkBatch(route: Route, batch: Uint8Array, limits: BatchLimits, mirrorEpoch?: number): BatchHeader {
   expectWriter(route.topic, mirrorEpoch);
+  if (mirrorEpoch !== undefined) return checkCopiedBatch(batch, limits, crc32c);
   const header = checkProducedBatch(batch, limits, crc32c);
   if (route.topic.compaction !== undefined) expectKeys(route, batch);
   return header;

@@ -174,7 +174,8 @@ export class Compactor {
       let bytes = 0;
       for (const entry of entries) {
         const { index, baseOffset, recordCount } = entry.header;
-        if (index > last || !map.hasSpaceFor(recordCount)) return clean;
+        // The gap in a copy may span more offsets than the map has room for keys.
+        if (index > last || !map.hasSpaceFor(entry.payload.length === 0 ? 0 : recordCount)) return clean;
         bytes += entry.payload.length;
         const lastOffset = Math.max(clean.lastOffset, noteKeys(entry, map));
         clean = { index, nextOffset: baseOffset + recordCount, lastOffset };

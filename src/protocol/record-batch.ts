@@ -95,12 +95,14 @@ export function readBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
 /**
  * The whole check of a batch a producer sent: `bytes` is exactly one batch, intact, of a kind this log takes. Constant
  * work besides the checksum; records are not looked at.
+ * @param mayBeThinned The batch is copied from a log, where it may have lost records.
  * @throws LogError TOO_LARGE, INVALID, UNSUPPORTED or CRC, all with outcome none.
  */
 export function checkProducedBatch(
   bytes: Uint8Array,
   limits: { readonly batchBytesMax: number },
   crc32c: Crc32c,
+  mayBeThinned = false,
 ): BatchHeader {
   if (bytes.length > limits.batchBytesMax) {
     throw new LogError('TOO_LARGE', `A record batch of ${bytes.length} bytes is over ${limits.batchBytesMax}.`, {
@@ -109,7 +111,7 @@ export function checkProducedBatch(
   }
   const header = verifyBatch(bytes, crc32c);
   checkAttributes(header.attributes);
-  if (header.lastOffsetDelta !== header.recordCount - 1) {
+  if (header.lastOffsetDelta >= (mayBeThinned ? BATCH_RECORDS_MAX : header.recordCount)) {
     throw new LogError(
       'INVALID',
       `A record batch of ${header.recordCount} records claims last offset delta ${header.lastOffsetDelta}.`,

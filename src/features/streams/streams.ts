@@ -8,7 +8,7 @@ import { type Context, type Feature, handlersOf, type OperationHandlers } from '
 import { LeaderRequests, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { withoutStreams } from '../../broker/produce.ts';
 import type { AnswerOf, CallOf, CallServer } from '../../cluster/index.ts';
-import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
+import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import { crc32c, type WantedVersion } from '../../partition/index.ts';
 import {
   encodeRecordBatch,
@@ -174,6 +174,8 @@ export class Streams implements Feature {
   /** See BrokerApi. The marker repeats the headers of the record before it. */
   async touchStream(topic: string, stream: string, everyMs: number): Promise<number> {
     const nowMs = this.#context.env.clock.nowMs();
+    // In a copy, only the uses of the source prolong a stream.
+    if (mirrorOf(this.#context.routes.topic({ name: topic })) !== undefined) return nowMs;
     const ends = await this.streamEnds(topic, stream);
     // Nothing revives a stream that was deleted or has expired.
     if (ends === undefined || isOver(ends, nowMs)) return nowMs;

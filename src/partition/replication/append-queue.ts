@@ -11,6 +11,8 @@
 
 import {
   type ChainSum,
+  COMPACTED_PREFIX_BYTES,
+  compactEntry,
   crc32c,
   ENTRY_HEADER_BYTES,
   type EntryHeader,
@@ -21,6 +23,7 @@ import {
   type ProducerTuple,
 } from '../../../storage/index.ts';
 import type { Clock, TimerHandle, Timers } from '../../base/env.ts';
+import { offsetsIn } from '../../protocol/copied-batch.ts';
 import { LogError, patchBatch, readBatchHeader, withoutFirst } from '../../protocol/index.ts';
 import type { Raft } from '../../raft/index.ts';
 import type { KnownRecords } from '../state/batch-window.ts';
@@ -178,7 +181,7 @@ export class AppendQueue {
       const payload = encodeControl({ kind: 'fence' });
       return { kind: 'control', payload, producer: nextEpochOf(producer), isFreeing: false, settle: append.settle };
     }
-    const count = sequencesOf(producer, header.recordCount);
+    const count = sequencesOf(producer, offsetsIn(header));
     const verdict = state.producers.check(producer, count);
     switch (verdict.kind) {
       case 'new':
@@ -208,6 +211,11 @@ export class AppendQueue {
 
   /** The new records of a partly repeated batch pass the same checks as any other batch. */
   #allowedRemainder(append: QueuedBatch, producer: ProducerTuple, known: KnownVerdict): QueuedBatch | undefined {
+    if (append.isCopy === true) {
+      // A copied batch is appended whole or not at all.
+      append.settle({ kind: 'not-next', tail: this.#parts.log.nextOffset });
+      return undefined;
+    }
     const remainder = remainderOf(append, producer, known);
     const knownFrom = known.found?.baseOffset;
     const lastKnown = knownFrom === undefined ? undefined : knownFrom + known.knownCount - 1;
@@ -219,6 +227,8 @@ export class AppendQueue {
    * @param ownVersion The offset of the batch's last repeated record. A batch does not conflict with its own records.
    */
   #allowedByStreams(append: QueuedBatch, ownVersion?: number): QueuedBatch | undefined {
+    // The source has committed these records. Its streams may have been trimmed since, and its limits may be higher.
+    if (append.isCopy === true && append.ifVersion === undefined) return append;
     const { streams, state, pending, isLeading } = this.#parts;
     const place = append.isAnywhere === true ? undefined : this.#parts.streamPlace();
     if (place === 'unknown') {
@@ -322,7 +332,20 @@ function remainderOf(
 
 /** The size of an append in the log, which the core admits or refuses. */
 function appendBytes(append: QueuedAppend): number {
-  return ENTRY_HEADER_BYTES + (append.kind === 'batch' ? append.batch.length : append.payload.length);
+  if (append.kind === 'control') return ENTRY_HEADER_BYTES + append.payload.length;
+  return (
+    ENTRY_HEADER_BYTES + (isThinned(append) ? COMPACTED_PREFIX_BYTES + recordsOf(append).length : append.batch.length)
+  );
+}
+
+/** Whether a copied batch has fewer records than offsets. */
+function isThinned({ header }: QueuedBatch): boolean {
+  return header.recordCount < offsetsIn(header);
+}
+
+/** What the log stores of a thinned batch. */
+function recordsOf({ header, batch }: QueuedBatch): Uint8Array {
+  return header.recordCount === 0 ? new Uint8Array(0) : batch;
 }
 
 /** Encodes one append as the entry at `end.index`, and writes offset and epoch into its batch. */
@@ -337,12 +360,16 @@ function encodeAppend(append: QueuedAppend, end: LogEnd): LogEntry {
     index: end.index,
     term: end.term,
     baseOffset: end.nextOffset,
-    recordCount: isBatch ? append.header.recordCount : 0,
+    recordCount: isBatch ? offsetsIn(append.header) : 0,
     appendTimeMs: end.appendTimeMs,
     producer: append.producer,
     payload: isBatch ? append.batch : append.payload,
   };
-  return encodeEntry(entry, end.chain);
+  if (!isBatch || !isThinned(append)) return encodeEntry(entry, end.chain);
+  // The log has one form for offsets without records: a compacted entry, whose header describes a longer original.
+  const original = new Uint8Array(append.batch.length + 1);
+  original.set(append.batch);
+  return compactEntry(encodeEntry({ ...entry, payload: original }, end.chain), recordsOf(append));
 }
 
 /** Answers a producer when its entry is applied or lost. */

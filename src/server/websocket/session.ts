@@ -438,7 +438,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
           topicId,
           partition,
           baseOffset,
-          recordCount,
+          recordCount: result.offsetCount ?? recordCount,
           term,
           appendTimeMs,
           duplicate,

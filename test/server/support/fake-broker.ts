@@ -175,7 +175,7 @@ export class FakeBroker implements BrokerApi, Operations {
   }
 
   async findTopic(name: string): Promise<FoundTopic> {
-    return this.find({ name }, 0);
+    return { ...this.find({ name }, 0), clusterId: this.cluster().clusterId! };
   }
 
   async tail(ref: TopicRef, partition: number): Promise<TailResult> {
@@ -265,6 +265,10 @@ export class FakeBroker implements BrokerApi, Operations {
 
   async setMirror({ topic, mirror }: FieldsOf<'setMirror'>): Promise<object> {
     return this.#note(`mirror ${topic} ${mirror?.source}`);
+  }
+
+  promoteTopic({ topic }: FieldsOf<'promoteTopic'>): Promise<TopicInfo> {
+    return this.describeTopic({ topic });
   }
 
   async setRetention({ topic, maxBytes, maxAgeMs, maxRecords }: FieldsOf<'setRetention'>): Promise<object> {
