@@ -1,5 +1,6 @@
 /** Work queues, as requests and results have them. */
 import { LogError } from './errors.ts';
+import type { PartitionTimeline } from './messages.ts';
 import { readBatchHeader } from './record-batch.ts';
 import { type DecodedRecord, decodeRecords, type RecordHeader } from './records.ts';
 import type { MissingPartition } from './topics.ts';
@@ -124,15 +125,38 @@ export interface QueueInfo extends QueueSettings {
   readonly missing?: readonly MissingPartition[];
 }
 
-/** The same for each delivery of a record, and when a dead letter was sent back to its topic. */
-export function jobIdOf(
-  { offset, headers }: { readonly offset: number; readonly headers: readonly RecordHeader[] },
-  { topicId, partition }: { readonly topicId: number; readonly partition: number },
-): string {
+/** The partition that a job comes from. */
+export interface JobSource {
+  readonly topicId: number;
+  readonly partition: number;
+  /** Absent if the topic was never copied or restored. */
+  readonly timelines?: readonly PartitionTimeline[] | undefined;
+}
+
+type JobRecord = { readonly offset: number; readonly headers: readonly RecordHeader[] };
+
+/** The same for each delivery of a record, in each copy of its topic, and when a dead letter was sent back. */
+export function jobIdOf({ offset, headers }: JobRecord, source: JobSource): string {
   const origin = headers.find(({ key }) => key === ORIGIN_HEADER);
   const first = origin === undefined ? '' : new TextDecoder().decode(origin.value);
   // Producers can set any header, and ids are signed and stored by others.
-  return /^\d+-\d+-\d+$/.test(first) ? first : `${topicId}-${partition}-${offset}`;
+  if (/^\d+-\d+-\d+$/.test(first)) return first;
+  return `${coveringTimeline(source, offset)?.number ?? source.topicId}-${source.partition}-${offset}`;
+}
+
+/**
+ * The id of a job, preceded by that of the cluster in which the job was first appended.
+ * @param clusterId The cluster that delivers the job.
+ */
+export function eventIdOf(record: JobRecord, source: JobSource, clusterId: string | undefined): string {
+  const id = jobIdOf(record, source);
+  // A dead letter that was sent back has the id of a job from an earlier timeline.
+  const named = source.timelines?.find(({ number }) => id.startsWith(`${number}-`));
+  return `${(named ?? coveringTimeline(source, record.offset))?.clusterId ?? clusterId}-${id}`;
+}
+
+function coveringTimeline({ timelines }: JobSource, offset: number): PartitionTimeline | undefined {
+  return timelines?.findLast(({ firstOffset }) => firstOffset <= offset) ?? timelines?.[0];
 }
 
 /** False for a dead letter that was sent back for another queue of the topic, which has handled the record before. */

@@ -1,8 +1,10 @@
 /** A job as the application has it. Thousands are made in a second, so what few of them need is made on demand. */
 import {
   type DecodedRecord,
+  eventIdOf,
   type JobRange,
   type JobSettlement,
+  type JobSource,
   jobIdOf,
   LogError,
   NUMBER_MAX,
@@ -29,6 +31,8 @@ export class HeldJob {
   readonly record: DecodedRecord;
   readonly grant: number;
   readonly deliveries: number;
+  /** The timelines come with the job, because cached metadata may predate a promotion. */
+  readonly source: JobSource;
   /** Monotonic. */
   receivedMs: number;
   /** Why the record cannot be read. */
@@ -43,10 +47,14 @@ export class HeldJob {
   #abortedFor: LogError | undefined;
   #controller: AbortController | undefined;
 
-  constructor(record: DecodedRecord, from: Pick<HeldJob, 'grant' | 'deliveries' | 'receivedMs' | 'problem'>) {
+  constructor(
+    record: DecodedRecord,
+    from: Pick<HeldJob, 'grant' | 'deliveries' | 'source' | 'receivedMs' | 'problem'>,
+  ) {
     this.record = record;
     this.grant = from.grant;
     this.deliveries = from.deliveries;
+    this.source = from.source;
     this.receivedMs = from.receivedMs;
     this.problem = from.problem;
   }
@@ -74,7 +82,6 @@ export interface JobHolder {
 /** Where a job is from. */
 export interface JobPlace {
   readonly host: StreamHost;
-  readonly topicId: number;
   readonly queue: string;
 }
 
@@ -123,11 +130,11 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get id(): string {
-    return jobIdOf(this, { topicId: this.#place.topicId, partition: this.partition });
+    return jobIdOf(this, this.#held.source);
   }
 
   get eventId(): string {
-    return `${this.#place.host.pool.clusterId}-${this.id}`;
+    return eventIdOf(this, this.#held.source, this.#place.host.pool.clusterId);
   }
 
   /** The value as it is stored, before the codec decoded it. Webhooks send it. */
@@ -187,7 +194,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     const reason = waitingReasonOf(outcome.names);
     this.abort(new LogError('NOT_HELD', `The job ${reason}: this attempt is over.`));
     // The cluster needs the whole reason for the names. It finds answers by the job's offset, not by an origin header.
-    const hasOwnId = this.id === `${this.#place.topicId}-${this.partition}-${this.offset}`;
+    const hasOwnId = this.id === jobIdOf({ offset: this.offset, headers: [] }, this.#held.source);
     const isUntilAnswered = hasOwnId && reason.length <= REASON_CHARS_MAX;
     return this.#holder.settle(this.#held, { how: 'return', delayMs: LOOK_AGAIN_MS, reason, isUntilAnswered });
   }

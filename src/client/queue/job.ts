@@ -13,9 +13,12 @@ export interface PostponeOptions {
 }
 
 export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
-  /** The same for every delivery of the record: to handle it once, store the id with the effect. */
+  /**
+   * The same for every delivery of the record, also after a restore or a promotion: to handle it once, store the id
+   * with the effect.
+   */
   readonly id: string;
-  /** As `id`, and no job of another cluster has it: for systems that several clusters send to. */
+  /** As `id`, and no other job of any cluster has it: for systems that several clusters send to. */
   readonly eventId: string;
   /** Grows with each delivery: a storage that compares them can refuse the writes of workers that lost the job. */
   readonly grant: number;

@@ -284,7 +284,8 @@ export class PartitionJobs implements JobHolder {
       'taken',
       { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
     );
-    const { taken, notHeld, holdMs } = body;
+    const { taken, notHeld, holdMs, timelines } = body;
+    const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
     const jobs = splitBatches(payload).flatMap((batch) => {
       verifyBatch(batch, platform.crc32c);
@@ -293,7 +294,7 @@ export class PartitionJobs implements JobHolder {
         const range = taken.find(({ first, last }) => first <= record.offset && record.offset <= last);
         if (range === undefined) return [];
         const { grant, deliveries } = range;
-        return [new HeldJob(record, { grant, deliveries, receivedMs, problem })];
+        return [new HeldJob(record, { grant, deliveries, source, receivedMs, problem })];
       });
     });
     return { notHeld, holdMs, jobs };

@@ -304,7 +304,7 @@ export class TakenJobs<V, K> {
   // Jobs.
 
   async #receive(partition: PartitionJobs, held: HeldJob): Promise<void> {
-    const { topicId, partition: number } = partition.ref;
+    const { partition: number } = partition.ref;
     if (!isForQueue(held.record, this.#ref.queue)) {
       // If the settlement fails, the next worker makes it.
       partition.settle(held, { how: 'ack' }).catch(() => undefined);
@@ -314,7 +314,7 @@ export class TakenJobs<V, K> {
       if (held.problem !== undefined) throw new Error(held.problem);
       const decoded = decodeRecord(held.record, NO_BATCH, this.#ref.topic, number, this.#ref.codec, true);
       const record = isPromise(decoded) ? await this.#converted(held, decoded) : decoded;
-      this.#waiting.push(new ClientJob(record, held, { host: this.#host, topicId, queue: this.#ref.queue }, partition));
+      this.#waiting.push(new ClientJob(record, held, { host: this.#host, queue: this.#ref.queue }, partition));
       this.#hasNew = true;
       this.#changes.notify();
     } catch (error) {
@@ -323,7 +323,7 @@ export class TakenJobs<V, K> {
       this.#host.failures.report({
         ...{ kind: 'job-failed', topic: this.#ref.topic, queue: this.#ref.queue, partition: number },
         ...{ offset: held.record.offset, deliveries: held.deliveries, error: error as Error },
-        job: jobIdOf(held.record, { topicId, partition: number }),
+        job: jobIdOf(held.record, held.source),
       });
     }
   }

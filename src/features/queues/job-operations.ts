@@ -21,6 +21,7 @@ import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 import { checkAgeFilter, hasAgeFilter } from './job-changes.ts';
+import { findJob, type JobPosition, jobIdAt } from './job-ids.ts';
 import { expectQueue } from './settings.ts';
 
 /** How long a running job may take to become postponed after it has begun to wait. */
@@ -96,11 +97,18 @@ export class JobOperations {
         const letterPartition = letters?.find((other) => other.groupId === copy?.group)?.partition;
         const deadLetter =
           letterPartition === undefined ? undefined : { partition: letterPartition, offset: copy!.offset };
-        jobs.push({ job: `${topic.id}-${partition}-${job.offset}`, partition, ...job, deadLetter });
+        jobs.push({ job: jobIdAt(topic, partition, job.offset), partition, ...job, deadLetter });
       }
       if (jobs.length >= limit) return { jobs, next: `${at}-${jobs.at(-1)!.offset + 1}`, ...missingField(missing) };
     }
     return { jobs, ...missingField(missing) };
+  }
+
+  /** @throws LogError INVALID */
+  #expectJob(topic: CatalogTopic, id: string): JobPosition {
+    const job = findJob(this.#context.host.catalog, topic, id);
+    if (job !== undefined) return job;
+    throw new LogError('INVALID', `Topic "${topic.name}" has no job of this id. The ids are in the list of jobs.`);
   }
 
   /** See askOne(). */
@@ -127,7 +135,7 @@ export class JobOperations {
   async answer({ topic: name, queue, job, name: question, value }: FieldsOf<'answerJob'>): Promise<object> {
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
-    const { partition, offset } = parseJobId(job, topic);
+    const { partition, offset } = this.#expectJob(topic, job);
     await this.#context.jobsLevel.raise();
     const { groupId } = topic.partitions[partition]!;
     // With `max` 0 this only reads the state of the job.
@@ -186,7 +194,7 @@ export class JobOperations {
   ): Promise<ResultOf<'dropJobs'>> {
     const { queue, job, count = NUMBER_MAX, reason, olderThanMs, newerThanMs, after, partial = false } = fields;
     await this.#context.jobsLevel.raise();
-    const one = job === undefined ? undefined : parseJobId(job, topic);
+    const one = job === undefined ? undefined : this.#expectJob(topic, job);
     const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS;
     const missing: MissingPartition[] | undefined = partial ? [] : undefined;
     const isCounted = count < NUMBER_MAX;
@@ -232,16 +240,4 @@ function parseCursor(after: string | undefined): { readonly partition: number; r
   const [, partition, from] = /^(\d{1,9})-(\d{1,15})$/.exec(after ?? '0-0') ?? [];
   if (from === undefined) throw new LogError('INVALID', 'after is the `next` of an earlier answer.');
   return { partition: Number(partition), from: Number(from) };
-}
-
-/** @throws LogError INVALID */
-function parseJobId(
-  job: string,
-  { id, name, partitions }: CatalogTopic,
-): { readonly partition: number; readonly offset: number } {
-  const [, topic, partition, offset] = /^(\d{1,15})-(\d{1,9})-(\d{1,15})$/.exec(job) ?? [];
-  if (Number(topic) === id && Number(partition) < partitions.length) {
-    return { partition: Number(partition), offset: Number(offset) };
-  }
-  throw new LogError('INVALID', `Topic "${name}" has no job of this id. The ids are in the list of jobs.`);
 }

@@ -25,6 +25,7 @@ import type { TakeRequest } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
+import { jobIdAt } from './job-ids.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { countOf, type OffsetRange, offsetsOf, rangesOf, WAITS_LEVEL } from './machine/index.ts';
 import { Meter } from './meter.ts';
@@ -71,7 +72,9 @@ export class QueueLeader {
       env,
       queue: () => log.state,
       hasAnswer: async (offset, question) => {
-        const stream = answerStreamOf(name, `${topicId}-${partition}-${offset}`, question);
+        const jobs = context.host.catalog.topicById(topicId);
+        if (jobs === undefined) return false;
+        const stream = answerStreamOf(name, jobIdAt(jobs, partition, offset), question);
         return (await streams.streamEnds(stepsTopicOf(topic), stream)) !== undefined;
       },
       wake: async (offset) => {

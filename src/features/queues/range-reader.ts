@@ -11,6 +11,8 @@ export interface RangeRead {
   readonly ranges: readonly OffsetRange[];
   /** Offsets whose records were erased. */
   readonly erased: readonly OffsetRange[];
+  /** The whole runs of offsets without a batch that the read has met. In a copy, one may span billions. */
+  readonly gaps: readonly OffsetRange[];
 }
 
 /** The jobs of a batch are dispatched one after the other, so recent batches are cached. */
@@ -46,6 +48,7 @@ export class RangeReader {
     const batches: Uint8Array[] = [];
     const found: OffsetRange[] = [];
     const erased: OffsetRange[] = [];
+    const gaps: OffsetRange[] = [];
     let bytes = 0;
     let left = ranges;
     while (left.length > 0 && bytes < bytesMax) {
@@ -60,10 +63,16 @@ export class RangeReader {
         left = head === headLast ? left.slice(1) : [{ first: head + 1, last: headLast }, ...left.slice(1)];
         continue;
       }
-      const batch = this.#cached(left[0]!.first) ?? (await this.#readLog(left[0]!.first, bytesMax - bytes));
+      const batch = this.#cached(head) ?? (await this.#readLog(head, bytesMax - bytes));
       // The log was trimmed, closed or damaged. The missing jobs are dispatched again, or reported as trimmed.
       if (batch === undefined) break;
+      if (typeof batch === 'number') {
+        gaps.push({ first: head, last: batch - 1 });
+        for (const { first, last } of left) if (first < batch) erased.push({ first, last: Math.min(last, batch - 1) });
+        break;
+      }
       const { first: begin, last: end } = batch;
+      if (begin > head) gaps.push({ first: head, last: begin - 1 });
       const inside: OffsetRange[] = [];
       let at = 0;
       for (; at < left.length && left[at]!.first <= end; at += 1) {
@@ -87,7 +96,7 @@ export class RangeReader {
           ? [{ first: end + 1, last: rest.last }, ...left.slice(at + 1)]
           : left.slice(at);
     }
-    return { batches, ranges: found, erased };
+    return { batches, ranges: found, erased, gaps };
   }
 
   #cached(offset: number): IndexedBatch | undefined {
@@ -111,9 +120,11 @@ export class RangeReader {
     return undefined;
   }
 
-  async #readLog(offset: number, bytesMax: number): Promise<IndexedBatch | undefined> {
+  /** @returns the first batch that ends at or after the offset, or the tail if the log ends in a gap. */
+  async #readLog(offset: number, bytesMax: number): Promise<IndexedBatch | number | undefined> {
     const outcome = await this.#reads.read(offset, bytesMax);
-    if (outcome.kind !== 'batches' || outcome.batches.length === 0) return undefined;
+    if (outcome.kind !== 'batches') return undefined;
+    if (outcome.batches.length === 0) return outcome.nextOffset;
     this.#next = outcome.batches;
     this.#nextAt = 1;
     return this.#cache(outcome.batches[0]!);

@@ -28,19 +28,22 @@ class Job(Record):
     """A record that a work queue has leased to this worker.
 
     Attributes:
-        id: The same in every delivery of the record. Store it with the result to handle a record once.
+        id: The same in every delivery of the record, also after a restore or a promotion. Store it with the result to
+            handle a record once.
+        event_id: As `id`, and no other job of any cluster has it. None if the node is older than 0.4.0.
         deliveries: The number of this delivery, from 1.
         grant: A fencing token that grows with each delivery.
         lost: Set when the job timed out, was canceled or went to another worker. The handler's result is then ignored.
             It is never set in another process.
     """
 
-    __slots__ = ("deliveries", "grant", "id", "lost")
+    __slots__ = ("deliveries", "event_id", "grant", "id", "lost")
     partition: int
 
     def __init__(self, topic: str, fields: Json) -> None:
         super().__init__(topic, fields["partition"], fields)
         self.id: str = fields["id"]
+        self.event_id: str | None = fields.get("eventId")
         self.deliveries: int = fields["deliveries"]
         self.grant: int = fields["grant"]
         self.lost = threading.Event()

@@ -21,6 +21,7 @@ import {
   type NewRecord,
   recordBytes,
 } from '../../../protocol/index.ts';
+import { jobSourceOf } from '../job-ids.ts';
 import {
   type DeadLetterRef,
   type DeliveryState,
@@ -188,7 +189,7 @@ export class RejectedRecords implements Source<LetterBatch> {
     const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
     const { reason = '', deliveries = 0 } = queue.open.get(offset) ?? {};
     const headers = typeof found === 'string' ? [] : found.headers;
-    const origin = jobIdOf({ offset, headers }, { topicId: topic.id, partition });
+    const origin = jobIdOf({ offset, headers }, jobSourceOf(topic, partition));
     return deadLetter(found, { reason, deliveries, origin, topic: topic.name, queue: queue.name });
   }
 

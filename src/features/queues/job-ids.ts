@@ -1,0 +1,39 @@
+/** Maps between the ids of jobs and their offsets, through the timelines of their topic. */
+import type { Catalog, CatalogTopic } from '../../machines/index.ts';
+import { historyOf, type JobSource, jobIdOf, timelineAt, timelinesIn } from '../../protocol/index.ts';
+
+export interface JobPosition {
+  readonly partition: number;
+  readonly offset: number;
+}
+
+export function jobSourceOf({ id: topicId, timelines }: CatalogTopic, partition: number): JobSource {
+  return { topicId, partition, timelines: timelines && timelinesIn(timelines, partition) };
+}
+
+export function jobIdAt(topic: CatalogTopic, partition: number, offset: number): string {
+  return jobIdOf({ offset, headers: [] }, jobSourceOf(topic, partition));
+}
+
+/**
+ * Where the job of an id is. Undefined: the id is malformed, belongs to another topic, or names a job that was lost
+ * before a promotion or restore, whose offset now holds another job.
+ */
+export function findJob(
+  { clusterId }: Pick<Catalog, 'clusterId'>,
+  topic: CatalogTopic,
+  id: string,
+): JobPosition | undefined {
+  const [number, partition, offset] = /^(\d{1,16})-(\d{1,9})-(\d{1,16})$/.exec(id)?.slice(1).map(Number) ?? [];
+  if (partition === undefined || offset === undefined || partition >= topic.partitions.length) return undefined;
+  if (!Number.isSafeInteger(offset)) return undefined;
+  const history = topic.timelines ?? historyOf({ id: topic.id }, clusterId);
+  // Workers before 0.4.0 use the topic id for every job. It is ambiguous if another cluster has used it as a number.
+  const isTopicId = number === topic.id && !history.some((one) => one.number === number && one.clusterId !== clusterId);
+  return isTopicId || timelineAt(history, partition, offset).number === number ? { partition, offset } : undefined;
+}
+
+/** Whether an id begins with the number of one of the topic's timelines, even if its job was lost. */
+export function isOfHistory({ timelines = [] }: CatalogTopic, id: string): boolean {
+  return timelines.some(({ number }) => id.startsWith(`${number}-`));
+}
