@@ -216,3 +216,37 @@ test('refs that differ only in an unpaired surrogate are different refs', async 
   await attempts.logs.time.advance(1_000);
   expect(attempts.logs.valuesOf(1)).toEqual(['a', 'b', 'c', 'd']);
 });
+
+/** Ids whose transactions are all in the same list of open transactions. */
+function collidingIds(count: number): readonly string[] {
+  const ids: string[] = [];
+  for (let at = 0; ids.length < count; at += 1) if (crc32c(Buffer.from(`o/t${at}`)) % 64 === 0) ids.push(`t${at}`);
+  return ids;
+}
+
+test('ids that fall into one list do not make each prepare rewrite it', async () => {
+  const all = new Attempts();
+  for (const id of collidingIds(300)) await all.settled(all.prepare(id, id));
+  expect(all.logs.storedBytes / 300).toBeLessThan(1_000);
+});
+
+test('a list that is too long for one batch is neither rewritten nor trimmed', {
+  tags: 'slow',
+  timeout: 120_000,
+}, async () => {
+  const all = new Attempts();
+  const { logs } = all;
+  const ids = collidingIds(3_200);
+  await all.settled(Promise.all(ids.map((id) => all.prepare(id, id))));
+  await all.settled(logs.accept(2, 'traffic', 10));
+  logs.life.skewMs += 26 * HOUR_MS;
+  logs.elect();
+  await logs.time.advance(30_000);
+  await all.settled(logs.accept(2, 'traffic', 10));
+  logs.life.skewMs += 2 * HOUR_MS;
+  await logs.time.advance(2_000);
+  expect(logs.earliest).toBeLessThanOrEqual(1);
+  logs.elect();
+  await all.settled(all.decide(ids[0]!));
+  expect([logs.outbox.open, await all.values()]).toEqual([ids.length - 1, [ids[0]]]);
+});

@@ -81,6 +81,8 @@ interface OpenTransaction {
 const LISTS: readonly Uint8Array[] = Array.from({ length: 64 }, (_, at) => Buffer.from(`open-${at}`));
 const LISTS_LOCK = 'lists';
 const LIST_RECORDS_MIN = 100;
+/** A list with more open transactions is too large for one batch. Only ids that were chosen to collide get there. */
+const REWRITTEN_MAX = (2 * PREPARED_MAX) / LISTS.length;
 const VERDICT_HEADER = 'verdict';
 const CHECKED_AT_ONCE = 100;
 /** Maximum number of attempts that one batch marks as repeats. */
@@ -402,7 +404,9 @@ export class OutboxLeader {
       const row = reads.streamRow(list);
       if (row?.isDeleted === false && row.first < from) await this.#rewriteList(at);
     }
-    this.#keptFrom = from;
+    // A list that was too long to be rewritten keeps its part of the log.
+    const rows = LISTS.map((list) => reads.streamRow(list));
+    this.#keptFrom = Math.min(from, ...rows.flatMap((row) => (row?.isDeleted === false ? [row.first] : [])));
   }
 
   async #relocateRecords(name: string, from: number): Promise<void> {
@@ -466,7 +470,7 @@ export class OutboxLeader {
     const at = listNumber(nameOf(open));
     const written = (this.#written[at] ?? 0) + 1;
     this.#written[at] = written;
-    if (written > LIST_RECORDS_MIN + (3 * this.#attempts.size) / LISTS.length) {
+    if (written > LIST_RECORDS_MIN + 3 * this.#lists[at]!.size) {
       // After a failure the list is only longer than necessary.
       this.#rewriteList(at).catch(onLogError(() => undefined));
     }
@@ -478,6 +482,7 @@ export class OutboxLeader {
     const key = LISTS[at]!;
     this.#written[at] = 0;
     return this.#serialized(LISTS_LOCK, async () => {
+      if (this.#lists[at]!.size > REWRITTEN_MAX) return;
       const rows = Array.from(this.#lists[at]!, ({ open }): NewRecord => {
         return { key, value: Buffer.from(JSON.stringify(open)) };
       });
