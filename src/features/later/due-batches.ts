@@ -40,7 +40,7 @@ import {
   type LaterCommand,
   type LaterMachine,
 } from './machine/index.ts';
-import type { DelayedBatch } from './records.ts';
+import type { DelayedBatch, TargetBatch } from './records.ts';
 import { type Revision, rerouted, withoutRefused } from './revisions.ts';
 import { batchOf, followsKeys, hasStrayKeys } from './routing.ts';
 
@@ -105,7 +105,7 @@ export class DueBatches implements Source<Selection> {
   readonly #buckets = new Set<number>();
   /** The buckets that were revised since they were last read. */
   readonly #revised = new Set<number>();
-  /** What `later resolve --drop` drops: the records that the target has refused. They are not in flight. */
+  /** What `later resolve --drop` drops: the records whose append or move was refused. They are not in flight. */
   #refused: readonly Revision[] | undefined;
   #blockage: Blockage | undefined;
   /** How many batches are still sent one by one, to find the one that is too large. */
@@ -273,13 +273,7 @@ export class DueBatches implements Source<Selection> {
       return;
     }
     if (!isPermanent(error) && code !== 'STREAMS_FULL') throw error;
-    const refused = withoutRefused(batches, error);
-    if (!selection.isOutOfOrder) this.#refused = refused;
-    const advice = `To drop the refused records, run \`logdrive later resolve ${this.#topicName} --drop\`.`;
-    const advised = new LogError(code, `${error.message} ${advice}`, { cause: error });
-    // A leader of 0.3.0 would complete an out-of-order append without its delivery marks.
-    if (code !== 'STREAMS_FULL' || !(await this.#partition.tryRaiseLevel(ROUTING_LEVEL))) throw advised;
-    this.#block(selection, refused, advised);
+    await this.#onRefused(selection, withoutRefused(batches, error), error);
   }
 
   /** Drops the batches of each bucket that has ended, and at last the delivery state. */
@@ -363,10 +357,15 @@ export class DueBatches implements Source<Selection> {
     try {
       await this.#revise(revisions, rewinds);
     } catch (error) {
-      // A move needs new streams in `.later`. Without memory for them, it blocks only the keys of its batches.
-      const isFull = LogError.is(error) && error.code === 'STREAMS_FULL';
-      if (!isFull || !(await this.#partition.tryRaiseLevel(ROUTING_LEVEL))) throw error;
-      this.#block(selection, revisions, error);
+      // A move needs new streams in `.later`.
+      if (!LogError.is(error) || error.code !== 'STREAMS_FULL') throw error;
+      const message = `Records cannot be moved to an added partition. ${error.message}`;
+      const refused = revisions.map(({ moved, ...revision }) => ({
+        ...revision,
+        moved: [],
+        dropped: recordsIn(moved),
+      }));
+      await this.#onRefused(selection, refused, new LogError(error.code, message, { cause: error }));
     }
     return true;
   }
@@ -374,6 +373,19 @@ export class DueBatches implements Source<Selection> {
   /** A leader of 0.3.0 would report a moved batch as canceled. */
   #mayMove({ isCommitted }: DelayedBatch): boolean {
     return isCommitted || this.#partition.catalog().level >= ROUTING_LEVEL;
+  }
+
+  /**
+   * Lets an operator drop records whose append or move was refused. It throws, unless other records can overtake them.
+   * @param refused The revisions that would drop them.
+   */
+  async #onRefused(selection: Selection, refused: readonly Revision[], error: LogError): Promise<void> {
+    if (!selection.isOutOfOrder) this.#refused = refused;
+    const advice = `To drop the refused records, run \`logdrive later resolve ${this.#topicName} --drop\`.`;
+    const advised = new LogError(error.code, `${error.message} ${advice}`, { cause: error });
+    // A leader of 0.3.0 would complete an out-of-order append without its delivery marks.
+    if (error.code !== 'STREAMS_FULL' || !(await this.#partition.tryRaiseLevel(ROUTING_LEVEL))) throw advised;
+    this.#block(selection, refused, advised);
   }
 
   #block({ rewinds, isOutOfOrder }: Selection, refused: readonly Revision[], error: LogError): void {
@@ -442,7 +454,7 @@ export class DueBatches implements Source<Selection> {
   }
 }
 
-function recordsIn(batches: readonly DelayedBatch[]): number {
+function recordsIn(batches: readonly TargetBatch[]): number {
   return batches.reduce((sum, { batch }) => sum + readBatchHeader(batch).recordCount, 0);
 }
 

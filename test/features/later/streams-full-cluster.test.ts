@@ -67,3 +67,30 @@ test('records that cannot be moved to an added partition block only the keys of 
     ['d 1', 'f 1', 'd 2'],
   ]);
 });
+
+test('an operator drops the records that cannot be moved, and then those whose stream cannot be created', async () => {
+  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
+  const send = senderTo(cluster);
+  const node = cluster.broker('n1');
+  await cluster.createTopic('orders');
+  await cluster.wait(node.run('createTopic', { name: 'filler', streams: true }));
+  // The key d will belong to the added partition, and c will be a new stream.
+  for (const list of [['a 1', 'd 1', 'd 2'], ['c 1'], ['a 2']]) await send('orders', list, 10_000);
+  await cluster.wait(node.run('setPartitions', { topic: 'orders', partitions: 2 }));
+  await cluster.wait(node.run('enableStreams', { topic: 'orders' }));
+  await send('orders', ['a 0']);
+  const names = Array.from({ length: 20_000 }, (_, at) => `s${at}`);
+  await send('filler', names);
+  await cluster.time.advance(12_000);
+  const waiting = async () => (await cluster.wait(node.run('listLater', { topic: 'orders' }))).later;
+  const drop = async () => {
+    const { records } = await cluster.wait(node.run('resolveLater', { topic: 'orders', drop: true }));
+    await cluster.time.advance(2_000);
+    return [records, await valuesIn(cluster)];
+  };
+  const [first] = await waiting();
+  expect(await drop()).toEqual([2, ['a 0', 'a 1', 'a 2']]);
+  expect(first?.trouble).toMatch(/cannot be moved.*resolve orders --drop/);
+  expect(await drop()).toEqual([1, ['a 0', 'a 1', 'a 2']]);
+  expect([await waiting(), await valuesIn(cluster, 'orders', 1)]).toEqual([[], []]);
+});

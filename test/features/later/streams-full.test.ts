@@ -168,3 +168,21 @@ test('below level 10 a refused move holds up the partition, and others overtake 
   await logs.time.advance(7_000);
   expect([arrived(), logs.leader.stalled]).toEqual([[['b 1'], ['d 1', 'd 2']], 0]);
 });
+
+test.each([9, 10])('at level %i an operator drops the committed records that cannot be moved', async (level) => {
+  const logs = await full();
+  vi.spyOn(logs.catalog, 'level', 'get').mockReturnValue(level);
+  logs.targets.get(1)!.isFull = true;
+  const records = ['b 1', 'd 1'].map((value) => ({ key: Buffer.from(value[0]!), value: Buffer.from(value) }));
+  const parts = [{ target: 1, batch: encodeRecordBatch(records, { nowMs: 1, crc32c }) }];
+  const { delivery } = await settled(logs, logs.leader.commit(parts, [], 10_000));
+  const targets = logs.grow(2);
+  logs.refusesMoves = true;
+  logs.targets.get(1)!.isFull = false;
+  await logs.time.advance(3_000);
+  expect(await settled(logs, logs.leader.resolve([1], true))).toBe(1);
+  logs.refusesMoves = false;
+  await logs.time.advance(7_000);
+  const arrived = targets.map((target) => logs.valuesOf(target));
+  expect([await delivery, arrived, logs.dropped, logs.leader.stalled]).toEqual(['dropped', [['b 1'], []], 1, 0]);
+});
