@@ -12,6 +12,7 @@ import { LogError } from '../../protocol/index.ts';
 import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
 import type { JobChange, QueueCalls } from './calls.ts';
+import { CatalogCheck } from './catalog-check.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobArchive, readDeadLetter } from './dead-letters/index.ts';
 import { type ChangedJobs, changeJobs, hasAgeFilter } from './job-changes.ts';
@@ -41,6 +42,7 @@ export class PartitionLeader implements Leader {
   /** Deleted queues whose state is being removed. */
   readonly #closing = new Map<string, Promise<void>>();
   readonly #archive: DeadJobArchive;
+  readonly #catalogCheck: CatalogCheck;
   readonly #endDeadLetters: () => void;
   /** The catalog version that the queues match. Undefined makes the next tick reconcile them again. */
   #reconciledVersion: number | undefined;
@@ -54,7 +56,10 @@ export class PartitionLeader implements Leader {
     this.log = batchingLog(log, env.timers);
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
     this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan });
-    this.#endDeadLetters = deadLetters.lead(groupId, machine, this.log);
+    this.#catalogCheck = new CatalogCheck(context, () => {
+      if (!this.#isEnded) this.#reconcile();
+    });
+    this.#endDeadLetters = deadLetters.lead(groupId, machine, this.log, () => this.#catalogCheck.poll());
     this.#reconciledVersion = context.host.catalog.version;
     this.#reconcile();
   }
@@ -150,6 +155,7 @@ export class PartitionLeader implements Leader {
     if ((host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0) < deletedBy) throw new LogError('NOT_LEADER');
     // Another caller has created the queue meanwhile.
     if (queueIn(host.catalog.topicOfGroup(this.groupId), name) !== undefined) return {};
+    if (!this.#catalogCheck.poll() && this.machine.get(name) !== undefined) throw new LogError('NOT_LEADER');
     this.#reconcile();
     await this.#close(name);
     return {};
@@ -172,7 +178,7 @@ export class PartitionLeader implements Leader {
     for (const queue of this.machine.all()) {
       if (wanted.has(queue.name) || queue.name === REDRIVE || queue.name.startsWith(ARCHIVE_PREFIX)) continue;
       // The rejected jobs of a deleted queue still get their dead letters.
-      if (isSending(queue)) this.#reconciledVersion = undefined;
+      if (!this.#catalogCheck.poll() || isSending(queue)) this.#reconciledVersion = undefined;
       else this.#closeInBackground(queue.name);
     }
     for (const [name, queue] of this.#queues) {
@@ -198,6 +204,7 @@ export class PartitionLeader implements Leader {
     const start = (): void => this.#start(topic, partition, name);
     const open = { kind: 'open', queue: name, next: firstOffsetOf(queue, partition, this.log) } as const;
     if (this.machine.get(name) !== undefined) start();
+    else if (!this.#catalogCheck.poll()) this.#reconciledVersion = undefined;
     else if (!this.#context.jobsLevel.isReached) this.#propose(open, start);
     else if (queue.firstOffsets !== undefined) {
       // The dead letters of a restored queue come from the backup, so it needs no new archive.

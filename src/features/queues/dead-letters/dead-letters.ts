@@ -37,7 +37,7 @@ export class DeadLetters {
   }
 
   /** See TopicMachine.lead. */
-  lead(groupId: number, machine: QueueMachine, log: TopicLog): () => void {
+  lead(groupId: number, machine: QueueMachine, log: TopicLog, isCatalogCurrent: () => boolean): () => void {
     const { env, host, topics, produce, options } = this.#context;
     const leader = new DeadLetterLeader({
       env,
@@ -46,6 +46,7 @@ export class DeadLetters {
       log,
       batchBytesMax: options.batchBytesMax,
       catalog: () => host.catalog,
+      isCatalogCurrent,
       tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
       append: (request) => produce.append(request, this.#caller),
       readOriginal: async (ref) => {
@@ -80,11 +81,15 @@ export class DeadLetters {
     this.#leaders.get(groupId)?.setQueues(queues);
   }
 
-  /** Reads one record of any partition. Undefined: it is gone. */
+  /**
+   * Reads one record of any partition. Undefined: it is gone.
+   * @throws LogError if it cannot be read now.
+   */
   async readRecord({ group, offset }: DeadLetterRef): Promise<DecodedRecord | undefined> {
     const { host, fetch } = this.#context;
+    if (host.catalog.isDeleted(group)) return undefined;
     const topic = host.catalog.topicOfGroup(group);
-    if (topic === undefined) return undefined;
+    if (topic === undefined) throw new LogError('NOT_YET', 'The catalog of this node lacks the dead-letter topic.');
     const { partition } = topic.partitions.find(({ groupId }) => groupId === group)!;
     const request = { topic: { id: topic.id }, partition, start: { kind: 'offset', offset }, bytesMax: 1 } as const;
     try {

@@ -10,6 +10,7 @@ import type { AnswerOf } from '../../../cluster/index.ts';
 import { deadLettersOf, LogError, type QueueSettings } from '../../../protocol/index.ts';
 import { keyHashOf } from '../key-hash.ts';
 import { type Adopted, encodeQueueCommand, offsetsOf, type Queue, REDRIVE } from '../machine/index.ts';
+import { queueIn } from '../settings.ts';
 import type { DeadLetterCalls, LetterScan } from './calls.ts';
 import { readDeadLetter } from './letters.ts';
 import { type LetterBatch, type QueuePartition, RejectedRecords } from './rejected-records.ts';
@@ -19,14 +20,19 @@ interface Delivery {
   readonly sender: Sender<LetterBatch>;
 }
 
-/** Where rejected records go: to a Raft group, or nowhere. Undefined: this node does not know their topic. */
+/** Where rejected records go: to a Raft group, or nowhere. Undefined: this node does not know their topic yet. */
 type Destination = number | 'dropped' | { readonly missingTopic: string } | undefined;
 
 /** The bytes that one step of a scan reads. */
 const SCAN_BYTES = 1024 * 1024;
 
+export interface DeadLetterLeaderParts extends Omit<QueuePartition, 'isEnded'> {
+  /** Whether the catalog knows every queue that earlier leaders have opened. */
+  isCatalogCurrent(): boolean;
+}
+
 export class DeadLetterLeader {
-  readonly #partition: QueuePartition;
+  readonly #partition: QueuePartition & DeadLetterLeaderParts;
   /** The deliveries that have something to send, by queue and target. */
   readonly #deliveries = new Map<string, Delivery>();
   /** The dead-letter topic of each queue, also of a deleted one. False: its rejected records are dropped. */
@@ -36,7 +42,7 @@ export class DeadLetterLeader {
   #withoutTopic: ReadonlyMap<string, string> = new Map();
   #isEnded = false;
 
-  constructor(partition: Omit<QueuePartition, 'isEnded'>) {
+  constructor(partition: DeadLetterLeaderParts) {
     this.#partition = { ...partition, isEnded: () => this.#isEnded };
     this.#drops = new Background(partition.env.logger, 'rejected records were not dropped');
   }
@@ -162,6 +168,7 @@ export class DeadLetterLeader {
     const { groupId, catalog } = this.#partition;
     const topic = catalog().topicOfGroup(groupId);
     if (topic === undefined || queue === REDRIVE) return undefined;
+    if (!this.#isInCatalog(queue) && !this.#partition.isCatalogCurrent()) return undefined;
     const name = this.#topics.get(queue) ?? deadLettersOf(topic.name, undefined);
     if (name === false) return 'dropped';
     const destination = catalog().topic(name);
@@ -171,9 +178,12 @@ export class DeadLetterLeader {
   }
 
   #isDeleted(queue: string): boolean {
+    return !this.#isInCatalog(queue) && this.#partition.isCatalogCurrent();
+  }
+
+  #isInCatalog(queue: string): boolean {
     const { groupId, catalog } = this.#partition;
-    const queues = catalog().topicOfGroup(groupId)?.queues ?? [];
-    return !queues.some(({ name }) => name === queue);
+    return queueIn(catalog().topicOfGroup(groupId), queue) !== undefined;
   }
 
   /** Settles the rejected records without dead letters. This is idempotent. @returns how many. */

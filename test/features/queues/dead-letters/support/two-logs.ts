@@ -143,6 +143,7 @@ export class TwoLogs {
       machine: this.machine,
       batchBytesMax: BATCH_BYTES_MAX,
       catalog: () => this.catalog,
+      isCatalogCurrent: () => true,
       append: async (request) => {
         let baseOffset: number | undefined;
         const append = (): void => {

@@ -1,0 +1,98 @@
+/** A node takes over a partition while its catalog lacks recent changes of the partition's queues. */
+import { afterEach, expect, test } from 'vitest';
+import { failure, started, THREE } from '../../broker/support/clients.ts';
+import { crashAll } from '../../broker/support/endings.ts';
+import { appendTo, PLACE, recordsOf, textOf, valuesFrom } from './dead-letters/support/queue-cluster.ts';
+import { A, acked, take } from './workers.ts';
+
+afterEach(crashAll);
+
+/** Three jobs in a topic. After cutOff(), the node `lagging` still follows that topic, but no longer the catalog. */
+async function scenario() {
+  const cluster = await started(THREE);
+  const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
+  const [current, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
+  const run = (name: string, fields: object = {}): Promise<object> =>
+    cluster.wait(cluster.broker(current).run(name, { ...PLACE, ...fields }));
+  const lead = async (to: string): Promise<void> => {
+    await cluster.wait(cluster.broker(current).run('transferLeader', { topic: 'mails', partition: 0, to }));
+    await cluster.time.advance(1_000);
+  };
+  await cluster.createTopic('mails');
+  await appendTo(cluster, 'mails', valuesFrom(0, 3));
+  // The first queue raises the feature level, which needs every node.
+  await run('createQueue', { queue: 'other', deadLetters: false });
+  await run('listJobs', { queue: 'other', state: 'dead' });
+  await lead(current);
+  const settleFirst = async (how: 'ack' | 'reject'): Promise<void> => {
+    const { taken } = await cluster.wait(take(cluster, A, { on: current, max: 1 }));
+    await cluster.wait(take(cluster, A, { on: current, max: 0, settle: acked(taken).map((job) => ({ ...job, how })) }));
+  };
+  return {
+    cluster,
+    current,
+    lagging,
+    run,
+    settleFirst,
+    cutOff: () => cluster.disconnect(lagging, catalogLeader),
+    takeOver: () => lead(lagging),
+    heal: async () => {
+      cluster.connect(lagging, catalogLeader);
+      await cluster.time.advance(3_000);
+    },
+    jobs: async () => (await cluster.wait(take(cluster, A, { on: lagging }))).values,
+  };
+}
+
+test('it keeps a queue that it does not know yet', { tags: 'slow' }, async () => {
+  const { run, settleFirst, cutOff, takeOver, heal, jobs } = await scenario();
+  cutOff();
+  await run('createQueue', { deadLetters: false });
+  await settleFirst('ack');
+  await takeOver();
+  await heal();
+  expect(await jobs()).toEqual(['m1', 'm2']);
+});
+
+test('it does not start a deleted queue again', { tags: 'slow' }, async () => {
+  const { cluster, run, settleFirst, cutOff, takeOver, jobs } = await scenario();
+  await run('createQueue', { deadLetters: false });
+  await settleFirst('ack');
+  cutOff();
+  await run('deleteQueue');
+  await cluster.time.advance(1_000);
+  await takeOver();
+  await expect(jobs()).rejects.toMatchObject({ retriable: true });
+});
+
+test('it keeps the rejected jobs of a queue that it does not know yet', { tags: 'slow' }, async () => {
+  const { cluster, current, run, settleFirst, cutOff, takeOver, heal } = await scenario();
+  cutOff();
+  await run('createQueue');
+  await cluster.wait(cluster.broker(current).run('deleteTopic', { topic: 'mails.dead' }));
+  await settleFirst('reject');
+  await takeOver();
+  await heal();
+  await cluster.createTopic('mails.dead');
+  await cluster.time.advance(2_000);
+  expect((await recordsOf(cluster, 'mails.dead')).map(textOf)).toEqual(['m0']);
+});
+
+test('it keeps a redriven job whose record is only in a topic that it does not know yet', {
+  tags: 'slow',
+}, async () => {
+  const { cluster, current, lagging, run, settleFirst, cutOff, takeOver, heal, jobs } = await scenario();
+  await run('createQueue', { deadLetters: false });
+  await cluster.time.advance(500);
+  cutOff();
+  await run('setQueue', { deadLetters: 'letters' });
+  await cluster.time.advance(1_000);
+  await settleFirst('reject');
+  await cluster.time.advance(2_000);
+  await cluster.wait(cluster.broker(current).run('trim', { topic: 'mails', before: 1 }));
+  expect(await run('redriveQueue')).toMatchObject({ records: 1 });
+  await takeOver();
+  expect(await cluster.wait(failure(take(cluster, A, { on: lagging })))).toMatchObject({ retriable: true });
+  await heal();
+  expect(await jobs()).toEqual(['m0', 'm1', 'm2']);
+});
