@@ -89,24 +89,24 @@ export function redriven(found: Found): NewRecord {
   // The letter was trimmed after it was chosen. A record that no queue takes keeps the count of the batch.
   if (typeof found === 'string' || about === undefined)
     return { value: NO_BYTES, headers: [headerOf(QUEUE_HEADER, '')] };
-  const last = found.headers.findLastIndex(({ key }) => key === DEAD_LETTER_HEADER);
-  // A marker is removed: only a client can have written it, and it would end a stream without permission.
-  const others = found.headers.filter(
-    (header, at) => at !== last && isOfProducer(header) && header.key !== MARKER_HEADER,
-  );
   const own = [headerOf(ORIGIN_HEADER, about.origin), headerOf(QUEUE_HEADER, about.queue)];
-  return { ...found, headers: [...others, ...own] };
+  return { ...found, headers: [...originalHeaders(found), ...own] };
 }
 
 /** The original record in a dead letter, with the id of its job. Undefined: the letter lacks it. */
 export function recordIn(letter: DecodedRecord): DecodedRecord | undefined {
   const about = readDeadLetter(letter);
   if (about === undefined || about.missing !== undefined) return undefined;
-  const headers = letter.headers.filter(({ key }) => key !== DEAD_LETTER_HEADER && key !== MARKER_HEADER);
-  return {
-    ...letter,
-    headers: [...headers.filter(isOfProducer), { key: ORIGIN_HEADER, value: ENCODER.encode(about.origin) }],
-  };
+  return { ...letter, headers: [...originalHeaders(letter), headerOf(ORIGIN_HEADER, about.origin)] };
+}
+
+/**
+ * The headers of the record in a dead letter. That record may be a dead letter itself, and keeps its own header.
+ * A marker is removed: only a client can have written it, and it would end a stream without permission.
+ */
+function originalHeaders({ headers }: DecodedRecord): DecodedRecord['headers'] {
+  const last = headers.findLastIndex(({ key }) => key === DEAD_LETTER_HEADER);
+  return headers.filter((header, at) => at !== last && isOfProducer(header) && header.key !== MARKER_HEADER);
 }
 
 /** Whether the producer set this header, and not a redrive. */
@@ -114,6 +114,6 @@ function isOfProducer({ key }: RecordHeader): boolean {
   return key !== ORIGIN_HEADER && key !== QUEUE_HEADER;
 }
 
-function headerOf(key: string, value: string): RecordHeader {
+function headerOf(key: string, value: string): DecodedRecord['headers'][number] {
   return { key, value: ENCODER.encode(value) };
 }

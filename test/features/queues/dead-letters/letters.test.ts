@@ -4,6 +4,7 @@ import {
   deadLetter,
   readDeadLetter,
   readRecords,
+  recordIn,
   redriven,
 } from '../../../../src/features/queues/dead-letters/letters.ts';
 import { crc32c } from '../../../../src/partition/index.ts';
@@ -42,6 +43,7 @@ describe('a dead letter', () => {
     const second = stored(deadLetter(first, { ...ABOUT, topic: 'mails.dead', queue: 'check' }));
     expect(readDeadLetter(second)).toMatchObject({ topic: 'mails.dead', queue: 'check' });
     expect(readDeadLetter(stored(redriven(second)))).toEqual(ABOUT);
+    expect(readDeadLetter(recordIn(second)!)).toEqual(ABOUT);
   });
 
   test.each(['', 'null', '[]', '{', '{"origin":1}'])('is not what an application wrote into the header: %j', (text) => {
