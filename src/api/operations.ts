@@ -85,6 +85,7 @@ function rulesOf(context: ApiContext): Rules {
     createQueue: {
       resources: withDeadLetterTopic,
       hiddenTopic,
+      handle: (fields, _, { principal: { rights } }) => queues.createQueue(fields, (name) => mayManage(rights, name)),
       // A worker that starts with ensureQueue() finds its queue without the permission to create it, like its topic.
       withoutPermission: (fields, { principal: { rights } }) => {
         const { topic, queue } = fields;
@@ -95,6 +96,7 @@ function rulesOf(context: ApiContext): Rules {
     setQueue: {
       resources: (fields) => (fields.deadLetters === undefined ? namedResources(fields) : withDeadLetterTopic(fields)),
       hiddenTopic,
+      handle: (fields, _, { principal: { rights } }) => queues.setQueue(fields, (name) => mayManage(rights, name)),
     },
     redriveQueue: { hiddenTopic },
 

@@ -30,6 +30,9 @@ import { queueVersionOf } from './versions.ts';
 /** Time limit of a change of settings, including the retries after conflicts with other changes. */
 const CHANGE_MS = 10_000;
 
+/** Whether the caller may create a topic of this name. */
+export type MayCreate = (topic: string) => boolean;
+
 export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
   readonly #context: QueueContext;
   readonly #jobs: JobOperations;
@@ -39,7 +42,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     this.#jobs = new JobOperations(context);
   }
 
-  async createQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
+  async createQueue(fields: FieldsOf<'createQueue'>, _signal?: AbortSignal, mayCreate?: MayCreate): Promise<QueueInfo> {
     const { topic: name, queue } = fields;
     const problem = nameProblem('queue', queue);
     if (problem !== undefined) throw new LogError('INVALID', problem);
@@ -48,7 +51,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     let created: QueueSettings | undefined;
     do created = await this.#create(fields, settings, deadlineMs);
     while (created === undefined);
-    if (created.deadLetters !== false) await this.#ensureDeadLetters(created.deadLetters);
+    await this.#ensureDeadLetters(created.deadLetters, mayCreate);
     // A service that creates its queue at startup must not fail because one partition has no leader.
     return await this.describeQueue({ topic: name, queue, partial: true });
   }
@@ -60,7 +63,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return await this.describeQueue({ topic, queue, partial: true });
   }
 
-  async setQueue(fields: FieldsOf<'setQueue'>): Promise<QueueInfo> {
+  async setQueue(fields: FieldsOf<'setQueue'>, _signal?: AbortSignal, mayCreate?: MayCreate): Promise<QueueInfo> {
     const { topic: name, queue } = fields;
     const { env, routes, topics } = this.#context;
     const deadlineMs = env.clock.monotonicMs() + CHANGE_MS;
@@ -74,7 +77,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       const isNewPeriod = expiresAfterMs !== undefined && expiresAfterMs !== before.expiresAfterMs;
       if (isNewPeriod && (await topics.tryRaiseLevel(EXPIRY_START_LEVEL))) settings.expirySetAtMs = env.clock.nowMs();
       if (!(await this.#compareAndSet(topic, settings, deadlineMs))) continue;
-      if (deadLetters !== false) await this.#ensureDeadLetters(deadLetters);
+      await this.#ensureDeadLetters(deadLetters, mayCreate);
       return await this.describeQueue({ topic: name, queue, partial: true });
     }
   }
@@ -211,10 +214,11 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
   /**
    * Creates the dead-letter topic. This comes after the queue, so that a refused queue leaves no topic behind. The
    * topic gets one partition, because dead letters are rare and each partition is another log on every replica.
+   * @param mayCreate The topic of an existing queue is not in the request, so its permission was not checked.
    */
-  async #ensureDeadLetters(name: string): Promise<void> {
+  async #ensureDeadLetters(name: string | false, mayCreate: MayCreate = () => true): Promise<void> {
     const { host, topics } = this.#context;
-    if (host.catalog.topic(name) !== undefined) return;
+    if (name === false || host.catalog.topic(name) !== undefined || !mayCreate(name)) return;
     try {
       await topics.createTopic({ name, partitions: 1 });
     } catch (error) {

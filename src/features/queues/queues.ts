@@ -36,7 +36,7 @@ import { DeadLetters } from './dead-letters/index.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { Queues as QueueMachine } from './machine/index.ts';
-import { QueueOperations } from './operations.ts';
+import { type MayCreate, QueueOperations } from './operations.ts';
 import { PartitionLeader } from './partition-leader.ts';
 import type { TakeAnswer } from './queue-leader.ts';
 import type { Slots } from './rate.ts';
@@ -139,6 +139,14 @@ export class Queues implements Feature {
 
   find(topic: string, queue: string): CatalogQueue | undefined {
     return queueIn(this.#context.host.catalog.topic(topic), queue);
+  }
+
+  createQueue(fields: FieldsOf<'createQueue'>, mayCreate: MayCreate): Promise<QueueInfo> {
+    return this.#operations.createQueue(fields, undefined, mayCreate);
+  }
+
+  setQueue(fields: FieldsOf<'setQueue'>, mayCreate: MayCreate): Promise<QueueInfo> {
+    return this.#operations.setQueue(fields, undefined, mayCreate);
   }
 
   /** See QueueOperations.findQueue(). */

@@ -55,6 +55,30 @@ test('errors about a dead-letter topic name it only to users who may know it', a
   await expectHidden('INVALID', (caller) => caller.setQueue('orders', 'checks', { holdMs: 5_000 }));
 });
 
+test('only a user who may manage a deleted dead-letter topic creates it again', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders' });
+  await admin.ensureQueue({ topic: 'orders', name: 'checks', deadLetters: 'suspects' });
+  const changes = [
+    (user: typeof admin) => user.setQueue('orders', 'checks', { holdMs: 5_000 }),
+    (user: typeof admin) => user.ensureQueue({ topic: 'orders', name: 'checks' }),
+  ];
+  const userWith = async (name: string, manage: readonly string[]): Promise<typeof admin> => {
+    await admin.setUser({ name, manage });
+    return broker.client({ auth: { token: (await admin.createToken(name)).token } }).admin;
+  };
+  const shop = await userWith('shop', ['orders', 'orders.dead']);
+  const audit = await userWith('audit', ['orders', 'orders.dead', 'suspects']);
+  for (const change of changes) {
+    await admin.deleteTopic('suspects');
+    await change(shop);
+    await expect.soft(admin.describeTopic('suspects')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+    await change(audit);
+    expect(await admin.describeTopic('suspects')).toMatchObject({ name: 'suspects' });
+  }
+});
+
 test('a permission on some streams does not show the size of their topic', async () => {
   await using broker = await testBroker();
   const { admin } = broker.client();
