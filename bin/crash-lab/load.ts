@@ -267,12 +267,13 @@ export async function readReplica(
   topic: string,
 ): Promise<{ readonly earliest: number; readonly tail: number; readonly records: Sighting[] }> {
   const records: Sighting[] = [];
-  const { earliest } = await readPart(node, topic, 0);
+  // The tail at the start: on a slow machine, the reader may never catch up with writers that continue.
+  const { earliest, tail } = await readPart(node, topic, 0);
   for (let offset = earliest; ; ) {
     const answer = await readPart(node, topic, offset);
     for (const record of answer.records) records.push(sighting(record.offset, Buffer.from(record.value)));
     offset = answer.nextOffset;
-    if (answer.records.length === 0 || offset >= answer.tail) return { earliest, tail: offset, records };
+    if (answer.records.length === 0 || offset >= tail) return { earliest, tail: offset, records };
   }
 }
 
