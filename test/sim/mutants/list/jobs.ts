@@ -27,6 +27,11 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'unknown-queue-closed',
+    mistake: 'A new leader whose catalog lags takes a queue that it does not know for deleted.',
+    edits: [{ file: 'src/features/queues/catalog-check.ts', from: '#hasPassed = false;', to: '#hasPassed = true;' }],
+  },
+  {
     id: 'expiry-from-stale-use',
     mistake: 'When `expiresAfterMs` is set again, the period counts from the last use under the earlier setting.',
     edits: [
