@@ -27,7 +27,6 @@ import { CircuitBreaker } from './producer/circuit-breaker.ts';
 import { LeaderlessPartitions } from './producer/leaderless.ts';
 import { OneShotAppends } from './producer/one-shot.ts';
 import type { OpenProducer } from './producer/topic-producer.ts';
-import { watchAwait } from './queue/races.ts';
 import { bytes, type Codec } from './records/codec.ts';
 import {
   listSchedules,
@@ -245,13 +244,7 @@ class PooledClient implements Client {
     checkOptions('drain()', options, { timeoutMs: true });
     const { timeoutMs } = options;
     if (timeoutMs !== undefined) this.#limit(number('timeoutMs', timeoutMs, 0, Number.MAX_SAFE_INTEGER));
-    if (this.#phase === 'open' && this.#drained === undefined) {
-      let isAwaited = false;
-      this.#drained = watchAwait(
-        this.#drain(() => isAwaited),
-        () => (isAwaited = true),
-      );
-    }
+    if (this.#phase === 'open') this.#drained ??= this.#drain();
     return this.#drained ?? Promise.resolve();
   }
 
@@ -269,10 +262,9 @@ class PooledClient implements Client {
     );
   }
 
-  async #drain(isAwaited: () => boolean): Promise<void> {
+  async #drain(): Promise<void> {
     const { locks } = this.#core;
-    const hasLimit = (): boolean => this.#limits.length > 0;
-    const ending = { stop: this.#stop.signal, over: this.#over.signal, hasLimit, isAwaited };
+    const ending = { stop: this.#stop.signal, over: this.#over.signal, hasLimit: () => this.#limits.length > 0 };
     // If that fails, they are free when their sessions end.
     const release = (some: readonly OpenLock[]) => Promise.allSettled(some.map((lock) => lock.drain()));
     // Their handlers may still append, and need the locks that they have or wait for.

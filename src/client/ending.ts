@@ -13,8 +13,6 @@ export interface Ending {
   readonly over: AbortSignal;
   /** Whether the application has set a time limit so far. */
   readonly hasLimit: () => boolean;
-  /** Whether the application has awaited the result of drain() so far. */
-  readonly isAwaited: () => boolean;
 }
 
 /** A drain() that is registered as a listener gets the listener's argument, such as the name of a signal. */

@@ -17,8 +17,6 @@ const LOOPS_MAX = 64;
 export class Turns {
   /** How many steps a loop may go before it calls next() again. */
   steps = 1;
-  /** Grows when an event-loop tick ends in which a loop has called next(). */
-  tick = 0;
   readonly #platform: Pick<Platform, 'clock' | 'timers'>;
   /** Monotonic: when the first step of this turn began, and the last call of next(). */
   #beganMs: number | undefined;
@@ -47,7 +45,6 @@ export class Turns {
     this.#isEnding = true;
     const others = Math.min(this.#waiting.length, LOOPS_MAX) - 1;
     timers.soon(() => {
-      this.tick += 1;
       this.#isEnding = false;
       this.#beganMs = undefined;
       this.#goOn();

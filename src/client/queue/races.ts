@@ -17,21 +17,6 @@ export function watchRaces<T>(promise: Promise<T>, races: Set<unknown>): Promise
   return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
 }
 
-/** Calls `onAwait` when the result, or a promise derived from it, is awaited. `await` calls then() of a subclass. */
-export function watchAwait(promise: Promise<void>, onAwait: () => unknown): Promise<void> {
-  class Watched<T> extends Promise<T> {
-    // biome-ignore lint/suspicious/noThenProperty: This class is a promise.
-    override then<A = T, B = never>(
-      onValue?: ((value: T) => A | PromiseLike<A>) | null,
-      onError?: ((error: unknown) => B | PromiseLike<B>) | null,
-    ): Promise<A | B> {
-      if (isBuiltIn(onValue)) onAwait();
-      return super.then(onValue, onError);
-    }
-  }
-  return Watched.resolve(promise);
-}
-
 /**
  * Resolve functions are anonymous and native. A callback that the application passes to several promises is no race.
  */

@@ -58,8 +58,6 @@ export class JobLoop<V, K> implements OpenSubscription {
   /** The application waits for the next job. */
   #isWaiting = false;
   #givenMs: number | undefined;
-  /** The event-loop tick in which the application got the current job. */
-  #givenTick: number | undefined;
   #ended: Promise<void> | undefined;
   /** The first of these timers hands back the jobs that are still in flight. */
   readonly #graces: TimerHandle[] = [];
@@ -97,7 +95,6 @@ export class JobLoop<V, K> implements OpenSubscription {
     const job = await this.#jobs.next();
     this.#isWaiting = false;
     this.#givenMs = clock.monotonicMs();
-    this.#givenTick = this.#host.turns.tick;
     if (job !== undefined) this.#inHand.add(job);
     this.#current = job;
     return job;
@@ -115,10 +112,6 @@ export class JobLoop<V, K> implements OpenSubscription {
     if (ending !== undefined) {
       this.#ending = ending;
       this.#jobs.limit(ending);
-      // A drain() in the tick that delivers a job comes from the loop's body. If that awaits it, it settles nothing.
-      if (this.#givenTick === this.#host.turns.tick) {
-        this.#endGraceAfter(ABANDONED_DRAIN_MS, () => !ending.hasLimit() && ending.isAwaited() && this.#isIdleInBody);
-      }
     }
     if (this.#ending !== undefined && this.#isLeft && this.#countInHand() > 0) {
       const { hasLimit } = this.#ending;
@@ -130,7 +123,7 @@ export class JobLoop<V, K> implements OpenSubscription {
       this.#ended.catch(() => undefined);
     }
     if (ending === undefined || ending.hasLimit() || this.#isLeft) return this.#ended;
-    // A loop that awaits drain() later in its body cannot be told from one that works on a long job.
+    // A loop that awaits this drain() cannot be told from one that works on a long job.
     const what =
       'the jobs of a loop over jobs(). If that loop awaits drain(), settle its jobs first, or pass timeoutMs';
     return warnIfSlow(this.#host.platform, what, this.#ended);
@@ -157,11 +150,6 @@ export class JobLoop<V, K> implements OpenSubscription {
   /** Whether the loop was left in the middle of a job, and nothing suggests that the application still works on it. */
   get #isAbandoned(): boolean {
     return this.#current !== undefined && !this.#settlesLater && this.#current.attempt?.isIdle !== false;
-  }
-
-  /** Whether the loop is in its body, and no step of the current job runs. */
-  get #isIdleInBody(): boolean {
-    return this.#current !== undefined && !this.#isLeft && this.#current.attempt?.isIdle !== false;
   }
 
   #endGraceAfter(ms: number, applies: () => boolean): void {

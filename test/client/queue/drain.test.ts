@@ -78,39 +78,13 @@ test('awaited inside the loop, it ends after timeoutMs', { tags: 'slow' }, async
   expect(await countsOf(connect().admin, 'inside')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('awaited by the loop as it gets a job, it hands that job back', { tags: 'slow' }, async () => {
-  const elapse = watchTimers();
-  const { client, queue } = await queueOf('stop');
-  let elapsed: Promise<void> | undefined;
-  for await (const job of queue.jobs()) {
-    elapsed = elapse(LONG_JOB_MS);
-    await client.drain();
-    expect(job.signal.aborted).toBe(true);
-  }
-  await elapsed;
-  expect(await countsOf(connect().admin, 'stop')).toEqual({ held: 0, waiting: 1 });
-});
-
-test('awaited by a signal handler, it waits for the job of the loop', { tags: 'slow' }, async () => {
-  const elapse = watchTimers();
-  const { client, queue } = await queueOf('handler');
-  let drained: Promise<void> | undefined;
-  for await (const job of queue.jobs()) {
-    await new Promise(setImmediate);
-    drained = (async () => await client.drain())();
-    await elapse(2 * LONG_JOB_MS);
-    await job.ack();
-  }
-  await drained;
-  expect(await countsOf(connect().admin, 'handler')).toEqual({ held: 0, waiting: 0 });
-});
-
 test('it waits for a job that the loop is working on', { tags: 'slow' }, async () => {
   const elapse = watchTimers();
   const { client, queue } = await queueOf('working');
   let drained: Promise<void> | undefined;
   for await (const job of queue.jobs()) {
-    drained = client.drain();
+    // Like a shutdown function that the loop starts with its last job, or a signal handler.
+    drained = (async () => await client.drain())();
     await elapse(2 * LONG_JOB_MS);
     await job.ack();
   }
