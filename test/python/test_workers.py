@@ -171,6 +171,15 @@ def test_a_job_may_take_longer_than_its_lease(client):
     assert was_lost == [False]
 
 
+def test_the_event_id_names_the_cluster(client):
+    topic = create_queue(client)
+    client.append(topic, 1)
+    jobs = []
+    work_off(client, topic, jobs.append)
+    cluster_id = client.request("GET", "/v1/cluster")["clusterId"]
+    assert [job.event_id for job in jobs] == [f"{cluster_id}-{jobs[0].id}"]
+
+
 def test_lost_is_set_when_a_job_is_canceled(client):
     topic = create_queue(client)
     client.append(topic, 1)
