@@ -115,6 +115,22 @@ test('a stream that the source has closed, lost to retention and started again i
   expect((await stream.fold((all: string, value) => `${all} ${value}`, '')).state).toBe(' s more');
 });
 
+test.each([false, true])('a queue passes gaps of billions at once (streams: %s)', { tags: 'slow' }, async (streams) => {
+  const name = `jobs-${streams}`;
+  await copyOf({ name, streams }, [stored(1, 'a.b'), stored(BILLION, 'c'), 2 * BILLION]);
+  await client.admin.promoteTopic(name);
+  await client.admin.ensureQueue({ topic: name, name: 'q', from: 'earliest' });
+  const values: string[] = [];
+  const worker = client
+    .topic(name, utf8)
+    .queue('q')
+    .work(({ value }) => void values.push(value));
+  const left = async (): Promise<number> => (await client.admin.describeQueue(name, 'q')).partitions[0]!.lag;
+  await expect.poll(left, { timeout: 20_000 }).toBe(0);
+  await worker.drain();
+  expect(values.sort()).toEqual(['a', 'b', 'c']);
+});
+
 test('compaction passes a gap with more offsets than it has room for keys', { tags: 'slow' }, async () => {
   await copyOf({ name: 'compacted', compaction: {} }, [stored(0, 'ab'), stored(BILLION, 'a')]);
   await client.admin.promoteTopic('compacted');

@@ -248,6 +248,7 @@ export class Dispatcher {
     try {
       const found = await this.#reader.read(chosen, bytesMax);
       if (found.erased.length > 0) await this.skip(found.erased);
+      if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;
       // The reader splits only ranges of several records, and those have no key hash.
       const claims = new Map(chosen.map((range) => [range.first, range]));
@@ -309,6 +310,13 @@ export class Dispatcher {
     const rejected = this.#log.propose({ kind: 'settle', queue: this.#queue.name, grant, settlement, ranges });
     // If that fails, the next dispatch finds the job again.
     this.#log.inBackground(rejected.finally(() => this.candidates.add(offset)));
+  }
+
+  /** Skips the undispatched rest of each gap in one command. KeyedCandidates finds gaps by reading ahead. */
+  async #skipGaps(gaps: readonly OffsetRange[]): Promise<void> {
+    const next = this.#log.state?.next ?? 0;
+    const ranges = gaps.filter(({ last }) => last >= next).map(({ first, last }) => ({ first: Math.max(first, next), last }));
+    if (ranges.length > 0) await this.#log.propose({ kind: 'skip', queue: this.#queue.name, ranges });
   }
 
   /** Puts back the chosen jobs that were not leased. */
