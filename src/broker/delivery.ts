@@ -36,7 +36,7 @@ import type { AppendRequest, AppendResult } from './api.ts';
 
 export interface SenderContext {
   readonly env: Env;
-  catalog(): Pick<Catalog, 'topic' | 'topicOfGroup' | 'isDeleted' | 'level'>;
+  catalog(): Pick<Catalog, 'topic' | 'topicOfGroup' | 'isDeleted' | 'level' | 'clusterId'>;
   tryRaiseLevel(level: number): Promise<boolean>;
   append(request: AppendRequest): Promise<Pick<AppendResult, 'baseOffset' | 'isDuplicate'>>;
   /** Whether this node has lost the leadership of the source. */

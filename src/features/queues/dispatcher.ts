@@ -315,7 +315,9 @@ export class Dispatcher {
   /** Skips the undispatched rest of each gap in one command. KeyedCandidates finds gaps by reading ahead. */
   async #skipGaps(gaps: readonly OffsetRange[]): Promise<void> {
     const next = this.#log.state?.next ?? 0;
-    const ranges = gaps.filter(({ last }) => last >= next).map(({ first, last }) => ({ first: Math.max(first, next), last }));
+    const ranges = gaps
+      .filter(({ last }) => last >= next)
+      .map(({ first, last }) => ({ first: Math.max(first, next), last }));
     if (ranges.length > 0) await this.#log.propose({ kind: 'skip', queue: this.#queue.name, ranges });
   }
 

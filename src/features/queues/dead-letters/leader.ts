@@ -8,6 +8,7 @@ import { expectAppended } from '../../../broker/leader-requests.ts';
 import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import { deadLettersOf, LogError, type QueueSettings } from '../../../protocol/index.ts';
+import { findJob, isOfHistory } from '../job-ids.ts';
 import { keyHashOf } from '../key-hash.ts';
 import { type Adopted, encodeQueueCommand, offsetsOf, type Queue, REDRIVE } from '../machine/index.ts';
 import { queueIn } from '../settings.ts';
@@ -202,6 +203,9 @@ export class DeadLetterLeader {
     }
     const topic = catalog().topic(name);
     const isRestored = topic?.queues?.find((known) => known.name === queue)?.firstOffsets !== undefined;
+    // A restore by 0.3.0 changed the ids of jobs. The offset of a job that was lost at a fork belongs to another one.
+    const isOfTopic = (id: string): boolean =>
+      topic !== undefined && (findJob(catalog(), topic, id) !== undefined || (isRestored && !isOfHistory(topic, id)));
     const first = Math.max(from, log.reads.earliest);
     const outcome = await log.reads.read(first, SCAN_BYTES);
     if (outcome.kind === 'at-tail' || outcome.kind === 'out-of-range') return { dead: [] };
@@ -213,8 +217,8 @@ export class DeadLetterLeader {
         const about = readDeadLetter(record);
         const isRedriven = redrive?.isDispatched(offset) === true && !redrive.unsent.has(offset);
         if (about?.topic !== name || about.queue !== queue || about.missing !== undefined || isRedriven) return [];
-        const [topicId, origin, job] = about.origin.split('-').map(Number);
-        const isOwn = (topicId === topic?.id || isRestored) && origin === partition && Number.isSafeInteger(job);
+        const [, origin, job] = about.origin.split('-').map(Number);
+        const isOwn = isOfTopic(about.origin) && origin === partition && Number.isSafeInteger(job);
         if (!isOwn || offset < first) return [];
         const { deliveries, reason } = about;
         const [timeMs, share] = [outcome.appendTimes[at] ?? 0, keyHashOf(record.key)];
