@@ -46,6 +46,7 @@ describe('a worker', () => {
     const { id } = (await call('GET /v1/topics/orders')).json;
     expect(job).toEqual({
       id: `${id}-${job.partition}-${job.offset}`,
+      eventId: `${(await call('GET /v1/cluster')).json.clusterId}-${job.id}`,
       partition: expect.any(Number),
       offset: expect.any(Number),
       grant: expect.any(Number),

@@ -17,6 +17,7 @@ import {
   type FieldsOf,
   IN_HAND_MAX,
   type JobRange,
+  type JobSource,
   LogError,
   ORIGIN_HEADER,
   QUEUE_HEADER,
@@ -33,6 +34,7 @@ import { QUEUE_CALLS, type QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobPruner } from './dead-job-pruner.ts';
 import { DeadLetters } from './dead-letters/index.ts';
+import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { Queues as QueueMachine } from './machine/index.ts';
@@ -45,6 +47,8 @@ import { isQueueChange, QueueChanges } from './versions.ts';
 
 export interface TakeResult extends TakeAnswer {
   readonly topicId: number;
+  /** Present with the jobs of a topic that was copied or restored. */
+  readonly timelines?: JobSource['timelines'];
 }
 
 const NO_JOBS = { waiting: 0, running: 0, postponed: 0, dead: 0, oldestSeconds: 0, donePerSecond: 0 };
@@ -129,12 +133,17 @@ export class Queues implements Feature {
     const take = { ...asked, waitMs, bytesMax: Math.min(asked.bytesMax, READ_BYTES_MAX) };
     const { groupId } = route.partition;
     const local = this.#leaders.get(groupId)?.queues.get(queue);
-    const topicId = route.topic.id;
+    const withSource = (answer: TakeAnswer): TakeResult => {
+      // The history may have grown during a long poll.
+      const topic = this.#context.host.catalog.topicById(route.topic.id) ?? route.topic;
+      const timelines = answer.taken.length === 0 ? undefined : jobSourceOf(topic, partition).timelines;
+      return { topicId: topic.id, ...answer, ...(timelines && { timelines }) };
+    };
     // A local leader is called directly, which saves encoding the request and its answer.
-    if (local !== undefined) return { topicId, ...(await local.take(take, signal)) };
+    if (local !== undefined) return withSource(await local.take(take, signal));
     const deadlineMs = env.clock.monotonicMs() + REQUEST_MS + waitMs;
     const { head, bytes } = await this.#leaders.ask(groupId, 'take', { groupId, queue, take }, deadlineMs);
-    return { topicId, ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) };
+    return withSource({ ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) });
   }
 
   find(topic: string, queue: string): CatalogQueue | undefined {

@@ -9,6 +9,7 @@ import type { BrokerApi, ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import { parseJson } from '../../base/json.ts';
 import {
+  eventIdOf,
   FIELD_CHECKS,
   type Fields,
   IN_HAND_MAX,
@@ -16,6 +17,7 @@ import {
   isForQueue,
   type JobRange,
   type JobSettlement,
+  type JobSource,
   jobIdOf,
   LogError,
   objectOf,
@@ -67,7 +69,7 @@ interface TakenJob extends JobPlace {
   readonly deliveries: number;
 }
 
-type ShownJob = TakenJob & ShownRecord & { readonly id: string };
+type ShownJob = TakenJob & ShownRecord & { readonly id: string; readonly eventId: string };
 
 /** @returns JSON. */
 export async function takeJobs(
@@ -79,7 +81,7 @@ export async function takeJobs(
   const { broker, env, turns, onRead } = dependencies;
   const fields = fieldsOf(body);
   const { partition, waitMs } = fields;
-  const { id: topicId, partitions: count } = await broker.findTopic(topic, fields.topicId);
+  const { clusterId, id: topicId, partitions: count } = await broker.findTopic(topic, fields.topicId);
   const all = partition === undefined ? Array.from({ length: count }, (_, at) => at) : [partition];
   if (all.length > PARTITIONS_MAX) {
     throw new LogError(
@@ -89,7 +91,8 @@ export async function takeJobs(
   }
   // Begins with another one each time, so that all have their turn while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
-  const taking = new Taking(dependencies, { topicId, queue }, fields, [...all.slice(first), ...all.slice(0, first)]);
+  const names = { clusterId, topicId, queue };
+  const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)]);
   await taking.settle();
   await taking.take();
   // After an abort the worker may be gone, and jobs taken for it would be stuck until their lease expires.
@@ -101,10 +104,16 @@ export async function takeJobs(
   return await turns.run(undefined, () => taking.answer());
 }
 
+interface QueueNames {
+  readonly clusterId: string;
+  readonly topicId: number;
+  readonly queue: string;
+}
+
 class Taking {
   readonly #broker: BrokerApi;
   readonly #env: Env;
-  readonly #names: { readonly topicId: number; readonly queue: string };
+  readonly #names: QueueNames;
   readonly #worker: string;
   readonly #partitions: readonly number[];
   readonly #max: number;
@@ -113,7 +122,7 @@ class Taking {
   #unsettled: Settlement[];
   readonly #taken = new Map<string, TakenJob>();
   readonly #notHeld: JobPlace[] = [];
-  readonly #batches: { readonly partition: number; readonly batch: Uint8Array }[] = [];
+  readonly #batches: { readonly source: JobSource; readonly batch: Uint8Array }[] = [];
   #bytesLeft = READ_BYTES_MAX;
   /** Absent: no partition has answered. */
   #holdMs: number | undefined;
@@ -121,7 +130,7 @@ class Taking {
 
   constructor(
     { broker, env }: TakeDependencies,
-    names: { readonly topicId: number; readonly queue: string },
+    names: QueueNames,
     { worker, held, settle, max }: TakeFields,
     partitions: readonly number[],
   ) {
@@ -191,9 +200,10 @@ class Taking {
 
   async answer(): Promise<string> {
     if (this.#holdMs === undefined) throw this.#failure ?? new LogError('NO_LEADER');
-    const { topicId } = this.#names;
+    const { clusterId, topicId } = this.#names;
     const jobs: ShownJob[] = [];
-    for (const { partition, batch } of this.#batches) {
+    for (const { source, batch } of this.#batches) {
+      const { partition } = source;
       const { records, problem } = recordsOfJobs(batch);
       for (const record of records) {
         const key = keyOf({ partition, offset: record.offset });
@@ -201,7 +211,8 @@ class Taking {
         // A job that was sent again while it was on its way comes twice.
         if (!this.#taken.delete(key) || job === undefined) continue;
         if (problem === undefined && isForQueue(record, this.#names.queue)) {
-          jobs.push({ id: jobIdOf(record, { topicId, partition }), ...job, ...shownRecord(record, undefined) });
+          const ids = { id: jobIdOf(record, source), eventId: eventIdOf(record, source, clusterId) };
+          jobs.push({ ...ids, ...job, ...shownRecord(record, undefined) });
           continue;
         }
         this.#held.delete(key);
@@ -237,7 +248,7 @@ class Taking {
     });
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const { topicId, queue } = this.#names;
-    const { taken, notHeld, holdMs, batches } = await this.#broker.take({
+    const { taken, notHeld, holdMs, batches, timelines } = await this.#broker.take({
       ...{ topic: { id: topicId }, partition, queue, worker: this.#worker, settle, waitMs, isLeaving: false },
       held: [...this.#held.values()].filter(isHere).map(rangeOf),
       recordsMax: max,
@@ -256,7 +267,7 @@ class Taking {
     }
     for (const batch of batches) {
       this.#bytesLeft -= batch.byteLength;
-      this.#batches.push({ partition, batch });
+      this.#batches.push({ source: { topicId, partition, timelines }, batch });
     }
   }
 }
