@@ -18,16 +18,22 @@ const REQUESTS_MAX = 100;
 /** What a client may send in one round trip: of a request, which is also what a stalled one buffers, and in all. */
 const REQUEST_WINDOW_BYTES = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES = 16 * REQUEST_WINDOW_BYTES;
+/**
+ * Node.js resets new requests while the unsent responses of their connection exceed this many megabytes. Its default
+ * of 10 is less than three pages of records. REQUESTS_MAX bounds that memory already.
+ */
+const SESSION_MEGABYTES_MAX = 32 * REQUESTS_MAX;
 const END_STREAM = h2.NGHTTP2_FLAG_END_STREAM;
 /** They belong to a connection of HTTP/1.1, and HTTP/2 forbids them. */
 const HOP_HEADERS = ['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade'];
 
 export interface Http2Options {
   readonly headerBytesMax: number;
-  /** For a request without a byte, and for a connection without a request. */
+  /** How long a request may go without a byte. */
   readonly idleMs: number;
+  /** How long a connection may go without a request. */
   readonly keptMs: number;
-  /** Of all connections together. */
+  /** The limit of open requests of all connections together. */
   readonly requestsMax: number;
   readonly unknownCallers: UnknownCallers | undefined;
   /** Gives a connection to the HTTP/1.1 server. */
@@ -45,7 +51,7 @@ export class Http2Connections {
     this.#options = options;
   }
 
-  /** @param socket Of a client that chose `h2` in its TLS handshake. */
+  /** @param socket The connection of a client that chose `h2` in its TLS handshake. */
   accept(socket: TLSSocket): void {
     const { headerBytesMax, keptMs, unknownCallers } = this.#options;
     const settings = {
@@ -54,7 +60,7 @@ export class Http2Connections {
       enablePush: false,
       initialWindowSize: REQUEST_WINDOW_BYTES,
     };
-    const session = performServerHandshake(socket, { settings });
+    const session = performServerHandshake(socket, { settings, maxSessionMemory: SESSION_MEGABYTES_MAX });
     session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
     let open = 0;
     unknownCallers?.add(socket);

@@ -112,6 +112,19 @@ test('a client may send a megabyte of a request in one round trip', async () => 
   expect(session.state.remoteWindowSize).toBeGreaterThanOrEqual(4 * 2 ** 20);
 });
 
+test('large pages that are read slowly do not block other requests of the connection', { tags: 'slow' }, async () => {
+  const session = dial(await open());
+  await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
+  // JSON spells each of these bytes in six, so a page has 6 MB.
+  await call(session, `POST ${RECORDS}`, {}, '\0'.repeat(1_000_000));
+  for (let pages = 0; pages < 3; pages++) {
+    const page = send(session, `GET ${RECORDS}`);
+    page.stream.pause();
+    await eventually(() => page.headers !== undefined || page.isOver, { what: 'the start of a page' });
+  }
+  expect(statusOf(await call(session, 'GET /livez'))).toBe(200);
+});
+
 test('a connection counts once toward the quota of its user, however many requests it carries', async () => {
   const broker = await createBroker({
     storage: 'memory',
