@@ -1,6 +1,6 @@
 /**
  * Builds the configuration of a node from flags, LOGDRIVE_* variables, a file and defaults, in this order of
- * precedence. The keys are in config-keys.ts.
+ * precedence. The keys are in keys.ts.
  *
  * Unknown flags and file keys are errors. Unknown LOGDRIVE_* variables are only warnings, because Kubernetes sets some
  * if a service is named logdrive. Relations between keys, such as heartbeat and election timeout, are checked at the
@@ -97,6 +97,8 @@ export class ConfigError extends Error {
 
 /** Leaves room for the number of the 999th disk. */
 const RENEWED_ID_CHARS_MAX = 60;
+/** An upgrade must not change who can connect, or where Durable Streams are, by reviving an overridden block. */
+const UNCOMBINED_BLOCKS: readonly string[] = ['auth', 'tls', 'http'];
 
 const byKey = new Map(CONFIG_KEYS.map((row) => [row.key, row]));
 const byFlag = new Map(CONFIG_KEYS.map((row) => [row.flag, row]));
@@ -131,9 +133,8 @@ export function loadConfig(sources: ConfigSources = {}): LoadedConfig {
   }
 }
 
-/** `auth` and `tls` are not combined: an upgrade must not change who can connect by reviving an overridden block. */
 function isCombinedBlock(path: string): boolean {
-  return path !== 'auth' && path !== 'tls' && CONFIG_SCHEMA.properties?.[path]?.properties !== undefined;
+  return !UNCOMBINED_BLOCKS.includes(path) && CONFIG_SCHEMA.properties?.[path]?.properties !== undefined;
 }
 
 /** @param isMerged Whether repeated blocks of this name in the file are combined. */

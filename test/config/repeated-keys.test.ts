@@ -33,6 +33,7 @@ test('a repeated key has its last value and causes a warning, also if the value 
 test.for([
   ['auth', '{ "anonymous": "yes" }'],
   ['tls', '{ "dir": "/etc/old" }'],
+  ['http', '{ "origins": ["https://old.example"], "streamsTopic": "old" }'],
 ] as const)('an upgrade does not put an overridden %s block into effect', ([name, earlier]) => {
   const { config, warnings } = load(`{ "${name}": ${earlier}, "${name}": {} }`);
   expect(config[name]).toEqual(load('{}').config[name]);
