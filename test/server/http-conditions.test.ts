@@ -237,6 +237,17 @@ test('a user is replaced only if the condition holds', async () => {
   expect([await put(ifMatch(alice), 'c'), await put(ifMatch(alice), 'd')]).toEqual([200, 412]);
 });
 
+test('If-Match never creates a user, and takes * or a list of versions', async () => {
+  const put = (headers: Headers, read: string) => statusOf('PUT /v1/access/users/carol', headers, { read: [read] });
+  const version = async (): Promise<string | undefined> =>
+    ((await send('GET /v1/access/users')).json.versions as Record<string, string>).carol;
+  expect([await put({ 'if-match': '*' }, 'a'), await version()]).toEqual([412, undefined]);
+  expect([await put({}, 'a'), await put({ 'if-match': '*' }, 'b')]).toEqual([200, 200]);
+  expect(await put({ 'if-none-match': `"${await version()}"` }, 'c')).toBe(412);
+  expect(await put({ 'if-match': '"old", "older"' }, 'c')).toBe(412);
+  expect(await put({ 'if-match': `"old", "${await version()}"` }, 'c')).toBe(200);
+});
+
 test('a user is deleted only if the condition holds', async () => {
   const at = '/v1/access/users/bob';
   await send(`PUT ${at}`, {}, { read: ['a'] });

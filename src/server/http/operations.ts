@@ -66,20 +66,26 @@ async function runIfConditionsHold(
   if (topic !== undefined && stream !== undefined) {
     return whileConditionsHold(broker, row.permission as StreamRight, { topic, stream }, conditions, run);
   }
-  if (Object.hasOwn(row.fields, 'ifVersion')) return run(versionIn(headers));
-  if (name === 'deleteUser' || name === 'deleteIssuer') {
-    // These operations have no ifVersion, so the version is compared just before them.
-    const { versions = {} } = await broker.run(name === 'deleteUser' ? 'listUsers' : 'listIssuers', {}, signal);
-    const version = new Map(Object.entries(versions)).get(params.user ?? params.issuer!);
-    if (version !== undefined) conditions.expect((tag) => tag === version);
-  } else expectNoVersion(method, headers);
-  return run(undefined);
+  const isReplacing = Object.hasOwn(row.fields, 'ifVersion');
+  if (!isReplacing && name !== 'deleteUser' && name !== 'deleteIssuer') {
+    expectNoVersion(method, headers);
+    return run(undefined);
+  }
+  const named = versionIn(headers);
+  if (isReplacing && named !== undefined) return run(named);
+  // Deletions have no ifVersion, and other conditions do not fit into one. They are evaluated just before.
+  const { versions = {} } = await broker.run(params.user === undefined ? 'listIssuers' : 'listUsers', {}, signal);
+  const version = new Map(Object.entries(versions)).get(params.user ?? params.issuer!);
+  if (version !== undefined) conditions.expect((tag) => tag === version);
+  // A deletion reports a missing user or issuer by itself.
+  else if (isReplacing) conditions.expect(undefined);
+  return run(version);
 }
 
-/** The version that a user or an issuer must have. */
+/** The version that a user or an issuer must have; undefined unless the headers name exactly one. */
 function versionIn({ 'if-match': match, 'if-none-match': noneMatch }: HttpRequest['headers']): string | undefined {
-  if (match !== undefined && match !== '*') return unquoted(match);
-  return noneMatch === '*' ? 'new' : undefined;
+  if (match === undefined) return noneMatch === '*' ? 'new' : undefined;
+  return noneMatch === undefined && !/[*,]/.test(match) ? unquoted(match) : undefined;
 }
 
 function fieldsOf(name: OperationName, { params: path, query, body }: HttpRequest): Fields {
