@@ -9,7 +9,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from logdrive import NewRecord, _producers, _topics
+from logdrive import NewRecord, _producers, _records, _topics
 from logdrive._partitioning import murmur2, partition_of_key
 from support.calls import create_topic, fails_with, values
 from support.processes import ROOT, eventually
@@ -76,6 +76,24 @@ def test_a_value_that_javascript_cannot_parse_is_refused(client, value):
     with fails_with("INVALID"):
         client.append_batch(topic, ["fine", value])
     assert client.append(topic, "next").offset == 0
+
+
+def test_a_circular_value_is_refused(client):
+    value = []
+    value.append(value)
+    with fails_with("INVALID"):
+        client.append("any", value)
+
+
+def test_values_are_encoded_alike_without_the_accelerator(monkeypatch):
+    value = {"text": 'é"\n', 1: [1.5, None, True, (2**70,)]}
+    expected = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    assert _records.to_json(value) == expected
+    monkeypatch.setattr(json.encoder, "c_make_encoder", None)
+    monkeypatch.setattr(_records, "_encode", _records._create_encoder())
+    assert _records.to_json(value) == expected
+    with fails_with("INVALID"):
+        _records.to_json(float("nan"))
 
 
 def test_malformed_arguments_are_refused(client):

@@ -97,13 +97,14 @@ class Client:
         """
         check_batch(values)
 
-        def encode(item: Any) -> tuple[Key | None, Json]:
-            if not isinstance(item, NewRecord):
-                return key, encode_record(item, key, headers)
+        def encode(item: NewRecord) -> tuple[Key | None, Json]:
             own_key = key if item.key is None else item.key
             return own_key, encode_record(item.value, own_key, headers if item.headers is None else item.headers)
 
-        return self._topics.append(topic, [encode(item) for item in values], partition)
+        records = [
+            encode(item) if isinstance(item, NewRecord) else (key, encode_record(item, key, headers)) for item in values
+        ]
+        return self._topics.append(topic, records, partition)
 
     def append_later(
         self,

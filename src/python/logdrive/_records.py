@@ -2,8 +2,9 @@
 
 import json
 from base64 import b64decode, b64encode
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from json.scanner import make_scanner
 from typing import Any
 
 from ._errors import LogError
@@ -12,8 +13,24 @@ Json = dict[str, Any]
 Key = str | bytes
 Headers = Mapping[str, str | bytes]
 
-_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
-_decode_prefix = json.JSONDecoder().raw_decode
+
+def _create_encoder() -> Callable[[Any, int], Iterable[str]]:
+    """Return a function that yields a value's JSON in chunks. A circular value ends in a RecursionError."""
+    encoder = json.JSONEncoder(ensure_ascii=False, check_circular=False, allow_nan=False, separators=(",", ":"))
+    # JSONEncoder builds CPython's accelerator again for each value, which takes as long as encoding a small one. The
+    # accelerator is not a documented interface, so it may be missing or take other arguments.
+    try:
+        accelerator: Callable[[Any, int], Iterable[str]] = vars(json.encoder)["c_make_encoder"](
+            None, encoder.default, json.encoder.encode_basestring, None, ":", ",", False, False, False
+        )
+    except (KeyError, TypeError):
+        return lambda value, _indent: encoder.iterencode(value)
+    return accelerator
+
+
+_encode = _create_encoder()
+#: Parses one value at an index, and returns it with its end. It raises StopIteration if no value begins there.
+_scan = make_scanner(json.JSONDecoder())  # type: ignore[arg-type]
 #: No JSON value, and unlike object() it survives pickling.
 _UNDECODED: Any = Ellipsis
 
@@ -47,10 +64,13 @@ class Record:
     def value(self) -> Any:
         """The value, parsed as JSON. An empty value, which deletes its key in a compacted topic, is None."""
         if self._value is _UNDECODED:
+            # Most values are text without surrounding whitespace, for which json.loads() takes much longer.
+            text = self._fields.get("value", "")
             try:
-                self._value = _from_json(self._fields.get("value") or self.data.decode())
-            except ValueError as error:
-                raise self._not_json() from error
+                value, end = _scan(text, 0)
+            except (StopIteration, ValueError):
+                end = -1
+            self._value = value if end == len(text) else self._parse_data()
         return self._value
 
     @property
@@ -75,6 +95,12 @@ class Record:
         """The producer's time, in milliseconds since the epoch."""
         return int(self._fields["timestamp"])
 
+    def _parse_data(self) -> Any:
+        try:
+            return json.loads(data.decode()) if (data := self.data) else None
+        except ValueError as error:
+            raise self._not_json() from error
+
     def _not_json(self) -> Exception:
         message = f"The value at offset {self.offset} of {self.topic} is not JSON. Use .data."
         return LogError("INVALID", message, details={"offset": self.offset})
@@ -83,20 +109,9 @@ class Record:
 def to_json(value: Any) -> str:
     """Serialize a value, refusing what JavaScript cannot parse, such as NaN."""
     try:
-        return _encode(value)
-    except (TypeError, ValueError) as error:
+        return "".join(_encode(value, 0))
+    except (TypeError, ValueError, RecursionError) as error:
         raise LogError("INVALID", f"The value cannot be written as JSON: {error}.") from error
-
-
-def _from_json(text: str) -> Any:
-    # json.loads() is slower, because it looks for surrounding whitespace, which values rarely have.
-    try:
-        value, end = _decode_prefix(text)
-    except ValueError:
-        end = -1
-    if end == len(text):
-        return value
-    return json.loads(text) if text else None
 
 
 def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
