@@ -143,7 +143,7 @@ def test_a_value_that_is_not_json_fails_its_job_and_not_the_worker(client):
     seen = []
     work_off(client, topic, lambda job: seen.append(job.value))
     assert seen == ["fine"]
-    assert dead_reasons(client, topic) == ["The value is not JSON."] * 2
+    assert [reason.splitlines()[0] for reason in dead_reasons(client, topic)] == ["The value is not JSON."] * 2
 
 
 def test_a_handler_chooses_between_a_dead_letter_and_a_delay(client):

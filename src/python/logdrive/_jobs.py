@@ -6,7 +6,7 @@ from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, NoReturn
 
 from ._errors import check_range
-from ._reasons import describe_error, shorten
+from ._reasons import cause_of, describe_decision, describe_error
 from ._records import Json, Record
 from ._transport import logger
 
@@ -78,8 +78,8 @@ def settle_failure(job: Job, error: BaseException) -> Json:
     """Log a failure and return the settlement that reports it to the cluster."""
     if isinstance(error, (Reject, Retry)):
         message = "Job %s of %s ended in delivery %d with %r."
-        logger.warning(message, job.id, job.topic, job.deliveries, error, exc_info=error.__cause__)
+        logger.warning(message, job.id, job.topic, job.deliveries, error, exc_info=cause_of(error))
         how = {"how": "retry", "afterMs": error.after_ms} if isinstance(error, Retry) else {"how": "reject"}
-        return {**how, "reason": shorten(str(error) or type(error).__name__)}
+        return {**how, "reason": describe_decision(error)}
     logger.error("Job %s of %s failed in delivery %d.", job.id, job.topic, job.deliveries, exc_info=error)
     return {"how": "retry", "reason": describe_error(error)}

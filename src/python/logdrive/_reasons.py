@@ -1,8 +1,11 @@
 """Fits an exception into the reason of a failed job. Lengths are in UTF-16 code units, as nodes count them."""
 
+import os
+import sys
 import sysconfig
 import traceback
 from pathlib import PurePath
+from types import TracebackType
 
 #: Nodes refuse a longer reason.
 _REASON_MAX = 1_000
@@ -15,23 +18,28 @@ _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 
 
 def describe_error(error: BaseException) -> str:
-    """Return a headline that stands on its own, then as many of the traceback's last lines as fit."""
-    message = "".join(traceback.format_exception_only(error))
-    summary = " ".join(message.split())
+    """Return a headline that stands on its own, then as much of the traceback as fits."""
+    summary = " ".join(_message_of(error).split())
     # The first frame is this package's call of the handler.
     frames = error.__traceback__ and error.__traceback__.tb_next
     if frames is None:
         return shorten(summary)
     suffix = f" (at {_locate(traceback.extract_tb(frames))}; full traceback in the worker's log)"
-    headline = shorten(summary, _HEADLINE_MAX - _units(suffix)) + suffix
-    # A message of many lines would crowd out the frames, and so would the lines of carets.
-    stack = "".join(traceback.format_exception(type(error), error, frames)).removesuffix(message)
-    lines = [shorten(line, _LINE_MAX) for line in [*stack.splitlines(), summary] if line.strip(" ^~")]
-    room = _REASON_MAX - _units(f"{headline}\n{_CUT}")
-    kept: list[str] = []
-    while lines and (room := room - _units(lines[-1]) - 1) >= 0:
-        kept.append(lines.pop())
-    return "\n".join([headline, *([_CUT] if lines else []), *reversed(kept)])
+    return _add_traceback(shorten(summary, _HEADLINE_MAX - _units(suffix)) + suffix, error, frames)
+
+
+def describe_decision(decision: BaseException) -> str:
+    """Return the reason of a `Reject` or `Retry`, then the traceback of the exception that led to it, if any."""
+    reason = str(decision) or type(decision).__name__
+    cause = cause_of(decision)
+    if cause is None:
+        return shorten(reason)
+    return _add_traceback(shorten(reason, _REASON_MAX // 2), cause, cause.__traceback__)
+
+
+def cause_of(error: BaseException) -> BaseException | None:
+    """Return the exception that a traceback would show before this one."""
+    return error.__cause__ if error.__suppress_context__ else error.__context__
 
 
 def shorten(text: str, units: int = _REASON_MAX) -> str:
@@ -40,6 +48,41 @@ def shorten(text: str, units: int = _REASON_MAX) -> str:
     if _units(text) <= units:
         return text
     return text.encode("utf-16-le")[: 2 * (units - len(_CUT))].decode("utf-16-le", errors="ignore") + _CUT
+
+
+def _add_traceback(headline: str, error: BaseException, frames: TracebackType | None) -> str:
+    """Append the whole traceback if it fits, else a mark and its last lines."""
+    text = _without_import_paths("".join(traceback.format_exception(type(error), error, frames)))
+    whole = "\n".join([headline, *_lines_of(text)])
+    if shorten(whole) == whole:
+        return whole
+    # A long message would crowd out the frames.
+    message = _without_import_paths(_message_of(error))
+    if text.endswith(message):
+        text = text.removesuffix(message) + " ".join(message.split())
+    lines = [shorten(line, _LINE_MAX) for line in _lines_of(text)]
+    room = _REASON_MAX - _units(f"{headline}\n{_CUT}")
+    kept: list[str] = []
+    while lines and (room := room - _units(lines[-1]) - 1) >= 0:
+        kept.append(lines.pop())
+    return "\n".join([headline, *([_CUT] if lines else []), *reversed(kept)])
+
+
+def _message_of(error: BaseException) -> str:
+    return "".join(traceback.format_exception_only(error))
+
+
+def _lines_of(text: str) -> list[str]:
+    """Split a traceback, leaving out blank lines and the carets under source lines."""
+    return [line for line in text.splitlines() if line.strip(" ^~")]
+
+
+def _without_import_paths(text: str) -> str:
+    """Name the files of a traceback relative to `sys.path`. Their directories would take half of the room."""
+    for directory in sorted(map(str, sys.path), key=len, reverse=True):
+        if directory:
+            text = text.replace(f'  File "{directory}{os.sep}', '  File "')
+    return text
 
 
 def _locate(frames: traceback.StackSummary) -> str:
