@@ -2,9 +2,7 @@
 
 import contextlib
 import http.client
-import json
 import os
-import re
 import ssl
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -80,7 +78,6 @@ class Connection:
             else http.client.HTTPConnection(address.host, address.port, timeout=timeout)
         )
         self._pid = os.getpid()
-        self._version: tuple[int, ...] | None = None
         try:
             self._http.connect()
         except BaseException:
@@ -99,15 +96,6 @@ class Connection:
             self._http.request(method, path, body, headers)
         with self._http.getresponse() as response:
             return Response(response.status, response.getheader("content-type", ""), response.read())
-
-    def node_version(self, timeout: float) -> tuple[int, ...]:
-        """Return the node's version, or an empty tuple if a proxy hides it. An upgrade ends the connection."""
-        if self._version is None:
-            response = self.exchange("GET", "/version", None, {}, timeout)
-            is_shown = response.status == 200 and response.content_type.startswith("application/json")
-            version = json.loads(response.body).get("version", "") if is_shown else ""
-            self._version = tuple(map(int, re.findall(r"\d+", version)))
-        return self._version
 
     def is_reusable(self) -> bool:
         """Tell whether this process opened the connection and the node has not closed it since."""

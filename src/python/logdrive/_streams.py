@@ -12,9 +12,6 @@ from ._transport import Request, Transport, route
 
 Version = int | Literal["new"]
 
-#: Earlier nodes ignore producer headers on streams.
-_DEDUPLICATED_SINCE = (0, 4)
-
 
 @dataclass(frozen=True, slots=True)
 class StreamAck:
@@ -63,12 +60,14 @@ class Stream:
     ) -> StreamAck:
         """Append all of the values or none. The options are those of `append`."""
         check_batch(values)
+        closing = "true" if close else None
+        # Nodes of 0.3.0 ignore producer headers on streams, but they refuse the parameter `idempotent`.
         request = Request(
             "POST",
-            self._route(close="true" if close else None),
+            self._route(close=closing, idempotent="true"),
             {"records": [encode_record(value, None, headers) for value in values]},
             headers=_precondition(if_version),
-            idempotent_since=_DEDUPLICATED_SINCE,
+            fallback_path=self._route(close=closing),
         )
         result = self._producers.send(("stream", self.topic, self.name), request)
         return StreamAck(result["version"], result["count"], result["timestamp"])

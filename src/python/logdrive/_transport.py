@@ -7,7 +7,7 @@ import random
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http.client import HTTPException
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -43,12 +43,16 @@ class Request:
     headers: Mapping[str, str] = field(default_factory=dict)
     #: Whether the request may be sent again after an attempt whose outcome is unknown. A GET always may.
     idempotent: bool = False
-    #: Nodes before this version do not recognize a repetition, even if the request is `idempotent`.
-    idempotent_since: tuple[int, ...] = ()
+    #: The path for older nodes, which refuse `path` as invalid and would not recognize a repetition.
+    fallback_path: str | None = None
     #: How long the node may hold the request on purpose.
     wait_ms: int = 0
     #: Ends the retries early.
     is_canceled: Callable[[], bool] = lambda: False
+
+    @property
+    def is_repeatable(self) -> bool:
+        return self.idempotent or self.method == "GET"
 
 
 class Transport:
@@ -86,18 +90,23 @@ class Transport:
         doubt: LogError | None = None
         while True:
             node = self._current
-            attempt = _Attempt(self._pools[node], request, is_repetition=doubt is not None)
             try:
-                return _parse(attempt.run(body, self._headers(request), patience, deadline))
+                return _parse(_attempt(self._pools[node], request, body, self._headers(request), patience, deadline))
             except LogError as error:
                 if request.method == "GET":
                     error.outcome = "none"
                 if error.outcome == "unknown":
                     doubt = error
+                if error.code == "INVALID" and request.fallback_path is not None:
+                    if doubt is None:
+                        request = replace(request, path=request.fallback_path, fallback_path=None, idempotent=False)
+                        continue
+                    # An earlier attempt may have been stored, so only a newer node may get the request.
+                    error.retriable = True
                 if error.retriable:
                     self._current = (node + 1) % len(self._pools)
                 delay = max(random.uniform(pause / 2, pause), error.details.get("retryAfterMs", 0) / 1000)
-                is_safe = error.outcome == "none" or attempt.is_idempotent
+                is_safe = error.outcome == "none" or request.is_repeatable
                 if not (error.retriable and is_safe) or time.monotonic() + delay > deadline or request.is_canceled():
                     if doubt is None or doubt is error:
                         raise
@@ -138,43 +147,35 @@ class Transport:
         return headers
 
 
-class _Attempt:
-    """One try of a request at one node."""
-
-    def __init__(self, pool: ConnectionPool, request: Request, *, is_repetition: bool) -> None:
-        self.is_idempotent = request.idempotent or request.method == "GET"
-        self._pool = pool
-        self._request = request
-        self._is_repetition = is_repetition
-
-    def run(self, body: bytes | None, headers: Mapping[str, str], patience: float, deadline: float) -> Response:
-        pool, request = self._pool, self._request
-        if pool.is_closed:
-            raise LogError("CLOSED", "The client was closed.")
-        remaining = max(deadline - time.monotonic(), _FIRST_PAUSE)
-        patience = min(patience, remaining)
-        outcome: Outcome = "none"
-        connection = None
-        try:
-            connection = pool.acquire(patience)
-            if request.idempotent_since and connection.node_version(patience) < request.idempotent_since:
-                if self._is_repetition:
-                    raise LogError("UNSUPPORTED", f"{pool.address} is too old for a safe retry.", retriable=True)
-                self.is_idempotent = False
-            outcome = "unknown"
-            timeout = (patience if self.is_idempotent else remaining) + request.wait_ms / 1000
-            response = connection.exchange(request.method, request.path, body, headers, timeout)
-        except BaseException as error:
-            if connection is not None:
-                connection.close()
-            if not isinstance(error, (OSError, HTTPException)):
-                raise
-            code = "TIMEOUT" if isinstance(error, TimeoutError) else "CONNECTION"
-            raise LogError(
-                code, f"No response from {pool.address}: {error}", outcome=outcome, retriable=True
-            ) from error
-        pool.release(connection)
-        return response
+def _attempt(
+    pool: ConnectionPool,
+    request: Request,
+    body: bytes | None,
+    headers: Mapping[str, str],
+    patience: float,
+    deadline: float,
+) -> Response:
+    """Send a request once, to one node."""
+    if pool.is_closed:
+        raise LogError("CLOSED", "The client was closed.")
+    remaining = max(deadline - time.monotonic(), _FIRST_PAUSE)
+    patience = min(patience, remaining)
+    outcome: Outcome = "none"
+    connection = None
+    try:
+        connection = pool.acquire(patience)
+        outcome = "unknown"
+        timeout = (patience if request.is_repeatable else remaining) + request.wait_ms / 1000
+        response = connection.exchange(request.method, request.path, body, headers, timeout)
+    except BaseException as error:
+        if connection is not None:
+            connection.close()
+        if not isinstance(error, (OSError, HTTPException)):
+            raise
+        code = "TIMEOUT" if isinstance(error, TimeoutError) else "CONNECTION"
+        raise LogError(code, f"No response from {pool.address}: {error}", outcome=outcome, retriable=True) from error
+    pool.release(connection)
+    return response
 
 
 def _encode_body(body: Any) -> bytes | None:

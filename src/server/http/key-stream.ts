@@ -111,7 +111,11 @@ export async function appendToStream(
   body: { readonly isJson: boolean; readonly bytes: Uint8Array },
   { ifVersion, producer }: AppendGuards,
 ): Promise<StreamAppended> {
-  checkNames(query, ['close'], 'parameter');
+  checkNames(query, ['close', 'idempotent'], 'parameter');
+  // The parameter exists to be refused by nodes of 0.3.0, which ignore the producer headers and would store a copy.
+  if (query.idempotent !== undefined && (query.idempotent !== 'true' || producer === undefined)) {
+    throw new LogError('INVALID', 'idempotent is true, or left out, and requires the producer headers');
+  }
   if (query.close !== undefined && query.close !== 'true') throw new LogError('INVALID', 'close is true, or left out');
   const key = keyOf(names.stream);
   const records = recordsOf(body).map((record) => ({ ...record, key }));

@@ -1,4 +1,4 @@
-"""An HTTP proxy in front of one node, which loses responses on demand."""
+"""An HTTP proxy in front of a node, which loses responses and switches nodes on demand."""
 
 import contextlib
 import threading
@@ -11,8 +11,12 @@ class Proxy(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Forwarder)
         self.node_port = node_port
         self.address = f"127.0.0.1:{self.server_port}"
+        #: The ports of the nodes that get the next POST requests instead, as behind a load balancer.
+        self.next_ports = []
         #: The next so many POST requests reach the node, but their responses are lost.
         self.responses_to_lose = 0
+        #: Whether the response to a refused request is passed on, and does not count as lost.
+        self.passes_refusals = False
         #: A status to send in place of a lost response. None closes the connection.
         self.gateway_status = None
         #: The path and headers of each POST request.
@@ -34,13 +38,14 @@ class _Forwarder(BaseHTTPRequestHandler):
     def forward(self):
         proxy = self.server
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
-        with contextlib.closing(HTTPConnection("127.0.0.1", proxy.node_port)) as node:
+        port = proxy.next_ports.pop(0) if self.command == "POST" and proxy.next_ports else proxy.node_port
+        with contextlib.closing(HTTPConnection("127.0.0.1", port)) as node:
             node.request(self.command, self.path, body or None, dict(self.headers))
             response = node.getresponse()
             content = response.read()
         if self.command == "POST":
             proxy.posts.append((self.path, self.headers))
-            if proxy.responses_to_lose > 0:
+            if proxy.responses_to_lose > 0 and not (proxy.passes_refusals and response.status >= 400):
                 proxy.responses_to_lose -= 1
                 self.close_connection = True
                 if proxy.gateway_status:
