@@ -219,9 +219,15 @@ export class LogReader {
   }
 
   /**
-   * Runs one read. Returns CHANGED when the log changed meanwhile. After a CORRUPT read the segment is scanned first.
+   * Runs one read. Returns CHANGED when the log changed meanwhile. After a CORRUPT read the segment is scanned, and
+   * the read is repeated once: that scan or a concurrent one may have corrected the sparse index.
    */
-  async #attempt<T>(segment: StoredSegment, index: LogIndex, read: () => Promise<T>): Promise<T | typeof CHANGED> {
+  async #attempt<T>(
+    segment: StoredSegment,
+    index: LogIndex,
+    read: () => Promise<T>,
+    isRepeated = false,
+  ): Promise<T | typeof CHANGED> {
     const generation = this.#generation;
     try {
       const result = await read();
@@ -229,12 +235,13 @@ export class LogReader {
     } catch (error) {
       if (generation !== this.#generation) return CHANGED;
       if (!isStorageError(error, 'CORRUPT')) throw error;
-      const isNew = await this.#checkSegment(segment, generation);
+      const isNew = !isRepeated && (await this.#checkSegment(segment, generation));
       if (generation !== this.#generation) return CHANGED;
       // The fault may be elsewhere in the segment, and there is a way around it now: try again.
       if (isNew) return CHANGED;
       this.#assertSound(error.index ?? index);
-      throw error;
+      if (isRepeated) throw error;
+      return this.#attempt(segment, index, read, true);
     }
   }
 
@@ -246,10 +253,10 @@ export class LogReader {
     // If the log changed meanwhile, the next check of this segment finds what is still there.
   }
 
-  /** Scans a whole segment. Returns true when it found damage, a way around it, moved entries or repaired bytes. */
+  /** Scans a whole segment. Returns true when it found anything new: damage, a way around it, or repaired bytes. */
   async #checkSegment(segment: StoredSegment, generation: number): Promise<boolean> {
     const { damage, files } = this.#parts;
-    const { faults, hasMoved } = await files.check(segment);
+    const faults = await files.check(segment);
     const left: Fault[] = [];
     for (const fault of faults) if (!(await this.#state.repairFrameHeaders(segment, fault))) left.push(fault);
     if (generation !== this.#generation) return false;
@@ -260,6 +267,6 @@ export class LogReader {
       this.#state.observe({ kind: 'damage', file: segment.path, position, index: before.index + 1 });
     }
     const hasWayAround = await files.addResumePoints(segment, left);
-    return hasWayAround || hasMoved || newFaults.length > 0 || left.length < faults.length;
+    return hasWayAround || newFaults.length > 0 || left.length < faults.length;
   }
 }

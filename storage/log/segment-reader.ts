@@ -166,7 +166,7 @@ export class SegmentReader {
    * Scans a segment for damage, and corrects the marks of entries that a repair in place has moved (repair.ts). The
    * footer keeps its marks, so the correction is repeated when they are loaded again.
    */
-  async check(segment: StoredSegment): Promise<{ readonly faults: readonly Fault[]; readonly hasMoved: boolean }> {
+  async check(segment: StoredSegment): Promise<readonly Fault[]> {
     const before = await this.#marks(segment);
     const moved: Mark[] = [];
     const { faults } = await this.#scan(segment, ({ header, position, frame }) => {
@@ -176,7 +176,7 @@ export class SegmentReader {
     // The marks may have been evicted during the scan.
     const marks = await this.#marks(segment);
     for (const mark of moved) marks.move(mark);
-    return { faults, hasMoved: moved.length > 0 };
+    return faults;
   }
 
   /** Scans a whole segment, all of which was flushed. */
