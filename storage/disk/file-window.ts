@@ -1,6 +1,6 @@
 /**
  * A sliding view of a file for sequential readers: it reads large pieces, and the caller examines them in place.
- * Entries are views of a buffer that is never overwritten.
+ * Without `scratch`, entries are views of a buffer that is never overwritten.
  */
 
 import type { ByteCount } from '../types.ts';
@@ -18,9 +18,15 @@ export interface WindowOptions {
    * the caller: an unreadable page must not count as a torn end, which would be cut.
    */
   readonly isProven: boolean;
-  /** Memory to use instead of a new buffer for each read. It has an ArrayBuffer of its own. */
+  /**
+   * Memory that each read overwrites, instead of allocating a buffer. It has an ArrayBuffer of its own, and is replaced
+   * when it is too small. V8 counts discarded buffers towards its next full collection.
+   */
   readonly scratch?: Uint8Array | undefined;
 }
+
+/** A `scratch` that the first read replaces by one of the size that it needs. */
+export const LAZY_SCRATCH: Uint8Array = new Uint8Array(0);
 
 /** No valid magic, length or version begins with it. */
 const FILLER = 0xee;
@@ -50,7 +56,7 @@ export class FileWindow {
 
   readonly #windowBytes: ByteCount;
   readonly #isProven: boolean;
-  readonly #scratch: Uint8Array | undefined;
+  #scratch: Uint8Array | undefined;
 
   constructor(file: Pick<File, 'read'>, end: ByteCount, options: WindowOptions) {
     const { windowBytes = WINDOW_BYTES, isProven, scratch } = options;
@@ -77,8 +83,8 @@ export class FileWindow {
     if (this.has(position, length)) return;
     const wanted = Math.min(Math.max(length, this.#windowBytes), Math.max(0, this.end - position));
     // Not from the pool, and limited to what was read, so that no old memory leaks.
-    const scratch = this.#scratch?.subarray(0, wanted);
-    const bytes = scratch?.length === wanted ? scratch : Buffer.allocUnsafeSlow(wanted);
+    if (this.#scratch !== undefined && this.#scratch.length < wanted) this.#scratch = Buffer.allocUnsafeSlow(wanted);
+    const bytes = this.#scratch?.subarray(0, wanted) ?? Buffer.allocUnsafeSlow(wanted);
     const count = await this.#read(position, bytes);
     this.#start = position;
     this.bytes = new Uint8Array(bytes.buffer, 0, count);

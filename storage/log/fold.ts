@@ -31,8 +31,14 @@ export interface BlockContext {
   readonly seed: number;
 }
 
-export function fold(plain: Uint8Array, context: BlockContext): Uint8Array {
-  const folded = new Uint8Array(plain);
+/** Returns the folded bytes, as a view of `into`. */
+export function fold(
+  plain: Uint8Array,
+  context: BlockContext,
+  into: Uint8Array = new Uint8Array(plain.length),
+): Uint8Array {
+  const folded = into.subarray(0, plain.length);
+  folded.set(plain);
   new Folding(plain, folded, context).run();
   return folded;
 }

@@ -40,8 +40,10 @@ import {
 
 /** The distance of the marks of the sparse index, so that a lookup unpacks two blocks. */
 export const BLOCK_BYTES: ByteCount = 64 * 1024;
+/** The last block of entries takes up the remainder. */
+export const BLOCK_BYTES_MAX: ByteCount = 1.5 * BLOCK_BYTES;
 export const BLOCK_HEADER_BYTES: ByteCount = 17;
-const STORED_BLOCK_BYTES_MAX: ByteCount = BLOCK_HEADER_BYTES + 1.5 * BLOCK_BYTES;
+const STORED_BLOCK_BYTES_MAX: ByteCount = BLOCK_HEADER_BYTES + BLOCK_BYTES_MAX;
 export const TRAILER_BYTES: ByteCount = 512;
 /** Blocks that are packed or unpacked in one turn of the event loop. The codec is synchronous, since flushes need the
  *  thread pool. */
@@ -127,8 +129,9 @@ function isPlausible(header: PackedHeader): boolean {
   return tablePosition >= SEGMENT_HEADER_BYTES && tablePosition <= plainBytes + blockCount(header) * BLOCK_HEADER_BYTES;
 }
 
-export function encodeBlock(plain: Uint8Array, block: number, context: BlockContext): Uint8Array {
-  const compressed = brotliCompressSync(fold(plain, context), {
+/** @param scratch Memory for the folded bytes, at least as large as `plain`. The result does not refer to it. */
+export function encodeBlock(plain: Uint8Array, block: number, context: BlockContext, scratch: Uint8Array): Uint8Array {
+  const compressed = brotliCompressSync(fold(plain, context, scratch), {
     params: { [constants.BROTLI_PARAM_QUALITY]: BROTLI_QUALITY, [constants.BROTLI_PARAM_SIZE_HINT]: plain.length },
   });
   const isSmaller = compressed.length < plain.length;

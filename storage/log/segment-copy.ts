@@ -6,7 +6,7 @@
  */
 import type { Disk, File, ReadableFile } from '../disk/disk.ts';
 import { isUnreadable, StorageError } from '../disk/errors.ts';
-import { FileWindow } from '../disk/file-window.ts';
+import { FileWindow, LAZY_SCRATCH } from '../disk/file-window.ts';
 import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount } from '../types.ts';
 import { itemBytesAt, SIZE_PROBE_BYTES } from './fold.ts';
@@ -17,6 +17,7 @@ import { withSegment } from './open-segment.ts';
 import { PackedFile } from './packed-file.ts';
 import {
   BLOCK_BYTES,
+  BLOCK_BYTES_MAX,
   blockCount,
   blockStart,
   encodeBlock,
@@ -63,7 +64,9 @@ export async function copySegment(copy: SegmentCopy): Promise<CopySizes> {
   const file = await writing(() => disk.open(path, 'create'));
   const target = new Appender(file, writing);
   try {
-    const data = new FileWindow(source, segment.dataEnd, { windowBytes: CHUNK_BYTES, isProven: true });
+    // A plain copy keeps the bytes that it has read until it flushes them, so it cannot reuse their buffer.
+    const scratch = form === 'packed' ? LAZY_SCRATCH : undefined;
+    const data = new FileWindow(source, segment.dataEnd, { windowBytes: CHUNK_BYTES, isProven: true, scratch });
     const header = await (form === 'packed' ? writePacked : writePlain)(target, data, footer, copy);
     await target.finish(header);
   } finally {
@@ -113,6 +116,7 @@ async function writePacked(
   const sizes = { dataEnd, plainBytes: dataEnd + footer.length };
   const seed = frameSeed(own.diskUuid, segment.segmentId);
   const table: ByteCount[] = [];
+  const scratch = new Uint8Array(BLOCK_BYTES_MAX);
   let nextHeader = SEGMENT_HEADER_BYTES;
   for (let block = 0; block < blockCount(sizes); block++) {
     const [position, end] = [blockStart(sizes, block), blockStart(sizes, block + 1)];
@@ -127,7 +131,7 @@ async function writePacked(
         nextHeader += nextHeader + SIZE_PROBE_BYTES > dataEnd ? dataEnd : itemBytesAt(data.view, data.at(nextHeader));
       }
     }
-    const stored = encodeBlock(plain, block, { position, firstHeader, seed });
+    const stored = encodeBlock(plain, block, { position, firstHeader, seed }, scratch);
     table.push(stored.length);
     await target.append(stored);
   }

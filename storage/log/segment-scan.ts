@@ -11,7 +11,7 @@
  */
 import type { File } from '../disk/disk.ts';
 import { StorageError } from '../disk/errors.ts';
-import { FileWindow, WINDOW_BYTES } from '../disk/file-window.ts';
+import { FileWindow, LAZY_SCRATCH, WINDOW_BYTES } from '../disk/file-window.ts';
 import type { ByteCount, EntryHeader, GroupId, LogIndex } from '../types.ts';
 import type { SegmentSummary } from './footer.ts';
 import { ENTRY_PROBE_BYTES, isChained, isPayloadSound, parseEntryHeader, payloadStart, storedBytes } from './format.ts';
@@ -149,7 +149,7 @@ class Scan {
   constructor(target: ScanTarget) {
     this.#target = target;
     const { file, end, windowBytes = WINDOW_BYTES, proven } = target;
-    this.#window = new FileWindow(file, end, { windowBytes, isProven: proven !== undefined });
+    this.#window = new FileWindow(file, end, { windowBytes, isProven: proven !== undefined, scratch: LAZY_SCRATCH });
     this.#seed = frameSeed(target.diskUuid, target.segmentId);
     this.#point = target.before;
   }
