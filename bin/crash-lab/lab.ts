@@ -11,7 +11,7 @@ import { type DiskKind, ImageDisk, type LabDisk, plainDisk } from './disks.ts';
 import { eventually } from './eventually.ts';
 import { freePorts } from './free-ports.ts';
 import { KeysLoad } from './keys-load.ts';
-import { Load, readReplica } from './load.ts';
+import { Load, readThrough } from './load.ts';
 import { Namespaces } from './namespaces.ts';
 import { NodeProcess } from './node-process.ts';
 import { PacketFilter } from './packet-filter.ts';
@@ -233,15 +233,14 @@ export class Lab implements AsyncDisposable {
     return (await Promise.all(answers)).every((answer) => answer.includes('no damage known'));
   }
 
-  /** Reads all records on all nodes, which detects and repairs damage. Waits until every read succeeds. */
+  /**
+   * Reads all records on all nodes, which detects and repairs damage. Writers at full speed would multiply the log
+   * during each such pass, and with it the duration of the next one.
+   */
   async repaired(): Promise<void> {
-    await eventually(
-      async () => {
-        for (const { node } of this.nodes) await readReplica(node, TOPIC);
-        return true;
-      },
-      { what: 'all records on all nodes', timeoutMs: RECOVERED_WITHIN_MS },
-    );
+    const read = ({ node }: LabNode): Promise<void> => readThrough(node, TOPIC, RECOVERED_WITHIN_MS);
+    await this.load.withSlowWriters(() => Promise.all(this.nodes.map(read)));
+    await this.moreAcks(ACKS_AFTER_RECOVERY);
   }
 
   /** Waits until all replicas have the same tail. @returns the tail. */

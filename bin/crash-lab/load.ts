@@ -7,6 +7,7 @@
  * detected.
  */
 import { type Client, connect, LogError, type Subscription } from '../../src/client/index.ts';
+import { eventually, within } from './eventually.ts';
 import { type Outcome, Recorder, type Sighting } from './history/index.ts';
 import type { NodeProcess } from './node-process.ts';
 import type { Prng } from './prng.ts';
@@ -42,6 +43,7 @@ export class Load {
   readonly #clients: Client[] = [];
   #probes = 0;
   #isWriting = true;
+  #isSlowedDown = false;
   #isReading = true;
   #subscription: Subscription<Uint8Array> | undefined;
   #writers: readonly Promise<void>[] = [];
@@ -67,6 +69,16 @@ export class Load {
   async stopWriting(): Promise<void> {
     this.#isWriting = false;
     await Promise.all(this.#writers);
+  }
+
+  /** Runs `work` while the clients write slowly. */
+  async withSlowWriters(work: () => Promise<unknown>): Promise<void> {
+    this.#isSlowedDown = true;
+    try {
+      await work();
+    } finally {
+      this.#isSlowedDown = false;
+    }
   }
 
   /** Waits until the subscriber has received all records below `tail`, then stops all readers. */
@@ -119,8 +131,12 @@ export class Load {
     await Promise.allSettled([...this.#writers, ...this.#readers]);
   }
 
+  get #isSlow(): boolean {
+    return this.#isSlowedDown || this.acked >= this.#options.recordsMax;
+  }
+
   async #pace(): Promise<void> {
-    if (this.acked >= this.#options.recordsMax) await pause();
+    if (this.#isSlow) await pause();
   }
 
   /** Uses one producer until its first failure, then a new one. */
@@ -155,7 +171,7 @@ export class Load {
   async #append(name: string, client: Client): Promise<void> {
     const topic = client.topic(this.#options.topic);
     for (let call = 0; this.#isWriting; call++) {
-      const batchRecords = this.acked < this.#options.recordsMax ? BATCH_RECORDS : 1;
+      const batchRecords = this.#isSlow ? 1 : BATCH_RECORDS;
       const values = Array.from({ length: batchRecords }, (_, at) => `${name}-${call}-${at}`);
       const op = this.history.begin({ kind: 'append', client: name, partition: this.#partition, values });
       // Batches add many records. The load on the nodes comes from single records.
@@ -257,8 +273,27 @@ interface RecordsAnswer {
   readonly tail: number;
 }
 
-async function readPart(node: NodeProcess, topic: string, offset: number): Promise<RecordsAnswer> {
+type ReadableNode = Pick<NodeProcess, 'id' | 'get'>;
+
+async function readPart(node: ReadableNode, topic: string, offset: number): Promise<RecordsAnswer> {
   return (await node.get(`/v1/topics/${topic}/records?offset=${offset}&limit=${LIMIT}`)) as RecordsAnswer;
+}
+
+/**
+ * Reads and discards the records that a node has now. A read that fails is repeated at its offset.
+ * @throws Error if there is no progress for `timeoutMs`.
+ */
+export async function readThrough(node: ReadableNode, topic: string, timeoutMs: number): Promise<void> {
+  let end: number | undefined;
+  for (let offset = 0; end === undefined || offset < end; ) {
+    const limit = { what: `the records of ${node.id} from offset ${offset}`, timeoutMs };
+    const { nextOffset, tail } = await eventually(async () => {
+      const answer = await within(readPart(node, topic, offset), limit);
+      return answer.nextOffset > offset && answer;
+    }, limit);
+    end ??= tail;
+    offset = nextOffset;
+  }
 }
 
 /** Reads all records of one node. */
@@ -267,7 +302,6 @@ export async function readReplica(
   topic: string,
 ): Promise<{ readonly earliest: number; readonly tail: number; readonly records: Sighting[] }> {
   const records: Sighting[] = [];
-  // The tail at the start: on a slow machine, the reader may never catch up with writers that continue.
   const { earliest, tail } = await readPart(node, topic, 0);
   for (let offset = earliest; ; ) {
     const answer = await readPart(node, topic, offset);
