@@ -20,7 +20,7 @@ const BATCHES_BYTES = 20 * MB;
 const PACKED_WITHIN_MS = 30_000;
 const SEGMENT_BYTES = 8 * 1024 * 1024;
 /** Plain bytes that a node packs per second at the default rate, which counts the read and the read-back. */
-const PACKED_BYTES_PER_SECOND = 4.2 * MB;
+const PACKED_BYTES_PER_SECOND = 2.1 * MB;
 
 export const pack: Scenario = defineScenario({
   name: 'pack',

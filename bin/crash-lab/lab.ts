@@ -31,7 +31,7 @@ const FLAGS = [
 /** Slow enough that faults can hit a running compaction. */
 const PLAIN_FLAGS = ['--compaction-io-bytes-per-second', '1048576'];
 /** Packing a segment takes two seconds. */
-const PACKING_FLAGS = ['--compaction-io-bytes-per-second', '4194304', '--wal-pack-after-ms', '0'];
+const PACKING_FLAGS = ['--compaction-io-bytes-per-second', '8388608', '--wal-pack-after-ms', '0'];
 const RECOVERED_WITHIN_MS = 30_000;
 const ACKS_AFTER_RECOVERY = 100;
 const LOG_CHARS = 8_000;

@@ -184,7 +184,7 @@ const schema = group({
       32 * MiB,
       64 * KiB,
       4096 * MiB,
-      'Bandwidth of key compaction (reads and writes), for the whole node. Packing reads at a quarter of it.',
+      'Bandwidth of key compaction (reads and writes), for the whole node. Packing reads at an eighth of it.',
     ),
     mapBytes: integer(
       16 * MiB,

@@ -19,8 +19,8 @@ export interface PackingParts {
 }
 
 const PERIODS = { lookMs: 2_000, retryMs: 60_000 };
-/** Share of the rate of compaction. The codec runs on the event loop, and by default may use about a tenth of it. */
-const RATE_SHARE = 0.25;
+/** Share of the rate of compaction. The codec runs on the event loop, and by default uses about 5 % of it. */
+const RATE_SHARE = 1 / 8;
 /** Partitions that are examined in one tick. */
 const PARTITIONS_PER_TICK = 100;
 

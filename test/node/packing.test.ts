@@ -5,8 +5,8 @@ import type { Throttle } from '../../storage/log/scrub.ts';
 import { SimTime, simEnv } from '../broker/support/sim-env.ts';
 
 const TICK_MS = 50;
-/** A segment is read in ten parts, each of which takes 100 ms at a quarter of this rate. */
-const BYTES_PER_SECOND = 40_000;
+/** A segment is read in ten parts, each of which takes 100 ms at an eighth of this rate. */
+const BYTES_PER_SECOND = 80_000;
 
 class Node {
   readonly #time = new SimTime();
