@@ -17,6 +17,7 @@ import type {
 import { withClientProducer } from '../broker/cluster-producers.ts';
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
+import { expectCurrentCatalog } from '../broker/find-internal-topic.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
 import type { TakeResult } from '../features/queues/index.ts';
 import type { HealthCheck } from '../node/index.ts';
@@ -360,6 +361,7 @@ export class Guard implements BrokerApi {
     const operation = this.#operations[name];
     const { permission, isRoutine } = OPERATIONS[name];
     if (isRoutine !== true) permissions.quota?.use('requestsPerSecond', 1);
+    if (fields.linearizable === true) await expectCurrentCatalog(this.#context);
     const resources = operation.resources(fields);
     if (operation.authorize !== undefined) await operation.authorize(fields, permissions);
     const wait = { waitMs: Number(fields.waitMs ?? 0), signal };

@@ -99,6 +99,17 @@ function rulesOf(context: ApiContext): Rules {
       handle: (fields, _, { principal: { rights } }) => queues.setQueue(fields, (name) => mayManage(rights, name)),
     },
     redriveQueue: { hiddenTopic },
+    importJobs: {
+      hiddenTopic,
+      // A job can name any letter of the dead-letter topic, which other topics may share, and its worker gets that.
+      handle: (fields, _signal, caller) => {
+        const { deadLetters = false } = queues.find(fields.topic, fields.queue) ?? {};
+        if (deadLetters !== false && !mayManage(caller.principal.rights, deadLetters)) {
+          throw caller.deny('manage', `the dead-letter topic of queue "${fields.queue}"`);
+        }
+        return queues.operations.importJobs!(fields);
+      },
+    },
 
     syncConsumer: { handle: (fields, signal, caller) => syncConsumer(context, fields, signal, caller) },
     removeConsumer: changesGroup,
@@ -118,6 +129,13 @@ function rulesOf(context: ApiContext): Rules {
           signal,
           admin === true || isCovered(append, fields.topic) ? undefined : append,
         );
+      },
+    },
+    importLater: {
+      handle: (fields, _signal, caller) => {
+        if (fields.later.length > 0) caller.expect('append', namedResources(fields));
+        caller.quota?.use('appendBytesPerSecond', base64BytesIn(fields.later));
+        return later.importLater(fields);
       },
     },
     prepare: { handle: (fields, _signal, caller) => prepare(context, fields, caller) },
@@ -151,6 +169,10 @@ function someStreams(fields: NamingFields): Resources {
 function withDeadLetterTopic(fields: Pick<FieldsOf<'createQueue'>, 'topic' | 'deadLetters'>): Resources {
   const deadLetters = deadLettersOf(fields.topic, fields.deadLetters);
   return { ...namedResources(fields), newTopics: deadLetters === false ? [] : [deadLetters] };
+}
+
+function base64BytesIn(rows: readonly { readonly batch?: unknown }[]): number {
+  return rows.reduce((sum, { batch }) => sum + (typeof batch === 'string' ? Buffer.byteLength(batch, 'base64') : 0), 0);
 }
 
 function mayManage({ admin, manage }: Rights, topic: string): boolean {

@@ -3,29 +3,64 @@
  * node that has just joined, or is cut off, may only not know of it yet, and must not answer that there is nothing.
  */
 import { onLogError } from '../base/background.ts';
-import { CATALOG_GROUP, type CatalogTopic } from '../machines/index.ts';
-import { waitApplied } from '../node/index.ts';
+import { CATALOG_GROUP, type CatalogPartition, type CatalogTopic } from '../machines/index.ts';
+import { type InternalTopic, waitApplied } from '../node/index.ts';
+import type { MissingPartition } from '../protocol/index.ts';
 import type { Context } from './feature.ts';
 
+type CatalogContext = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
+
+export interface ListSources {
+  readonly sources: readonly CatalogPartition[];
+  /** All partitions, if this node cannot tell whether the topic exists. Otherwise empty. */
+  readonly unknown: readonly MissingPartition[];
+}
+
 const CONFIRM_MS = 1_000;
+const UNCONFIRMED = 'This node cannot confirm that its catalog is up to date.';
 
 /**
- * @param isPartial The caller accepts an incomplete answer, so this node's catalog is enough.
  * @returns undefined if the topic does not exist.
  * @throws LogError NO_LEADER if this node lacks the topic and cannot catch up with the catalog.
  */
-export async function findInternalTopic(
-  { env, host, routes, levels }: Pick<Context, 'env' | 'host' | 'routes' | 'levels'>,
-  name: string,
-  isPartial = false,
-): Promise<CatalogTopic | undefined> {
+export async function findInternalTopic(context: CatalogContext, name: string): Promise<CatalogTopic | undefined> {
+  if (!(await knowsOf(context, name))) throw context.routes.noLeader(UNCONFIRMED);
+  return context.host.catalog.topic(name);
+}
+
+/**
+ * The partitions of an internal topic that a list has to ask.
+ * @param isPartial The caller accepts an answer that names what is missing.
+ * @throws LogError as findInternalTopic(), unless the list is partial.
+ */
+export async function findListSources(
+  context: CatalogContext,
+  { name, partitions }: Pick<InternalTopic, 'name' | 'partitions'>,
+  isPartial: boolean,
+): Promise<ListSources> {
+  const { host, routes } = context;
+  if (await knowsOf(context, name)) return { sources: host.catalog.topic(name)?.partitions ?? [], unknown: [] };
+  if (!isPartial) throw routes.noLeader(UNCONFIRMED);
+  const unknown = Array.from({ length: partitions }, (_, partition) => ({ partition, reason: UNCONFIRMED }));
+  return { sources: [], unknown };
+}
+
+/** Waits until this node's catalog has every change that was committed before. @throws LogError NO_LEADER */
+export async function expectCurrentCatalog(context: CatalogContext): Promise<void> {
+  if (!(await catchUp(context))) throw context.routes.noLeader(UNCONFIRMED);
+}
+
+/** Whether this node can tell if the topic exists. */
+async function knowsOf(context: CatalogContext, name: string): Promise<boolean> {
+  const { host, routes } = context;
   routes.expectMember();
-  if (isPartial || host.catalog.topic(name) !== undefined) return host.catalog.topic(name);
+  return host.catalog.topic(name) !== undefined || (await catchUp(context));
+}
+
+async function catchUp({ env, host, levels }: CatalogContext): Promise<boolean> {
   const read = await levels.requestReadIndex(CATALOG_GROUP, CONFIRM_MS).catch(onLogError(() => undefined));
   const catalog = host.get(CATALOG_GROUP);
-  if (read !== undefined && catalog !== undefined) {
-    await waitApplied(env.timers, catalog, read.index, CONFIRM_MS);
-    if (catalog.reads.appliedIndex >= read.index) return host.catalog.topic(name);
-  }
-  throw routes.noLeader('This node cannot confirm that its catalog is up to date.');
+  if (read === undefined || catalog === undefined) return false;
+  await waitApplied(env.timers, catalog, read.index, CONFIRM_MS);
+  return catalog.reads.appliedIndex >= read.index;
 }

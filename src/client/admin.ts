@@ -10,6 +10,7 @@ import {
   type GroupInfo,
   type GroupSummary,
   type IssuerSettings,
+  isOperation,
   type JobInfo,
   type JobState,
   LATER_PER_PAGE_MAX,
@@ -385,6 +386,12 @@ export interface Admin {
   endSession(options?: AdminCallOptions): Promise<void>;
   /** What is wrong in the cluster, facts about each node, and the busiest topics. */
   overview(options?: OverviewOptions): Promise<Overview>;
+  /** Runs an operation of the HTTP API by its name, for tools that need one without a method here. */
+  run<Name extends OperationName>(
+    name: Name,
+    fields: FieldsOf<Name>,
+    options?: AdminCallOptions,
+  ): Promise<ResultOf<Name>>;
 }
 
 export type {
@@ -838,6 +845,15 @@ export class ClientAdmin implements Admin {
 
   async endSession(options?: AdminCallOptions): Promise<void> {
     await this.#run('endSession', {}, options);
+  }
+
+  async run<Name extends OperationName>(
+    name: Name,
+    fields: FieldsOf<Name>,
+    options?: AdminCallOptions,
+  ): Promise<ResultOf<Name>> {
+    if (!isOperation(name)) throw new LogError('INVALID', `There is no operation "${name}".`);
+    return await this.#run(name, fields, options);
   }
 
   async overview(options: OverviewOptions = {}): Promise<Overview> {

@@ -17,6 +17,8 @@ export interface LaterInfo {
   readonly trouble?: string | undefined;
   /** Its record batch in base64, if that was wanted. */
   readonly batch?: string | undefined;
+  /** Whether the keys of the batch chose its partition. Only with `batch`, and only if it has keys. */
+  readonly isByKey?: boolean | undefined;
 }
 
 export interface LaterList {

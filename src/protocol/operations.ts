@@ -13,7 +13,7 @@ import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts'
 import type { LaterList } from './later.ts';
 import type { Decided, PreparedInfo, PreparedList } from './outbox.ts';
 import type { Overview } from './overview.ts';
-import type { JobList, QueueInfo, QueueSettings } from './queues.ts';
+import type { JobExport, JobList, QueueInfo, QueueSettings } from './queues.ts';
 import type { StreamInfo, StreamList } from './streams.ts';
 import type { ClusterInfo, MissingPartition, TopicInfo } from './topics.ts';
 
@@ -97,6 +97,7 @@ interface ResultTypes {
     readonly missing?: readonly MissingPartition[] | undefined;
   };
   readonly jobs: JobList;
+  readonly jobExport: JobExport;
   readonly stream: StreamInfo;
   readonly streams: StreamList;
   readonly later: LaterList;
@@ -140,7 +141,7 @@ export const TOPIC_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'listed',
-    fields: {},
+    fields: { linearizable: 'flag?' },
     result: 'topics',
   },
   describeTopic: {
@@ -148,7 +149,7 @@ export const TOPIC_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'find',
-    fields: { topic: 'text' },
+    fields: { topic: 'text', linearizable: 'flag?' },
     result: 'topic',
   },
   deleteTopic: {
@@ -400,7 +401,7 @@ export const GROUP_OPERATIONS = {
     status: 204,
     effect: 'idempotent',
     permission: 'use',
-    fields: { group: 'text', positions: 'positions', consumer: 'text?' },
+    fields: { group: 'text', positions: 'positions', consumer: 'text?', wereAssigned: 'flag?' },
     result: 'done',
     level: 2,
     isRoutine: true,
@@ -410,7 +411,7 @@ export const GROUP_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'inspect',
-    fields: { group: 'text' },
+    fields: { group: 'text', linearizable: 'flag?' },
     result: 'group',
     level: 2,
   },
@@ -485,6 +486,7 @@ export const QUEUE_OPERATIONS = {
       paused: 'flag?',
       expiresAfterMs: 'count?',
       firstOffsets: 'numbers?',
+      originalPartitions: 'count?',
     },
     result: 'queue',
     level: 3,
@@ -517,7 +519,7 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'describe',
-    fields: { topic: 'text' },
+    fields: { topic: 'text', linearizable: 'flag?' },
     result: 'queues',
     level: 3,
   },
@@ -600,6 +602,32 @@ export const QUEUE_OPERATIONS = {
     result: 'done',
     level: 7,
   },
+  exportJobs: {
+    http: 'GET /v1/topics/:topic/queues/:queue/state/:partition',
+    status: 200,
+    effect: 'none',
+    permission: 'work',
+    fields: { topic: 'text', queue: 'text', partition: 'number', from: 'number?' },
+    result: 'jobExport',
+    level: 10,
+  },
+  importJobs: {
+    http: 'POST /v1/topics/:topic/queues/:queue/state/:partition',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: {
+      topic: 'text',
+      queue: 'text',
+      partition: 'number',
+      dispatched: 'objects?',
+      jobs: 'objects?',
+      unscannedBelow: 'number?',
+    },
+    secretFields: ['dispatched', 'jobs'],
+    result: 'done',
+    level: 10,
+  },
   resolveDeadLetters: {
     http: 'POST /v1/topics/:topic/queues/:queue/dead-letters',
     status: 200,
@@ -618,7 +646,7 @@ export const STREAM_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'read',
-    fields: { topic: 'text', max: 'count?', after: 'cursor?', partial: 'flag?' },
+    fields: { topic: 'text', max: 'count?', after: 'cursor?', partial: 'flag?', linearizable: 'flag?' },
     result: 'streams',
     level: 5,
   },
@@ -667,7 +695,7 @@ export const LATER_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'read',
-    fields: { topic: 'text', max: 'count?', after: 'text?', batches: 'flag?', partial: 'flag?' },
+    fields: { topic: 'text', max: 'count?', after: 'text?', batches: 'flag?', partial: 'flag?', linearizable: 'flag?' },
     result: 'later',
     level: 8,
   },
@@ -679,6 +707,16 @@ export const LATER_OPERATIONS = {
     fields: { topic: 'text', id: 'text', topicId: 'count?' },
     result: 'cancelled',
     level: 8,
+  },
+  importLater: {
+    http: 'POST /v1/topics/:topic/later/import',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: { topic: 'text', partition: 'number', later: 'objects' },
+    secretFields: ['later'],
+    result: 'done',
+    level: 10,
   },
   resolveLater: {
     http: 'POST /v1/topics/:topic/later/resolve',

@@ -117,6 +117,50 @@ export interface JobList {
   readonly missing?: readonly MissingPartition[] | undefined;
 }
 
+/** 'open': it waits for a worker, from `timeMs` on. 'rejected': its dead letter is not written yet. */
+export const EXPORTED_STATES = ['open', 'dead', 'rejected'] as const;
+export type ExportedState = (typeof EXPORTED_STATES)[number];
+
+/** An inclusive range of offsets. */
+export interface OffsetSpan {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** A job that was dispatched and is not done, as a backup or a mirror carries it. */
+export interface ExportedJob {
+  readonly offset: number;
+  readonly state: ExportedState;
+  /** When an open job is due, or when a dead job died, in ms since the epoch. */
+  readonly timeMs: number;
+  readonly deliveries: number;
+  /** How many times a worker lost its lease on the job. */
+  readonly losses: number;
+  /** If it is absent, an import takes it from the dead letter. */
+  readonly keyHash?: number | undefined;
+  /** The job's dead letter. A redriven job runs from it once retention has removed the record. */
+  readonly letter?: { readonly partition: number; readonly offset: number } | undefined;
+  readonly error?: string | undefined;
+  readonly worker?: string | undefined;
+  /** The names of the answers that the job waits for. */
+  readonly awaits?: readonly string[] | undefined;
+}
+
+/** One page of the state of a queue in one partition. */
+export interface JobExport {
+  /** All records before this offset are settled. */
+  readonly firstOpen: number;
+  /** The records of this page that were dispatched. Those that are not in `jobs` are done. */
+  readonly dispatched: readonly OffsetSpan[];
+  readonly jobs: readonly ExportedJob[];
+  /** How many partitions the topic had when the queue was created. */
+  readonly originalPartitions: number;
+  /** The next redrive searches the dead-letter topic for letters of jobs below this offset. */
+  readonly unscannedBelow?: number | undefined;
+  /** `from` of the next page. Absent on the last page. */
+  readonly next?: number | undefined;
+}
+
 export interface QueueInfo extends QueueSettings {
   readonly topic: string;
   readonly workers: number;

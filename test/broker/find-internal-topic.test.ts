@@ -33,7 +33,13 @@ test('a node that is cut off answers NO_LEADER, and the truth once it is back', 
   ];
   const settled = await cluster.wait(Promise.allSettled(answers));
   expect(settled).toMatchObject(answers.map(() => ({ status: 'rejected', reason: { code: 'NO_LEADER' } })));
-  expect(await cluster.wait(n3.run('listGroups', { partial: true }))).toEqual({ groups: [] });
+  const partial = [
+    n3.run('listGroups', { partial: true }),
+    n3.run('listLater', { topic: 'orders', partial: true }),
+    n3.run('listPrepared', { partial: true }),
+  ];
+  const lists = await cluster.wait(Promise.all(partial));
+  expect(lists.map(({ missing }) => missing?.length)).toEqual([16, 4, 4]);
 
   for (const id of ['n1', 'n2']) cluster.connect('n3', id);
   expect(await cluster.wait(n3.run('listGroups', {}))).toMatchObject({ groups: [{ group: 'billing' }] });

@@ -29,7 +29,7 @@ function append(cluster: SimCluster, on: string, offset?: number, partition = 0)
 }
 
 function describeOn(cluster: SimCluster, node: string): Promise<TopicInfo> {
-  return cluster.wait(cluster.broker(node).run('describeTopic', TOPIC));
+  return cluster.wait(cluster.broker(node).run('describeTopic', { ...TOPIC }));
 }
 
 test.each(THREE)('a mirror that never pauses appends nothing after the fork, with the call on %s', async (node) => {

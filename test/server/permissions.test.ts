@@ -93,6 +93,7 @@ const FIELDS = {
   grants: [{ monitor: true }],
   outbox: 'billing',
   records: [],
+  later: [],
   verdict: 'commit',
   mirror: { source: 'eu.example', clusterId: 'eu', topicId: 1, epoch: 1 },
   job: '1-0-0',
@@ -409,8 +410,8 @@ test('a group shows nothing of a topic to a user with a right on streams of it',
   const own = await node.broker!.login({ ...caller, token: tokens.get('own') });
   const member = await node.broker!.login({ ...caller, token: tokens.get('member') });
   const group = { group: 'billing' };
-  expect((await member.run('describeGroup', group)).partitions).toHaveLength(1);
-  expect((await own.run('describeGroup', group)).partitions).toEqual([]);
+  expect((await member.run('describeGroup', { ...group })).partitions).toHaveLength(1);
+  expect((await own.run('describeGroup', { ...group })).partitions).toEqual([]);
 });
 
 test('users of streams do not get into the sequences of other producers', async () => {

@@ -140,7 +140,8 @@ export class CoordinatorLeader implements Leader {
     }
   }
 
-  async #save({ group: name, consumer, rows }: Extract<CoordinatorRequest, { kind: 'save' }>): Promise<object> {
+  async #save(request: Extract<CoordinatorRequest, { kind: 'save' }>): Promise<object> {
+    const { group: name, consumer, rows, wereAssigned = false } = request;
     const group = this.machine.group(name);
     if (group?.consumers.has(consumer) === true) this.#groups.get(name)?.heartbeat(consumer);
     const before = rows.map((row) => group && rowOf(group, row));
@@ -148,6 +149,7 @@ export class CoordinatorLeader implements Leader {
     const replaced = before.reduce((sum, row) => sum + Buffer.byteLength(row?.position?.note ?? ''), 0);
     this.#expectSpace(before.filter((row) => row === undefined).length, noteBytes - replaced);
     await this.#change({ kind: 'save', group: name, consumer, rows });
+    if (wereAssigned && rows.length > 0) await this.#change({ kind: 'mark-assigned', group: name, rows });
     return {};
   }
 

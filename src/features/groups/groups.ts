@@ -6,7 +6,7 @@
 import { onePerTick } from '../../base/pieces.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
-import { findInternalTopic } from '../../broker/find-internal-topic.ts';
+import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS, type SendOptions } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import type { CallServer } from '../../cluster/index.ts';
@@ -33,7 +33,13 @@ import {
 import { GROUP_CALLS, type GroupCalls } from './calls.ts';
 import { CoordinatorLeader } from './coordinator-leader.ts';
 import { knownTopics } from './known-topics.ts';
-import { Coordinator, GROUP_EXPIRY_LEVEL, type GroupPartition, type PartitionKey } from './machine/index.ts';
+import {
+  Coordinator,
+  GROUP_EXPIRY_LEVEL,
+  type GroupPartition,
+  MARK_ASSIGNED_LEVEL,
+  type PartitionKey,
+} from './machine/index.ts';
 import { notFound } from './refusals.ts';
 import {
   type CoordinatorRequest,
@@ -160,7 +166,8 @@ export class Groups implements Feature {
     return {};
   }
 
-  async savePositions({ group, positions, consumer = '' }: FieldsOf<'savePositions'>): Promise<object> {
+  async savePositions(fields: FieldsOf<'savePositions'>): Promise<object> {
+    const { group, positions, consumer = '', wereAssigned } = fields;
     checkName('group', group);
     const rows = positions.map(({ topic, partition, next, term = 0, note = '', grant = 0, ifWas }) => {
       if (Buffer.byteLength(note) > POSITION_NOTE_BYTES_MAX) {
@@ -170,7 +177,9 @@ export class Groups implements Feature {
       const topicId = this.#context.routes.partition({ name: topic }, partition).topic.id;
       return { topicId, partition, next, term, note, grant, ifWas };
     });
-    await this.#ask({ kind: 'save', group, consumer, rows });
+    if (wereAssigned === true && this.#context.host.catalog.level < MARK_ASSIGNED_LEVEL)
+      await this.#context.topics.change({ kind: 'raise-level', level: MARK_ASSIGNED_LEVEL });
+    await this.#ask({ kind: 'save', group, consumer, rows, wereAssigned });
     return {};
   }
 
@@ -217,8 +226,9 @@ export class Groups implements Feature {
 
   async listGroups({ partial = false }: FieldsOf<'listGroups'> = {}): Promise<ResultOf<'listGroups'>> {
     const { env } = this.#context;
-    const { partitions = [] } = (await findInternalTopic(this.#context, COORDINATOR_TOPIC.name, partial)) ?? {};
-    const { answers, missing } = await askAll(partitions, env, partial, (target, deadlineMs, options) =>
+    const { sources, unknown } = await findListSources(this.#context, COORDINATOR_TOPIC, partial);
+    if (unknown.length > 0) return { groups: [], missing: unknown };
+    const { answers, missing } = await askAll(sources, env, partial, (target, deadlineMs, options) =>
       this.#send(target, { kind: 'list' }, deadlineMs, options),
     );
     const groups = (answers as ListedGroup[][]).flat().map((listed): GroupSummary => {

@@ -45,6 +45,8 @@ export type CoordinatorRequest =
       /** Empty for a save from outside the group. */
       readonly consumer: string;
       readonly rows: readonly PositionSave[];
+      /** The partitions count as assigned before, so that later ones are held back. See added-partitions.ts. */
+      readonly wereAssigned?: boolean | undefined;
     }
   | { readonly kind: 'describe'; readonly group: string }
   /** An `expiresAfterMs` of 0 turns expiry off. */
@@ -104,6 +106,7 @@ const REQUESTS: {
   save: {
     ...isGroup,
     consumer: isText,
+    wereAssigned: optional(isFlag),
     rows: listOf(
       having<PositionSave>({
         ...KEY,

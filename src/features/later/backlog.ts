@@ -61,6 +61,11 @@ export class Backlog {
     return true;
   }
 
+  /** Counts an imported batch. Its source had accepted it, so the limit does not refuse it. */
+  imported(target: number, bucket: number, bytes: number): void {
+    this.#add(target, bucket, bytes);
+  }
+
   /** A batch of the bucket was canceled, or was not appended after all. */
   shrunk(target: number, bucket: number): void {
     this.#tallies.get(target)?.shrunk.add(bucket);

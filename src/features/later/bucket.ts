@@ -66,6 +66,11 @@ export class Bucket {
     return this.#entries.keys();
   }
 
+  /** All batches of a target, including those that were delivered or canceled. */
+  entriesOf(target: number): readonly BucketEntry[] {
+    return this.#entries.get(target) ?? [];
+  }
+
   hasDeliveryMark(id: number): boolean {
     return this.#delivered.has(id);
   }

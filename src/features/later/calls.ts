@@ -11,6 +11,7 @@ import {
   optional,
 } from '../../cluster/index.ts';
 import type { ProducerTuple } from '../../protocol/index.ts';
+import type { ImportedBatch, ImportTarget } from './importer.ts';
 import type { Accepted } from './leader.ts';
 import type { Due } from './machine/index.ts';
 
@@ -21,13 +22,17 @@ interface Types {
     readonly atMs?: number | undefined;
     readonly producer?: ProducerTuple | undefined;
     readonly isByKey?: boolean | undefined;
+    readonly timeline?: number | undefined;
   };
+  readonly importTarget: ImportTarget;
+  readonly importedBatch: Omit<ImportedBatch, 'batch'> & { readonly bytes: number };
   readonly acceptedBatch: Accepted;
   readonly cancellation: {
     readonly target: number;
     readonly id: number;
     /** The bucket of the batch. */
     readonly minute: number;
+    readonly timeline?: number | undefined;
     /** The permissions of a caller who may cancel only the records of some streams. */
     readonly only?: { readonly topic: string; readonly patterns: readonly string[] } | undefined;
   };
@@ -43,6 +48,9 @@ interface Types {
     readonly key?: string | undefined;
     readonly bytes?: number | undefined;
     readonly isCommitted?: boolean | undefined;
+    readonly isByKey?: boolean | undefined;
+    readonly timeline?: number | undefined;
+    readonly importedId?: string | undefined;
   };
   readonly resolution: { readonly targets: readonly number[]; readonly isDropped: boolean };
   readonly position: Due;
@@ -56,6 +64,14 @@ const ROWS = {
     fields: { groupId: 'count', accept: 'newBatch' },
     answer: { accepted: 'acceptedBatch' },
     isRepeatable: false,
+  },
+  // The record batches follow the request. It needs feature level 10, as every timeline does.
+  import: {
+    method: 'later',
+    form: 'importTo',
+    fields: { groupId: 'count', importTo: 'importTarget', batches: 'importedBatch[]' },
+    answer: {},
+    isRepeatable: true,
   },
   cancel: {
     method: 'later',
@@ -92,6 +108,15 @@ export const LATER_CALLS: LaterCalls = defineCalls<typeof ROWS, Types>(ROWS, {
     atMs: optional(isCount),
     producer: optional(CALL_CHECKS.producer),
     isByKey: optional(isFlag),
+    timeline: optional(isCount),
+  }),
+  importTarget: having<ImportTarget>({ target: isCount, partition: isCount, timeline: isCount }),
+  importedBatch: having<Types['importedBatch']>({
+    importedId: isText,
+    dueMs: isCount,
+    isByKey: optional(isFlag),
+    isCommitted: isFlag,
+    bytes: isCount,
   }),
   acceptedBatch: having<Accepted>({
     id: isCount,
@@ -104,6 +129,7 @@ export const LATER_CALLS: LaterCalls = defineCalls<typeof ROWS, Types>(ROWS, {
     target: isCount,
     id: isCount,
     minute: isCount,
+    timeline: optional(isCount),
     only: optional(having({ topic: isText, patterns: listOf(isText) })),
   }),
   pageRequest: having<Types['pageRequest']>({
@@ -120,6 +146,9 @@ export const LATER_CALLS: LaterCalls = defineCalls<typeof ROWS, Types>(ROWS, {
     key: optional(isText),
     bytes: optional(isCount),
     isCommitted: optional(isFlag),
+    isByKey: optional(isFlag),
+    timeline: optional(isCount),
+    importedId: optional(isText),
   }),
   resolution: having<Types['resolution']>({ targets: listOf(isCount), isDropped: isFlag }),
   position,

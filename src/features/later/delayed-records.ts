@@ -6,28 +6,33 @@
 
 import type { AppendRequest, AppendResult, Caller, Delay } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
-import { findInternalTopic } from '../../broker/find-internal-topic.ts';
+import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
-import { checkDeferredBatch } from '../../broker/record-check.ts';
+import { checkBatch, checkDeferredBatch } from '../../broker/record-check.ts';
 import { type AnswerOf, type CallOf, type CallServer, WithBytes } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
 import {
+  BATCH_BYTES_MAX,
   decodeRecords,
+  FIELD_CHECKS,
   type FieldsOf,
   type Handlers,
+  integerOf,
   isStreamCovered,
   LATER_OPERATIONS,
   LATER_PER_PAGE_MAX,
   type LaterInfo,
   type LaterList,
   LogError,
-  laterId,
   OUTBOX_OPERATIONS,
+  objectOf,
   parseLaterId,
 } from '../../protocol/index.ts';
 import { LATER_CALLS, type LaterCalls } from './calls.ts';
+import { publicIdOf, timelineOf } from './ids.ts';
+import type { ImportedBatch } from './importer.ts';
 import { LATER_TOPIC, ROUTING_LEVEL } from './later-topic.ts';
 import { LaterLeader } from './leader.ts';
 import type { Due, LaterMachine } from './machine/index.ts';
@@ -38,6 +43,8 @@ const PAGE = 100;
 /** The size limit of the batches in one page. */
 const LISTED_BYTES_MAX = 1024 * 1024;
 const CURSOR = /^(\d+)-(\d+)-(\d+)$/;
+/** The id of a committed batch in a list, and with its due time in an export. */
+const COMMITTED_ID = /^\d{1,16}@\d{1,3}(@\d{1,16})?$/;
 const KEY_TEXT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** A position in a list, which is ordered by due time, then by partition of `.later`, then by id. */
@@ -62,8 +69,9 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       accept: async (leader, { accept }, batch) => ({
         accepted: await leader.accept(accept.target, accept, batch, accept.producer),
       }),
-      cancel: async (leader, { cancel: { target, id, minute, only } }) => ({
-        isCancelled: await leader.cancel(target, id, minute, only && ((batch) => isWithin(only, batch))),
+      import: importBatches,
+      cancel: async (leader, { cancel: { target, id, minute, only, timeline } }) => ({
+        isCancelled: await leader.cancel(target, id, minute, only && ((batch) => isWithin(only, batch)), timeline),
       }),
       resolve: async (leader, { resolve }) => ({ records: await leader.resolve(resolve.targets, resolve.isDropped) }),
       list: listPage,
@@ -126,7 +134,8 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       const internal = await topics.ensureInternal(LATER_TOPIC);
       if (producer !== undefined || isByKey === true) await topics.tryRaiseLevel(ROUTING_LEVEL);
       const { groupId } = sourceOf(internal, target);
-      const call = { groupId, accept: { target, delayMs: later.delayMs, atMs: later.atMs, producer, isByKey } };
+      const { delayMs, atMs } = later;
+      const call = { groupId, accept: { target, delayMs, atMs, producer, isByKey, timeline: timelineOf(route.topic) } };
       const deadlineMs = env.clock.monotonicMs() + Math.min(timeoutMs, REQUEST_MS);
       const options = { bytes: [batch], isRepeatable: producer !== undefined };
       const { head } = await this.#leaders.ask(groupId, 'accept', call, deadlineMs, options);
@@ -138,6 +147,28 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     }
   }
 
+  /** The source has admitted these batches, so the limits of this cluster apply only when they are due. */
+  async importLater({ topic: name, partition, later }: FieldsOf<'importLater'>): Promise<object> {
+    const { routes, topics } = this.#context;
+    const route = routes.partition({ name }, partition);
+    const imported = later.map((given) => checkedImport(given, partition));
+    for (const { batch } of imported) {
+      checkBatch(route, batch, { batchBytesMax: BATCH_BYTES_MAX });
+      decodeRecords(batch);
+    }
+    const timeline = timelineOf(route.topic);
+    if (timeline === undefined) {
+      const what = `Topic "${name}" was neither restored nor promoted, so imported ids could equal its own.`;
+      throw new LogError('INVALID', what, { details: { topic: name } });
+    }
+    const target = route.partition.groupId;
+    const { groupId } = sourceOf(await topics.ensureInternal(LATER_TOPIC), target);
+    const batches = imported.map(({ batch, ...rest }) => ({ ...rest, bytes: batch.length }));
+    const call = { groupId, importTo: { target, partition, timeline }, batches };
+    await this.#leaders.ask(groupId, 'import', call, this.#deadlineMs, { bytes: imported.map(({ batch }) => batch) });
+    return {};
+  }
+
   async listLater(fields: FieldsOf<'listLater'>): Promise<LaterList> {
     const { topic: name, max = PAGE, after, batches: hasBatches = false, partial = false } = fields;
     if (max > LATER_PER_PAGE_MAX) throw new LogError('INVALID', `max is at most ${LATER_PER_PAGE_MAX}, not ${max}.`);
@@ -145,7 +176,8 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const { routes, env } = this.#context;
     const topic = routes.topic({ name });
     const nowMs = env.clock.nowMs();
-    const sources = await this.#sources(partial);
+    const { sources, unknown } = await findListSources(this.#context, LATER_TOPIC, partial);
+    if (unknown.length > 0) return { later: [], missing: unknown };
     const targets = topic.partitions.map((placed) => placed.groupId);
     const { answers: pages, missing } = await askAll(
       sources,
@@ -175,9 +207,11 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const isAll = end === undefined && shown.length === found.length;
     const last = shown.length === max ? shown.at(-1)! : end;
     return {
-      later: shown.map(({ source, isCommitted, ...row }): LaterInfo => {
+      later: shown.map(({ source, isCommitted, isByKey, timeline, importedId, ...row }): LaterInfo => {
         // A committed batch gets an id that cancelLater() does not accept.
-        return { ...row, id: isCommitted === true ? `${row.id}@${source}` : laterId(row.partition, row.id, row.dueMs) };
+        const ownId = isCommitted === true ? `${row.id}@${source}` : undefined;
+        const id = importedId ?? ownId ?? publicIdOf({ ...row, timeline }, row.partition);
+        return { ...row, id, ...(hasBatches && isByKey !== undefined && { isByKey }) };
       }),
       ...(!isAll && last !== undefined && { next: `${last.dueMs}-${last.source}-${last.id}` }),
       ...(missing.length > 0 && { missing }),
@@ -203,10 +237,12 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       throw new LogError('FORBIDDEN', what);
     }
     const only = patterns && { topic: name, patterns };
-    const target = routes.partition({ name }, partition).partition.groupId;
+    const route = routes.partition({ name }, partition);
+    const target = route.partition.groupId;
     const internal = await findInternalTopic(this.#context, LATER_TOPIC.name);
     if (internal === undefined) return { cancelled: false };
-    const call = { groupId: sourceOf(internal, target).groupId, cancel: { target, id: offset, minute, only } };
+    const cancel = { target, id: offset, minute, only, timeline: timelineOf(route.topic) };
+    const call = { groupId: sourceOf(internal, target).groupId, cancel };
     const { head } = await this.#leaders.ask(call.groupId, 'cancel', call, this.#deadlineMs);
     return { cancelled: head.isCancelled };
   }
@@ -214,16 +250,12 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   async resolveLater({ topic, drop = false }: FieldsOf<'resolveLater'>): Promise<{ readonly records: number }> {
     const targets = this.#context.routes.topic({ name: topic }).partitions.map(({ groupId }) => groupId);
     const resolve = { targets, isDropped: drop };
-    const sources = await this.#sources();
+    // Committed transactions wait in any partition of `.later`.
+    const { sources } = await findListSources(this.#context, LATER_TOPIC, false);
     const answers = await Promise.all(
       sources.map(({ groupId }) => this.#leaders.ask(groupId, 'resolve', { groupId, resolve }, this.#deadlineMs)),
     );
     return { records: answers.reduce((sum, { head }) => sum + head.records, 0) };
-  }
-
-  /** The partitions of `.later`: committed transactions wait in any of them. */
-  async #sources(isPartial = false): Promise<readonly CatalogPartition[]> {
-    return (await findInternalTopic(this.#context, LATER_TOPIC.name, isPartial))?.partitions ?? [];
   }
 
   get #deadlineMs(): number {
@@ -237,10 +269,42 @@ async function listPage(
 ): Promise<WithBytes<AnswerOf<'list', LaterCalls>>> {
   const { listed, until } = await leader.list(targets, after, { max, bytesMax: LISTED_BYTES_MAX });
   const trouble = targets.map((target) => leader.stallReason(target) ?? '');
-  const rows = listed.map(({ id, dueMs, target, isCommitted, batch }) => {
-    return { id, dueMs, target, isCommitted, ...summaryOf(batch), bytes: batch.length };
+  const rows = listed.map(({ offset: _, batch, ...delayed }) => {
+    return { ...delayed, ...summaryOf(batch), bytes: batch.length };
   });
   return new WithBytes({ listed: rows, until, trouble }, hasBatches ? listed.map(({ batch }) => batch) : []);
+}
+
+async function importBatches(
+  leader: LaterLeader,
+  { importTo, batches }: CallOf<'import', LaterCalls>,
+  bytes: Uint8Array,
+): Promise<object> {
+  let end = 0;
+  const imported = batches.map(({ bytes: length, ...batch }) => {
+    end += length;
+    return { ...batch, batch: bytes.subarray(end - length, end) };
+  });
+  await leader.importer.import(importTo, imported);
+  return {};
+}
+
+/** @throws LogError INVALID */
+function checkedImport(given: object, partition: number): ImportedBatch {
+  const { id, dueMs, isByKey, batch } = objectOf(given, ['id', 'dueMs', 'isByKey', 'batch'], 'each of later');
+  const importedId = FIELD_CHECKS.text(id, 'id');
+  const isCommitted = COMMITTED_ID.test(importedId);
+  if (!isCommitted && parseLaterId(importedId).partition !== partition) {
+    throw new LogError('INVALID', `${importedId} is not the id of a delayed record of partition ${partition}.`);
+  }
+  if (typeof batch !== 'string') throw new LogError('INVALID', 'batch must be a record batch in base64.');
+  return {
+    importedId,
+    isCommitted,
+    dueMs: integerOf(dueMs, 'dueMs', 1),
+    isByKey: isByKey === undefined ? undefined : FIELD_CHECKS.flag(isByKey, 'isByKey'),
+    batch: Buffer.from(batch, 'base64'),
+  };
 }
 
 function sourceOf({ partitions }: CatalogTopic, target: number): CatalogPartition {

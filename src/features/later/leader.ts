@@ -34,6 +34,8 @@ import { BucketCache } from './bucket-cache.ts';
 import { BucketIndex } from './bucket-index.ts';
 import { CommitWaiters, type Delivery } from './commit-waiters.ts';
 import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
+import { hasNumber, numberOf, offsetOf } from './ids.ts';
+import { Importer } from './importer.ts';
 import { ROUTING_LEVEL, SKEW_MS_MAX } from './later-topic.ts';
 import {
   BUCKET_MS,
@@ -61,10 +63,11 @@ export interface LaterLeaderParts
   onFull(): void;
 }
 
-/** When a batch is due, and how it was routed. */
-type Wanted = Pick<Delay, 'delayMs' | 'atMs'> & Pick<DelayedBatch, 'isByKey'>;
+/** When a batch is due, how it was routed, and the timeline of its topic. */
+type Wanted = Pick<Delay, 'delayMs' | 'atMs'> & Pick<DelayedBatch, 'isByKey' | 'timeline'>;
 
 export interface Accepted {
+  /** The number in the batch's public id. */
   readonly id: number;
   readonly dueMs: number;
   readonly appendTimeMs: number;
@@ -102,6 +105,7 @@ const BUCKETS_AT_ONCE = 5_000;
 const DELETED_AT_ONCE = 1_000;
 
 export class LaterLeader {
+  readonly importer: Importer;
   readonly #parts: LaterLeaderParts;
   readonly #cache: BucketCache;
   readonly #relocator: Relocator;
@@ -153,6 +157,12 @@ export class LaterLeader {
       nearBucket: () => bucketAt(this.#closedMs) + NEAR_BUCKETS,
       append: async (dueMs, batch) => void expectAppended(await this.#append(dueMs, batch, undefined)),
       isEnded: () => this.#isEnded,
+    });
+    this.importer = new Importer({
+      machine: parts.machine,
+      cache: () => this.#listingCache(),
+      recentBuckets: () => Array.from({ length: KEPT_BUCKETS + 2 }, (_, age) => bucketAt(this.#closedMs) + 1 - age),
+      append: (batches) => this.#appendImported(batches),
     });
     this.#nextBucket = parts.machine.firstBucket;
     // An earlier leader may have left a batch in flight.
@@ -223,7 +233,7 @@ export class LaterLeader {
 
   /** @throws LogError INVALID when it is too far away or its producer id collides, STORAGE_FULL when too much waits. */
   async accept(target: number, wanted: Wanted, batch: Uint8Array, given?: ProducerTuple): Promise<Accepted> {
-    const { delayMs, atMs, isByKey } = wanted;
+    const { delayMs, atMs, isByKey, timeline } = wanted;
     const { log } = this.#parts;
     if (this.#backlog !== undefined) await this.#backlog.makeRoom(target, batch.length);
     const producer = given && (await this.#producerFor(given, target));
@@ -238,7 +248,7 @@ export class LaterLeader {
     // A retry takes no room, and must get the answer of the first attempt.
     const isRetry = producer !== undefined && log.checkProducer(producer).kind === 'known';
     if (!isRetry && this.#backlog?.reserve(target, bucketAt(dueMs), batch.length) === false) throw this.#full(target);
-    const delayed = recordOf({ target, dueMs, batch, isCommitted: false, isByKey });
+    const delayed = recordOf({ target, dueMs, batch, isCommitted: false, isByKey, timeline });
     const record = encodeRecordBatch([delayed], { nowMs, crc32c });
     const outcome = await this.#append(dueMs, record, producer);
     if (outcome.kind !== 'appended' || outcome.isDuplicate) this.#backlog?.shrunk(target, bucketAt(dueMs));
@@ -256,7 +266,23 @@ export class LaterLeader {
       if (producer?.id === given?.id) return await this.accept(target, wanted, batch, given);
       throw new LogError('INVALID', 'This producer id collides with that of another producer. Use another id.');
     }
-    return { id, dueMs: first?.dueMs ?? dueMs, appendTimeMs, term, isDuplicate };
+    const number = numberOf(first ?? { id, timeline });
+    return { id: number, dueMs: first?.dueMs ?? dueMs, appendTimeMs, term, isDuplicate };
+  }
+
+  async #appendImported(batches: readonly Omit<DelayedBatch, 'id' | 'offset'>[]): Promise<void> {
+    while (this.#rewound !== undefined) await this.#rewound;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    const nowMs = this.#nowMs;
+    // The clock of the source may have been ahead.
+    const dueAt = (wantedMs: number): number => Math.max(Math.min(wantedMs, nowMs + LATER_MS_MAX), this.#closedMs + 1);
+    const delayed = batches.map((batch) => ({ ...batch, dueMs: dueAt(batch.dueMs) }));
+    for (const { dueMs } of delayed) this.#index.add(bucketAt(dueMs));
+    const firstMs = Math.min(...delayed.map(({ dueMs }) => dueMs));
+    const record = encodeRecordBatch(delayed.map(recordOf), { nowMs, crc32c, isStored: true });
+    answerOf(await this.#append(firstMs, record, undefined), undefined, record);
+    for (const { target, dueMs, batch } of delayed) this.#backlog?.imported(target, bucketAt(dueMs), batch.length);
+    this.#schedulePoll(firstMs);
   }
 
   #producerFor(given: ProducerTuple, target: number): Promise<ProducerTuple> {
@@ -320,16 +346,20 @@ export class LaterLeader {
   }
 
   /**
+   * @param number The number in the batch's public id.
    * @param isAllowed Whether the caller may cancel a batch. Absent: it may cancel all of the target.
+   * @param timeline The current timeline of the target's topic.
    * @returns false: it is too late, or there is no such record for this caller.
    */
   async cancel(
     target: number,
-    id: number,
+    number: number,
     bucket: number,
     isAllowed?: (batch: Uint8Array) => boolean,
+    timeline?: number,
   ): Promise<boolean> {
     const { log, machine } = this.#parts;
+    const id = timeline === undefined ? number : await this.#findId(target, number, bucket, timeline);
     if (id >= log.reads.tail) return false;
     const { rewinds } = machine;
     const [first] = await this.#cache.read([id]);
@@ -342,11 +372,15 @@ export class LaterLeader {
     if (delayed.target !== target || delayed.id !== id || delayed.isCommitted) return false;
     // The id may be one of an earlier topic with the same name, whose records waited in another partition of `.later`.
     if (bucketAt(delayed.dueMs) !== bucket) return false;
-    if (isAllowed?.(delayed.batch) === false) return false;
+    if (timeline === undefined && delayed.timeline !== undefined) {
+      // The sender does not know of the promotion yet, or a mirror has replaced the history.
+      return await this.cancel(target, number, bucket, isAllowed, delayed.timeline);
+    }
+    if (!hasNumber(delayed, number, bucket) || isAllowed?.(delayed.batch) === false) return false;
     if (await this.#hasOvertaken(delayed)) return false;
     while (this.#rewound !== undefined) await this.#rewound;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
-    if (rewinds !== machine.rewinds) return await this.cancel(target, id, bucket, isAllowed);
+    if (rewinds !== machine.rewinds) return await this.cancel(target, number, bucket, isAllowed, timeline);
     const { dueMs } = delayed;
     const { inFlight, watermarks: committed } = machine.stateOf(target);
     const watermarks = inFlight === undefined ? committed : [...committed, inFlight];
@@ -361,6 +395,19 @@ export class LaterLeader {
     answerOf(await this.#append(dueMs, record, undefined), undefined, record);
     this.#backlog?.shrunk(target, bucket);
     return true;
+  }
+
+  /** The id in this log of the batch with a public number, in a topic with a history. */
+  async #findId(target: number, number: number, bucket: number, timeline: number): Promise<number> {
+    const id = offsetOf(number, timeline);
+    const [direct] = id < this.#parts.log.reads.tail ? await this.#cache.read([id]) : [];
+    if (direct?.timeline === timeline && direct.importedId === undefined) return id;
+    const cache = this.#listingCache();
+    if (!cache.isUsed(bucket)) return id;
+    const entries = (await cache.load(bucket, Number.POSITIVE_INFINITY)).entriesOf(target);
+    // After a failback the bucket has the canceled batch and, with a higher id, the one that was imported again.
+    const ids = entries.filter((entry) => hasNumber(entry, number, bucket)).map((entry) => entry.id);
+    return ids.length === 0 ? id : Math.max(...ids);
   }
 
   /**

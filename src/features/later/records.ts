@@ -8,6 +8,7 @@
  *   4   copy              the id, then 1 or 3; written by the relocator or by a revision
  *
  * A batch with keys has the header `key`, which says whether they chose its partition. Version 0.3.0 ignores it.
+ * The headers `timeline` and `id` determine the public id of a batch in a restored or promoted topic (ids.ts).
  *
  * The keys and headers of the producer stay inside the value, so that none of them can act as a marker in `.later`.
  */
@@ -37,11 +38,17 @@ export interface DelayedBatch extends Due, TargetBatch {
   readonly isCommitted: boolean;
   /** Whether its keys chose the partition. Undefined: it has none, is committed, or was written by 0.3.0. */
   readonly isByKey?: boolean | undefined;
+  /** The number of the topic's timeline when the batch was accepted or imported. Undefined: it had no history. */
+  readonly timeline?: number | undefined;
+  /** The public id that an imported batch had in its source. */
+  readonly importedId?: string | undefined;
 }
 
 const KINDS = { delayed: 1, canceled: 2, committed: 3, copy: 4 } as const;
 const HEAD_BYTES = 24;
 const BY_KEY_HEADER = 'key';
+const TIMELINE_HEADER = 'timeline';
+const ID_HEADER = 'id';
 const DELIVERED_HEADER = 'delivered';
 const NO_BYTES = new Uint8Array(0);
 
@@ -54,19 +61,17 @@ export function bucketOf({ key }: DecodedRecord): number {
   return Number(Buffer.from(key!).toString());
 }
 
-export function recordOf({
-  target,
-  dueMs,
-  batch,
-  isCommitted,
-  isByKey,
-}: Omit<DelayedBatch, 'id' | 'offset'>): NewRecord {
+export function recordOf(delayed: Omit<DelayedBatch, 'id' | 'offset'>): NewRecord {
+  const { target, dueMs, batch, isCommitted, isByKey, timeline, importedId } = delayed;
   const writer = new ByteWriter(HEAD_BYTES + batch.length);
   writer.u8(isCommitted ? KINDS.committed : KINDS.delayed);
   writer.varint(target);
   writer.varint(dueMs);
   for (const part of bareBatch(batch)) writer.raw(part);
-  const headers = isByKey === undefined ? [] : [{ key: BY_KEY_HEADER, value: Uint8Array.of(Number(isByKey)) }];
+  const headers: RecordHeader[] = [];
+  if (isByKey !== undefined) headers.push({ key: BY_KEY_HEADER, value: Uint8Array.of(Number(isByKey)) });
+  if (timeline !== undefined) headers.push({ key: TIMELINE_HEADER, value: Buffer.from(String(timeline)) });
+  if (importedId !== undefined) headers.push({ key: ID_HEADER, value: Buffer.from(importedId) });
   return { key: nameOf(bucketAt(dueMs)), value: writer.finish(), headers };
 }
 
@@ -135,5 +140,13 @@ export function readDelayed({ offset, value, headers }: DecodedRecord): DelayedB
   const [target, dueMs] = [reader.varint(), reader.varint()];
   const byKey = headers.find(({ key }) => key === BY_KEY_HEADER);
   const isByKey = byKey && byKey.value[0] === 1;
-  return { id, offset, target, dueMs, batch: wholeBatch(reader.rest(), crc32c), isCommitted, isByKey };
+  const delayed = { id, offset, target, dueMs, batch: wholeBatch(reader.rest(), crc32c), isCommitted, isByKey };
+  const timeline = textIn(headers, TIMELINE_HEADER);
+  if (timeline === undefined) return delayed;
+  return { ...delayed, timeline: Number(timeline), importedId: textIn(headers, ID_HEADER) };
+}
+
+function textIn(headers: readonly RecordHeader[], name: string): string | undefined {
+  const header = headers.find(({ key }) => key === name);
+  return header && Buffer.from(header.value).toString();
 }

@@ -1,6 +1,14 @@
 /** The calls to the leader of a partition about its queues. On the wire, all of them are forms of the method `take`. */
 import { type CallTable, defineCalls, type FieldCheck } from '../../cluster/index.ts';
-import type { JobInfo, JobRange, JobState, TakeBody, TakenRange } from '../../protocol/index.ts';
+import type {
+  ExportedJob,
+  JobExport,
+  JobInfo,
+  JobRange,
+  JobState,
+  TakeBody,
+  TakenRange,
+} from '../../protocol/index.ts';
 import type { DeadLetterRef } from './machine/index.ts';
 
 export type TakeRequest = Omit<TakeBody, 'kind' | 'topic' | 'partition' | 'queue'>;
@@ -8,6 +16,15 @@ export type TakeRequest = Omit<TakeBody, 'kind' | 'topic' | 'partition' | 'queue
 /** A job as the leader of its partition describes it, without the fields that come from the catalog. */
 export interface PartitionJob extends Omit<JobInfo, 'job' | 'partition' | 'deadLetter'> {
   readonly copy?: DeadLetterRef | undefined;
+}
+
+/** An exported job whose dead letter is named by its Raft group. */
+export interface PartitionExportedJob extends Omit<ExportedJob, 'letter'> {
+  readonly copy?: DeadLetterRef | undefined;
+}
+
+export interface JobExportPage extends Omit<JobExport, 'jobs' | 'originalPartitions'> {
+  readonly jobs: readonly PartitionExportedJob[];
 }
 
 /** Selects jobs of one partition, and says whether to reopen or to drop them. */
@@ -35,6 +52,8 @@ interface Types {
   readonly jobPage: { readonly state: JobState; readonly from: number; readonly max: number };
   readonly partitionJob: PartitionJob;
   readonly jobChange: JobChange;
+  readonly exportPage: JobExportPage;
+  readonly importPage: Omit<JobExportPage, 'firstOpen' | 'next'>;
 }
 
 const ROWS = {
@@ -71,6 +90,21 @@ const ROWS = {
       state: 'text?', // the earlier state of the job at `offset`; absent if it is settled
     },
     isRepeatable: false,
+  },
+  // A leader of 0.3.0 knows neither of the next two calls.
+  'export-jobs': {
+    method: 'take',
+    form: 'exportFrom',
+    fields: { groupId: 'count', queue: 'text', exportFrom: 'count' },
+    answer: { page: 'exportPage' },
+    isRepeatable: true,
+  },
+  'import-jobs': {
+    method: 'take',
+    form: 'imported',
+    fields: { groupId: 'count', queue: 'text', imported: 'importPage' },
+    answer: {},
+    isRepeatable: true,
   },
   // The head of the answer is followed by record batches.
   take: {
@@ -111,4 +145,6 @@ export const QUEUE_CALLS: QueueCalls = defineCalls<typeof ROWS, Types>(ROWS, {
   jobPage: isObject,
   partitionJob: isObject,
   jobChange: isObject,
+  exportPage: isObject,
+  importPage: isObject,
 });

@@ -92,7 +92,7 @@ export class Dispatcher {
       onSlots: () => this.wake(),
     });
     this.candidates.tick(false, env.clock.nowMs());
-    const isAdded = partition >= (log.settings?.partitions ?? 0);
+    const isAdded = partition >= (log.settings?.originalPartitions ?? log.settings?.partitions ?? 0);
     if (rules?.isOrdered === true && isAdded && log.state?.isDispatched(reads.earliest) === false) {
       this.#barrier = orderBarrier(context, queue);
     }

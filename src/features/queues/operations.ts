@@ -24,6 +24,8 @@ import {
 } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { JobOperations } from './job-operations.ts';
+import { exportJobs, importJobs } from './job-transfer.ts';
+import { IMPORT_LEVEL } from './machine/index.ts';
 import { changedSettings, differencesOf, expectQueue, newSettings, queueIn, settingsOf } from './settings.ts';
 import { queueVersionOf } from './versions.ts';
 
@@ -133,6 +135,14 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return this.#jobs.drop(fields);
   }
 
+  exportJobs(fields: FieldsOf<'exportJobs'>): Promise<ResultOf<'exportJobs'>> {
+    return exportJobs(this.#context, fields);
+  }
+
+  importJobs(fields: FieldsOf<'importJobs'>): Promise<object> {
+    return importJobs(this.#context, fields);
+  }
+
   answerJob(fields: FieldsOf<'answerJob'>): Promise<object> {
     return this.#jobs.answer(fields);
   }
@@ -143,8 +153,8 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     settings: QueueSettings,
     deadlineMs: number,
   ): Promise<QueueSettings | undefined> {
-    const { topic: name, queue, firstOffsets } = fields;
-    const { env, host, routes, jobsLevel } = this.#context;
+    const { topic: name, queue, firstOffsets, originalPartitions } = fields;
+    const { env, host, routes, topics, jobsLevel } = this.#context;
     const topic = routes.topic({ name });
     if (topic.compaction !== undefined) {
       throw new LogError('INVALID', `Topic "${name}" is compacted: records that wait for a worker could be removed.`);
@@ -152,17 +162,27 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     if (firstOffsets !== undefined && !areFirstOffsets(firstOffsets, topic.partitions.length)) {
       throw new LogError('INVALID', 'firstOffsets needs an offset for each partition.');
     }
+    if (firstOffsets !== undefined && originalPartitions !== undefined) {
+      throw new LogError('INVALID', 'A queue is restored either from firstOffsets or with originalPartitions.');
+    }
     const existing = queueIn(topic, queue);
     if (existing !== undefined) {
       expectSame(existing, fields);
       return existing;
     }
     this.#checkDeadLetters(settings.deadLetters);
+    if (originalPartitions !== undefined && host.catalog.level < IMPORT_LEVEL)
+      await topics.change({ kind: 'raise-level', level: IMPORT_LEVEL });
     await this.#closeDeleted(topic, queue);
     await jobsLevel.raiseForFirstQueue();
     // The time gives the queue a version of its own, so that a late expiry of an earlier queue cannot delete it.
     const hasPeriod = settings.expiresAfterMs !== undefined && host.catalog.level >= EXPIRY_START_LEVEL;
-    const created = { ...settings, firstOffsets, ...(hasPeriod && { expirySetAtMs: env.clock.nowMs() }) };
+    const created = {
+      ...settings,
+      firstOffsets,
+      originalPartitions,
+      ...(hasPeriod && { expirySetAtMs: env.clock.nowMs() }),
+    };
     return (await this.#compareAndSet(topic, created, deadlineMs)) ? settings : undefined;
   }
 

@@ -6,7 +6,7 @@ import { onLogError } from '../../base/background.ts';
 import { expectAppended } from '../../broker/leader-requests.ts';
 import type { Leader } from '../../broker/leaders.ts';
 import type { AnswerOf, CallOf } from '../../cluster/index.ts';
-import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic } from '../../machines/index.ts';
+import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import type { TopicLog } from '../../node/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import { adoptLetters } from './adoption.ts';
@@ -16,6 +16,7 @@ import { CatalogCheck } from './catalog-check.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobArchive, readDeadLetter } from './dead-letters/index.ts';
 import { type ChangedJobs, changeJobs, hasAgeFilter } from './job-changes.ts';
+import { exportPage, importCommand } from './job-export.ts';
 import { type JobsView, jobsOf, stateOf } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import {
@@ -149,6 +150,46 @@ export class PartitionLeader implements Leader {
     );
   }
 
+  async exportJobs(name: string, from: number): Promise<AnswerOf<'export-jobs', QueueCalls>> {
+    const leader = this.expectQueue(name);
+    if (this.#context.jobsLevel.isReached) await this.#adopt(name);
+    // A deposed leader would export jobs as open that were settled before the backup began.
+    if (!(await this.log.isLeading())) throw new LogError('NOT_LEADER');
+    return { page: exportPage(this.#viewOf(leader, name).queue, this.machine.get(ARCHIVE_PREFIX + name), from) };
+  }
+
+  async importJobs(name: string, imported: CallOf<'import-jobs', QueueCalls>['imported']): Promise<object> {
+    this.expectQueue(name);
+    const { unscannedBelow } = imported;
+    const commands = [importCommand(name, imported, this.log.reads)];
+    if (unscannedBelow !== undefined) {
+      commands.push({
+        kind: 'open',
+        queue: ARCHIVE_PREFIX + name,
+        next: Math.min(unscannedBelow, this.log.reads.tail),
+      });
+    }
+    const outcomes = await Promise.all(commands.map((command) => this.log.propose(encodeQueueCommand(command))));
+    // A QueueLeader finds its candidates when it starts.
+    await this.#restart(name);
+    for (const outcome of outcomes) expectAppended(outcome);
+    return {};
+  }
+
+  async #restart(name: string): Promise<void> {
+    const queue = this.#queues.get(name);
+    await queue?.end();
+    if (this.#queues.get(name) !== queue) return;
+    this.#queues.delete(name);
+    if (!this.#isEnded) this.#reconcile();
+  }
+
+  /** Whether a deleted queue still has to write dead letters. In a copy it does not, since its source has the jobs. */
+  #isSending(queue: Queue): boolean {
+    const topic = this.#context.host.catalog.topicOfGroup(this.groupId);
+    return isSending(queue) && (topic === undefined || mirrorOf(topic) === undefined);
+  }
+
   /** Removes what is left of a deleted queue, before a queue of the same name is created. */
   async closeDeleted(name: string, deletedBy: number): Promise<object> {
     const { host } = this.#context;
@@ -178,17 +219,12 @@ export class PartitionLeader implements Leader {
     for (const queue of this.machine.all()) {
       if (wanted.has(queue.name) || queue.name === REDRIVE || queue.name.startsWith(ARCHIVE_PREFIX)) continue;
       // The rejected jobs of a deleted queue still get their dead letters.
-      if (!this.#catalogCheck.poll() || isSending(queue)) this.#reconciledVersion = undefined;
+      if (!this.#catalogCheck.poll() || this.#isSending(queue)) this.#reconciledVersion = undefined;
       else this.#closeInBackground(queue.name);
     }
     for (const [name, queue] of this.#queues) {
       const isOutdated = JSON.stringify(queue.rules) !== JSON.stringify(rulesOf(topic, name));
-      if (wanted.has(name) && !isOutdated) continue;
-      void queue.end().then(() => {
-        if (this.#queues.get(name) !== queue) return;
-        this.#queues.delete(name);
-        if (!this.#isEnded) this.#reconcile();
-      });
+      if (!wanted.has(name) || isOutdated) void this.#restart(name);
     }
     for (const queue of topic.queues ?? []) {
       if (this.#queues.has(queue.name)) continue;
@@ -211,8 +247,12 @@ export class PartitionLeader implements Leader {
       for (const command of this.#archive.forgetDelivered(name, open.next)) this.#propose(command);
       this.#propose(open, () => this.#adoptInBackground(name));
     } else {
+      // An imported queue gets the dead jobs of its source instead of those that this cluster has archived.
+      const isImported = queue.originalPartitions !== undefined;
+      const closeArchive = { kind: 'close', queue: ARCHIVE_PREFIX + name } as const;
       // These commands share one entry, so the queue never adopts the dead letters of an earlier queue of its name.
-      for (const command of this.#archive.beforeOpen(name, open.next)) this.#propose(command);
+      for (const command of isImported ? [closeArchive] : this.#archive.beforeOpen(name, open.next))
+        this.#propose(command);
       this.#propose(open);
       this.#propose({ kind: 'adopt', queue: name, isLast: true, dead: [] }, start);
     }
@@ -245,7 +285,7 @@ export class PartitionLeader implements Leader {
     await this.#queues.get(name)?.end();
     const queue = this.machine.get(name);
     if (queue === undefined) return;
-    if (isSending(queue)) {
+    if (this.#isSending(queue)) {
       throw new LogError('NOT_YET', `Rejected records of a deleted queue "${name}" are being moved.`);
     }
     try {
@@ -316,10 +356,12 @@ function rejectedOf(queue: Queue | undefined): readonly OffsetRange[] {
 }
 
 /** The offset at which a new queue starts in a partition. */
-function firstOffsetOf({ from, partitions, firstOffsets }: CatalogQueue, partition: number, log: TopicLog): number {
+function firstOffsetOf(queue: CatalogQueue, partition: number, log: TopicLog): number {
+  const { from, partitions, firstOffsets, originalPartitions } = queue;
   const { tail, earliest } = log.reads;
   const restored = firstOffsets?.[partition];
   if (restored !== undefined) return Math.min(Math.max(restored, earliest), tail);
+  if (originalPartitions !== undefined) return earliest;
   // All records of a partition that was added later are newer than the queue.
   return from === 'latest' && partition < partitions ? tail : earliest;
 }

@@ -74,6 +74,8 @@ export class Queues implements Feature {
       'queue-slots': (leader, { queue }) => leader.expectQueue(queue).allocateSlots(),
       'list-jobs': (leader, { queue, list }) => leader.listJobs(queue, list),
       'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
+      'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
+      'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
       'describe-queue': (leader, { queue }) => leader.describe(queue),
       take: async (leader, { queue, take }) => {
         const { batches, ...head } = await leader.expectQueue(queue).take(take);

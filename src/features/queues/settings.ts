@@ -28,7 +28,7 @@ const NAMES = [
   'expiresAfterMs',
 ] as const satisfies readonly (keyof QueueSettings)[];
 
-type GivenSettings = Omit<FieldsOf<'createQueue'>, 'firstOffsets'> | FieldsOf<'setQueue'>;
+type GivenSettings = Omit<FieldsOf<'createQueue'>, 'firstOffsets' | 'originalPartitions'> | FieldsOf<'setQueue'>;
 
 /** The settings of a new queue, with defaults. @throws LogError INVALID */
 export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {
@@ -74,7 +74,8 @@ export function expectQueue(topic: CatalogTopic, name: string): CatalogQueue {
 }
 
 export function settingsOf(queue: CatalogQueue): QueueSettings {
-  const { partitions: _partitions, firstOffsets: _firstOffsets, expirySetAtMs: _expirySetAtMs, ...settings } = queue;
+  const { partitions: _partitions, firstOffsets: _first, expirySetAtMs: _setAtMs, ...rest } = queue;
+  const { originalPartitions: _original, ...settings } = rest;
   return settings;
 }
 

@@ -165,7 +165,9 @@ export function queueInOrder(queue: CatalogQueue): InOrder<CatalogQueue> & Catal
   const delivery = { holdMs, maxDeliveries, backoffMs, deadLetters, ratePerSecond };
   // These need feature level 7.
   const later = { ratePerKey, paused, expiresAfterMs };
-  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, expirySetAtMs };
+  // These need feature level 10.
+  const latest = { expirySetAtMs, originalPartitions: queue.originalPartitions };
+  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, ...latest };
 }
 
 function partitionInOrder(placed: CatalogPartition): InOrder<CatalogPartition> {

@@ -111,6 +111,8 @@ export interface CatalogQueue extends QueueSettings {
   readonly partitions: number;
   /** Where it began in each of them, if it was restored. */
   readonly firstOffsets?: readonly number[] | undefined;
+  /** Set if the queue's jobs were imported: `partitions` in its source. Needs feature level 10. */
+  readonly originalPartitions?: number | undefined;
   /** When `expiresAfterMs` was last changed, in ms since the epoch. Needs EXPIRY_START_LEVEL. */
   readonly expirySetAtMs?: number | undefined;
 }

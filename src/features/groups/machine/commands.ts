@@ -94,6 +94,7 @@ const COMMAND = union<CoordinatorCommand>((tag) => `command ${tag} of the coordi
   'forget-topics': [7, { topicIds: list(u32, u53) }],
   'set-expiry': [8, { group: text, afterMs: u53 }],
   expire: [9, { groups: list(u32, struct({ name: text, usedAtMs: u53 })) }],
+  'mark-assigned': [10, { group: text, rows: list(u32, struct(key)) }],
 });
 
 export function encodeCommand(command: CoordinatorCommand): Uint8Array {

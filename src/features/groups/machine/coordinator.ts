@@ -78,6 +78,8 @@ export class Coordinator implements StateMachine {
       case 'forget-topics':
         for (const group of this.#groups.values()) this.#forgetTopics(group, decoded.topicIds, index);
         return DONE;
+      case 'mark-assigned':
+        return this.#markAssigned(decoded, index);
       case 'set-expiry':
         return this.#setExpiry(decoded, appendTimeMs);
       case 'expire':
@@ -196,6 +198,16 @@ export class Coordinator implements StateMachine {
       if (!isLate) this.#set(group, { ...row, position: { next, term, note, savedAtMs } });
     }
     this.#used(group, savedAtMs);
+    return DONE;
+  }
+
+  #markAssigned({ group: name, rows }: CommandOf<'mark-assigned'>, index: number): CoordinatorOutcome {
+    const group = this.#groups.get(name);
+    if (group === undefined) return { kind: 'not-found' };
+    for (const key of rows) {
+      const row = rowOf(group, key);
+      if (row?.grant === 0) this.#set(group, { ...row, grant: index });
+    }
     return DONE;
   }
 

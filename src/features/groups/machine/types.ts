@@ -72,6 +72,9 @@ export interface Group {
 /** The feature level of the commands `set-expiry` and `expire`. */
 export const GROUP_EXPIRY_LEVEL = 8;
 
+/** The feature level of the command `mark-assigned`. */
+export const MARK_ASSIGNED_LEVEL = 10;
+
 /** The pseudo-partition of a lock. No topic has the id 0. */
 export const LOCK: { readonly topicId: 0; readonly partition: 0 } = { topicId: 0, partition: 0 };
 
@@ -124,6 +127,8 @@ export type CoordinatorCommand =
   | { readonly kind: 'delete-group'; readonly group: string }
   /** Removes the partitions of deleted topics from all groups. */
   | { readonly kind: 'forget-topics'; readonly topicIds: readonly number[] }
+  /** Gives a grant to each of these partitions that has a position and was never assigned. */
+  | { readonly kind: 'mark-assigned'; readonly group: string; readonly rows: readonly PartitionKey[] }
   /** An `afterMs` of 0 turns expiry off. */
   | { readonly kind: 'set-expiry'; readonly group: string; readonly afterMs: number }
   /** Deletes each group that has not been used since its `usedAtMs`. */

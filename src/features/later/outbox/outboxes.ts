@@ -5,7 +5,7 @@
 
 import { recordOfJson } from '../../../base/json.ts';
 import type { Context } from '../../../broker/feature.ts';
-import { findInternalTopic } from '../../../broker/find-internal-topic.ts';
+import { findInternalTopic, findListSources } from '../../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../../broker/leaders.ts';
 import { checkDeferredBatch, checkRecordSize } from '../../../broker/record-check.ts';
@@ -205,7 +205,8 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
 
   async takeChecks({ outbox }: FieldsOf<'takeChecks'>): Promise<PreparedList> {
     // Checks are polled, so a node whose catalog lags only delays them.
-    const internal = await findInternalTopic(this.#context, LATER_TOPIC.name, true);
+    this.#context.routes.expectMember();
+    const internal = this.#context.host.catalog.topic(LATER_TOPIC.name);
     if (internal === undefined) return { prepared: [] };
     const groupId = groupOf(internal, outbox);
     const { head } = await this.#leaders.ask(groupId, 'take-checks', { groupId, check: outbox }, this.#deadlineMs);
@@ -213,7 +214,9 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   }
 
   async listPrepared({ outbox, partial = false }: FieldsOf<'listPrepared'>): Promise<PreparedList> {
-    const internal = await findInternalTopic(this.#context, LATER_TOPIC.name, partial);
+    const { unknown } = await findListSources(this.#context, LATER_TOPIC, partial);
+    if (unknown.length > 0) return { prepared: [], missing: unknown };
+    const internal = this.#context.host.catalog.topic(LATER_TOPIC.name);
     if (internal === undefined) return { prepared: [] };
     const isWanted = ({ groupId }: CatalogPartition): boolean =>
       outbox === undefined || groupId === groupOf(internal, outbox);

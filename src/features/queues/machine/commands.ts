@@ -1,7 +1,9 @@
 /** Byte layouts of the work queue commands. A new command needs a new tag and a feature level. */
+import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
+import { EXPORTED_STATES, type ExportedState } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
-import type { Adopted, DeadLetterRef, QueueCommand, Settlement, WantedRange } from './types.ts';
+import type { Adopted, DeadLetterRef, ImportedJob, QueueCommand, Settlement, WantedRange } from './types.ts';
 
 export const WORKER_ID: Layout<string> = { write: (to, id) => to.hex(id, 16), read: (from) => from.hex(16) };
 
@@ -35,6 +37,36 @@ const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
 const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varint, share: varint, copy, reason: text });
 const batch = { queue: text, target: varint, epoch: varint, sequence: varint };
 
+const optionalCopy: Layout<DeadLetterRef | undefined> = {
+  write(writer, value) {
+    flag.write(writer, value !== undefined);
+    if (value !== undefined) copy.write(writer, value);
+  },
+  read: (reader) => (flag.read(reader) ? copy.read(reader) : undefined),
+};
+
+const state: Layout<ExportedState> = {
+  write: (writer, value) => writer.u8(EXPORTED_STATES.indexOf(value)),
+  read(reader) {
+    const value = EXPORTED_STATES[reader.u8()];
+    if (value === undefined) throw new MalformedBytes('an imported job in an unknown state');
+    return value;
+  },
+};
+
+const imported = struct<ImportedJob>({
+  offset: varint,
+  state,
+  timeMs: varint,
+  deliveries: varint,
+  losses: varint,
+  keyHash: varint,
+  copy: optionalCopy,
+  error: text,
+  worker: text,
+  awaits: NAMES,
+});
+
 const settlement = union<Settlement>((tag) => `settlement ${tag} of a work queue`, {
   ack: [0, {}],
   retry: [1, { dueMs: varint }],
@@ -63,6 +95,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   adopt: [13, { queue: text, isLast: flag, dead: list(varint, dead) }],
   used: [14, { queue: text }],
   forget: [15, { queue: text, group: varint, before: varint, ranges: RANGES }],
+  import: [16, { queue: text, ranges: RANGES, jobs: list(varint, imported) }],
 });
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {

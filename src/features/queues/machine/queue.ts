@@ -265,6 +265,21 @@ export class Queue {
     this.#hasAdopted ||= isLast;
   }
 
+  /** A repeated import changes nothing, as long as no worker has taken a job in between. */
+  import({ ranges, jobs }: Extract<QueueCommand, { kind: 'import' }>, grant: number): void {
+    for (const range of ranges) this.#markDispatched(range);
+    for (const { state, error, worker, awaits, ...job } of jobs) {
+      const { offset } = job;
+      if (this.find(offset) !== undefined || this.#dead.has(offset)) continue;
+      this.#markDispatched({ first: offset, last: offset });
+      const row = { ...job, grant };
+      if (state === 'rejected') this.set(offset, { ...recordOf(row), dueMs: 0, reason: error });
+      else (state === 'dead' ? this.#dead : this.#postponed).set(row);
+      if (state === 'open' && awaits.length > 0) this.#waits.set(offset, awaits);
+      if (error !== '' || worker !== '') this.#notes.set(offset, noteOf(error, worker));
+    }
+  }
+
   /** A job that has died again has a later dead letter, and stays. */
   forget({ group, before, ranges }: Extract<QueueCommand, { kind: 'forget' }>): void {
     for (const offset of ranges.flatMap((range) => this.#dead.offsetsIn(range))) {

@@ -13,6 +13,8 @@ import type { QueueCommand, QueueOutcome } from './types.ts';
 export const JOBS_LEVEL = 7;
 /** The feature level at which the state knows the names that a job waits for. */
 export const WAITS_LEVEL = 10;
+/** The feature level of the command `import`. */
+export const IMPORT_LEVEL = 10;
 
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
@@ -97,6 +99,9 @@ export class Queues implements StateMachine {
         return DONE;
       case 'forget':
         queue.forget(command);
+        return DONE;
+      case 'import':
+        queue.import(command, index);
         return DONE;
       case 'used':
         queue.usedAtMs = appendTimeMs;

@@ -1,4 +1,5 @@
 /** State and commands of the work queues of a partition. Records in the state are replaced, never mutated. */
+import type { ExportedState } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
 
 /** A record that was dispatched to a worker and is not settled. */
@@ -37,6 +38,21 @@ export interface Adopted {
   readonly share: number;
   readonly copy: DeadLetterRef;
   readonly reason: string;
+}
+
+/** A job from a backup or another cluster. Empty strings and lists stand for absent fields. */
+export interface ImportedJob {
+  readonly offset: number;
+  readonly state: ExportedState;
+  /** When an open job is due, or when a dead job died, in ms since the epoch. */
+  readonly timeMs: number;
+  readonly deliveries: number;
+  readonly losses: number;
+  readonly keyHash: number;
+  readonly copy: DeadLetterRef | undefined;
+  readonly error: string;
+  readonly worker: string;
+  readonly awaits: readonly string[];
 }
 
 /** Records that a `take` command asks for. A record with `keyHash` or `after` forms a range of its own. */
@@ -146,7 +162,14 @@ export type QueueCommand =
       readonly ranges: readonly OffsetRange[];
     }
   /** Records that a worker uses the queue, which postpones its expiry. */
-  | { readonly kind: 'used'; readonly queue: string };
+  | { readonly kind: 'used'; readonly queue: string }
+  /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */
+  | {
+      readonly kind: 'import';
+      readonly queue: string;
+      readonly ranges: readonly OffsetRange[];
+      readonly jobs: readonly ImportedJob[];
+    };
 
 /** Identifies an in-flight batch by its target and its producer epoch and sequence number. */
 export interface BatchId {

@@ -120,7 +120,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'outbox-unknown-while-lagging',
     mistake: 'A node whose catalog lags reports a prepared transaction as missing.',
     test: 'test/broker/find-internal-topic.test.ts',
-    edits: [{ file: 'src/broker/find-internal-topic.ts', from: 'if (isPartial || ', to: 'if (name !== "" || ' }],
+    edits: [{ file: 'src/broker/find-internal-topic.ts', from: '|| (await catchUp(context));', to: '|| name !== "";' }],
   },
   {
     id: 'outbox-two-batches',

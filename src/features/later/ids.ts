@@ -1,0 +1,36 @@
+/**
+ * The public id of a delayed batch is `partition-number-minute`. In an ordinary topic the number is the batch's offset
+ * in `.later`, which other clusters use too. After a restore or a promotion, the random number of the topic's timeline
+ * is added to the offset, so that a new id equals no id of an earlier timeline. An imported batch keeps its id.
+ */
+import type { CatalogTopic } from '../../machines/index.ts';
+import { laterId } from '../../protocol/index.ts';
+import type { DelayedBatch } from './records.ts';
+
+export type Identity = Pick<DelayedBatch, 'id' | 'dueMs' | 'timeline' | 'importedId'>;
+
+/** Numbers wrap around, so that they stay safe integers. */
+const MODULUS = 2 ** 53;
+
+/** The number of the topic's current timeline. Undefined for an ordinary topic. */
+export function timelineOf({ timelines }: CatalogTopic): number | undefined {
+  return timelines?.at(-1)?.number;
+}
+
+export function numberOf({ id, timeline = 0 }: Pick<Identity, 'id' | 'timeline'>): number {
+  return id < MODULUS - timeline ? id + timeline : id - (MODULUS - timeline);
+}
+
+/** The inverse of numberOf(). */
+export function offsetOf(number: number, timeline = 0): number {
+  return number >= timeline ? number - timeline : number + (MODULUS - timeline);
+}
+
+export function publicIdOf(delayed: Identity, partition: number): string {
+  return delayed.importedId ?? laterId(partition, numberOf(delayed), delayed.dueMs);
+}
+
+/** Whether a batch of the bucket `minute` has this number in its public id. */
+export function hasNumber(delayed: Identity, number: number, minute: number): boolean {
+  return delayed.importedId?.endsWith(`-${number}-${minute}`) ?? numberOf(delayed) === number;
+}

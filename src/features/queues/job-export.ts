@@ -1,0 +1,87 @@
+/**
+ * Converts between the state of a queue in one partition and the form in which backups and mirrors carry it. That form
+ * has no workers and no log indexes, because these mean nothing in another cluster.
+ */
+import { firstChars, type OffsetSpan } from '../../protocol/index.ts';
+import type { JobExportPage, PartitionExportedJob } from './calls.ts';
+import type { ImportedJob, OffsetRange, Queue, QueueCommand } from './machine/index.ts';
+
+/** The limits of one page: its jobs, and the characters of their errors and names. */
+const JOBS_MAX = 2_000;
+const CHARS_MAX = 256 * 1024;
+const WORKER_CHARS_MAX = 100;
+
+/**
+ * The state of the offsets from `from` on, up to the end of the page.
+ * @param archive The dead jobs of earlier queues of this name, which a redrive would find.
+ */
+export function exportPage(queue: Queue, archive: Queue | undefined, from: number): JobExportPage {
+  const tables = [queue.postponed, queue.dead, ...(archive === undefined ? [] : [archive.dead])];
+  const candidates = new Set([...queue.open.keys()].filter((offset) => offset >= from));
+  for (const table of tables) {
+    let left = JOBS_MAX + 1;
+    for (const { offset } of table.from(from)) {
+      candidates.add(offset);
+      left -= 1;
+      if (left === 0) break;
+    }
+  }
+  const jobs: PartitionExportedJob[] = [];
+  let next: number | undefined;
+  let chars = 0;
+  for (const [at, offset] of [...candidates].sort((a, b) => a - b).entries()) {
+    if (at === JOBS_MAX || chars > CHARS_MAX) {
+      next = offset;
+      break;
+    }
+    const job = jobAt(queue, offset) ?? (queue.isSettled(offset) ? jobAt(archive!, offset) : undefined);
+    if (job === undefined) continue;
+    jobs.push(job);
+    chars += `${job.error}${job.worker}${job.awaits}`.length;
+  }
+  const dispatched = within([{ first: 0, last: queue.next - 1 }, ...queue.ahead.runs], from, next);
+  const unscannedBelow = archive?.hasAdopted === false ? archive.next : undefined;
+  return { firstOpen: queue.firstUnsettled, dispatched, jobs, unscannedBelow, next };
+}
+
+function jobAt(queue: Queue, offset: number): PartitionExportedJob | undefined {
+  const { error, worker } = queue.notes.get(offset) ?? {};
+  const note = { error: error || undefined, worker: worker || undefined };
+  const dead = queue.dead.get(offset);
+  if (dead !== undefined) {
+    const { timeMs, deliveries, losses, keyHash, copy } = dead;
+    return { offset, state: 'dead', timeMs, deliveries, losses, keyHash, copy, ...note };
+  }
+  const record = queue.find(offset);
+  if (record === undefined) return undefined;
+  const { dueMs: timeMs, losses, keyHash, copy, reason } = record;
+  // The attempt of a running job is not counted, so that its last attempt is not lost with the cluster.
+  const deliveries = record.deliveries - (record.worker === undefined ? 0 : 1);
+  const job = { offset, timeMs, deliveries, losses, keyHash, copy, ...note };
+  if (reason !== undefined) return { ...job, state: 'rejected', error: reason || undefined };
+  return { ...job, state: 'open', awaits: queue.waits.get(offset) };
+}
+
+/** The command that adds exported state to a queue, cut to the records that the partition has. */
+export function importCommand(
+  queue: string,
+  { dispatched, jobs }: Pick<JobExportPage, 'dispatched' | 'jobs'>,
+  { earliest, tail }: { readonly earliest: number; readonly tail: number },
+): QueueCommand {
+  // A job whose record was trimmed lives on in its dead letter.
+  const kept = jobs.filter(({ offset, copy }) => offset < tail && (offset >= earliest || copy !== undefined));
+  return { kind: 'import', queue, ranges: within(dispatched, 0, tail), jobs: kept.map(importedJob) };
+}
+
+function importedJob({ copy, error = '', worker = '', awaits = [], ...job }: PartitionExportedJob): ImportedJob {
+  const { offset, state, timeMs, deliveries, losses, keyHash = 0 } = job;
+  const counts = { timeMs, deliveries, losses, keyHash };
+  return { offset, state, ...counts, copy, error, worker: firstChars(worker, WORKER_CHARS_MAX), awaits };
+}
+
+/** The parts of the ranges that lie in [from, to). */
+function within(ranges: readonly OffsetSpan[], from: number, to = Number.POSITIVE_INFINITY): readonly OffsetRange[] {
+  return ranges
+    .map(({ first, last }) => ({ first: Math.max(first, from), last: Math.min(last, to - 1) }))
+    .filter(({ first, last }) => first <= last);
+}

@@ -1,0 +1,99 @@
+/** The operations that export and import the jobs of a queue, from any node. The partition's leader does the work. */
+import { mustRaise } from '../../broker/feature-level.ts';
+import { REQUEST_MS } from '../../broker/leader-requests.ts';
+import {
+  EXPORTED_STATES,
+  FIELD_CHECKS,
+  type FieldsOf,
+  integerOf,
+  type JobExport,
+  LogError,
+  type OffsetSpan,
+  objectOf,
+  REASON_CHARS_MAX,
+  TIME_MS_MAX,
+} from '../../protocol/index.ts';
+import type { PartitionExportedJob } from './calls.ts';
+import type { QueueContext } from './context.ts';
+import { keyHashOf } from './key-hash.ts';
+import { type DeadLetterRef, IMPORT_LEVEL } from './machine/index.ts';
+import { expectQueue } from './settings.ts';
+
+const JOB_FIELDS = 'offset state timeMs deliveries losses keyHash letter error worker awaits'.split(' ');
+
+export async function exportJobs(context: QueueContext, fields: FieldsOf<'exportJobs'>): Promise<JobExport> {
+  const { routes, host, env, ask } = context;
+  const { queue, from = 0 } = fields;
+  const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
+  const { deadLetters, partitions, originalPartitions = partitions } = expectQueue(topic, queue);
+  // This throws if the leader may not know the call. It raises nothing: a backup must not prevent a downgrade.
+  mustRaise(context, IMPORT_LEVEL);
+  const { groupId } = partition;
+  const call = { groupId, queue, exportFrom: from };
+  const { head } = await ask(groupId, 'export-jobs', call, env.clock.monotonicMs() + REQUEST_MS);
+  const letters = (deadLetters !== false && host.catalog.topic(deadLetters)?.partitions) || [];
+  const jobs = head.page.jobs.map(({ copy, ...job }) => {
+    const placed = copy && letters.find((other) => other.groupId === copy.group);
+    return { ...job, letter: placed && { partition: placed.partition, offset: copy.offset } };
+  });
+  return { ...head.page, jobs, originalPartitions };
+}
+
+export async function importJobs(context: QueueContext, fields: FieldsOf<'importJobs'>): Promise<object> {
+  const { routes, env, ask } = context;
+  const { queue, unscannedBelow } = fields;
+  const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
+  const { deadLetters, originalPartitions, paused } = expectQueue(topic, queue);
+  if (originalPartitions === undefined || paused !== true) {
+    const what = `Queue "${queue}" imports jobs only if it was created with originalPartitions, and while it is paused.`;
+    throw new LogError('INVALID', what, { details: { topic: topic.name } });
+  }
+  const letterAt = (given: unknown): DeadLetterRef => {
+    if (deadLetters === false) throw new LogError('INVALID', `Queue "${queue}" has no dead letters.`);
+    const letter = objectOf(given, ['partition', 'offset'], 'letter');
+    const route = routes.partition({ name: deadLetters }, integerOf(letter.partition, 'letter.partition', 0));
+    return { group: route.partition.groupId, offset: integerOf(letter.offset, 'letter.offset', 0) };
+  };
+  const jobs: PartitionExportedJob[] = [];
+  for (const job of (fields.jobs ?? []).map((given) => checkedJob(given, letterAt))) {
+    const letter = job.keyHash === undefined && job.copy ? await context.deadLetters.readRecord(job.copy) : undefined;
+    jobs.push(letter === undefined ? job : { ...job, keyHash: keyHashOf(letter.key) });
+  }
+  const imported = { dispatched: (fields.dispatched ?? []).map(checkedSpan), jobs, unscannedBelow };
+  const { groupId } = partition;
+  await ask(groupId, 'import-jobs', { groupId, queue, imported }, env.clock.monotonicMs() + REQUEST_MS);
+  return {};
+}
+
+function checkedSpan(given: object): OffsetSpan {
+  const span = objectOf(given, ['first', 'last'], 'each of dispatched');
+  const first = integerOf(span.first, 'first', 0);
+  return { first, last: integerOf(span.last, 'last', first) };
+}
+
+function checkedJob(given: object, letterAt: (letter: unknown) => DeadLetterRef): PartitionExportedJob {
+  const job = objectOf(given, JOB_FIELDS, 'each of jobs');
+  const state = EXPORTED_STATES.find((known) => known === job.state);
+  if (state === undefined) throw new LogError('INVALID', `The state of a job is ${EXPORTED_STATES.join(', ')}.`);
+  const number = (name: string): number => integerOf(job[name], name, 0);
+  // Over HTTP, an export has null for each absent field.
+  const optional = <T>(name: string, check: (value: unknown, name: string) => T): T | undefined =>
+    job[name] === undefined || job[name] === null ? undefined : check(job[name], name);
+  return {
+    offset: number('offset'),
+    state,
+    timeMs: Math.min(number('timeMs'), TIME_MS_MAX),
+    deliveries: number('deliveries'),
+    losses: number('losses'),
+    keyHash: optional('keyHash', FIELD_CHECKS.number),
+    copy: optional('letter', letterAt),
+    error: optional('error', checkedText),
+    worker: optional('worker', checkedText),
+    awaits: optional('awaits', FIELD_CHECKS.texts),
+  };
+}
+
+function checkedText(value: unknown, name: string): string {
+  if (typeof value === 'string' && value.length <= REASON_CHARS_MAX) return value;
+  throw new LogError('INVALID', `${name} must be a string of at most ${REASON_CHARS_MAX} characters.`);
+}
