@@ -4,24 +4,28 @@
  *   file    8B 'LDBACKUP', u32 version, u32 CRC-32C of the 12 bytes before; then blocks back to back
  *   block   byte  0  u32  CRC-32C of the rest of the block
  *                 4  u32  body bytes
- *                 8  u32  kind: 1 plan, 2 batches, 3 end, 4 later
+ *                 8  u32  kind: 1 plan, 2 batches, 3 end, 4 later, 5 state
  *                12  u64  number of the block, from 0: detects missing, duplicate and misplaced blocks
  *                20       body
- *   plan    JSON: cluster, time, and for each topic its settings, the offsets to save, its work queues, and the
- *           positions of consumer groups. Always the first block
+ *   state   JSON: items of bin/state, which are the groups, queues, delayed records and schedules
+ *   plan    JSON: cluster, time, and for each topic its settings, its history and the offsets to save. Only state
+ *           blocks precede it
  *   batches u32 topic (index in the plan), u32 partition, u64 first offset, u64 next offset, record batches as stored
  *           (docs/protocol.md)
- *   later   JSON: records for later of a topic
+ *   later   JSON: delayed records of a topic, in version 4 only
  *   end     JSON: the saved offsets of each partition. The last block: without it the backup is incomplete
  *
  * Version 2 adds compacted topics. The plan marks them, their batches may have gaps, and each of their blocks lies
  * entirely before or after the offsets of the partition in earlier blocks. Version 3 adds topics with streams, from
- * which the records of deleted streams are missing in the same way. Version 4 adds records for later.
+ * which the records of deleted streams are missing in the same way. Version 4 adds delayed records.
+ * Version 5 adds histories and state blocks, which replace the groups and queues in the plan and the later blocks.
  */
-import type { LaterInfo, QueueSettings } from '../../src/protocol/index.ts';
+import type { LaterInfo, QueueSettings, Timeline } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
+import type { StateItem } from '../state/items.ts';
 
-const VERSION_MAX = 4;
+export const STATE_VERSION = 5;
+const VERSION_MAX = STATE_VERSION;
 export const FILE_HEADER_BYTES = 16;
 export const BLOCK_HEADER_BYTES = 20;
 /** Maximum plausible length of a block: one read response plus one batch of the maximum size. */
@@ -51,6 +55,7 @@ export interface SavedDeadJobs {
   readonly offsets: readonly (readonly number[])[];
 }
 
+/** The summary of groups and queues that versions 1 to 4 store. */
 export interface TopicState {
   /** Absent if no consumer group has a position. Version 0.1 of logdrive ignores them. */
   readonly groups?: readonly SavedGroup[];
@@ -71,7 +76,9 @@ export interface SavedTopic extends TopicState {
   readonly streams?: true;
   /** Where the streams of each partition begin, if the topic was switched to them. */
   readonly streamsFrom?: readonly number[];
-  /** Records for later wait for the topic. Absent if not. */
+  /** The history of a topic that was copied, promoted or restored. Absent for an ordinary topic. */
+  readonly timelines?: readonly Timeline[];
+  /** Version 4 only: the topic has later blocks. */
   readonly hasLater?: true;
   /** Retention also removes what all queues have settled. Absent if not. */
   readonly removesSettled?: true;
@@ -85,8 +92,12 @@ export const TAIL_UNKNOWN: number = Number.MAX_SAFE_INTEGER;
 export interface BackupPlan {
   readonly clusterId: string;
   readonly takenAtMs: number;
-  /** Some positions of groups, or of queues, could not be read: the end block has them. Absent if not. */
+  /** Up to version 4: some groups or queues could not be read, and the end block has them. */
   readonly lacksState?: true;
+  /** The topics whose state could not be read completely. A resumed backup exports it again. */
+  readonly lacking?: readonly string[];
+  /** The schedules were selected, even if there are none. */
+  readonly hasSchedules?: true;
   readonly topics: readonly SavedTopic[];
 }
 
@@ -128,28 +139,34 @@ export interface LaterBlock {
   readonly rows: readonly LaterInfo[];
 }
 
+export interface StateBlock {
+  /** The topics whose state is exported again from this block on, which makes their earlier state void. */
+  readonly restarts?: readonly string[];
+  readonly items: readonly StateItem[];
+}
+
 export type Block =
+  | { readonly kind: 'state'; readonly state: StateBlock }
   | { readonly kind: 'plan'; readonly plan: BackupPlan }
   | { readonly kind: 'batches'; readonly batches: BatchesBlock }
   | { readonly kind: 'end'; readonly end: BackupEnd }
   | { readonly kind: 'later'; readonly later: LaterBlock };
 
-const KINDS: readonly Block['kind'][] = ['plan', 'batches', 'end', 'later'];
+const KINDS: readonly Block['kind'][] = ['plan', 'batches', 'end', 'later', 'state'];
 
 /** Whether offsets without a record are no damage: compaction, or erasing, may have removed it. */
 export function mayHaveGaps({ compaction, streams }: Pick<SavedTopic, 'compaction' | 'streams'>): boolean {
   return compaction !== undefined || streams === true;
 }
 
-/** The lowest version that can hold the topics, so that older versions of logdrive can read it. */
-function versionOf(topics: readonly SavedTopic[]): number {
-  if (topics.some((topic) => topic.hasLater === true)) return 4;
+/** The lowest version that can hold a plan. */
+export function versionOf({ topics }: BackupPlan): number {
+  if (topics.some(({ timelines }) => timelines !== undefined)) return STATE_VERSION;
   if (topics.some(({ streams }) => streams === true)) return 3;
   return topics.some(mayHaveGaps) ? 2 : 1;
 }
 
-export function encodeFileHeader({ topics }: BackupPlan): Buffer {
-  const version = versionOf(topics);
+export function encodeFileHeader(version: number): Buffer {
   const bytes = Buffer.alloc(FILE_HEADER_BYTES);
   bytes.write(MAGIC, 0, 'ascii');
   bytes.writeUInt32LE(version, 8);
@@ -190,6 +207,8 @@ function bodyOf(block: Block): Uint8Array[] {
       return [Buffer.from(JSON.stringify(block.end))];
     case 'later':
       return [Buffer.from(JSON.stringify(block.later))];
+    case 'state':
+      return [Buffer.from(JSON.stringify(block.state))];
     case 'batches': {
       const { topic, partition, firstOffset, nextOffset, batches } = block.batches;
       const head = Buffer.alloc(BATCHES_HEADER_BYTES);
@@ -222,6 +241,8 @@ export function decodeBlock(header: Buffer, body: Buffer, number: number): Block
       return { kind, end: JSON.parse(body.toString()) as BackupEnd };
     case 'later':
       return { kind, later: JSON.parse(body.toString()) as LaterBlock };
+    case 'state':
+      return { kind, state: JSON.parse(body.toString()) as StateBlock };
     case 'batches': {
       if (body.length < BATCHES_HEADER_BYTES) return 'a batches block is too short';
       const batches = {

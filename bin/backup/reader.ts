@@ -2,9 +2,9 @@
  * Reads a backup sequentially, with one block in memory at a time. Verifies the checksum of every block and record
  * batch, and that the offsets of each partition are continuous. Errors name the file and the byte position.
  */
-import { type FileHandle, open } from 'node:fs/promises';
 import { readBatchHeader, splitBatches, verifyBatch } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
+import { type File, type Files, NODE_FILES } from './files.ts';
 import {
   type BackupEnd,
   type BackupPlan,
@@ -45,23 +45,22 @@ export interface ReadBlock extends BlockPlace {
 
 export class BackupFile {
   readonly #path: string;
-  readonly #file: FileHandle;
+  readonly #file: File;
   readonly #size: number;
 
-  private constructor(path: string, file: FileHandle, size: number) {
+  private constructor(path: string, file: File, size: number) {
     this.#path = path;
     this.#file = file;
     this.#size = size;
   }
 
   /** @throws BackupError if the file is not a readable backup. */
-  static async open(path: string): Promise<BackupFile> {
-    const file = await open(path, 'r');
+  static async open(path: string, files: Files = NODE_FILES): Promise<BackupFile> {
+    const file = await files.open(path, 'r');
     try {
-      const stat = await file.stat();
-      if (!stat.isFile()) throw new BackupError(path, 0, 'a backup is a file, not a folder or a pipe');
-      const { size } = stat;
-      const problem = fileHeaderProblem(await readAt(file, 0, Math.min(FILE_HEADER_BYTES, size)));
+      const size = await file.size();
+      if (size === undefined) throw new BackupError(path, 0, 'a backup is a file, not a folder or a pipe');
+      const problem = fileHeaderProblem(await file.read(0, Math.min(FILE_HEADER_BYTES, size)));
       if (problem !== undefined) throw new BackupError(path, 0, problem);
       return new BackupFile(path, file, size);
     } catch (error) {
@@ -72,12 +71,12 @@ export class BackupFile {
 
   /** @throws BackupError if the block is damaged. */
   async read({ position, number }: BlockPlace): Promise<ReadBlock> {
-    const header = await readAt(this.#file, position, Math.min(BLOCK_HEADER_BYTES, this.#size - position));
+    const header = await this.#file.read(position, Math.min(BLOCK_HEADER_BYTES, this.#size - position));
     const bodyBytes = header.length < BLOCK_HEADER_BYTES ? undefined : bodyBytesOf(header);
     const end = position + BLOCK_HEADER_BYTES + (bodyBytes ?? 0);
     if (bodyBytes === undefined || end > this.#size)
       throw new BackupError(this.#path, position, 'the file ends in the middle of a block');
-    const block = decodeBlock(header, await readAt(this.#file, position + BLOCK_HEADER_BYTES, bodyBytes), number);
+    const block = decodeBlock(header, await this.#file.read(position + BLOCK_HEADER_BYTES, bodyBytes), number);
     if (typeof block === 'string') throw new BackupError(this.#path, position, block);
     return { block, position, number, end };
   }
@@ -98,19 +97,13 @@ export class BackupFile {
 }
 
 /** See BackupFile.blocks(). */
-export async function* readBlocks(path: string): AsyncGenerator<ReadBlock, void, undefined> {
-  const file = await BackupFile.open(path);
+export async function* readBlocks(path: string, files?: Files): AsyncGenerator<ReadBlock, void, undefined> {
+  const file = await BackupFile.open(path, files);
   try {
     yield* file.blocks();
   } finally {
     await file.close();
   }
-}
-
-async function readAt(file: FileHandle, position: number, bytes: number): Promise<Buffer> {
-  const into = Buffer.alloc(bytes);
-  const { bytesRead } = await file.read(into, 0, bytes, position);
-  return into.subarray(0, bytesRead);
 }
 
 /** The part of one partition that was read or written so far. */
@@ -125,7 +118,7 @@ export interface Progress {
   readonly gapEnd: number;
 }
 
-/** Records for later of one topic. */
+/** The later blocks of one topic. */
 export interface LaterProgress {
   readonly places: readonly BlockPlace[];
   /** It has the last block. */
@@ -137,6 +130,8 @@ export class BackupCheck {
   readonly #path: string;
   readonly #progress = new Map<string, Progress>();
   readonly #later = new Map<number, LaterProgress>();
+  readonly #stateStarts = new Map<string, number>();
+  readonly statePlaces: BlockPlace[] = [];
   plan: BackupPlan | undefined;
   end: BackupEnd | undefined;
 
@@ -153,9 +148,19 @@ export class BackupCheck {
     return this.#later.get(topic) ?? { places: [], isWhole: false };
   }
 
+  /** The number of the block from which the state of a topic counts. Undefined if it was exported only once. */
+  stateStartOf(topic: string): number | undefined {
+    return this.#stateStarts.get(topic);
+  }
+
   /** @throws BackupError */
   add({ block, position, number }: Omit<ReadBlock, 'end'>): void {
     if (this.end !== undefined) throw this.#error(position, 'there is a block after the end block');
+    if (block.kind === 'state') {
+      this.statePlaces.push({ position, number });
+      for (const topic of block.state.restarts ?? []) this.#stateStarts.set(topic, number);
+      return;
+    }
     if ((block.kind === 'plan') !== (this.plan === undefined)) {
       throw this.#error(
         position,
@@ -255,10 +260,10 @@ export interface WholeBackup {
 }
 
 /** Reads and verifies a whole backup. @throws BackupError also if the end block is missing. */
-export async function verifyBackup(path: string): Promise<WholeBackup> {
+export async function verifyBackup(path: string, files?: Files): Promise<WholeBackup> {
   const check = new BackupCheck(path);
   let position = 0;
-  for await (const read of readBlocks(path)) {
+  for await (const read of readBlocks(path, files)) {
     check.add(read);
     position = read.end;
   }

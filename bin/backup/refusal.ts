@@ -9,3 +9,16 @@ export function isOfPartition(error: unknown): error is LogError {
 export function isRefusal(error: unknown, ...codes: readonly ErrorCode[]): error is LogError {
   return LogError.is(error) && codes.includes(error.code);
 }
+
+/** A handler for catch() that turns these refusals into undefined. */
+export function ignoring(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!isRefusal(error, ...codes)) throw error;
+    return undefined;
+  };
+}
+
+/** Whether a node refused a request because its version does not know a field. */
+export function isUnknownField(error: unknown, field: string): boolean {
+  return isRefusal(error, 'INVALID') && error.message.includes(`unknown member "${field}"`);
+}

@@ -87,6 +87,8 @@ export async function saveCompacted(
     offset = read.nextOffset;
   }
   const { nextOffset = offset, bytes = 0, records = 0 } = writer.check.progressOf(topic, partition) ?? {};
+  // A copy may consist of gaps alone.
+  if (bytes === 0) earliest = Math.max(earliest, nextOffset);
   const end = Math.max(nextOffset, earliest);
   return { saved: { earliest, tail: end, bytes, records: earliest < end ? records : 0 }, damage, hasNewGaps };
 }

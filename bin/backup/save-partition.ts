@@ -50,7 +50,14 @@ export async function savePartition(
       damage = read;
       break;
     }
-    const { baseOffset } = readBatchHeader(read.batches[0]!.bytes);
+    const [first] = read.batches;
+    const baseOffset = first === undefined ? read.nextOffset : readBatchHeader(first.bytes).baseOffset;
+    if (baseOffset > offset) {
+      // A copy skips the records that the retention of its source had deleted, and trims up to there afterward.
+      earliest = Math.min(baseOffset, tail);
+      offset = baseOffset;
+      continue;
+    }
     const batches = Buffer.concat(read.batches.map((batch) => batch.bytes));
     await writer.write({
       kind: 'batches',
@@ -84,7 +91,7 @@ export function isTrimmed(
   return LogError.is(read) && read.code === 'TRIMMED' && read.details.earliest !== undefined;
 }
 
-/** Reads at least one batch, with retries for lagging replicas. Returns the errors TRIMMED and STORAGE_CORRUPT. */
+/** Reads at least one batch or gap, retrying on lagging replicas. Returns the errors TRIMMED and STORAGE_CORRUPT. */
 export async function readFrom(
   source: Topic<Uint8Array>,
   partition: number,
@@ -93,8 +100,10 @@ export async function readFrom(
   let failures = 0;
   for (let attempt = 1; ; attempt++) {
     try {
-      const read = await source.readBatches({ partition, from: { offset }, maxBytes: READ_BYTES, waitMs: WAIT_MS });
-      if (read.batches.length > 0) return read;
+      // The first attempt does not wait, because a read in a gap that extends to the tail would wait in vain.
+      const waitMs = attempt === 1 ? 0 : WAIT_MS;
+      const read = await source.readBatches({ partition, from: { offset }, maxBytes: READ_BYTES, waitMs });
+      if (read.batches.length > 0 || read.nextOffset > offset) return read;
       if (attempt < ATTEMPTS_MAX) continue;
       throw new LogError('TIMEOUT', `Node ${read.node} does not have the record at offset ${offset} yet.`);
     } catch (error) {

@@ -1,13 +1,26 @@
 /** Used by all `logdrive snapshot` commands: the --topic flag and the summary of a backup. */
-import { formatBytes, groupDigits } from '../cli/render.ts';
-import type { BackupEnd, BackupPlan, SavedGroup, SavedPartition, SavedQueue, SavedTopic } from './format.ts';
+import { SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
+import { groupedBy } from '../state/concurrently.ts';
+import { isSummarized, type StateItem, summaryOfItems } from '../state/index.ts';
+import type { Files } from './files.ts';
+import type { SavedGroup, SavedPartition, SavedQueue, SavedTopic } from './format.ts';
+import { BackupFile, type WholeBackup } from './reader.ts';
+import { savedItems } from './saved-state.ts';
 
 export const TOPIC_FLAG = {
   kind: 'list',
   short: 't',
-  description: 'Only this topic; can be repeated. Default: all topics.',
+  description: 'Only this topic; can be repeated. `.schedules` selects the schedules. Default: everything.',
   placeholder: 'T',
 } as const;
+
+/** Where a command tells the operator what happens. */
+export interface Report {
+  warn(line: string): void;
+  info(line: string): void;
+  progress(line: string): void;
+}
 
 /** Printed by all three commands with `--output json`. */
 export interface BackupSummary {
@@ -23,23 +36,46 @@ export interface BackupSummary {
     readonly queues: readonly SavedQueue[];
     readonly partitions: readonly (SavedPartition & { readonly partition: number; readonly records: number })[];
   }[];
+  /** The number of schedules. */
+  readonly schedules: number;
 }
 
-export function summaryOf(file: string, plan: BackupPlan, end: BackupEnd, bytes: number): BackupSummary {
+/** Reads the items that describe groups, queues and schedules, by topic. */
+export async function readSummarizedItems(
+  path: string,
+  backup: WholeBackup,
+  files?: Files,
+): Promise<ReadonlyMap<string, readonly StateItem[]>> {
+  const items: StateItem[] = [];
+  const file = await BackupFile.open(path, files);
+  try {
+    for await (const item of savedItems(file, backup)) if (isSummarized(item)) items.push(item);
+  } finally {
+    await file.close();
+  }
+  return groupedBy(items, ({ topic }) => topic);
+}
+
+export function summaryOf(
+  file: string,
+  { plan, end, bytes }: WholeBackup,
+  items: ReadonlyMap<string, readonly StateItem[]>,
+): BackupSummary {
   const { clusterId, takenAtMs } = plan;
-  const topics = plan.topics.flatMap(({ name, retention, groups = [], queues = [] }, at) => {
+  const topics = plan.topics.flatMap(({ name, retention }, at) => {
     if (end.deleted?.includes(at)) return [];
     const partitions = end.topics[at]!.map((saved, partition) => ({
       partition,
       records: saved.tail - saved.earliest,
       ...saved,
     }));
+    const { groups, queues } = summaryOfItems(items.get(name) ?? [], partitions.length);
     return [{ name, retention, groups, queues, partitions }];
   });
-  return { file, clusterId, takenAtMs, bytes, topics };
+  return { file, clusterId, takenAtMs, bytes, topics, schedules: items.get(SCHEDULES_TOPIC)?.length ?? 0 };
 }
 
-export function describeSummary({ file, clusterId, takenAtMs, bytes, topics }: BackupSummary): string {
+export function describeSummary({ file, clusterId, takenAtMs, bytes, topics, schedules }: BackupSummary): string {
   const lines = [`${file}: ${formatBytes(bytes)}, of cluster ${clusterId}, taken ${new Date(takenAtMs).toISOString()}`];
   for (const { name, groups, queues, partitions } of topics) {
     for (const { partition, earliest, tail, records } of partitions) {
@@ -49,5 +85,6 @@ export function describeSummary({ file, clusterId, takenAtMs, bytes, topics }: B
     if (groups.length > 0) lines.push(`  ${name}: positions of ${groups.map((group) => group.name).join(', ')}`);
     if (queues.length > 0) lines.push(`  ${name}: queues ${queues.map((queue) => queue.name).join(', ')}`);
   }
+  if (schedules > 0) lines.push(`  ${countOf(schedules, 'schedule')}`);
   return `${lines.join('\n')}\n`;
 }

@@ -2,7 +2,7 @@
 import type { RetentionSpec, TopicInfo, TopicSpec } from '../../src/client/index.ts';
 import type { SavedTopic, TopicState } from './format.ts';
 
-export type TopicSettings = Omit<SavedTopic, 'id' | 'partitions' | 'hasLater' | keyof TopicState>;
+export type TopicSettings = Omit<SavedTopic, 'id' | 'partitions' | 'hasLater' | 'timelines' | keyof TopicState>;
 
 export function settingsOf({ name, retention, compaction, streams, partitions }: TopicInfo): TopicSettings {
   const { maxBytes = null, maxAgeMs = null, maxRecords = null, streamIdleMs, settled } = retention;

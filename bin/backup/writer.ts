@@ -2,53 +2,47 @@
  * Writes a backup to `<file>.partial`, which is flushed and renamed when it is complete. So a file with the final name
  * is always complete. A partial file can be resumed: a damaged end is truncated and saved again.
  */
-import { type FileHandle, open, rename, stat, truncate } from 'node:fs/promises';
-import { dirname } from 'node:path';
-import { type BackupPlan, type Block, BODY_BYTES_MAX, encodeBlock, encodeFileHeader } from './format.ts';
+import { type File, type Files, NODE_FILES } from './files.ts';
+import {
+  type BackupPlan,
+  BLOCK_HEADER_BYTES,
+  type Block,
+  BODY_BYTES_MAX,
+  encodeBlock,
+  encodeFileHeader,
+  FILE_HEADER_BYTES,
+  STATE_VERSION,
+  versionOf,
+} from './format.ts';
 import { BackupCheck, BackupError, readBlocks } from './reader.ts';
 
 export class BackupWriter {
+  readonly #files: Files;
   readonly #path: string;
-  readonly #file: FileHandle;
+  readonly #file: File;
   readonly #check: BackupCheck;
-  #blocks: number;
-  #position: number;
+  #blocks = 0;
+  #position = FILE_HEADER_BYTES;
 
-  private constructor(path: string, file: FileHandle, check: BackupCheck, blocks: number, position: number) {
+  private constructor(files: Files, path: string, file: File, check: BackupCheck) {
+    this.#files = files;
     this.#path = path;
     this.#file = file;
     this.#check = check;
-    this.#blocks = blocks;
-    this.#position = position;
   }
 
-  /** @throws with code EEXIST if there is a partial file already. */
-  static async create(path: string, plan: BackupPlan): Promise<BackupWriter> {
-    const planBytes = Buffer.byteLength(JSON.stringify(plan));
-    if (planBytes > BODY_BYTES_MAX) {
-      const what = `the topics and the positions of consumer groups need ${planBytes} bytes, and ${BODY_BYTES_MAX} fit`;
-      throw new BackupError(path, 0, `${what}: save some of the topics at a time, with --topic`);
-    }
-    const file = await open(partialOf(path), 'wx', 0o600);
-    try {
-      const header = encodeFileHeader(plan);
-      await file.write(header, 0, header.length, 0);
-      const writer = new BackupWriter(path, file, new BackupCheck(path), 0, header.length);
-      await writer.write({ kind: 'plan', plan });
-      return writer;
-    } catch (error) {
-      await file.close();
-      throw error;
-    }
+  /** Starts a backup with its state blocks or its plan. @throws with code EEXIST if there is a partial file. */
+  static async create(path: string, files: Files = NODE_FILES): Promise<BackupWriter> {
+    return new BackupWriter(files, path, await files.open(partialOf(path), 'wx'), new BackupCheck(path));
   }
 
   /** Continues a partial file after its last valid block. */
-  static async resume(path: string): Promise<BackupWriter> {
+  static async resume(path: string, files: Files = NODE_FILES): Promise<BackupWriter> {
     const partial = partialOf(path);
     const check = new BackupCheck(partial);
     let [blocks, position] = [0, 0];
     try {
-      for await (const read of readBlocks(partial)) {
+      for await (const read of readBlocks(partial, files)) {
         check.add(read);
         position = read.end;
         blocks++;
@@ -57,9 +51,16 @@ export class BackupWriter {
       if (!(error instanceof BackupError)) throw error;
     }
     if (check.plan === undefined)
-      throw new BackupError(partial, 0, 'the plan is damaged: remove this file and start the backup again');
-    await truncate(partial, position);
-    return new BackupWriter(path, await open(partial, 'r+'), check, blocks, position);
+      throw new BackupError(partial, 0, 'the plan is damaged or missing: remove this file and start the backup again');
+    const writer = new BackupWriter(files, path, await files.open(partial, 'r+'), check);
+    [writer.#blocks, writer.#position] = [blocks, position];
+    try {
+      await writer.#file.truncate(position);
+    } catch (error) {
+      await writer.abandon();
+      throw error;
+    }
+    return writer;
   }
 
   get plan(): BackupPlan {
@@ -75,20 +76,27 @@ export class BackupWriter {
     return this.#position;
   }
 
-  /** There is more than the plan. */
+  /** Whether the file has a plan and anything else, so that it is worth resuming. */
   get isBegun(): boolean {
-    return this.#blocks > 1;
+    return this.#check.plan !== undefined && this.#blocks > 1;
   }
 
   async write(block: Block): Promise<void> {
+    const chunks = encodeBlock(block, this.#blocks);
+    const bodyBytes = chunks.reduce((sum, chunk) => sum + chunk.length, -BLOCK_HEADER_BYTES);
+    if (bodyBytes > BODY_BYTES_MAX) {
+      const what = `the ${block.kind} block needs ${bodyBytes} bytes, and ${BODY_BYTES_MAX} fit`;
+      throw new BackupError(this.#path, this.#position, `${what}: save some of the topics at a time, with --topic`);
+    }
+    // The header has the lowest version that can hold the blocks, so that older releases can read the file.
+    if (this.#check.statePlaces.length === 0 && (block.kind === 'state' || block.kind === 'plan')) {
+      await this.#file.write(encodeFileHeader(block.kind === 'plan' ? versionOf(block.plan) : STATE_VERSION), 0);
+    }
     // A block that a reader would reject is never written.
     this.#check.add({ block, position: this.#position, number: this.#blocks });
-    for (const chunk of encodeBlock(block, this.#blocks)) {
-      for (let done = 0; done < chunk.length; ) {
-        const { bytesWritten } = await this.#file.write(chunk, done, chunk.length - done, this.#position);
-        done += bytesWritten;
-        this.#position += bytesWritten;
-      }
+    for (const chunk of chunks) {
+      await this.#file.write(chunk, this.#position);
+      this.#position += chunk.length;
     }
     this.#blocks++;
   }
@@ -97,13 +105,7 @@ export class BackupWriter {
   async finish(): Promise<void> {
     await this.#file.sync();
     await this.#file.close();
-    await rename(partialOf(this.#path), this.#path);
-    const directory = await open(dirname(this.#path), 'r');
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
+    await this.#files.rename(partialOf(this.#path), this.#path);
   }
 
   /** Keeps the partial file, so that the backup can be resumed. */
@@ -114,14 +116,4 @@ export class BackupWriter {
 
 export function partialOf(path: string): string {
   return `${path}.partial`;
-}
-
-export async function exists(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
-    throw error;
-  }
 }

@@ -188,7 +188,7 @@ const MODULES: readonly Module[] = [
     name: 'bin',
     at: 'bin/',
     modules: [
-      ...['server', 'client', 'storage', 'protocol', 'env', 'sleep', 'long-timers'],
+      ...['server', 'client', 'storage', 'protocol', 'env', 'sleep', 'long-timers', 'serial-queue'],
       ...['config', 'config-keys', 'config-text', 'json', 'control-characters', 'pem', 'text-file', 'times'],
     ],
     packages: ['node:*', 'yargs'],

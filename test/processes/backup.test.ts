@@ -240,26 +240,35 @@ describe('positions of consumer groups', () => {
     expect(continued).toBe(Array.from({ length: tail - next }, (_, at) => `${next + at}\n`).join(''));
   });
 
-  test.runIf(hasReleased)('are ignored by version 0.1, whose own backups are restored as before', async () => {
-    const released = await Released.build();
-    const runReleased = (...words: readonly string[]): Promise<unknown> =>
-      promisify(execFile)(process.execPath, [released.executable, 'snapshot', ...words]);
-    await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
-    await using target = await TestCluster.create({ isNear: true, nodes: 1 });
-    await logdriveOk(['produce', TOPIC, '--create', '-s', cluster.servers], { stdin: LINES });
-    await savePositions(cluster, 'billing', [2_000]);
-    await logdriveOk(['queue', 'create', TOPIC, 'mails', '--without-dead-letters', '-s', cluster.servers]);
-    const [file, old] = ['new.logdrive', 'old.logdrive'].map((name) => join(cluster.dir, name)) as [string, string];
-    await logdriveOk(['snapshot', 'save', file, '-s', cluster.servers]);
-    await runReleased('restore', file, '-s', target.servers);
-    expect(await partitionsOf(target, TOPIC)).toEqual([{ earliest: 0, tail: COUNT }]);
-    expect(await target.nodes[0]!.get('/v1/groups')).toEqual({ groups: [] });
+  test.runIf(hasReleased)(
+    'make version 0.1 refuse a backup, which it restores without them, and its own are restored',
+    async () => {
+      const released = await Released.build();
+      const runReleased = (...words: readonly string[]): Promise<unknown> =>
+        promisify(execFile)(process.execPath, [released.executable, 'snapshot', ...words]);
+      await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
+      await using target = await TestCluster.create({ isNear: true, nodes: 1 });
+      await logdriveOk(['produce', TOPIC, '--create', '-s', cluster.servers], { stdin: LINES });
+      const [plain, file, old] = ['plain', 'new', 'old'].map((name) => join(cluster.dir, name)) as [
+        string,
+        string,
+        string,
+      ];
+      await logdriveOk(['snapshot', 'save', plain, '-s', cluster.servers]);
+      await savePositions(cluster, 'billing', [2_000]);
+      await logdriveOk(['queue', 'create', TOPIC, 'mails', '--without-dead-letters', '-s', cluster.servers]);
+      await logdriveOk(['snapshot', 'save', file, '-s', cluster.servers]);
+      await expect(runReleased('restore', file, '-s', target.servers)).rejects.toThrow(/version 5/);
+      await runReleased('restore', plain, '-s', target.servers);
+      expect(await partitionsOf(target, TOPIC)).toEqual([{ earliest: 0, tail: COUNT }]);
+      expect(await target.nodes[0]!.get('/v1/groups')).toEqual({ groups: [] });
 
-    await logdriveOk(['topic', 'rm', TOPIC, '--yes', '-s', target.servers]);
-    await runReleased('save', old, '-s', cluster.servers);
-    await logdriveOk(['snapshot', 'restore', old, '-s', target.servers]);
-    expect(await recordsOf(target, TOPIC, 0)).toBe(await recordsOf(cluster, TOPIC, 0));
-  });
+      await logdriveOk(['topic', 'rm', TOPIC, '--yes', '-s', target.servers]);
+      await runReleased('save', old, '-s', cluster.servers);
+      await logdriveOk(['snapshot', 'restore', old, '-s', target.servers]);
+      expect(await recordsOf(target, TOPIC, 0)).toBe(await recordsOf(cluster, TOPIC, 0));
+    },
+  );
 });
 
 describe('work queues', () => {
@@ -305,19 +314,21 @@ describe('work queues', () => {
     };
     expect(await listed(restored)).toEqual(await listed(client));
     expect((await restored.admin.describeTopic(TOPIC)).retention).toMatchObject(retention);
-    // The first three are settled. The fourth waits for a retry, and all after it come again.
+    // The first three and the fifth are settled, the fourth waits for a retry, and the running ones come again.
     const { partitions } = await restored.admin.describeQueue(TOPIC, 'mails');
-    expect(partitions).toMatchObject([{ firstOpen: 0 }, { firstOpen: 3, lag: 9, held: 0, waiting: 0 }]);
+    expect(partitions).toMatchObject([{ firstOpen: 0 }, { firstOpen: 3, held: 0 }]);
     expect((await restored.admin.describeQueue(TOPIC, 'new')).partitions).toMatchObject([{ lag: 0 }, { lag: 12 }]);
     const seen: string[] = [];
     for await (const job of restored.topic(TOPIC, utf8).queue('mails').jobs()) {
       seen.push(`${job.value} ${job.deliveries}`);
       await job.ack();
-      if (seen.length === 9) break;
+      if (seen.length === 7) break;
     }
-    expect(seen).toEqual(Array.from({ length: 9 }, (_, at) => `m${at + 3} 1`));
+    expect(seen).toEqual(Array.from({ length: 7 }, (_, at) => `m${at + 5} 1`));
     const dead = await logdriveOk(['consume', `${TOPIC}.dead`, '-o', 'earliest', '-e', '-s', target.servers]);
     expect(dead.stdout.toString()).toBe('m1\nm2\n');
+    const postponed = restored.admin.listJobs(TOPIC, 'mails', { state: 'postponed' })[Symbol.asyncIterator]();
+    expect((await postponed.next()).value).toMatchObject({ offset: 3, deliveries: 1 });
     const stillDead: number[] = [];
     for await (const job of restored.admin.listJobs(TOPIC, 'mails', { state: 'dead' })) stillDead.push(job.offset);
     expect(stillDead).toEqual([2]);
@@ -348,7 +359,7 @@ describe('work queues', () => {
     for (const { record, isAcked } of worker.deliveries) if (isAcked) missing.delete(record);
     await using restored = await connect(target.servers);
     const { partitions } = await restored.admin.describeQueue(TOPIC, TOPIC);
-    const left = partitions.reduce((sum, { lag }) => sum + lag, 0);
+    const left = partitions.reduce((sum, { lag, waiting }) => sum + lag + waiting, 0);
     expect(left).toBeLessThan(records);
     let handled = 0;
     if (left > 0) {

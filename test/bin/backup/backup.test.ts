@@ -66,9 +66,15 @@ const END: Block = {
   },
 };
 
+async function begun(path: string): Promise<BackupWriter> {
+  const writer = await BackupWriter.create(path);
+  await writer.write({ kind: 'plan', plan: PLAN });
+  return writer;
+}
+
 async function written(blocks: readonly Block[]): Promise<string> {
   const path = newPath();
-  const writer = await BackupWriter.create(path, PLAN);
+  const writer = await begun(path);
   try {
     for (const block of blocks) await writer.write(block);
   } catch (error) {
@@ -106,7 +112,7 @@ test('the format does not change', async () => {
   expect(check.progressOf(0, 0)).toMatchObject({ firstOffset: 4, nextOffset: 8, gapEnd: 0 });
 });
 
-test('more positions than a block can hold are refused before a file is created', { tags: 'slow' }, async () => {
+test('a plan that a block cannot hold is refused before anything is written', { tags: 'slow' }, async () => {
   const positions = Array.from({ length: 17 }, (_, partition) => ({
     partition,
     next: 0,
@@ -114,8 +120,10 @@ test('more positions than a block can hold are refused before a file is created'
   }));
   const topics = PLAN.topics.map((topic) => ({ ...topic, groups: [{ name: 'billing', positions }] }));
   const path = newPath();
-  await expect(BackupWriter.create(path, { ...PLAN, topics })).rejects.toThrow(/--topic/);
-  expect(existsSync(partialOf(path))).toBe(false);
+  const writer = await BackupWriter.create(path);
+  await expect(writer.write({ kind: 'plan', plan: { ...PLAN, topics } })).rejects.toThrow(/--topic/);
+  await writer.abandon();
+  expect([writer.isBegun, readFileSync(partialOf(path)).length]).toEqual([false, 0]);
 });
 
 describe('a damaged backup', () => {
@@ -142,10 +150,10 @@ describe('a damaged backup', () => {
   test('of a newer version is rejected with that version', async () => {
     const path = await written(WHOLE);
     const bytes = readFileSync(path);
-    bytes.writeUInt32LE(5, 8);
+    bytes.writeUInt32LE(6, 8);
     bytes.writeUInt32LE(crc32c(bytes.subarray(0, 12)), 12);
     writeFileSync(path, bytes);
-    expect(await errorOf(path)).toBe(':0: backup format version 5 is not supported; the latest supported version is 4');
+    expect(await errorOf(path)).toBe(':0: backup format version 6 is not supported; the latest supported version is 5');
   });
 
   test('with missing or reordered blocks is rejected', async () => {
@@ -202,14 +210,14 @@ describe('inconsistent blocks are not written', () => {
 describe('an interrupted backup', () => {
   test('has the extension .partial, and continues after its last valid block', async () => {
     const path = newPath();
-    const writer = await BackupWriter.create(path, PLAN);
+    const writer = await begun(path);
     await writer.write(blockOf(4));
     const soundBytes = writer.bytes;
     await writer.write(blockOf(6));
     await writer.abandon();
     expect(existsSync(path)).toBe(false);
     expect(await errorOf(partialOf(path))).toMatch(/the backup is incomplete/);
-    await expect(BackupWriter.create(path, PLAN)).rejects.toMatchObject({ code: 'EEXIST' });
+    await expect(begun(path)).rejects.toMatchObject({ code: 'EEXIST' });
 
     truncateSync(partialOf(path), soundBytes + 30);
     const resumed = await BackupWriter.resume(path);
@@ -225,7 +233,7 @@ describe('an interrupted backup', () => {
 
   test('cannot be resumed if its plan is damaged', async () => {
     const path = newPath();
-    await (await BackupWriter.create(path, PLAN)).abandon();
+    await (await begun(path)).abandon();
     truncateSync(partialOf(path), 20);
     await expect(BackupWriter.resume(path)).rejects.toThrow(/the plan is damaged/);
   });
@@ -235,7 +243,7 @@ describe('an interrupted backup', () => {
     ['without its first records', [8]],
   ])('can be resumed after retention deleted records: %s', async (_, bases) => {
     const path = newPath();
-    const first = await BackupWriter.create(path, PLAN);
+    const first = await begun(path);
     for (const base of bases) await first.write(blockOf(base));
     await first.abandon();
     const resumed = await BackupWriter.resume(path);
@@ -252,7 +260,7 @@ describe('an interrupted backup', () => {
     ['at its start', [], 5],
   ])('ends a partition at an entry that is damaged on every node: %s', async (_, bases, tail) => {
     const path = newPath();
-    const writer = await BackupWriter.create(path, PLAN);
+    const writer = await begun(path);
     for (const base of bases) await writer.write(blockOf(base));
     const readBatches = (): Promise<never> => Promise.reject(new LogError('STORAGE_CORRUPT'));
     const broken = { topic: () => ({ readBatches }) } as unknown as Parameters<typeof savePartition>[0];

@@ -118,7 +118,8 @@ async function begun(partition: BusyPartition, earliest = 0): Promise<{ writer: 
   const path = join(directory, `backup-${nextName++}`);
   const partitions = [{ earliest, tail: partition.all.length }];
   const topic = { name: 't', id: 1, replicas: 1, retention: {}, compaction: { tombstoneRetentionMs: 1 }, partitions };
-  const writer = await BackupWriter.create(path, { clusterId: 'c', takenAtMs: 1, topics: [topic] });
+  const writer = await BackupWriter.create(path);
+  await writer.write({ kind: 'plan', plan: { clusterId: 'c', takenAtMs: 1, topics: [topic] } });
   partition.oldEnd = partition.all.length;
   return { writer, path };
 }

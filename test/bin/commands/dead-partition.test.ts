@@ -71,7 +71,7 @@ test('a backup names what is missing; --resume adds it, or ends without it if th
   const first = await run('snapshot', 'save', file);
   expect(first.code).toBe(5);
   expect(first.stderr).toContain('not saved completely: orders/0.');
-  expect(first.stderr).toContain('not saved completely: work queues.');
+  expect(first.stderr).toContain('not saved completely: orders: work queues.');
   expect(existsSync(file)).toBe(false);
 
   await copyFile(`${file}.partial`, `${other}.partial`);
@@ -94,7 +94,7 @@ test('a backup without a majority saves the records, although it cannot list the
   for (const node of ['n2', 'n3']) await broker.kill(node);
   const file = join(directory, 'backup');
   const saved = await run('snapshot', 'save', file, '--topic', 'timers', '--without-majority');
-  expect([saved.code, saved.stderr]).toEqual([0, expect.stringContaining('records for later are not saved')]);
+  expect([saved.code, saved.stderr]).toEqual([0, expect.stringContaining('delayed records are not saved')]);
   await using target = await testBroker({ listen: true });
   await logdriveOk(['snapshot', 'restore', file, '-s', target.url!]);
   expect(await target.client().admin.describeTopic('timers')).toMatchObject({ partitions: [{ tail: 1 }] });

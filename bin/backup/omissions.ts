@@ -1,0 +1,48 @@
+/** Names what a backup does not contain, so that nobody finds out on the day of the restore. */
+import type { Client, TopicInfo } from '../../src/client/index.ts';
+import { HIDDEN_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
+import { type StateItem, summaryOfItems } from '../state/index.ts';
+import type { BackupPlan } from './format.ts';
+import { ignoring } from './refusal.ts';
+
+const NEVER_SAVED =
+  'users and issuers (see `logdrive access export`), the audit log, locks, the state of producers, ' +
+  'and prepared outbox records without a verdict';
+
+/**
+ * @param items The summarized items of the backup, by topic.
+ */
+export async function omissionsOf(
+  { admin }: Client,
+  plan: BackupPlan,
+  items: ReadonlyMap<string, readonly StateItem[]>,
+): Promise<readonly string[]> {
+  const omissions = [NEVER_SAVED];
+  if (plan.hasSchedules !== true) omissions.push('schedules (add `-t .schedules`)');
+  // Nodes of 0.1.0 have no users.
+  const caller = await admin.whoami().catch(ignoring('UNSUPPORTED'));
+  if (caller !== undefined && caller.admin !== true && caller.monitor !== true) {
+    omissions.push(`the topics, groups and schedules on which user "${caller.name}" has no permission`);
+  }
+  const saved = new Set(plan.topics.map(({ name }) => name));
+  const known = new Map<string, TopicInfo>();
+  for await (const topic of admin.listTopics()) known.set(topic.name, topic);
+  for (const { name, partitions } of plan.topics) {
+    const { queues, inexactQueues } = summaryOfItems(items.get(name) ?? [], partitions.length);
+    for (const letters of new Set(queues.map(({ deadLetters }) => deadLetters))) {
+      if (letters === false || saved.has(letters)) continue;
+      omissions.push(`the dead letters of ${name}${letters === HIDDEN_TOPIC ? '' : `, which are in topic ${letters}`}`);
+    }
+    const steps = stepsTopicOf(name);
+    if (known.has(steps) && !saved.has(steps)) omissions.push(`the steps of ${name}, which are in topic ${steps}`);
+    for (const queue of inexactQueues) {
+      const need = 'that needs nodes of 0.4.0 and the permission `work`';
+      omissions.push(`the state of each job of queue ${queue} of ${name} after its oldest unsettled one (${need})`);
+    }
+    const { mirror } = known.get(name) ?? {};
+    if (mirror !== undefined && mirror.isPromoted !== true) {
+      omissions.push(`the queues and delayed records of ${name}, which is a copy that was not promoted`);
+    }
+  }
+  return omissions;
+}

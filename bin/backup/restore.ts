@@ -1,0 +1,185 @@
+/**
+ * Restores a backup into a cluster that does not have its topics. Each topic is created as a copy with the saved
+ * history, so that nobody else writes to it and retention rests. It gets its records, which are read back, and its
+ * queues and positions. Then it is promoted, which starts a new timeline, and gets its delayed records.
+ *
+ * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
+ */
+import type { Client, TopicInfo } from '../../src/client/index.ts';
+import { historyOf, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { UsageError } from '../cli/exit.ts';
+import { countOf } from '../cli/render.ts';
+import { concurrently } from '../state/concurrently.ts';
+import { type Imported, importState, type Stage, type StateItem, summaryOfItems } from '../state/index.ts';
+import type { Files } from './files.ts';
+import { BackupFile, verifyBackup, type WholeBackup } from './reader.ts';
+import { ignoring } from './refusal.ts';
+import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
+import { savedItems } from './saved-state.ts';
+import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
+import { specOf } from './topic-settings.ts';
+
+export interface RestoreOptions {
+  readonly client: Client;
+  readonly files: Files;
+  readonly path: string;
+  /** Empty selects all topics and the schedules. */
+  readonly topics: readonly string[];
+  /** Undefined: as saved, or one on each node if there are fewer nodes. */
+  readonly replicas?: number | undefined;
+  readonly report: Report;
+}
+
+interface Restoring extends RestoreOptions {
+  readonly backup: WholeBackup;
+  readonly file: BackupFile;
+  readonly nodes: number;
+}
+
+/** No mirror competes with a restore. */
+const MIRROR_EPOCH = 1;
+
+export async function restoreBackup(options: RestoreOptions): Promise<BackupSummary> {
+  const { client, files, path, report } = options;
+  report.progress(`verifying ${path}`);
+  const backup = await verifyBackup(path, files);
+  const selected = selectTopics(options.topics, backup);
+  const placeholders = new Set<string>();
+  await concurrently(selected.keys(), async (name) => {
+    if (await expectAbsent(client, name)) placeholders.add(name);
+  });
+  const { nodes } = await client.admin.cluster();
+  const restoring = { ...options, backup, file: await BackupFile.open(path, files), nodes: nodes.length };
+  const created = new Map<string, readonly RestoredPartition[]>();
+  let imported: ReadonlyMap<string, Imported>;
+  try {
+    for (const [name, at] of selected) {
+      if (placeholders.has(name)) await client.admin.deleteTopic(name);
+      created.set(name, await createTopic(restoring, at));
+    }
+    imported = await fill(restoring, created);
+  } catch (error) {
+    const names = [...created.keys()].join(', ');
+    if (created.size > 0)
+      report.info(`logdrive: the restore failed; delete these topics before you repeat it: ${names}`);
+    throw error;
+  } finally {
+    await restoring.file.close();
+  }
+  const items = await readSummarizedItems(path, backup, files);
+  warnOfIds(report, created, (name) => summaryOfItems(items.get(name) ?? [], 0).queues.length > 0);
+  const summary = summaryOf(path, backup, items);
+  const topics = summary.topics
+    .filter(({ name }) => selected.has(name))
+    .map((topic) => {
+      const { groups = [], queues = [] } = imported.get(topic.name) ?? {};
+      return { ...topic, groups: groups.sort((a, b) => (a.name < b.name ? -1 : 1)), queues };
+    });
+  return { ...summary, topics, schedules: imported.get(SCHEDULES_TOPIC)?.schedules ?? 0 };
+}
+
+/** The indexes of the selected topics in the plan, by name. */
+function selectTopics(names: readonly string[], { plan, end }: WholeBackup): ReadonlyMap<string, number> {
+  const saved = plan.topics.map(({ name }, at) => [name, at] as const).filter(([, at]) => !end.deleted?.includes(at));
+  const known = [...saved.map(([name]) => name), ...(plan.hasSchedules === true ? [SCHEDULES_TOPIC] : [])];
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new UsageError(`the backup does not contain topic ${unknown}; it contains ${known.join(', ')}`);
+  return new Map(saved.filter(([name]) => names.length === 0 || names.includes(name)));
+}
+
+/**
+ * @returns true for an unused dead-letter topic, such as an earlier restore creates with a queue. It can be replaced.
+ * @throws LogError TOPIC_EXISTS for any other topic.
+ */
+async function expectAbsent(client: Client, name: string): Promise<boolean> {
+  const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+  if (topic === undefined) return false;
+  if ((await isUnused(client, topic)) && (await takesDeadLetters(client, name))) return true;
+  throw new LogError('TOPIC_EXISTS', `Topic "${name}" already exists. A restore only creates new topics.`);
+}
+
+async function isUnused(client: Client, { name, partitions, mirror }: TopicInfo): Promise<boolean> {
+  if (mirror !== undefined || partitions.length > 1 || (await client.topic(name).tail()).offset > 0) return false;
+  const hasNone = async (rows: AsyncIterable<unknown>): Promise<boolean> => {
+    const first = await rows[Symbol.asyncIterator]().next().catch(ignoring('UNSUPPORTED'));
+    return first?.done !== false;
+  };
+  return (await hasNone(client.admin.listQueues(name))) && (await hasNone(client.admin.listLater(name)));
+}
+
+async function takesDeadLetters({ admin }: Client, name: string): Promise<boolean> {
+  let isFound = false;
+  await concurrently((await admin.run('listTopics', {})).topics, async ({ name: topic }) => {
+    if (isFound) return;
+    const listed = await admin
+      .run('listQueues', { topic })
+      .catch(ignoring('TOPIC_NOT_FOUND', 'FORBIDDEN', 'UNSUPPORTED'));
+    if (listed?.queues.some(({ deadLetters }) => deadLetters === name) === true) isFound = true;
+  });
+  return isFound;
+}
+
+async function createTopic(restoring: Restoring, at: number): Promise<readonly RestoredPartition[]> {
+  const { client, backup, file, nodes } = restoring;
+  const { clusterId, topics } = backup.plan;
+  const topic = topics[at]!;
+  const create = async (mirrorEpoch: number | undefined): Promise<readonly RestoredPartition[]> => {
+    const partitions = partitionsOf(file, backup, at, mirrorEpoch);
+    const firstOffsets = partitions.map(({ firstOffset }) => firstOffset);
+    const spec = specOf(topic, firstOffsets, restoring.replicas ?? Math.min(topic.replicas, nodes));
+    const mirror = { source: 'a backup that is being restored', clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
+    const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
+    await client.admin.createTopic({ ...spec, ...copy });
+    return partitions;
+  };
+  return (await create(MIRROR_EPOCH).catch(ignoring('UNSUPPORTED'))) ?? (await create(undefined));
+}
+
+/** @returns the groups, queues and schedules that were restored. */
+async function fill(
+  { client, file, backup, topics: selected, report }: Restoring,
+  created: ReadonlyMap<string, readonly RestoredPartition[]>,
+): Promise<ReadonlyMap<string, Imported>> {
+  const partitions = [...created.values()].flat();
+  for (const partition of partitions) {
+    report.progress(`loading ${partition.topic.name}/${partition.partition}`);
+    await load(client, partition);
+  }
+  for (const partition of partitions) {
+    report.progress(`verifying ${partition.topic.name}/${partition.partition}`);
+    await verify(client, partition);
+  }
+  const tails = new Map([...created].map(([name, all]) => [name, all.map(({ saved }) => saved.tail)]));
+  const wantsSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
+  async function* items(): AsyncGenerator<StateItem> {
+    for await (const item of savedItems(file, backup)) if (wantsSchedules || item.topic !== SCHEDULES_TOPIC) yield item;
+  }
+  const importStage = (stage: Stage): Promise<ReadonlyMap<string, Imported>> =>
+    importState({ client, stage, tails, keepsPositions: true, warn: (line) => report.warn(line) }, items());
+  const prepared = await importStage('prepare');
+  await concurrently(created, async ([name, [first]]) => {
+    if (first!.mirrorEpoch !== undefined) await client.admin.promoteTopic(name, { forgetSource: true });
+  });
+  const activated = await importStage('activate');
+  for (const [name, { delayed }] of activated) {
+    if (delayed > 0) report.info(`${name}: ${countOf(delayed, 'delayed record')}`);
+  }
+  return new Map([...activated, ...prepared]);
+}
+
+function warnOfIds(
+  report: Report,
+  created: ReadonlyMap<string, readonly RestoredPartition[]>,
+  hasQueues: (topic: string) => boolean,
+): void {
+  const withJobs = [...created].filter(([name]) => hasQueues(name));
+  const renamed = withJobs.filter(([, [first]]) => first!.mirrorEpoch === undefined).map(([name]) => name);
+  if (renamed.length > 0) {
+    const why = 'Keeping them needs every node running with version 0.4.0.';
+    report.warn(`the jobs of ${renamed.join(', ')} have new ids, so their steps run again. ${why}`);
+  }
+  if (renamed.length < withJobs.length) {
+    report.info('jobs keep their ids. Workers before 0.4.0 compute other ids, and run stored steps again');
+  }
+}

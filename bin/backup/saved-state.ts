@@ -1,0 +1,25 @@
+/** Reads the state of features from a backup of any version, as items for importState(). */
+import { delayedItem, itemsOfSummary, type StateItem } from '../state/index.ts';
+import type { BackupFile, WholeBackup } from './reader.ts';
+
+/** The items of the topics that the backup contains, and of the schedules. */
+export async function* savedItems(file: BackupFile, { plan, end, check }: WholeBackup): AsyncGenerator<StateItem> {
+  for (const [at, topic] of plan.topics.entries()) {
+    if (end.deleted?.includes(at) === true || check.stateStartOf(topic.name) !== undefined) continue;
+    yield* itemsOfSummary(topic.name, topic);
+    // A backup of version 4 that was resumed has some delayed records twice.
+    const seen = new Set<string>();
+    for (const place of check.laterOf(at).places) {
+      const { block } = await file.read(place);
+      for (const row of block.kind === 'later' ? block.later.rows : []) {
+        if (!seen.has(row.id)) yield delayedItem(topic.name, row);
+        seen.add(row.id);
+      }
+    }
+  }
+  for (const place of check.statePlaces) {
+    const { block } = await file.read(place);
+    if (block.kind !== 'state') continue;
+    yield* block.state.items.filter(({ topic }) => place.number >= (check.stateStartOf(topic) ?? 0));
+  }
+}

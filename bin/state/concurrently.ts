@@ -1,0 +1,25 @@
+/** With this many requests in flight, 500 topics take about one second per request if the clusters are 50 ms apart. */
+const TASKS_AT_ONCE = 32;
+
+/** Runs a task for each item, a few at a time. After a failure it starts no more, and throws when all have ended. */
+export async function concurrently<T>(items: Iterable<T>, task: (item: T) => Promise<void>): Promise<void> {
+  const left = [...items].reverse();
+  const failures: unknown[] = [];
+  const work = async (): Promise<void> => {
+    while (left.length > 0 && failures.length === 0) await task(left.pop()!).catch((error) => failures.push(error));
+  };
+  await Promise.all(Array.from({ length: Math.min(TASKS_AT_ONCE, left.length) }, work));
+  if (failures.length > 0) throw failures[0];
+}
+
+/** The items by a key, in their order. */
+export function groupedBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): ReadonlyMap<Key, readonly T[]> {
+  const groups = new Map<Key, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}

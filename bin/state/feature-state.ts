@@ -1,0 +1,71 @@
+/** What each feature implements so that backups and mirrors can carry its state without knowing the feature. */
+import type { Client, TopicInfo } from '../../src/client/index.ts';
+import type { LogError } from '../../src/protocol/index.ts';
+import type { SavedGroup, SavedQueue } from '../backup/format.ts';
+import type { ItemId, StateItem } from './items.ts';
+import type { Lookups } from './lookups.ts';
+
+/** State that could not be read. */
+export interface Gap {
+  readonly feature: string;
+  /** Undefined if any topic may be affected. */
+  readonly topic: string | undefined;
+  /** A description for the operator. */
+  readonly what: string;
+  readonly error: LogError;
+}
+
+export interface ExportContext {
+  readonly client: Client;
+  readonly lookups: Lookups;
+  readonly clusterId: string;
+  /** The topics whose state is wanted. */
+  readonly topics: readonly TopicInfo[];
+  /** Every topic that the caller may know, by name. */
+  readonly catalog: ReadonlyMap<string, TopicInfo>;
+  readonly wantsSchedules: boolean;
+  /** Whether the caller already has an immutable item, whose value may then be left undefined. */
+  isKnown(id: ItemId): boolean;
+  write(items: readonly StateItem[]): Promise<void>;
+  /** Runs a part of the export, and records a gap if the source fails it. */
+  attempt(topic: string | undefined, what: string, read: () => Promise<void>): Promise<void>;
+}
+
+/**
+ * When state is imported: `follow` at any time while a topic is a copy, `prepare` just before its promotion, and
+ * `activate` after it. Each stage can be repeated, but `prepare` only until the promotion.
+ */
+export type Stage = 'follow' | 'prepare' | 'activate';
+
+/** What an import has brought into one topic. */
+export interface Imported {
+  readonly groups: SavedGroup[];
+  readonly queues: SavedQueue[];
+  /** The number of delayed records. */
+  delayed: number;
+  schedules: number;
+}
+
+export interface ImportContext {
+  readonly client: Client;
+  readonly lookups: Lookups;
+  readonly stage: Stage;
+  /** The end of the copied records in each partition, by topic. State beyond it is cut off. */
+  readonly tails: ReadonlyMap<string, readonly number[]>;
+  /** A group keeps the positions that it already has in a topic. */
+  readonly keepsPositions: boolean;
+  importedIn(topic: string): Imported;
+  warn(line: string): void;
+}
+
+export interface FeatureState<Value = unknown> {
+  /** The stages in which importState() is called. */
+  readonly stages: readonly Stage[];
+  /** Set if importState() can take the items in slices, so that they need not fit into memory. */
+  readonly isSliced?: true;
+  /** Writes the items in an order in which any prefix, stored over an earlier export, loses nothing. */
+  exportState(context: ExportContext): Promise<void>;
+  importState(context: ImportContext, items: readonly StateItem<Value>[]): Promise<void>;
+  /** Removes state that the source no longer has, or that a topic had before it became a copy. */
+  removeState(client: Client, ids: readonly ItemId[]): Promise<void>;
+}

@@ -1,0 +1,138 @@
+/** The state of consumer groups: one item for the positions of each group in each topic. */
+import type { Client, PositionUpdate } from '../../src/client/index.ts';
+import type { SavedGroup } from '../backup/format.ts';
+import { ignoring, isRefusal, isUnknownField } from '../backup/refusal.ts';
+import { countOf } from '../cli/render.ts';
+import { concurrently, groupedBy } from './concurrently.ts';
+import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
+import type { StateItem } from './items.ts';
+
+export const GROUPS = 'groups';
+
+interface GroupValue extends SavedGroup {
+  /** How many partitions the group has begun to read. Later ones were added, and wait for these. */
+  readonly assigned?: number;
+}
+
+export const groupsState: FeatureState<GroupValue> = {
+  stages: ['follow', 'prepare', 'activate'],
+
+  async exportState(context) {
+    const { client, topics, attempt } = context;
+    if (topics.length === 0) return;
+    const names: string[] = [];
+    const list = async (): Promise<void> => {
+      for await (const { group, positions } of client.admin.listGroups()) if (positions > 0) names.push(group);
+    };
+    // A cluster with nodes of 0.1.0 has no groups.
+    await attempt(undefined, 'the positions of consumer groups', () => list().catch(ignoring('UNSUPPORTED')));
+    const wanted = new Set(topics.map(({ name }) => name));
+    await concurrently(names, (name) =>
+      attempt(undefined, `the positions of consumer group ${name}`, () => exportGroup(context, name, wanted)),
+    );
+  },
+
+  importState: (context, items) =>
+    concurrently(items, async ({ topic, value: group }) => {
+      const { client, stage, keepsPositions } = context;
+      const { name, expiresAfterMs } = group;
+      if (stage === 'activate' && keepsPositions) return;
+      const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
+      if (!hasPositions || expiresAfterMs === undefined) return;
+      // Nobody uses the group in a copy, so it must not expire there.
+      const expiry = stage === 'activate' || keepsPositions ? expiresAfterMs : null;
+      try {
+        await client.admin.setGroup(name, { expiresAfterMs: expiry });
+      } catch (error) {
+        if (!isRefusal(error, 'UNSUPPORTED', 'GROUP_NOT_FOUND', 'WRONG_KIND')) throw error;
+        if (expiry !== null) context.warn(`${topic}: the expiry of group ${name} was not restored. ${error.message}`);
+      }
+    }),
+
+  removeState: ({ admin }, ids) =>
+    concurrently(
+      groupedBy(ids, ({ key }) => decodeURIComponent(key)),
+      async ([name, removed]) => {
+        const group = await admin.describeGroup(name).catch(ignoring('GROUP_NOT_FOUND'));
+        const isRemoved = (row: { readonly topic: string }): boolean =>
+          removed.some(({ topic }) => topic === row.topic);
+        if (group?.kind !== 'group' || !group.partitions.every(isRemoved)) return;
+        // FORBIDDEN means that the group also reads a topic that the caller cannot see.
+        await admin.deleteGroup(name).catch(ignoring('GROUP_NOT_FOUND', 'GROUP_IN_USE', 'FORBIDDEN'));
+      },
+    ),
+};
+
+export function groupItem(topic: string, value: GroupValue): StateItem<GroupValue> {
+  return { feature: GROUPS, topic, key: encodeURIComponent(value.name), value };
+}
+
+export function savedGroups(items: readonly StateItem[]): readonly SavedGroup[] {
+  const groups = items.filter(({ feature }) => feature === GROUPS).map(({ value }) => value as GroupValue);
+  return groups.map(({ assigned: _, ...group }) => group).sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+async function exportGroup(
+  { lookups, write }: ExportContext,
+  name: string,
+  wanted: ReadonlySet<string>,
+): Promise<void> {
+  const group = await lookups.run('describeGroup', { group: name }).catch(ignoring('GROUP_NOT_FOUND'));
+  if (group === undefined) return;
+  const { expiresAfterMs } = group;
+  const items = [...groupedBy(group.partitions, ({ topic }) => topic)].flatMap(([topic, rows]) => {
+    const positions = rows.flatMap(({ partition, next, note }) =>
+      next === undefined ? [] : [{ partition, next, ...(note !== undefined && { note }) }],
+    );
+    if (positions.length === 0 || !wanted.has(topic)) return [];
+    const assigned = Math.max(...rows.map(({ partition }) => partition)) + 1;
+    return [groupItem(topic, { name, ...(expiresAfterMs != null && { expiresAfterMs }), positions, assigned })];
+  });
+  await write(items);
+}
+
+/** @returns whether any position was saved. */
+async function importPositions(context: ImportContext, topic: string, group: GroupValue): Promise<boolean> {
+  const { client, stage, keepsPositions, warn } = context;
+  const tails = context.tails.get(topic)!;
+  const { name, assigned = tails.length } = group;
+  // New records will get the offsets after the tail, and the group must read them.
+  const wanted = group.positions
+    .filter(({ partition }) => partition < tails.length)
+    .map((position) => ({ ...position, next: Math.min(position.next, tails[position.partition]!) }));
+  const positions: SavedGroup['positions'] = [];
+  let problem: string | undefined;
+  // A save is all or nothing, so positions that may be refused are saved one by one.
+  for (const some of keepsPositions ? wanted.map((position) => [position]) : [wanted]) {
+    const rows = some.map((position) => ({ topic, ...position, ...(keepsPositions && { ifWas: null }) }));
+    try {
+      await save(client, name, rows, stage === 'prepare' && assigned < tails.length);
+      positions.push(...some);
+    } catch (error) {
+      if (!isRefusal(error, 'POSITION_MOVED', 'GROUP_IN_USE', 'WRONG_KIND', 'UNSUPPORTED')) throw error;
+      problem ??= error.message;
+    }
+  }
+  // Consumers may read a copy under the name of a group of the source, and then keep their own positions.
+  if (problem !== undefined && stage !== 'follow') {
+    const missing = `${wanted.length - positions.length} of ${countOf(wanted.length, 'position')}`;
+    warn(`${topic}: ${missing} of group ${name} were not restored. ${problem}`);
+  }
+  if (positions.length > 0) context.importedIn(topic).groups.push({ name, positions });
+  return positions.length > 0;
+}
+
+async function save(
+  { admin }: Client,
+  group: string,
+  positions: readonly PositionUpdate[],
+  wereAssigned: boolean,
+): Promise<void> {
+  try {
+    if (wereAssigned) return void (await admin.run('savePositions', { group, positions, wereAssigned }));
+  } catch (error) {
+    // Below feature level 10, the group starts on all partitions at once.
+    if (!isRefusal(error, 'UNSUPPORTED') && !isUnknownField(error, 'wereAssigned')) throw error;
+  }
+  await admin.savePositions(group, positions);
+}

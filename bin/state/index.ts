@@ -1,0 +1,203 @@
+/**
+ * Exports and imports everything that belongs to topics besides their records. Backups and mirrors share these
+ * functions and store the items without looking into them.
+ *
+ * An export is not a snapshot of one moment. The caller reads the tails after it, so every item describes a moment
+ * before the end of the copied records: work may be repeated after an import, but none is skipped.
+ */
+import { SerialQueue } from '../../src/base/serial-queue.ts';
+import type { Client } from '../../src/client/index.ts';
+import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import type { TopicState } from '../backup/format.ts';
+import { groupedBy } from './concurrently.ts';
+import type { ExportContext, FeatureState, Gap, ImportContext, Imported } from './feature-state.ts';
+import { GROUPS, groupItem, groupsState, savedGroups } from './groups.ts';
+import type { ItemId, StateItem } from './items.ts';
+import { DELAYED, laterState } from './later.ts';
+import { Lookups } from './lookups.ts';
+import {
+  deadLetterTopicsOf,
+  isExact,
+  isSpan,
+  QUEUES,
+  queueItemsOfSummary,
+  queuesIn,
+  savedQueue,
+} from './queue-items.ts';
+import { queuesState } from './queues.ts';
+import { SCHEDULES, schedulesState } from './schedules.ts';
+
+export type { Gap, Imported, Stage } from './feature-state.ts';
+export type { ItemId, StateItem } from './items.ts';
+export { DELAYED, delayedItem } from './later.ts';
+export { scheduleItem } from './schedules.ts';
+
+/**
+ * The state of each folder of src/features, and of schedules, in the order of import. Streams have none of their own:
+ * their index is rebuilt from the records.
+ */
+export const FEATURES: Readonly<Record<string, FeatureState<never> | 'in the records'>> = {
+  streams: 'in the records',
+  [QUEUES]: queuesState,
+  [GROUPS]: groupsState,
+  [DELAYED]: laterState,
+  [SCHEDULES]: schedulesState,
+};
+
+const STATES = new Map(
+  Object.entries(FEATURES).filter((entry): entry is [string, FeatureState] => typeof entry[1] === 'object'),
+);
+
+/** The limits of one slice of an import. */
+const SLICE = { items: 10_000, chars: 16 * 1024 * 1024 } as const;
+
+export interface ExportOptions {
+  readonly client: Client;
+  /** The names of the topics. SCHEDULES_TOPIC stands for the schedules. */
+  readonly topics: readonly string[];
+  /** Asked only for immutable items. If it returns true, the item's value is undefined. */
+  isKnown?(id: ItemId): boolean;
+  readonly withoutMajority?: boolean;
+}
+
+/**
+ * @param write Is never called concurrently. To replace an earlier export, store the items in this order, and delete
+ * those that have vanished only after the export has ended.
+ * @returns what could not be read.
+ * @throws the error of `write`, or a LogError if the topics cannot be listed.
+ */
+export async function exportState(
+  { client, topics: names, isKnown = () => false, withoutMajority }: ExportOptions,
+  write: (items: readonly StateItem[]) => Promise<void>,
+): Promise<readonly Gap[]> {
+  const lookups = new Lookups(client, withoutMajority);
+  const [{ clusterId = '' }, listed] = await Promise.all([client.admin.cluster(), lookups.run('listTopics', {})]);
+  const catalog = new Map(listed.topics.map((topic) => [topic.name, topic]));
+  const gaps = names.filter((name) => !catalog.has(name) && !name.startsWith('.')).map(deletedTopic);
+  const writes = new SerialQueue();
+  const writeFailures = new Set<unknown>();
+  const contextOf = (feature: string): ExportContext => ({
+    client,
+    lookups,
+    clusterId,
+    topics: names.flatMap((name) => catalog.get(name) ?? []),
+    catalog,
+    wantsSchedules: names.includes(SCHEDULES_TOPIC),
+    isKnown,
+    write: (items) =>
+      writes.run(async () => {
+        for (const failure of writeFailures) throw failure;
+        try {
+          if (items.length > 0) await write(items);
+        } catch (error) {
+          writeFailures.add(error);
+          throw error;
+        }
+      }),
+    attempt: async (topic, what, read) => {
+      try {
+        await read();
+      } catch (error) {
+        if (!LogError.is(error) || writeFailures.has(error)) throw error;
+        gaps.push({ feature, topic, what, error });
+      }
+    },
+  });
+  const outcomes = await Promise.allSettled([...STATES].map(([name, state]) => state.exportState(contextOf(name))));
+  for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  return gaps;
+}
+
+function deletedTopic(topic: string): Gap {
+  const error = new LogError('TOPIC_NOT_FOUND', `There is no topic "${topic}".`, { details: { topic } });
+  return { feature: '', topic, what: topic, error };
+}
+
+/** Whether an export with these gaps has every item of a feature in a topic. If not, a missing item means nothing. */
+export function isComplete(gaps: readonly Gap[], { feature, topic }: Omit<ItemId, 'key'>): boolean {
+  return !gaps.some((gap) => {
+    if (gap.topic === topic && gap.error.code === 'TOPIC_NOT_FOUND') return true;
+    return gap.feature === feature && (gap.topic ?? topic) === topic;
+  });
+}
+
+export interface ImportOptions extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'warn'> {
+  readonly keepsPositions?: boolean;
+}
+
+/**
+ * Imports the items that belong to a stage. Those of topics without `tails` are skipped, but schedules never are.
+ * @returns what was imported, by topic.
+ */
+export async function importState(
+  options: ImportOptions,
+  items: Iterable<StateItem> | AsyncIterable<StateItem>,
+): Promise<ReadonlyMap<string, Imported>> {
+  const { client, stage, tails, keepsPositions = false } = options;
+  const imported = new Map<string, Imported>();
+  const importedIn = (topic: string): Imported => {
+    if (!imported.has(topic)) imported.set(topic, { groups: [], queues: [], delayed: 0, schedules: 0 });
+    return imported.get(topic)!;
+  };
+  const context = { ...options, keepsPositions, lookups: new Lookups(client), importedIn };
+  const pending = new Map([...STATES.values()].map((state) => [state, [] as StateItem[]]));
+  let chars = 0;
+  for await (const item of items) {
+    const state = stateOf(item);
+    if (!state.stages.includes(stage) || !(tails.has(item.topic) || item.topic === SCHEDULES_TOPIC)) continue;
+    const slice = pending.get(state)!;
+    slice.push(item);
+    if (state.isSliced !== true) continue;
+    chars += JSON.stringify(item.value).length;
+    if (slice.length < SLICE.items && chars < SLICE.chars) continue;
+    await state.importState(context, slice.splice(0));
+    chars = 0;
+  }
+  for (const [state, rest] of pending) if (rest.length > 0) await state.importState(context, rest);
+  return imported;
+}
+
+/** Whether the stage `follow` uses an item. */
+export function isFollowed(id: Pick<ItemId, 'feature'>): boolean {
+  return stateOf(id).stages.includes('follow');
+}
+
+/** The other topics whose records an item relies on, such as the dead-letter topic of a queue. */
+export function dependenciesOf(item: StateItem): readonly string[] {
+  return deadLetterTopicsOf(item);
+}
+
+/** Cancels delayed records, and deletes queues and the groups that have no other topic. Schedules stay. */
+export async function removeState(client: Client, ids: Iterable<ItemId>): Promise<void> {
+  for (const [state, some] of groupedBy(ids, stateOf)) await state.removeState(client, some);
+}
+
+/** The items for the state that backups and mirrors of 0.3.0 stored for a topic. */
+export function itemsOfSummary(topic: string, state: TopicState & { readonly removesSettled?: boolean }): StateItem[] {
+  return [...(state.groups ?? []).map((group) => groupItem(topic, group)), ...queueItemsOfSummary(topic, state)];
+}
+
+/** Whether a summary needs an item. Jobs and delayed records, of which there may be millions, are left out. */
+export function isSummarized(item: StateItem): boolean {
+  return item.feature !== DELAYED && !isSpan(item);
+}
+
+/** The groups and queues among the items of one topic, as `snapshot inspect` shows them. */
+export function summaryOfItems(
+  items: readonly StateItem[],
+  partitions: number,
+): Required<Pick<TopicState, 'groups' | 'queues'>> & { readonly inexactQueues: readonly string[] } {
+  const queues = queuesIn(items);
+  const inexact = queues.filter((queue) => queue.partitions.size > 0 && !isExact(queue));
+  return {
+    groups: savedGroups(items),
+    queues: queues.map((queue) => savedQueue(queue, partitions)),
+    inexactQueues: inexact.map(({ settings }) => settings.name),
+  };
+}
+
+function stateOf({ feature }: Pick<ItemId, 'feature'>): FeatureState {
+  const state = STATES.get(feature);
+  if (state !== undefined) return state;
+  throw new LogError('UNSUPPORTED', `The state of "${feature}" was exported by a newer version of logdrive.`);
+}

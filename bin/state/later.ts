@@ -1,0 +1,150 @@
+/** The state of delayed records: one immutable item for each batch, with its public id as the key. */
+import type { LaterInfo, TopicInfo } from '../../src/client/index.ts';
+import {
+  decodeRecords,
+  LATER_PER_PAGE_MAX,
+  type LaterList,
+  LogError,
+  REQUEST_HEADER_BYTES_MAX,
+  readBatchHeader,
+} from '../../src/protocol/index.ts';
+import { ignoring, isUnknownField } from '../backup/refusal.ts';
+import { countOf } from '../cli/render.ts';
+import { concurrently, groupedBy } from './concurrently.ts';
+import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
+import type { ItemId, StateItem } from './items.ts';
+
+export const DELAYED = 'later';
+
+interface DelayedValue extends Pick<LaterInfo, 'partition' | 'dueMs' | 'isByKey'> {
+  /** The record batch in base64. */
+  readonly batch: string;
+}
+
+type DelayedItem = StateItem<DelayedValue>;
+
+/** A request is closed when its batches reach this length. */
+const REQUEST_CHARS = 1024 * 1024;
+/** A larger batch does not fit into a request. */
+const BATCH_CHARS_MAX = REQUEST_HEADER_BYTES_MAX - 4 * 1024;
+
+export const laterState: FeatureState<DelayedValue> = {
+  stages: ['activate'],
+  isSliced: true,
+
+  exportState: (context) =>
+    concurrently(context.topics, ({ name }) =>
+      // A cluster with nodes before 0.3.0 has no delayed records.
+      context.attempt(name, `${name}: delayed records`, () =>
+        exportTopic(context, name).catch(ignoring('UNSUPPORTED')),
+      ),
+    ),
+
+  importState: (context, items) =>
+    concurrently(
+      groupedBy(items, ({ topic }) => topic),
+      async ([name, ofTopic]) =>
+        importTopic(context, await context.lookups.run('describeTopic', { topic: name }), ofTopic),
+    ),
+
+  // The batches of a committed transaction are due, and cannot be canceled.
+  removeState: ({ admin }, ids) =>
+    concurrently(
+      ids.filter(({ key }) => !isCommitted(key)),
+      async ({ topic, key }) => void (await admin.cancelLater(topic, key)),
+    ),
+};
+
+export function delayedItem(
+  topic: string,
+  row: Pick<LaterInfo, 'id' | 'partition' | 'dueMs' | 'isByKey' | 'batch'>,
+): DelayedItem {
+  const { partition, dueMs, isByKey, batch } = row;
+  return { ...idOf(topic, row), value: { partition, dueMs, isByKey, batch: batch! } };
+}
+
+/** The id of a committed batch is unique only in its cluster, so its key also has the due time at its first export. */
+function idOf(topic: string, { id, dueMs }: Pick<LaterInfo, 'id' | 'dueMs'>): ItemId {
+  return { feature: DELAYED, topic, key: id.split('@').length === 2 ? `${id}@${dueMs}` : id };
+}
+
+function isCommitted(key: string): boolean {
+  return key.includes('@');
+}
+
+/** After a page without new batches, the next one is listed without bodies, and again with them only if needed. */
+async function exportTopic(context: ExportContext, topic: string): Promise<void> {
+  const { isKnown, write } = context;
+  const isNew = (row: LaterInfo): boolean => !isKnown(idOf(topic, row));
+  let missing: LaterList['missing'];
+  let after: string | undefined;
+  let batches = false;
+  do {
+    let page = await listPage(context, { topic, after, batches });
+    if (!batches && page.later.some(isNew)) page = await listPage(context, { topic, after, batches: true });
+    batches = page.later.some(isNew);
+    await write(
+      page.later.map((row) => (isNew(row) ? delayedItem(topic, row) : { ...idOf(topic, row), value: undefined })),
+    );
+    missing ??= page.missing;
+    after = page.next;
+  } while (after !== undefined);
+  const [first] = missing ?? [];
+  if (first === undefined) return;
+  throw new LogError('NO_LEADER', `Partition ${first.partition} of ".later" did not answer: ${first.reason}`);
+}
+
+async function listPage(
+  { lookups }: ExportContext,
+  fields: { readonly topic: string; readonly after: string | undefined; readonly batches: boolean },
+): Promise<LaterList> {
+  const page = { ...fields, max: LATER_PER_PAGE_MAX };
+  try {
+    return await lookups.run('listLater', { ...page, partial: true });
+  } catch (error) {
+    if (!isUnknownField(error, 'partial')) throw error;
+    return await lookups.run('listLater', page);
+  }
+}
+
+async function importTopic(context: ImportContext, topic: TopicInfo, items: readonly DelayedItem[]): Promise<void> {
+  const { client, warn } = context;
+  const { name, timelines, partitions } = topic;
+  const keepsId = ({ value }: DelayedItem): boolean =>
+    timelines !== undefined && value.partition < partitions.length && value.batch.length <= BATCH_CHARS_MAX;
+  for (const [partition, ofPartition] of groupedBy(items.filter(keepsId), ({ value }) => value.partition)) {
+    for (const request of requestsOf(ofPartition)) {
+      const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => ({ id, dueMs, isByKey, batch }));
+      await client.admin.run('importLater', { topic: name, partition, later });
+    }
+  }
+  const renamed = items.filter((item) => !keepsId(item));
+  await concurrently(renamed, async ({ value: { partition, dueMs, isByKey, batch } }) => {
+    const placed = isByKey === true ? {} : { partition: partition % partitions.length };
+    const records = decodeRecords(Buffer.from(batch, 'base64')).map(({ key, value, headers, timestampMs }) => {
+      return { key, value, headers, timestamp: timestampMs, ...placed };
+    });
+    await client.topic(name).appendLater(records, { at: dueMs });
+  });
+  if (renamed.length > 0) {
+    const ids = countOf(renamed.length, 'saved id');
+    warn(`${name}: delayed records got new ids. Do not cancel with their ${ids}, such as ${renamed[0]!.key}.`);
+  }
+  const counts = items.map(({ value }) => readBatchHeader(Buffer.from(value.batch, 'base64')).recordCount);
+  context.importedIn(name).delayed += counts.reduce((sum, count) => sum + count, 0);
+}
+
+function* requestsOf(items: readonly DelayedItem[]): Generator<readonly DelayedItem[]> {
+  const request: DelayedItem[] = [];
+  let chars = 0;
+  for (const item of items) {
+    const { length } = item.value.batch;
+    if (request.length === LATER_PER_PAGE_MAX || (request.length > 0 && chars + length > REQUEST_CHARS)) {
+      yield request.splice(0);
+      chars = 0;
+    }
+    request.push(item);
+    chars += length;
+  }
+  yield request;
+}

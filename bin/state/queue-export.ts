@@ -1,0 +1,121 @@
+/** Exports work queues: job by job if the source can, and otherwise as a summary. */
+import type { Client, TopicInfo } from '../../src/client/index.ts';
+import {
+  type ExportedJob,
+  historyOf,
+  type JobExport,
+  LogError,
+  type OffsetSpan,
+  type QueueInfo,
+  type QueueSettings,
+} from '../../src/protocol/index.ts';
+import { ignoring, isOfPartition, isRefusal } from '../backup/refusal.ts';
+import { concurrently } from './concurrently.ts';
+import type { ExportContext } from './feature-state.ts';
+import { partitionItem, settingsItem, settledItem, spanItems, spanOf } from './queue-items.ts';
+
+/** A summary lists no more dead jobs of a queue than this. */
+const SUMMARY_JOBS_MAX = 10_000;
+
+export function exportQueues(context: ExportContext): Promise<void> {
+  const { lookups, topics, attempt, write } = context;
+  return concurrently(topics, (topic) =>
+    attempt(topic.name, `${topic.name}: work queues`, async () => {
+      // A cluster with nodes of 0.1.0 has no queues.
+      const listed = await lookups.run('listQueues', { topic: topic.name }).catch(ignoring('UNSUPPORTED'));
+      for (const settings of listed?.queues ?? []) {
+        await exportQueue(context, topic, settings).catch(ignoring('QUEUE_NOT_FOUND'));
+      }
+      if (topic.retention.settled === true) await write([settledItem(topic.name)]);
+    }),
+  );
+}
+
+async function exportQueue(context: ExportContext, topic: TopicInfo, settings: QueueSettings): Promise<void> {
+  const { client, catalog, clusterId, attempt, write } = context;
+  const { name: queue, deadLetters } = settings;
+  const what = `${topic.name}: work queues`;
+  // This finds the partitions without a leader at once, whereas their export would be retried until it times out.
+  const info = await client.admin.describeQueue(topic.name, queue, { partial: true });
+  const refusals: LogError[] = [];
+  await concurrently(info.partitions, ({ partition }) =>
+    attempt(topic.name, what, async () => {
+      try {
+        await exportPartition(context, topic.name, queue, partition);
+      } catch (error) {
+        // A node is too old, the caller lacks the permission `work`, or the queue was deleted.
+        if (!isRefusal(error, 'UNSUPPORTED', 'FORBIDDEN', 'QUEUE_NOT_FOUND')) throw error;
+        refusals.push(error);
+      }
+    }),
+  );
+  const deleted = refusals.find(({ code }) => code === 'QUEUE_NOT_FOUND');
+  if (deleted !== undefined) throw deleted;
+  if (refusals.length > 0) await attempt(topic.name, what, () => exportSummary(context, info));
+  const letters = deadLetters === false ? undefined : catalog.get(deadLetters);
+  await write([settingsItem(topic.name, { settings, letters: letters && historyOf(letters, clusterId) })]);
+  const [missing] = info.missing ?? [];
+  if (missing === undefined) return;
+  const error = new LogError('NO_LEADER', `What queue "${queue}" has settled is not known. ${missing.reason}`);
+  await attempt(topic.name, what, () => Promise.reject(error));
+}
+
+async function exportPartition(
+  { client, write }: ExportContext,
+  topic: string,
+  queue: string,
+  partition: number,
+): Promise<void> {
+  const dispatched: (readonly OffsetSpan[])[] = [];
+  let firstOpen = Number.POSITIVE_INFINITY;
+  let held: readonly ExportedJob[] = [];
+  let page: JobExport | undefined;
+  do {
+    page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next });
+    dispatched.push(page.dispatched);
+    firstOpen = Math.min(firstOpen, page.firstOpen);
+    const jobs = [...held, ...page.jobs];
+    // The last span may continue on the next page.
+    held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
+    await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }));
+  } while (page.next !== undefined);
+  const { originalPartitions, unscannedBelow } = page;
+  const exact = { dispatched: dispatched.flat(), originalPartitions, unscannedBelow };
+  await write([partitionItem(topic, { queue, partition, firstOpen, exact })]);
+}
+
+async function exportSummary({ client, write }: ExportContext, info: QueueInfo): Promise<void> {
+  const { topic, name: queue } = info;
+  const dead = await readDeadJobs(client, info);
+  await write(
+    info.partitions.map(({ partition, firstOpen }) =>
+      partitionItem(topic, { queue, partition, firstOpen, dead: dead?.[partition] }),
+    ),
+  );
+}
+
+/**
+ * The offsets of the dead jobs, by partition.
+ * @returns undefined if they are unknown or changing. An import then finds too many dead jobs rather than too few.
+ */
+async function readDeadJobs({ admin }: Client, before: QueueInfo): Promise<readonly number[][] | undefined> {
+  const { topic, name: queue, deadLetters, partitions, missing } = before;
+  const count = partitions.reduce((sum, { dead = Number.POSITIVE_INFINITY }) => sum + dead, 0);
+  if (missing !== undefined || deadLetters === false || count > SUMMARY_JOBS_MAX) return undefined;
+  const offsets: number[][] = partitions.map(() => []);
+  try {
+    for await (const { partition, offset } of admin.listJobs(topic, queue, { state: 'dead' })) {
+      offsets[partition]?.push(offset);
+    }
+    const after = await admin.describeQueue(topic, queue);
+    // A job that was redriven meanwhile lowers `firstOpen`.
+    const isStable = partitions.every(({ firstOpen }, at) => {
+      const now = after.partitions[at]!;
+      return now.dead === offsets[at]!.length && now.firstOpen >= firstOpen;
+    });
+    return isStable ? offsets : undefined;
+  } catch (error) {
+    if (isOfPartition(error) || isRefusal(error, 'QUEUE_NOT_FOUND', 'UNSUPPORTED', 'FORBIDDEN')) return undefined;
+    throw error;
+  }
+}

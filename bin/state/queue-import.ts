@@ -1,0 +1,119 @@
+/**
+ * Imports a work queue. It is created paused, gets its open and dead jobs, then the dispatched ranges, and is resumed
+ * last. So an interrupted import has settled no job that the source had not, and the next one starts over.
+ */
+import type { Client, TopicInfo } from '../../src/client/index.ts';
+import { deadLettersOf, HIDDEN_TOPIC, type QueueSettings } from '../../src/protocol/index.ts';
+import { ignoring, isRefusal, isUnknownField } from '../backup/refusal.ts';
+import { countOf } from '../cli/render.ts';
+import { concurrently } from './concurrently.ts';
+import { linkDeadLetters } from './dead-letter-links.ts';
+import type { ImportContext } from './feature-state.ts';
+import { type ExportedQueue, isExact, savedQueue } from './queue-items.ts';
+
+export interface QueueTarget {
+  readonly topic: string;
+  /** Retention will remove the records of settled and dead jobs. */
+  readonly removesSettled: boolean;
+}
+
+const JOBS_AT_ONCE = 500;
+const RANGES_AT_ONCE = 4_000;
+
+/** Replaces any queue of the same name. @returns false if the cluster refuses the queue. */
+export async function importQueue(context: ImportContext, target: QueueTarget, given: ExportedQueue): Promise<boolean> {
+  const { client, lookups, warn } = context;
+  const { topic } = target;
+  const { name, deadLetters } = given.settings;
+  const isHidden = deadLetters === HIDDEN_TOPIC;
+  if (isHidden) {
+    warn(`${topic}: queue ${name} gets the default dead-letter topic. Its own was hidden from the user who saved it.`);
+  }
+  const settings = isHidden ? { ...given.settings, deadLetters: deadLettersOf(topic, undefined) } : given.settings;
+  const queue = { ...given, settings };
+  const tails = context.tails.get(topic)!;
+  const { firstOffsets } = savedQueue(queue, tails.length);
+  const saved = { ...settings, firstOffsets: firstOffsets.map((offset, at) => Math.min(offset, tails[at]!)) };
+  const info = await lookups.run('describeTopic', { topic });
+  let isPaused: boolean;
+  try {
+    await client.admin.deleteQueue(topic, name).catch(ignoring('QUEUE_NOT_FOUND'));
+    isPaused = isExact(queue) && (await createPaused(client, topic, queue));
+    const starts = info.partitions.map(({ partition }) => saved.firstOffsets[partition] ?? 0);
+    if (!isPaused) await client.admin.ensureQueue({ topic, ...settings, firstOffsets: starts });
+  } catch (error) {
+    // The cluster has nodes of 0.1.0, or a topic that cannot take the dead letters.
+    if (!isRefusal(error, 'UNSUPPORTED', 'INVALID')) throw error;
+    warn(`${topic}: queue ${name} was not restored. ${error.message}`);
+    return false;
+  }
+  if (isPaused) await importJobs(context, info, target, queue);
+  else await dropHandled(client, topic, queue);
+  context.importedIn(topic).queues.push(saved);
+  return true;
+}
+
+/** @returns false if the cluster is below feature level 10. */
+async function createPaused({ admin }: Client, topic: string, exported: ExportedQueue): Promise<boolean> {
+  // The queue must not expire during the import.
+  const { name: queue, expiresAfterMs: _, ...settings }: QueueSettings = exported.settings;
+  const [first] = exported.partitions.values();
+  const { originalPartitions } = first!.exact!;
+  try {
+    await admin.run('createQueue', { topic, queue, ...settings, paused: true, originalPartitions });
+    return true;
+  } catch (error) {
+    if (isRefusal(error, 'UNSUPPORTED') || isUnknownField(error, 'originalPartitions')) return false;
+    throw error;
+  }
+}
+
+async function importJobs(
+  context: ImportContext,
+  info: TopicInfo,
+  { topic, removesSettled }: QueueTarget,
+  exported: ExportedQueue,
+): Promise<void> {
+  const { admin } = context.client;
+  const { name: queue, deadLetters, paused = false, expiresAfterMs } = exported.settings;
+  const { partitions, unlinked } = await linkDeadLetters(context, info, exported, removesSettled);
+  await concurrently(partitions, async ({ partition, jobs, dispatched, unscannedBelow }) => {
+    const fields = { topic, queue, partition };
+    for (let at = 0; at < jobs.length; at += JOBS_AT_ONCE) {
+      await admin.run('importJobs', { ...fields, jobs: jobs.slice(at, at + JOBS_AT_ONCE) });
+    }
+    for (let at = 0; at === 0 || at < dispatched.length; at += RANGES_AT_ONCE) {
+      await admin.run('importJobs', {
+        ...fields,
+        dispatched: dispatched.slice(at, at + RANGES_AT_ONCE),
+        unscannedBelow,
+      });
+    }
+  });
+  await admin.setQueue(topic, queue, { paused, ...(expiresAfterMs !== undefined && { expiresAfterMs }) });
+  if (unlinked === 0) return;
+  const what = `queue ${queue} lacks ${countOf(unlinked, 'dead or redriven job')} without topic ${deadLetters}`;
+  const remedy = 'Once that topic is restored, a redrive finds all its letters, including those that were handled.';
+  context.warn(`${topic}: ${what}. ${remedy}`);
+}
+
+/** A queue that starts from a summary takes every dead letter for a dead job. This drops those that were handled. */
+async function dropHandled({ admin }: Client, topic: string, { settings, partitions }: ExportedQueue): Promise<void> {
+  const known = new Map<number, ReadonlySet<number>>();
+  for (const [partition, { exact, dead, jobs }] of partitions) {
+    const offsets = exact === undefined ? dead : jobs.map(({ offset }) => offset);
+    if (offsets !== undefined) known.set(partition, new Set(offsets));
+  }
+  if (known.size === 0 || settings.deadLetters === false) return;
+  const handled: string[] = [];
+  const list = async (): Promise<void> => {
+    for await (const { job, partition, offset } of admin.listJobs(topic, settings.name, { state: 'dead' })) {
+      // A job from `firstOpen` on may have been redriven, and its letter may be all that is left of it.
+      const isHandled = known.get(partition)?.has(offset) === false && offset < partitions.get(partition)!.firstOpen;
+      if (isHandled) handled.push(job);
+    }
+  };
+  // Nodes of 0.2.0 keep no dead jobs.
+  await list().catch(ignoring('UNSUPPORTED'));
+  for (const job of handled) await admin.dropJobs(topic, settings.name, { job, state: 'dead' });
+}

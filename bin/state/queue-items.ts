@@ -1,0 +1,147 @@
+/**
+ * The items of work queues. A queue has one for its settings, one for each partition, and one for the open and dead
+ * jobs in each span of offsets, so that a mirror rewrites only what has changed.
+ *
+ * A partition's item says which records were dispatched, and a dispatched record that is in no span counts as settled.
+ * So the spans are written first: an old partition item with new spans repeats jobs, but never skips one.
+ */
+import {
+  type ExportedJob,
+  HIDDEN_TOPIC,
+  type JobExport,
+  type QueueSettings,
+  type Timeline,
+} from '../../src/protocol/index.ts';
+import type { SavedQueue, TopicState } from '../backup/format.ts';
+import { groupedBy } from './concurrently.ts';
+import type { StateItem } from './items.ts';
+
+export const QUEUES = 'queues';
+/** The key of the item that stands for `retention.settled`. No queue can have this name. */
+export const SETTLED_KEY = '/settled';
+
+const SPAN_OFFSETS = 1_024;
+
+interface SettingsValue {
+  readonly kind: 'settings';
+  readonly settings: QueueSettings;
+  /** The history of the dead-letter topic, which tells whether another topic has the same letters. */
+  readonly letters?: readonly Timeline[] | undefined;
+}
+
+export interface PartitionValue {
+  readonly kind: 'partition';
+  readonly queue: string;
+  readonly partition: number;
+  /** All records before this offset are settled. */
+  readonly firstOpen: number;
+  /** Absent in a summary, which is all that a source before 0.4.0 provides. */
+  readonly exact?: Pick<JobExport, 'dispatched' | 'originalPartitions' | 'unscannedBelow'>;
+  /** In a summary, the offsets of the dead jobs. If they are unknown, every dead letter stands for one. */
+  readonly dead?: readonly number[] | undefined;
+}
+
+interface SpanValue {
+  readonly kind: 'span';
+  readonly queue: string;
+  readonly partition: number;
+  readonly jobs: readonly ExportedJob[];
+}
+
+export type QueueValue = SettingsValue | PartitionValue | SpanValue | { readonly kind: 'settled' };
+
+/** A queue as its items describe it. */
+export interface ExportedQueue extends Omit<SettingsValue, 'kind'> {
+  /** By number. A partition that could not be exported is absent. */
+  readonly partitions: ReadonlyMap<number, PartitionValue & { readonly jobs: readonly ExportedJob[] }>;
+}
+
+export function settingsItem(topic: string, value: Omit<SettingsValue, 'kind'>): StateItem<QueueValue> {
+  return {
+    feature: QUEUES,
+    topic,
+    key: encodeURIComponent(value.settings.name),
+    value: { kind: 'settings', ...value },
+  };
+}
+
+export function partitionItem(topic: string, value: Omit<PartitionValue, 'kind'>): StateItem<QueueValue> {
+  const key = `${encodeURIComponent(value.queue)}/${value.partition}`;
+  return { feature: QUEUES, topic, key, value: { kind: 'partition', ...value } };
+}
+
+export function spanOf({ offset }: ExportedJob): number {
+  return Math.floor(offset / SPAN_OFFSETS);
+}
+
+/** @param jobs All jobs of some spans. */
+export function spanItems(
+  topic: string,
+  { queue, partition, jobs }: Omit<SpanValue, 'kind'>,
+): readonly StateItem<QueueValue>[] {
+  return Array.from(groupedBy(jobs, spanOf), ([span, ofSpan]) => {
+    const key = `${encodeURIComponent(queue)}/${partition}/${span}`;
+    return { feature: QUEUES, topic, key, value: { kind: 'span', queue, partition, jobs: ofSpan } };
+  });
+}
+
+export function settledItem(topic: string): StateItem<QueueValue> {
+  return { feature: QUEUES, topic, key: SETTLED_KEY, value: { kind: 'settled' } };
+}
+
+export function queueItemsOfSummary(
+  topic: string,
+  { queues = [], deadJobs = [], removesSettled }: TopicState & { readonly removesSettled?: boolean },
+): readonly StateItem<QueueValue>[] {
+  const items = queues.flatMap(({ firstOffsets, ...settings }) => {
+    const { name: queue } = settings;
+    const { offsets } = deadJobs.find((jobs) => jobs.queue === queue) ?? {};
+    const partitions = firstOffsets.map((firstOpen, partition) =>
+      partitionItem(topic, { queue, partition, firstOpen, dead: offsets?.[partition] }),
+    );
+    return [...partitions, settingsItem(topic, { settings })];
+  });
+  return removesSettled === true ? [...items, settledItem(topic)] : items;
+}
+
+/** The queues among the items of one topic, by name. */
+export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] {
+  const values = items.filter(({ feature }) => feature === QUEUES).map(({ value }) => value as QueueValue);
+  const spans = groupedBy(
+    values.filter((value) => value.kind === 'span'),
+    ({ queue, partition }) => `${queue} ${partition}`,
+  );
+  const partitions = groupedBy(
+    values.filter((value) => value.kind === 'partition'),
+    ({ queue }) => queue,
+  );
+  const queues = values.filter((value) => value.kind === 'settings');
+  return queues
+    .sort((a, b) => (a.settings.name < b.settings.name ? -1 : 1))
+    .map(({ settings, letters }) => {
+      const rows = (partitions.get(settings.name) ?? []).map((value) => {
+        const jobs = (spans.get(`${value.queue} ${value.partition}`) ?? []).flatMap((span) => span.jobs);
+        return [value.partition, { ...value, jobs }] as const;
+      });
+      return { settings, letters, partitions: new Map(rows) };
+    });
+}
+
+export function savedQueue({ settings, partitions }: ExportedQueue, count: number): SavedQueue {
+  return { ...settings, firstOffsets: Array.from({ length: count }, (_, at) => partitions.get(at)?.firstOpen ?? 0) };
+}
+
+export function isSpan({ feature, value }: StateItem): boolean {
+  return feature === QUEUES && (value as QueueValue).kind === 'span';
+}
+
+export function deadLetterTopicsOf({ feature, value }: StateItem): readonly string[] {
+  const given = feature === QUEUES ? (value as QueueValue) : undefined;
+  const deadLetters = given?.kind === 'settings' && given.settings.deadLetters;
+  return deadLetters === false || deadLetters === HIDDEN_TOPIC ? [] : [deadLetters];
+}
+
+/** Whether a queue has more than a summary of each partition. */
+export function isExact({ partitions }: ExportedQueue): boolean {
+  return partitions.size > 0 && [...partitions.values()].every(({ exact }) => exact !== undefined);
+}

@@ -1,0 +1,229 @@
+/** Exports that are imported into a copy whose records were cut at another moment, and imports that are repeated. */
+// @module-tag slow
+import { describe, expect, test, vi } from 'vitest';
+import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
+import {
+  DELAYED,
+  exportState,
+  importState,
+  isComplete,
+  removeState,
+  type Stage,
+  type StateItem,
+  scheduleItem,
+} from '../../../bin/state/index.ts';
+import { type Client, utf8 } from '../../../src/client/index.ts';
+import { type ErrorCode, historyOf, LogError, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
+import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from '../backup/support/scene.ts';
+
+const MARK = { source: 'eu', topicId: 1, epoch: 1 };
+
+async function exported(client: Client, topics: readonly string[] = ['orders']): Promise<StateItem[]> {
+  const items: StateItem[] = [];
+  const gaps = await exportState({ client, topics }, async (some) => void items.push(...some));
+  expect(gaps).toEqual([]);
+  return JSON.parse(JSON.stringify(items));
+}
+
+/** Copies a topic with one partition as a mirror does, with or without its records. */
+async function copy({ source, target }: Scene, name: string, hasRecords = true): Promise<void> {
+  const { clusterId = '' } = await source.admin.cluster();
+  const timelines = historyOf(await source.admin.describeTopic(name), clusterId);
+  const { earliest, offset: tail } = await source.topic(name).tail();
+  await target.admin.createTopic({ name, firstOffsets: [earliest], mirror: { ...MARK, clusterId }, timelines });
+  const writer = new CopyWriter(await target.topic(name).batchAppender(0, { mirrorEpoch: 1 }), earliest);
+  while (hasRecords && writer.next < tail) {
+    const { batches } = await source.topic(name).readBatches({ from: { offset: writer.next } });
+    for (const { bytes } of batches) await writer.write(bytes);
+  }
+  await writer.settled();
+  writer.close();
+}
+
+async function importAt(stage: Stage, { target, lines }: Scene, items: readonly StateItem[]): Promise<void> {
+  const topics = await listOf(target.admin.listTopics());
+  const tails = new Map<string, number[]>();
+  for (const { name } of topics) tails.set(name, [(await target.topic(name).tail()).offset]);
+  await importState({ client: target, stage, tails, warn: (line) => lines.push(line) }, items);
+}
+
+async function promote(scene: Scene, items: readonly StateItem[]): Promise<void> {
+  await importAt('prepare', scene, items);
+  for await (const { name } of scene.target.admin.listTopics()) await scene.target.admin.promoteTopic(name);
+  await importAt('activate', scene, items);
+}
+
+function refuse({ admin }: Client, operation: string, code: ErrorCode): void {
+  const run = admin.run.bind(admin);
+  vi.spyOn(admin, 'run').mockImplementation((name, fields) =>
+    name === operation ? Promise.reject(new LogError(code)) : run(name, fields),
+  );
+}
+
+describe('a queue', () => {
+  test('writes a new dead letter for a job whose letter was not copied, even if the import is repeated', async () => {
+    await using scene = await Scene.start();
+    await createJobs(scene.source, ['a']);
+    await work(scene.source, 1, (job) => job.reject('down'));
+    const items = await exported(scene.source);
+    await copy(scene, 'orders');
+    await copy(scene, 'orders.dead', false);
+    await importAt('prepare', scene, items);
+    await promote(scene, items);
+    await lettersWritten(scene.target);
+    expect(await jobsIn(scene.target)).toMatchObject([{ state: 'dead', error: 'down', deadLetter: { offset: 0 } }]);
+    expect((await scene.target.topic('orders.dead', utf8).read()).records).toMatchObject([{ value: 'a' }]);
+  });
+
+  test('finds a job that died after the export and whose record was trimmed, but no handled letter', async () => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['handled']);
+    await work(source, 1, (job) => job.reject('down'));
+    await source.admin.dropJobs('orders', 'mails', { state: 'dead' });
+    await source.topic('orders', utf8).appendBatch([{ value: 'done' }, { value: 'late' }]);
+    const items = await exported(source);
+    await work(source, 2, (job) => (job.value === 'late' ? job.reject('down') : undefined));
+    await source.admin.trim('orders', 3);
+    for (const name of ['orders', 'orders.dead']) await copy(scene, name);
+    await promote(scene, items);
+    expect(await target.admin.redriveQueue('orders', 'mails')).toBe(1);
+    expect(await work(target, 1)).toEqual(['late']);
+  });
+
+  test('and a group read the records that take the offsets of lost ones', async () => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['copied']);
+    for (const name of ['orders', 'orders.dead']) await copy(scene, name);
+    await source.topic('orders', utf8).appendBatch([{ value: 'lost' }, { value: 'lost and postponed' }]);
+    await work(source, 3, (job) => (job.offset === 2 ? job.postpone({ afterMs: DAY_MS }) : undefined));
+    await source.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 3 }]);
+    await promote(scene, await exported(source));
+    await target.topic('orders', utf8).appendBatch([{ value: 'x' }, { value: 'y' }]);
+    expect(await work(target, 2)).toEqual(['x', 'y']);
+    expect((await target.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }]);
+  });
+
+  test('gives a running job to the next worker without counting the attempt', async () => {
+    await using scene = await Scene.start();
+    await createJobs(scene.source, ['a']);
+    let items: StateItem[] = [];
+    await work(scene.source, 1, async () => {
+      items = await exported(scene.source);
+    });
+    for (const name of ['orders', 'orders.dead']) await copy(scene, name);
+    await promote(scene, items);
+    expect(await jobsIn(scene.target)).toMatchObject([{ state: 'waiting', deliveries: 0 }]);
+  });
+
+  test('from a summary starts at its oldest unsettled job, and keeps a redriven job as dead', async () => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['handled', 'dead', 'redriven']);
+    await work(source, 3, (job) => job.reject('down'));
+    const [handled, , redriven] = await jobsIn(source);
+    await source.admin.trim('orders', 3);
+    await source.admin.dropJobs('orders', 'mails', { job: handled!.job });
+    await source.admin.redriveQueue('orders', 'mails', { job: redriven!.job });
+    refuse(source, 'exportJobs', 'UNSUPPORTED');
+    const items = await exported(source);
+    for (const name of ['orders', 'orders.dead']) await copy(scene, name);
+    await promote(scene, items);
+    expect(await jobsIn(target)).toMatchObject([1, 2].map((offset) => ({ offset, state: 'dead' })));
+  });
+});
+
+test('a group does not expire in a copy, but does after the promotion', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
+  await source.admin.setGroup('billing', { expiresAfterMs: DAY_MS });
+  const items = await exported(source);
+  await copy(scene, 'orders');
+  await importAt('follow', scene, items);
+  expect(await listOf(target.admin.listQueues('orders'))).toEqual([]);
+  await scene.us.advance(3 * DAY_MS);
+  expect((await target.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }]);
+  await promote(scene, items);
+  expect(await target.admin.describeGroup('billing')).toMatchObject({ expiresAfterMs: DAY_MS });
+});
+
+test('delayed records are imported once per timeline, and again after a failback', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders' });
+  const remind = (key: string) => source.topic('orders', utf8).appendLater({ key, value: '' }, { afterMs: DAY_MS });
+  const [ann, bob] = [await remind('ann'), await remind('bob')];
+  const waiting = async () => (await listOf(target.admin.listLater('orders'))).map(({ id }) => id);
+  const items = await exported(source);
+  await copy(scene, 'orders');
+  await promote(scene, items);
+  expect(await target.admin.cancelLater('orders', ann.id)).toBe(true);
+  await Promise.all([importAt('activate', scene, items), importAt('activate', scene, items)]);
+  expect(await waiting()).toEqual([bob.id]);
+
+  const { mirror, timelines } = await target.admin.describeTopic('orders');
+  await target.admin.setMirror('orders', { ...MARK, clusterId: mirror!.clusterId }, { again: true, timelines });
+  await removeState(target, await exported(target));
+  expect(await waiting()).toEqual([]);
+  await promote(scene, items);
+  expect(await waiting()).toEqual([ann.id, bob.id]);
+  expect(await target.admin.cancelLater('orders', bob.id)).toBe(true);
+  expect(await waiting()).toEqual([ann.id]);
+
+  const listed: StateItem[] = [];
+  const isKnown = ({ key }: { readonly key: string }): boolean => key === ann.id;
+  await exportState({ client: source, topics: ['orders'], isKnown }, async (some) => void listed.push(...some));
+  expect(listed.map(({ value }) => value === undefined)).toEqual([true, false]);
+});
+
+test('a schedule is replaced unless it has a later last run', async () => {
+  await using scene = await Scene.start();
+  const itemAt = (lastMs: number): StateItem => scheduleItem('report', Buffer.from(JSON.stringify({ lastMs })));
+  for (const [lastMs, expected] of [
+    [20, 20],
+    [10, 20],
+    [30, 30],
+  ] as const) {
+    await importAt('activate', scene, [itemAt(lastMs)]);
+    expect(await exported(scene.target, [SCHEDULES_TOPIC])).toEqual([itemAt(expected)]);
+  }
+});
+
+test('an export names what it could not read, and passes on the error of its writer', async () => {
+  await using scene = await Scene.start();
+  const { source: client } = scene;
+  await createJobs(client, ['a']);
+  refuse(client, 'listLater', 'NO_LEADER');
+  const gaps = await exportState({ client, topics: ['orders', 'orders.dead', 'deleted'] }, async () => undefined);
+  const asked = [DELAYED, 'queues'].flatMap((feature) => ['orders', 'deleted'].map((topic) => ({ feature, topic })));
+  expect(asked.filter((id) => isComplete(gaps, id))).toEqual([{ feature: 'queues', topic: 'orders' }]);
+  const fenced = new LogError('PRODUCER_FENCED');
+  await expect(exportState({ client, topics: ['orders'] }, () => Promise.reject(fenced))).rejects.toBe(fenced);
+});
+
+test('the operations that import refuse bad input and callers without the permissions', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await createJobs(source, ['a']);
+  await source.topic('orders', utf8).appendLater({ value: 'b' }, { afterMs: DAY_MS });
+  const { id, dueMs, batch } = (await listOf(source.admin.listLater('orders', { batches: true })))[0]!;
+  const later = { topic: 'orders', partition: 0, later: [{ id, dueMs, batch }] };
+  await expect(source.admin.run('importLater', later)).rejects.toThrow('neither restored nor promoted');
+  for (const wrong of [{ id: '1-0-0' }, { batch: 'AAAA' }, { dueMs: -1 }]) {
+    const refused = source.admin.run('importLater', { ...later, later: [{ id, dueMs, batch, ...wrong }] });
+    await expect(refused).rejects.toMatchObject({ code: 'INVALID' });
+  }
+  const jobs = { topic: 'orders', queue: 'mails', partition: 0, dispatched: [{ first: 0, last: 0 }] };
+  await expect(source.admin.run('importJobs', jobs)).rejects.toThrow('created with originalPartitions');
+  await source.admin.run('createQueue', { topic: 'orders', queue: 'new', paused: true, originalPartitions: 1 });
+  const refused = source.admin.run('importJobs', { ...jobs, queue: 'new', jobs: [{ offset: 0, state: 'running' }] });
+  await expect(refused).rejects.toMatchObject({ code: 'INVALID' });
+
+  await source.admin.setUser({ name: 'manager', manage: ['orders'] });
+  const { admin } = scene.eu.client({ auth: { token: (await source.admin.createToken('manager')).token } });
+  await expect(admin.run('importLater', later)).rejects.toThrow('needs the right `append`');
+  await expect(admin.run('importJobs', { ...jobs, queue: 'new' })).rejects.toThrow('the dead-letter topic of queue');
+});
