@@ -232,7 +232,7 @@ export class Broker {
     this.#featureList = Object.values(this.features);
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
-    this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, mayLead, scrubber });
+    this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, levels, mayLead, scrubber });
     this.#compaction = CompactionDriver.of(options, removal, host, gossip);
     this.#packing = new Packing({ env, metrics, host, options, isOverloaded: () => shedding.isShedding });
     const { peerAddress, clientUrl, clientTlsUrl, version } = options;

@@ -2,12 +2,14 @@
  * Regular work of a node: retention, leaderships back to their preferred leaders, repair of damaged entries, scrubbing.
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
+import { Background } from '../base/background.ts';
 import type { Env } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { Host } from './host.ts';
-import { isSealDue, trimTarget } from './retention.ts';
+import type { ReadLevels } from './read-levels.ts';
+import { isSealDue, type SegmentView, trimTarget } from './retention.ts';
 import type { Scrubber } from './scrubber.ts';
 import { SegmentTimes } from './segment-times.ts';
 
@@ -16,6 +18,7 @@ export interface MaintenanceParts {
   readonly env: Env;
   readonly metrics: Metrics;
   readonly host: Host;
+  readonly levels: Pick<ReadLevels, 'catchUpWithCatalog'>;
   readonly scrubber: Pick<Scrubber, 'tick'>;
   /** Whether a peer takes leaderships. */
   mayLead(peer: string): boolean;
@@ -34,7 +37,7 @@ const BALANCE_RETRY_MS_MAX = 300_000;
 /** A peer gets its leaderships back after it has been up for this long, so that a flapping node does not move them. */
 const SETTLED_MS = 3_000;
 /** The rules of the catalog, which is no topic: its snapshot holds its whole state. */
-const CATALOG: Pick<CatalogTopic, 'retention' | 'compaction' | 'wasSwitched' | 'mirror'> = {
+const CATALOG: Pick<CatalogTopic, 'retention' | 'compaction' | 'wasSwitched'> = {
   retention: { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined },
   compaction: undefined,
 };
@@ -50,12 +53,16 @@ export class Maintenance {
   #retentionDueMs = 0;
   /** Partitions that retention has still to check in this round. */
   #round: Iterator<Partition> | undefined;
+  /** The groups that retention would trim, if this node's catalog is up to date. */
+  readonly #trimsDue = new Set<number>();
+  readonly #trims: Background;
   #balanceDueMs = 0;
   #repairDueMs = 0;
   #isRepairing = false;
 
   constructor(parts: MaintenanceParts) {
     this.#parts = parts;
+    this.#trims = new Background(parts.env.logger, 'retention waits until the catalog is up to date');
   }
 
   peerUp(peer: string): void {
@@ -120,24 +127,45 @@ export class Maintenance {
       if (done === true) this.#round = undefined;
       else this.#retainIn(value);
     }
+    if (this.#trimsDue.size > 0) this.#trims.run(() => this.#trim());
   }
 
   /** Each replica seals its own segments. Only the leader moves the log start, through the log. */
   #retainIn(partition: Partition): void {
     const { env, host } = this.#parts;
     const nowMs = env.clock.nowMs();
-    const topic = host.catalog.topicOfGroup(partition.groupId) ?? CATALOG;
-    const { retention, compaction, wasSwitched } = topic;
+    const { retention, compaction, wasSwitched } = host.catalog.topicOfGroup(partition.groupId) ?? CATALOG;
     const segments = this.#segmentTimes.of(partition, partition.segments(), env.clock);
-    // A failure of either needs no handling, since the next round checks again.
+    // A failed seal or trim needs no handling, since the next round checks again.
     const rules = { logStart: partition.reads.earliest, retention, compaction, nowMs };
     if (isSealDue(segments.at(-1)!, rules)) void partition.snapshots.seal();
     if (!partition.isReadyLeader) return;
     if (wasSwitched === true) partition.beginStreams();
+    if (this.#trimPoint(partition, segments) !== undefined) this.#trimsDue.add(partition.groupId);
+  }
+
+  /** A catalog that lags may show a retention that has been extended since, so each trim is decided again. */
+  async #trim(): Promise<void> {
+    const { env, host, levels } = this.#parts;
+    const groups = [...this.#trimsDue];
+    this.#trimsDue.clear();
+    await levels.catchUpWithCatalog();
+    for (const groupId of groups) {
+      const partition = host.get(groupId);
+      if (partition?.isReadyLeader !== true) continue;
+      const before = this.#trimPoint(partition, this.#segmentTimes.of(partition, partition.segments(), env.clock));
+      if (before !== undefined) void partition.proposeTrim(before);
+    }
+  }
+
+  /** The log start that retention requires. Undefined if there is nothing to trim. */
+  #trimPoint(partition: Partition, segments: readonly SegmentView[]): number | undefined {
+    const { env, host } = this.#parts;
+    const topic = host.catalog.topicOfGroup(partition.groupId);
     // The mirror trims what its source has trimmed.
-    if (mirrorOf(topic) !== undefined) return;
-    const before = trimTarget(segments, retention, nowMs, () => partition.keepFrom);
-    if (before > partition.reads.earliest) void partition.proposeTrim(Math.min(before, partition.reads.tail));
+    if (topic === undefined || mirrorOf(topic) !== undefined) return undefined;
+    const before = trimTarget(segments, topic.retention, env.clock.nowMs(), () => partition.keepFrom);
+    return before > partition.reads.earliest ? Math.min(before, partition.reads.tail) : undefined;
   }
 
   #balance(nowMs: number): void {

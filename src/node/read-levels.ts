@@ -11,6 +11,7 @@
 
 import type { Env } from '../base/env.ts';
 import { type AnswerOf, ask, type CallOf, type Peers } from '../cluster/index.ts';
+import { CATALOG_GROUP } from '../machines/index.ts';
 import type { Replica } from '../partition/index.ts';
 import {
   isReadToken,
@@ -41,6 +42,8 @@ interface Place {
 
 /** Delay after a leader that could not answer. */
 const RETRY_MS = 20;
+/** The longest wait for the catalog's leader, and for this node to catch up with it. */
+const CATALOG_WAIT_MS = 1_000;
 /** Leader epochs in record batches, and the tokens made from them, have only the lower 31 bits of a term. */
 const EPOCH_LIMIT = 0x8000_0000;
 
@@ -96,6 +99,20 @@ export class ReadLevels {
   async requestReadIndex(groupId: number, waitMs: number): Promise<AnswerOf<'read-index'>> {
     await this.#parts.routes.waitForLeader(groupId, waitMs);
     return this.#ask({ groupId, mayLease: false }, READ_LEVEL_MS);
+  }
+
+  /**
+   * Waits until this node's catalog has every change that was committed before the call. A node can lead a partition
+   * while its catalog lags by any amount, so it calls this before it removes data because of what the catalog says.
+   * @throws LogError if the catalog has no reachable leader, or this node does not catch up in time.
+   */
+  async catchUpWithCatalog(): Promise<void> {
+    const { env, host } = this.#parts;
+    const { index } = await this.requestReadIndex(CATALOG_GROUP, CATALOG_WAIT_MS);
+    const catalog = host.get(CATALOG_GROUP);
+    if (catalog !== undefined) await waitApplied(env.timers, catalog, index, CATALOG_WAIT_MS);
+    if ((catalog?.reads.appliedIndex ?? 0) < index)
+      throw new LogError('NOT_YET', 'The catalog of this node is behind.');
   }
 
   /** On the leader itself. @throws LogError NOT_LEADER if it does not lead, or is replaced before the confirmation. */

@@ -55,6 +55,7 @@ function bench(): Bench {
           replicasOf: () => topic.partitions[0]!.replicas,
         },
       },
+      levels: { catchUpWithCatalog: async () => undefined },
       mayLead: () => made.isWilling,
       scrubber: { tick: () => undefined },
     } as unknown as MaintenanceParts),

@@ -5,13 +5,8 @@
  */
 import { Background } from '../../base/background.ts';
 import type { Context } from '../../broker/feature.ts';
-import { CATALOG_GROUP } from '../../machines/index.ts';
-import { waitApplied } from '../../node/index.ts';
 
-type CheckContext = Pick<Context, 'env' | 'host' | 'levels'>;
-
-/** The longest wait for the catalog's leader, and for this node to catch up with it. */
-const WAIT_MS = 1_000;
+type CheckContext = Pick<Context, 'env' | 'levels'>;
 
 export class CatalogCheck {
   readonly #context: CheckContext;
@@ -32,12 +27,8 @@ export class CatalogCheck {
   }
 
   async #check(): Promise<void> {
-    const { env, host, levels } = this.#context;
-    const { index } = await levels.requestReadIndex(CATALOG_GROUP, WAIT_MS);
-    const catalog = host.get(CATALOG_GROUP);
-    if (catalog === undefined) return;
-    await waitApplied(env.timers, catalog, index, WAIT_MS);
-    this.#hasPassed = catalog.reads.appliedIndex >= index;
-    if (this.#hasPassed) this.#onPassed();
+    await this.#context.levels.catchUpWithCatalog();
+    this.#hasPassed = true;
+    this.#onPassed();
   }
 }

@@ -70,6 +70,7 @@ function newScan(last: Scan | undefined, tail: number, nowMs: number): Scan {
 export class IdleStreams {
   readonly #env: Env;
   readonly #host: Host;
+  readonly #levels: Context['levels'];
   readonly #streams: Deletions;
   readonly #holders: StreamHolder[] = [];
   /** The topic of the Durable Streams. */
@@ -80,10 +81,11 @@ export class IdleStreams {
   #pollMs = 0;
   #isBusy = false;
 
-  constructor({ env, host, options, removalClock }: Context, streams: Deletions) {
+  constructor({ env, host, levels, options, removalClock }: Context, streams: Deletions) {
     this.#durable = options.durableStreamsTopic;
     this.#env = { ...env, clock: removalClock };
     this.#host = host;
+    this.#levels = levels;
     this.#streams = streams;
   }
 
@@ -102,23 +104,24 @@ export class IdleStreams {
   }
 
   async #round(nowMs: number): Promise<void> {
+    let caughtUp: Promise<void> | undefined;
     for (const partition of this.#host.open()) {
       if (!partition.isReadyLeader || nowMs < (this.#dueMs.get(partition) ?? 0)) continue;
       const topic = this.#host.catalog.topicOfGroup(partition.groupId);
       // A mirrored topic follows its source.
       if (topic === undefined || topic.streams !== true || mirrorOf(topic) !== undefined) continue;
       this.#dueMs.set(partition, nowMs + PERIOD_MS);
-      const idleMs = topic.retention.streamIdleMs;
       try {
         if (topic.name === this.#durable) {
           let pauseMs = 0;
           while (pauseMs === 0 && partition.isReadyLeader) pauseMs = await this.#deleteExpired(topic.name, partition);
           this.#dueMs.set(partition, this.#env.clock.monotonicMs() + pauseMs);
         }
-        if (idleMs === undefined) continue;
-        const holder = this.#holders.find((each) => each.areIn(topic.name));
-        if (holder !== undefined) await this.#deleteUnheld(topic.name, partition, idleMs, holder);
-        else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));
+        if (topic.retention.streamIdleMs === undefined) continue;
+        // A catalog that lags may show a limit that has been raised since, or lack a queue whose jobs need streams.
+        caughtUp ??= this.#levels.catchUpWithCatalog();
+        await caughtUp;
+        await this.#deleteIdle(partition);
       } catch (error) {
         if (!LogError.is(error)) throw error;
         const fields = { topic: topic.name, code: error.code };
@@ -156,6 +159,16 @@ export class IdleStreams {
     if (before === undefined && leftMs > 0) return Math.min(Math.max(leftMs, SOON_MS), PERIOD_MS);
     // There are more pages, or a stream has expired since. Scans also pause where streams expire all the time.
     return Math.min(1 + PAUSE_FACTOR * (clock.monotonicMs() - beganMs), PAUSE_MS_MAX);
+  }
+
+  async #deleteIdle(partition: Partition): Promise<void> {
+    const topic = this.#host.catalog.topicOfGroup(partition.groupId);
+    const idleMs = topic?.retention.streamIdleMs;
+    if (topic === undefined || idleMs === undefined || mirrorOf(topic) !== undefined) return;
+    if (!partition.isReadyLeader) return;
+    const holder = this.#holders.find((each) => each.areIn(topic.name));
+    if (holder !== undefined) await this.#deleteUnheld(topic.name, partition, idleMs, holder);
+    else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));
   }
 
   /** Pages through all idle streams, because the holder may need any number of them. */
