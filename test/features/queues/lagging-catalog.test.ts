@@ -96,3 +96,35 @@ test('it keeps a redriven job whose record is only in a topic that it does not k
   await heal();
   expect(await jobs()).toEqual(['m0', 'm1', 'm2']);
 });
+
+test('it keeps a rejected job of a queue that has got a dead-letter topic', { tags: 'slow' }, async () => {
+  const { cluster, run, settleFirst, cutOff, takeOver, heal } = await scenario();
+  await run('createQueue', { deadLetters: false });
+  await cluster.createTopic('letters');
+  await cluster.time.advance(500);
+  cutOff();
+  await run('setQueue', { deadLetters: 'letters' });
+  await takeOver();
+  await settleFirst('reject');
+  await cluster.time.advance(1_000);
+  await heal();
+  expect((await recordsOf(cluster, 'letters')).map(textOf)).toEqual(['m0']);
+});
+
+test('it finds the dead letters of a restored queue that it does not know yet', { tags: 'slow' }, async () => {
+  const { cluster, current, lagging, run, settleFirst, cutOff, heal } = await scenario();
+  const change = (name: string, fields: Record<string, unknown>) =>
+    cluster.wait(cluster.broker(current).run(name, fields));
+  await run('createQueue');
+  await settleFirst('reject');
+  await cluster.time.advance(1_000);
+  await change('deleteTopic', { topic: 'mails' });
+  await change('transferLeader', { topic: 'mails.dead', partition: 0, to: lagging });
+  await cluster.time.advance(500);
+  cutOff();
+  await change('createTopic', { name: 'mails', firstOffsets: [1] });
+  await change('transferLeader', { topic: 'mails', partition: 0, to: current });
+  await run('createQueue', { firstOffsets: [1] });
+  await heal();
+  expect(await run('listJobs', { state: 'dead' })).toMatchObject({ jobs: [{ offset: 0 }] });
+});

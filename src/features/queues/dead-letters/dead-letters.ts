@@ -25,7 +25,11 @@ export class DeadLetters {
   constructor(context: Context) {
     this.#context = context;
     this.#leaders = new LocalLeaders(context, DEAD_LETTER_CALLS, ({ groupId }) => groupId, {
-      'scan-letters': (leader, { letters }) => leader.scan(letters),
+      'scan-letters': async (leader, { letters }) => {
+        // The letters of a topic or queue that this node does not know yet would be skipped for good.
+        await context.levels.catchUpWithCatalog();
+        return await leader.scan(letters);
+      },
       'resolve-letters': async (leader, { decide }) => ({
         records: await leader.resolve(decide.queue, decide.isDropped),
       }),
@@ -38,7 +42,7 @@ export class DeadLetters {
 
   /** See TopicMachine.lead. */
   lead(groupId: number, machine: QueueMachine, log: TopicLog, isCatalogCurrent: () => boolean): () => void {
-    const { env, host, topics, produce, options } = this.#context;
+    const { env, host, levels, topics, produce, options } = this.#context;
     const leader = new DeadLetterLeader({
       env,
       groupId,
@@ -47,6 +51,7 @@ export class DeadLetters {
       batchBytesMax: options.batchBytesMax,
       catalog: () => host.catalog,
       isCatalogCurrent,
+      catchUpWithCatalog: () => levels.catchUpWithCatalog(),
       tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
       append: (request) => produce.append(request, this.#caller),
       readOriginal: async (ref) => {

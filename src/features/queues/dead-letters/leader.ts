@@ -30,6 +30,8 @@ const SCAN_BYTES = 1024 * 1024;
 export interface DeadLetterLeaderParts extends Omit<QueuePartition, 'isEnded'> {
   /** Whether the catalog knows every queue that earlier leaders have opened. */
   isCatalogCurrent(): boolean;
+  /** See ReadLevels.catchUpWithCatalog(). */
+  catchUpWithCatalog(): Promise<void>;
 }
 
 export class DeadLetterLeader {
@@ -73,7 +75,7 @@ export class DeadLetterLeader {
         if (inFlight !== undefined || catalog().isDeleted(target)) active.add(this.#deliveryOf(name, target));
       }
       const destination = queue.unsent.size > 0 ? this.#destinationOf(name) : undefined;
-      if (destination === 'dropped') this.#drops.run(() => this.#drop(queue));
+      if (destination === 'dropped') this.#drops.run(() => this.#dropUnwanted(queue));
       else if (typeof destination === 'number') active.add(this.#deliveryOf(name, destination));
       else if (destination !== undefined) {
         withoutTopic.set(name, `Topic "${destination.missingTopic}" does not exist: create it again.`);
@@ -114,7 +116,8 @@ export class DeadLetterLeader {
     const aborted = await Promise.all(stalled.map((delivery) => this.#abandon(delivery, isMeant)));
     if (!isDropped) return aborted.reduce((sum, records) => sum + records, 0);
     const queue = this.#partition.machine.get(name);
-    return queue === undefined || (stalled.length === 0 && !this.#withoutTopic.has(name)) ? 0 : await this.#drop(queue);
+    if (queue === undefined || (stalled.length === 0 && !this.#withoutTopic.has(name))) return 0;
+    return await this.#drop(name, [...queue.unsent]);
   }
 
   #send(delivery: Delivery): void {
@@ -169,8 +172,9 @@ export class DeadLetterLeader {
     const { groupId, catalog } = this.#partition;
     const topic = catalog().topicOfGroup(groupId);
     if (topic === undefined || queue === REDRIVE) return undefined;
-    if (!this.#isInCatalog(queue) && !this.#partition.isCatalogCurrent()) return undefined;
-    const name = this.#topics.get(queue) ?? deadLettersOf(topic.name, undefined);
+    const settings = queueIn(topic, queue);
+    if (settings === undefined && !this.#partition.isCatalogCurrent()) return undefined;
+    const name = settings?.deadLetters ?? this.#topics.get(queue) ?? deadLettersOf(topic.name, undefined);
     if (name === false) return 'dropped';
     const destination = catalog().topic(name);
     if (destination === undefined) return this.#isDeleted(queue) ? 'dropped' : { missingTopic: name };
@@ -179,17 +183,21 @@ export class DeadLetterLeader {
   }
 
   #isDeleted(queue: string): boolean {
-    return !this.#isInCatalog(queue) && this.#partition.isCatalogCurrent();
+    const { groupId, catalog, isCatalogCurrent } = this.#partition;
+    return queueIn(catalog().topicOfGroup(groupId), queue) === undefined && isCatalogCurrent();
   }
 
-  #isInCatalog(queue: string): boolean {
-    const { groupId, catalog } = this.#partition;
-    return queueIn(catalog().topicOfGroup(groupId), queue) !== undefined;
+  /** Drops the records that are rejected by now, unless the queue has a dead-letter topic that this node has missed. */
+  async #dropUnwanted({ name, unsent }: Queue): Promise<void> {
+    const rejected = [...unsent];
+    await this.#partition.catchUpWithCatalog();
+    const left = rejected.filter((offset) => unsent.has(offset));
+    if (!this.#isEnded && left.length > 0 && this.#destinationOf(name) === 'dropped') await this.#drop(name, left);
   }
 
-  /** Settles the rejected records without dead letters. This is idempotent. @returns how many. */
-  async #drop({ name, unsent }: Queue): Promise<number> {
-    const ranges = [...unsent].map((offset) => ({ first: offset, last: offset }));
+  /** Settles rejected records without dead letters. This is idempotent. @returns how many. */
+  async #drop(name: string, rejected: readonly number[]): Promise<number> {
+    const ranges = rejected.map((offset) => ({ first: offset, last: offset }));
     expectAppended(await this.#partition.log.propose(encodeQueueCommand({ kind: 'skip', queue: name, ranges })));
     return ranges.length;
   }

@@ -144,6 +144,7 @@ export class TwoLogs {
       batchBytesMax: BATCH_BYTES_MAX,
       catalog: () => this.catalog,
       isCatalogCurrent: () => true,
+      catchUpWithCatalog: async () => undefined,
       append: async (request) => {
         let baseOffset: number | undefined;
         const append = (): void => {
