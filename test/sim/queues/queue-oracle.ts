@@ -3,7 +3,8 @@
  *
  * - A worker gets a job only after that was applied, and each delivery once while it holds the job.
  * - Two workers have a record at a time only if one of them is paused, or ignores the signal of its job.
- * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again.
+ * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again, unless it had
+ *   become a dead letter before and is redriven.
  * - With an order or a limit by key, no more workers have records of a key at a time.
  * - In the end each record was settled, by a worker or as a dead letter. The exceptions are those that were trimmed
  *   before.
@@ -133,7 +134,7 @@ export class QueueOracle {
     const story = this.#storyOf(partition, offset);
     const isApplied = story === undefined || story.end !== undefined || story.freed.has(grant);
     if (!isApplied) throw new Violation(`${how} of ${place} resolved under grant ${grant}, before it was applied`);
-    if (how === 'ack') this.#acked.add(place);
+    if (how === 'ack' && story?.end !== 'dead') this.#acked.add(place);
   }
 
   // What partitions have applied.
