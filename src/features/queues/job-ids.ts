@@ -33,6 +33,17 @@ export function findJob(
   return isTopicId || timelineAt(history, partition, offset).number === number ? { partition, offset } : undefined;
 }
 
+/** The ids under which a job may be answered: its own, and the one that workers before 0.4.0 know it by. */
+export function answeredIdsAt(
+  catalog: Pick<Catalog, 'clusterId'>,
+  topic: CatalogTopic,
+  partition: number,
+  offset: number,
+): readonly string[] {
+  const [own, local] = [jobIdAt(topic, partition, offset), `${topic.id}-${partition}-${offset}`];
+  return local === own || findJob(catalog, topic, local) === undefined ? [own] : [own, local];
+}
+
 /** Whether an id begins with the number of one of the topic's timelines, even if its job was lost. */
 export function isOfHistory({ timelines = [] }: CatalogTopic, id: string): boolean {
   return timelines.some(({ number }) => id.startsWith(`${number}-`));

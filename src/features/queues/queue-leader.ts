@@ -25,7 +25,7 @@ import type { TakeRequest } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
-import { jobIdAt } from './job-ids.ts';
+import { answeredIdsAt } from './job-ids.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { countOf, type OffsetRange, offsetsOf, rangesOf, WAITS_LEVEL } from './machine/index.ts';
 import { Meter } from './meter.ts';
@@ -72,10 +72,13 @@ export class QueueLeader {
       env,
       queue: () => log.state,
       hasAnswer: async (offset, question) => {
-        const jobs = context.host.catalog.topicById(topicId);
-        if (jobs === undefined) return false;
-        const stream = answerStreamOf(name, jobIdAt(jobs, partition, offset), question);
-        return (await streams.streamEnds(stepsTopicOf(topic), stream)) !== undefined;
+        const { catalog } = context.host;
+        const jobs = catalog.topicById(topicId);
+        for (const id of jobs === undefined ? [] : answeredIdsAt(catalog, jobs, partition, offset)) {
+          const stream = answerStreamOf(name, id, question);
+          if ((await streams.streamEnds(stepsTopicOf(topic), stream)) !== undefined) return true;
+        }
+        return false;
       },
       wake: async (offset) => {
         await log.propose({ kind: 'reopen', queue: name, to: '', ranges: rangesOf([offset]) });
