@@ -276,6 +276,19 @@ describe('a snapshot', () => {
     expect(copy.topics()).toEqual(catalog.topics().slice(0, -1));
     expect(Math.min(written.pieces, read.pieces)).toBeGreaterThan(1);
   });
+
+  test.each([
+    create('later', 1, 2),
+    { kind: 'set-partitions', name: 't', partitions: 2, replicas: 2 },
+    { kind: 'drain-node', id: 'n1', isDrained: true },
+    { kind: 'node-gone', id: 'n3' },
+  ])('omits a $kind that is applied before its encoding begins', (command) => {
+    const catalog = born({ kind: 'remove-node', id: 'n3' }, create('t', 1, 2));
+    const before = Buffer.from(encodeMachine(catalog)).toString();
+    const frozen = catalog.freeze();
+    expect(applied([command], catalog, 10)).toEqual(['done']);
+    expect(Buffer.from(piecesOf(frozen.encode()).value).toString()).toBe(before);
+  });
 });
 
 function piecesOf<T>(work: Pieces<T>): { readonly value: T; readonly pieces: number } {

@@ -567,21 +567,10 @@ export class Catalog implements StateMachine {
 
   /** As JSON with every field in one order, a piece for each PIECE_PARTITIONS partitions. */
   freeze(): FrozenState {
-    const { level, founding, nextGroupId, topics, members, gone, balance, access } = this.#state;
-    // Topics and members are replaced, never changed: a copy of the lists is a copy of the state.
-    return {
-      encode: () =>
-        encodeState({
-          level,
-          founding,
-          nextGroupId,
-          topics: [...topics],
-          members: [...members],
-          gone: [...gone],
-          balance,
-          access,
-        }),
-    };
+    const { topics, members, gone } = this.#state;
+    // Commands change these lists in place, also before encode() is called. Their elements are never changed.
+    const state = { ...this.#state, topics: [...topics], members: [...members], gone: [...gone] };
+    return { encode: () => encodeState(state) };
   }
 
   *decode(bytes: Uint8Array): Pieces<() => void> {
