@@ -2,6 +2,7 @@
  * The rate at which a node sends snapshots and entries for learners. A balancing run is not urgent, so unless it has a
  * rate of its own, it yields to the clients: it slows down while the timers of the node fire late, and speeds up to the
  * configured limit while they are on time. Outside a run the limit applies, because a partition may lack a replica.
+ * It also applies while a node is being removed: the run waits then, and the copies may replace those of a dead node.
  */
 import type { Env } from '../base/env.ts';
 import type { Catalog } from '../machines/index.ts';
@@ -28,10 +29,10 @@ export class CopyRate {
     this.#limit = limitBytesPerSecond;
   }
 
-  /** @param run The balancing run that is under way, if any. */
-  bytesPerSecond(run: Catalog['balance']): number {
+  bytesPerSecond({ balance: run, nodes }: Pick<Catalog, 'balance' | 'nodes'>): number {
     if (run === undefined) return this.#limit;
     if (run.bytesPerSecond !== undefined) return run.bytesPerSecond;
+    if (nodes.some(({ state }) => state === 'leaving')) return this.#limit;
     if (this.#usedAtMs === undefined) this.#probe();
     this.#usedAtMs = this.#env.clock.monotonicMs();
     return this.#share * this.#limit;

@@ -100,7 +100,7 @@ export class Host {
     const { env, metrics, directory, peers: transport } = dependencies;
     const { bytesPerSecond = Number.POSITIVE_INFINITY, chunkBytes } = options.snapshots ?? {};
     const rate = new CopyRate(env, bytesPerSecond);
-    const snapshotPace = new SnapshotPace(() => rate.bytesPerSecond(this.catalog.balance), env.clock, chunkBytes);
+    const snapshotPace = new SnapshotPace(() => rate.bytesPerSecond(this.catalog), env.clock, chunkBytes);
     const shared = { env, metrics, directory, transport, cacheBudget, snapshotPace };
     this.#partitionDependencies = { ...shared, diskSpace: diskHealth, fetchEntry };
     const { logger } = env;

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
+import { foundingMember } from '../../src/machines/catalog/members.ts';
 import { CopyRate } from '../../src/node/copy-rate.ts';
 
 const LIMIT = 64_000;
+const RUN = { balance: {}, nodes: [] };
 
 /** A rate whose timers fire only in `probe()`, as late as the test says. */
 function setUp() {
@@ -17,10 +19,10 @@ function setUp() {
   };
   const copy = (probes: number, lateMs: number) => {
     for (let left = probes; left > 0; left--) {
-      rate.bytesPerSecond({});
+      rate.bytesPerSecond(RUN);
       probe(lateMs);
     }
-    return rate.bytesPerSecond({});
+    return rate.bytesPerSecond(RUN);
   };
   return { rate, pending, probe, copy };
 }
@@ -37,8 +39,16 @@ test('a run starts slowly, reaches the limit on an idle node, and yields on a bu
 test('a run with its own rate, and copying outside a run, never yield', () => {
   const { rate, copy } = setUp();
   copy(10, 20);
-  expect(rate.bytesPerSecond({ bytesPerSecond: 5 * LIMIT })).toBe(5 * LIMIT);
-  expect(rate.bytesPerSecond(undefined)).toBe(LIMIT);
+  expect(rate.bytesPerSecond({ ...RUN, balance: { bytesPerSecond: 5 * LIMIT } })).toBe(5 * LIMIT);
+  expect(rate.bytesPerSecond({ ...RUN, balance: undefined })).toBe(LIMIT);
+});
+
+test('a removal does not yield either, although a run is waiting for it', () => {
+  const { rate, copy } = setUp();
+  copy(10, 20);
+  const member = foundingMember({ id: 'n1', diskUuid: 'disk' });
+  expect(rate.bytesPerSecond({ ...RUN, nodes: [member] })).toBe(LIMIT / 32);
+  expect(rate.bytesPerSecond({ ...RUN, nodes: [{ ...member, state: 'leaving' }] })).toBe(LIMIT);
 });
 
 test('probing ends when nothing is copied, and resumes with the next chunk', () => {
