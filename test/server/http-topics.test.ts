@@ -1,5 +1,5 @@
 /** Topics, partitions and the members of the cluster over HTTP. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { closeAll } from './support/closing.ts';
 import { append, call, expectProblem, listener, openUsual } from './support/test-http.ts';
 
@@ -118,6 +118,14 @@ describe('topics and the cluster', () => {
       node: 'n1',
       nodes: [{ id: 'n1', up: true, diskUuid: null, version: '9.9.9', partitionsLed: 1 }],
     });
+  });
+
+  test('the cluster names the zone and machine of a node, and whether it is emptied', async () => {
+    const { broker } = listener;
+    const cluster = broker.cluster();
+    const placement = { zone: 'a', machine: 'host-1', isEmptied: true } as const;
+    vi.spyOn(broker, 'cluster').mockReturnValue({ ...cluster, nodes: [{ ...cluster.nodes[0]!, ...placement }] });
+    expect((await call('GET', '/v1/cluster')).json.nodes).toMatchObject([placement]);
   });
 
   test.each(['..%2f..%2fetc', '%2e%2e', 'a%00b', 'caf%C3%A9', 'a%2Fb'])(

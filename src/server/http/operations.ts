@@ -108,20 +108,19 @@ function fieldsOf(name: OperationName, { params: path, query, body }: HttpReques
   return { ...(isEmpty ? {} : objectOf(parseJson(bytes), members, 'the body')), ...Object.fromEntries(inUrl) };
 }
 
-/** Two members have other names over HTTP. */
+/** The fields `nodeId` and `isUp` have other names over HTTP. */
 function clusterAnswer({ clusterId, nodeId, nodes, catalogLeader, featureLevel }: ClusterInfo): object {
   return {
     clusterId,
     node: nodeId,
-    nodes: nodes.map(({ id, url, peerAddress, diskUuid, version, isUp, partitionsLed, state }) => ({
+    nodes: nodes.map(({ id, url, peerAddress, diskUuid, version, isUp, ...others }) => ({
       id,
       diskUuid,
       url,
       peerAddress,
       up: isUp,
       version,
-      partitionsLed,
-      state,
+      ...others,
     })),
     catalogLeader,
     featureLevel,
