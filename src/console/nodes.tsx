@@ -46,7 +46,8 @@ export function Nodes(now: Session): JSX.Element {
             facts={overview.value?.nodes.find((one) => one.node === node.id)}
             load={status?.nodes.find((one) => one.node === node.id)}
             actions={
-              caller.admin === true && (
+              caller.admin === true &&
+              (node.state === 'member' || node.state === 'drained') && (
                 <Action
                   label={node.state === 'drained' ? 'Let it lead again' : 'Drain'}
                   {...(node.state !== 'drained' && {
@@ -93,7 +94,7 @@ function NodeCard({ node, facts, load, actions }: NodeCardProps): JSX.Element {
           ['Clients connect to', node.url ?? '–'],
           ['Other nodes connect to', node.peerAddress],
           ['Zone', load?.zone ?? node.zone ?? '–'],
-          ['Machine', load?.machine ?? '–'],
+          ['Machine', load?.machine ?? node.machine ?? '–'],
           ['Replicas', load === undefined ? '–' : count(load.replicas)],
           ['Stored', load?.bytes == null ? '–' : size(load.bytes)],
           ['Leads', counted(node.partitionsLed, 'partition')],
