@@ -82,25 +82,25 @@ export type CatalogCommand =
       readonly partitions: number;
       readonly replicas: number;
       readonly nodes?: NewReplicas;
-      /** One a partition; absent: every partition begins at 0. */
+      /** One offset per partition. Absent: every partition begins at 0. */
       readonly firstOffsets?: readonly number[] | undefined;
       readonly retention: Partial<Retention>;
       readonly compaction?: Compaction | undefined;
       readonly streams?: true | undefined;
-      /** Of a restored topic: where the streams of each partition began. Absent: at its first record. */
+      /** Where the streams of each partition of a restored topic began. Absent: at its first record. */
       readonly streamsFrom?: readonly number[] | undefined;
       /** The topic is a copy from the start. Both fields come together, and need TIMELINES_LEVEL. */
       readonly mirror?: MirrorMark | undefined;
       readonly timelines?: readonly Timeline[] | undefined;
     }
-  /** Has the leaders of a topic begin streams in their logs. There is no way back: markers would become records. */
+  /** Tells the leaders of a topic to begin streams. It cannot be undone, because markers would become records. */
   | { readonly kind: 'begin-streams'; readonly name: string }
-  /** They have. A client that knew of streams earlier could close one, and the log would not take that for a marker. */
+  /** All logs have begun streams. Clients learn of streams only now, or a close could be stored as a record. */
   | { readonly kind: 'streams-begun'; readonly name: string }
   | { readonly kind: 'delete-topic'; readonly name: string }
-  /** Replaces all bounds. */
+  /** Replaces all retention limits. */
   | { readonly kind: 'set-retention'; readonly name: string; readonly retention: Partial<Retention> }
-  /** Adds partitions, with `replicas` replicas each, until there are so many. */
+  /** Adds partitions, with `replicas` replicas each, until the topic has `partitions`. */
   | {
       readonly kind: 'set-partitions';
       readonly name: string;
@@ -108,10 +108,10 @@ export type CatalogCommand =
       readonly replicas: number;
       readonly nodes?: NewReplicas;
     }
-  /** Begins a work queue, or changes the settings of one. */
+  /** Creates a work queue, or changes the settings of one. */
   | { readonly kind: 'set-queue'; readonly topic: string; readonly queue: Omit<CatalogQueue, 'partitions'> }
   | { readonly kind: 'delete-queue'; readonly topic: string; readonly name: string }
-  /** A topic of the cluster itself. Users' topics have no name that begins with a dot. */
+  /** Creates a topic of the cluster itself. Only the names of these topics begin with a dot. */
   | {
       readonly kind: 'create-internal-topic';
       readonly name: string;
@@ -120,7 +120,7 @@ export type CatalogCommand =
       readonly nodes?: NewReplicas;
       readonly streams?: true | undefined;
     }
-  /** Comes first and alone: what needs the level is written once this is committed. */
+  /** Raises the feature level. Entries that need the level are proposed only after this one is committed. */
   | { readonly kind: 'raise-level'; readonly level: number }
   | AccessCommand
   | CopyCommand
@@ -133,7 +133,7 @@ interface CommandTraits {
   readonly level?: number;
   /** It places the replicas of new partitions, on `replicas` nodes each, or moves or adds replicas of others. */
   readonly places?: 'partitions' | 'replicas';
-  /** It is accepted on a full disk: it frees space, gives the cluster more disks, or takes rights away. */
+  /** It is accepted on a full disk: it frees space, gives the cluster more disks, or revokes permissions. */
   readonly makesRoom?: true;
 }
 
@@ -257,12 +257,12 @@ export class Catalog implements StateMachine {
     return this.#state.gone.includes(id);
   }
 
-  /** Another object after each change. */
+  /** Users, issuers and revocations. Each change replaces the object. */
   get access(): AccessState {
     return this.#state.access;
   }
 
-  /** All of them, the cluster's own too. */
+  /** All topics, including the internal ones. */
   topics(): readonly CatalogTopic[] {
     return this.#state.topics;
   }
@@ -297,8 +297,8 @@ export class Catalog implements StateMachine {
   }
 
   /**
-   * The place of a partition among those of its topic, for the check of keys. Undefined: the topic has no streams.
-   * @param isSoon The topic is about to get them.
+   * The partition number and count that keys are checked against. Undefined: the topic has no streams.
+   * @param isSoon The topic is about to get streams.
    */
   streamPlaceOf(groupId: number, isSoon: boolean): { partition: number; partitions: number } | undefined {
     const topic = this.#index.byGroup.get(groupId);
@@ -311,8 +311,10 @@ export class Catalog implements StateMachine {
     return this.partitionOf(groupId)?.replicas;
   }
 
-  /** The nodes that may hold entries of a topic partition, and others not: its replicas, and those it moves or was to
-   *  move to. Undefined: no group of a topic. */
+  /**
+   * The only nodes that may hold entries of a topic partition: its replicas, and the targets of its current and its
+   * canceled moves. Undefined: no group of a topic.
+   */
   holdersOf(groupId: number): readonly string[] | undefined {
     const placed = this.partitionOf(groupId);
     return placed && this.#state.members.map(({ id }) => id).filter((id) => isPlacedOn(placed, id));
@@ -341,7 +343,7 @@ export class Catalog implements StateMachine {
 
   apply(command: unknown, header: AppliedAt): CatalogOutcome {
     const problem = commandProblem(command);
-    // A newer version wrote a kind that this one does not know: to go on without it would make another catalog.
+    // A newer version wrote a kind that this one does not know: skipping it would make the catalogs diverge.
     if (problem === 'unknown') throw new UnsupportedEntry(`a catalog command of kind ${kindOf(command)}`);
     if (problem === 'malformed') return 'invalid';
     const outcome = this.#perform(command as CatalogCommand, header);
@@ -591,7 +593,7 @@ export function isInternalName(name: string): boolean {
 /** The feature level that the cluster has to have before a command is proposed. */
 export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'raise-level') return command.level;
-  // An older node would drop these members, and have another catalog.
+  // An older node would drop these fields, and its catalog would diverge.
   if (hasBalancingFields(command)) return BALANCING_LEVEL;
   if ('timelines' in command && command.timelines !== undefined) return TIMELINES_LEVEL;
   if (command.kind === 'create-topic' && command.streams === true) return 5;
@@ -628,7 +630,7 @@ function hasBalancingFields(command: CatalogCommand): boolean {
   }
 }
 
-/** Half of all there are: an offset that cannot be counted any more would end every replica, at each start anew. */
+/** Half of the safe integers, because an offset that overflows would stop every replica, also after a restart. */
 const FIRST_OFFSET_MAX: number = 2 ** 52;
 
 /** One offset for each partition, low enough to append records after it. */
@@ -703,7 +705,7 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
   }
 }
 
-/** The kind alone: the rest of a command may be secret. */
+/** Returns only the kind, because the rest of a command may be secret. */
 function kindOf(command: unknown): string {
   return JSON.stringify((command as { kind?: unknown } | null)?.kind)?.slice(0, 64) ?? 'unknown';
 }
