@@ -1,154 +1,308 @@
 /**
- * Makes a topic of the target the copy of its source. A topic that has records of its own is deleted only if the caller
- * has named the offsets up to which both sides are the same.
+ * Makes a topic of the target the copy of its source. It deletes nothing that the source never had, unless the operator
+ * has named it with --discard-from. An existing topic is taken over in steps, each of which can be repeated:
+ *
+ *   1. Check what would be lost, and stop unless all of it was named.
+ *   2. Make the topic a copy, but leave it its own history. Now nobody can append, and a mirror that finds the
+ *      histories different knows that the remaining steps are still to be done.
+ *   3. Check again, because applications could write until step 2.
+ *   4. Move the delayed records into the mirror's state, where they wait for a promotion.
+ *   5. Give the topic the history of its source. If it has records above the fork, create it again instead.
  */
-import type { Client, MirrorMark, TopicInfo } from '../../src/client/index.ts';
-import { LogError } from '../../src/protocol/index.ts';
-import { isRefusal } from '../backup/refusal.ts';
+import type { Client, MirrorMark, Timeline, TopicInfo } from '../../src/client/index.ts';
+import { forkOf, historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
+import { ignoring, isRefusal } from '../backup/refusal.ts';
 import { settingsOf, specOf } from '../backup/topic-settings.ts';
-import { isSameAt, type Pair } from './partition-copy.ts';
+import { DELAYED, exportState, type ItemId, isComplete, removeState, type StateItem } from '../state/index.ts';
+import { firstDifference } from './records.ts';
+import { hashOf, type MirrorState } from './state.ts';
+import { isCopy, isTooOld, tailOf } from './topics.ts';
 
-/** Records that compaction may have removed from one of the sides, in a row. */
-const MISSING_MAX = 100;
-
-export interface Adoption {
+export interface AdoptionParts {
   readonly source: Client;
   readonly target: Client;
-  readonly mark: MirrorMark;
-  readonly filler: string;
-  /** From --discard-from: see placeOf(). */
+  readonly mark: Omit<MirrorMark, 'topicId'>;
+  readonly state: MirrorState;
+  /** The state that the source keeps from the time when it was the copy. Its cluster id is that of the target. */
+  readonly receipts: MirrorState;
+  /** The values of --discard-from. */
   readonly discarded: ReadonlySet<string>;
 }
 
-/** Where the two sides of a partition part. */
+export interface Adopted {
+  readonly copy: TopicInfo;
+  /** The topic was a copy of this source already, so the mirror's state of it still holds. */
+  readonly isResumed: boolean;
+}
+
+/** The topic cannot be copied until an operator has decided. */
+export class Undecided extends LogError {
+  /** The topic was promoted, and its source has not taken it back. Nobody expects it to be copied. */
+  readonly isPromoted: boolean;
+
+  constructor(message: string, isPromoted = false) {
+    super('INVALID', message);
+    this.isPromoted = isPromoted;
+  }
+}
+
+/** Where the two sides of a partition diverge. */
 interface Fork {
   readonly partition: number;
-  /** Both have the same records below it. */
+  /** The source has had every record of the target below this offset. */
   readonly common: number;
   readonly sourceTail: number;
   readonly targetTail: number;
 }
 
-/** @returns the copy. @throws LogError INVALID if somebody has to decide first */
-export async function adopt(adoption: Adoption, topic: TopicInfo): Promise<TopicInfo> {
-  const { target, mark, discarded } = adoption;
-  const { name } = topic;
-  const copy = await describe(target, name);
-  if (copy === undefined) return await create(adoption, topic);
-  const { mirror } = copy;
-  if (mirror !== undefined && mirror.isPromoted !== true) {
-    const isSame = mirror.clusterId === mark.clusterId && mirror.topicId === mark.topicId;
-    if (!isSame) throw foreign(name, mirror, mark);
-    await target.admin.setMirror(name, mark);
-    return copy;
+/** The feature level of version 0.3.0, which has copies but no timelines. */
+const COPIES_LEVEL = 9;
+
+export class Adoption {
+  readonly #parts: AdoptionParts;
+  /** The offsets up to which records were compared and found equal, so that a retry does not read them again. */
+  readonly #compared = new Map<string, number>();
+
+  constructor(parts: AdoptionParts) {
+    this.#parts = parts;
   }
-  const forks = await forksOf(adoption, topic, copy);
-  const parted = forks.filter(({ common, targetTail }) => targetTail > common);
-  const wanted = (mirror === undefined ? parted : forks).map((fork) => placeOf(name, fork, mirror));
-  if (!wanted.every((place) => discarded.has(place))) throw undecided(name, parted, wanted);
-  if (parted.length > 0) {
-    await target.admin.deleteTopic(name);
-    return await create(adoption, topic);
+
+  /** @throws Undecided, or another LogError */
+  async adopt(topic: TopicInfo): Promise<Adopted> {
+    const { target, state } = this.#parts;
+    const { name } = topic;
+    const mark = this.#markOf(topic);
+    const copy = await target.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+    if (copy === undefined) {
+      await state.clear(name);
+      return { copy: await this.#create(topic), isResumed: false };
+    }
+    if (copy.isPromoting === true) throw new Undecided(`Topic "${name}" is being promoted in the target.`, true);
+    if (isCopy(copy)) {
+      if (copy.mirror.clusterId !== mark.clusterId || copy.mirror.topicId !== mark.topicId) {
+        throw foreign(name, copy.mirror, mark);
+      }
+      // A copy that was made by version 0.3.0, or below feature level 10, has no history.
+      if (copy.timelines === undefined || isSameTimeline(copy.timelines.at(-1)!, this.#historyOf(topic).at(-1)!)) {
+        return { copy: await this.#mark(topic, copy, false), isResumed: true };
+      }
+    }
+    return { copy: await this.#takeOver(topic, copy), isResumed: false };
   }
-  // The other side has sent them.
-  for await (const { id } of target.admin.listLater(name)) await target.admin.cancelLater(name, id);
-  await target.admin.setMirror(name, mark, { again: true });
-  return copy;
+
+  /**
+   * Deletes a copy that has missed a tombstone, if the operator has agreed.
+   * @throws Undecided otherwise
+   */
+  async startOver(topic: TopicInfo, copy: TopicInfo): Promise<void> {
+    const { target, discarded } = this.#parts;
+    const flag = `${copy.name}/copy:${copy.id}`;
+    if (!discarded.has(flag)) {
+      const what = `Topic "${copy.name}" has keys that the source has deleted: their tombstones were gone too early.`;
+      throw new Undecided(`${what} To delete the copy and start over, add --discard-from ${flag}`);
+    }
+    // The target refuses this if the topic was promoted meanwhile.
+    await target.admin.setMirror(copy.name, this.#markOf(topic));
+    await target.admin.deleteTopic(copy.name);
+  }
+
+  async #takeOver(topic: TopicInfo, copy: TopicInfo): Promise<TopicInfo> {
+    const { target, state, receipts } = this.#parts;
+    await this.#expectConsent(topic, copy);
+    await state.clear(copy.name);
+    const again = !isCopy(copy);
+    const isFenced = await this.#tryMark(topic, historyOf(copy, receipts.clusterId), again);
+    const isReplaced = await this.#expectConsent(topic, copy);
+    const delayed = await this.#export(copy.name, (items) => {
+      // Queues and groups stay in place. They are noted, so that a round removes those that the source deleted.
+      const received = items.filter((item) => receipts.wasReceived(item));
+      return state.store(received.map((item) => (item.feature === DELAYED ? item : { ...item, value: null })));
+    });
+    if (isReplaced) {
+      await target.admin.deleteTopic(copy.name);
+      return await this.#create(topic);
+    }
+    await removeState(target, delayed);
+    return await this.#mark(topic, copy, again && !isFenced);
+  }
+
+  /**
+   * @returns whether the topic has to be created again.
+   * @throws Undecided unless --discard-from names everything that would be lost
+   */
+  async #expectConsent(topic: TopicInfo, copy: TopicInfo): Promise<boolean> {
+    const { name, mirror } = copy;
+    const [own, history] = [historyOf(copy, this.#parts.receipts.clusterId), this.#historyOf(topic)];
+    const forks = await Promise.all(
+      copy.partitions.map(({ partition }) => this.#forkIn(topic, copy, partition, forkOf(own, history, partition))),
+    );
+    const diverged = forks.filter(({ common, targetTail }) => targetTail > common);
+    const mismatch = mismatchOf(topic, copy, forkOf(own, history, 0) !== undefined);
+    const unreceived = await this.#unreceived(name);
+    const isPromoted = mirror?.isPromoted === true;
+    // A source that was promoted after this topic has its timeline. Any other source would undo the promotion.
+    const undoesPromotion = isPromoted && !history.some((timeline) => isSameTimeline(timeline, own.at(-1)!));
+    // The epoch makes a flag void after the next promotion, because it may still be in the file of a service.
+    const epoch = isPromoted ? `@${mirror.epoch}` : '';
+    const flags = (undoesPromotion || mismatch !== undefined ? forks : diverged).map(
+      ({ partition, common, targetTail }) => `${name}/${partition}:${common}-${targetTail}${epoch}`,
+    );
+    if (unreceived.length > 0)
+      flags.push(`${name}/later:${unreceived.length}-${hashOf(unreceived.join()).slice(0, 12)}`);
+    const isReplaced = diverged.length > 0 || mismatch !== undefined;
+    if (flags.every((flag) => this.#parts.discarded.has(flag))) return isReplaced;
+    const reasons = [
+      ...(undoesPromotion ? ['was promoted in the target'] : []),
+      ...(mismatch === undefined ? [] : [mismatch]),
+      ...(diverged.length === 0 ? [] : [`has records of its own in the target: in partition ${placesOf(diverged)}`]),
+      ...(unreceived.length === 0 ? [] : [delayedReason(unreceived)]),
+    ];
+    const what = reasons.map((reason, at) => `${at === 0 ? `Topic "${name}"` : 'It'} ${reason}.`).join(' ');
+    const how = isReplaced ? 'delete the topic there and copy it anew' : 'make it a copy';
+    throw new Undecided(`${what} To ${how}, add --discard-from ${flags.join(',')}`, undoesPromotion);
+  }
+
+  /** @param fork From the histories. Undefined: they have no timeline in common, so the records are compared. */
+  async #forkIn(topic: TopicInfo, copy: TopicInfo, partition: number, fork: number | undefined): Promise<Fork> {
+    const { source, target } = this.#parts;
+    const { name } = topic;
+    const [{ offset: targetTail, earliest }, sourceTail] = await Promise.all([
+      target.topic(name).tail(partition),
+      partition < topic.partitions.length ? tailOf(source, name, partition) : 0,
+    ]);
+    const end = Math.min(targetTail, sourceTail);
+    if (fork !== undefined) return { partition, common: Math.min(fork, end), sourceTail, targetTail };
+    const key = `${topic.id} ${copy.id} ${partition}`;
+    const from = Math.max(earliest, this.#compared.get(key) ?? 0);
+    const common = await firstDifference({ source, target, topic: name, partition }, from, end);
+    this.#compared.set(key, common);
+    return { partition, common, sourceTail, targetTail };
+  }
+
+  /** The ids of the delayed records in the target that the source is not known to have received. */
+  async #unreceived(name: string): Promise<readonly string[]> {
+    const { receipts } = this.#parts;
+    const delayed = await this.#export(name);
+    // Without permission to read the receipts, nothing is known to have been received.
+    await receipts.rows.refresh().catch(ignoring('FORBIDDEN'));
+    return delayed.flatMap((item) => (receipts.wasReceived(item) ? [] : [item.key])).sort();
+  }
+
+  /** Passes the state of a topic of the target to `write`. @returns the ids of its delayed records. */
+  async #export(topic: string, write?: (items: readonly StateItem[]) => Promise<void>): Promise<readonly ItemId[]> {
+    const delayed: ItemId[] = [];
+    const request = { client: this.#parts.target, topics: [topic], isKnown: () => write === undefined };
+    const gaps = await exportState(request, async (items) => {
+      for (const { feature, key } of items) if (feature === DELAYED) delayed.push({ feature, topic, key });
+      await write?.(items);
+    });
+    const gap = gaps.find((one) => !isComplete([one], { feature: DELAYED, topic }));
+    if (gap !== undefined) throw gap.error;
+    return delayed;
+  }
+
+  async #create(topic: TopicInfo): Promise<TopicInfo> {
+    const { admin } = this.#parts.target;
+    const { name, partitions } = topic;
+    const unknown = partitions.find(({ state }) => state === 'unknown');
+    if (unknown !== undefined) {
+      const what = `Partition ${unknown.partition} of topic "${name}" has no leader in the source`;
+      throw new LogError('NO_LEADER', `${what}: where it begins is not known.`);
+    }
+    const settings = settingsOf(topic);
+    const { nodes } = await admin.cluster();
+    const firstOffsets = partitions.map(({ earliest }) => earliest);
+    const spec = specOf(settings, firstOffsets, Math.min(settings.replicas, nodes.length));
+    const mirror = this.#markOf(topic);
+    try {
+      return await admin.createTopic({ ...spec, mirror, timelines: this.#historyOf(topic) });
+    } catch (error) {
+      await this.#expectNoTimelines(error);
+    }
+    // A cluster that is too old for copies refuses this, and gets no topic.
+    await admin.setMirror(name, mirror).catch(ignoring('TOPIC_NOT_FOUND'));
+    const copy = await admin.createTopic(spec);
+    await admin.setMirror(name, mirror);
+    return { ...copy, mirror };
+  }
+
+  /** Makes the topic a copy for this mirror's epoch, with the history of its source if the target can store one. */
+  async #mark(topic: TopicInfo, copy: TopicInfo, again: boolean): Promise<TopicInfo> {
+    const [mirror, timelines] = [this.#markOf(topic), this.#historyOf(topic)];
+    if (await this.#tryMark(topic, timelines, again)) return { ...copy, mirror, timelines };
+    await this.#parts.target.admin.setMirror(topic.name, mirror, { again });
+    return { ...copy, mirror };
+  }
+
+  /** @returns false if the target is below feature level 10. Nothing has changed then. */
+  async #tryMark(topic: TopicInfo, timelines: readonly Timeline[], again: boolean): Promise<boolean> {
+    try {
+      await this.#parts.target.admin.setMirror(topic.name, this.#markOf(topic), { again, timelines });
+      return true;
+    } catch (error) {
+      await this.#expectNoTimelines(error);
+      return false;
+    }
+  }
+
+  /**
+   * Rethrows an error unless it means that the target works as version 0.3.0 did. A target that has never had a copy,
+   * and only waits for a node that is down, is tried again later.
+   */
+  async #expectNoTimelines(error: unknown): Promise<void> {
+    if (!isRefusal(error, 'UNSUPPORTED')) throw error;
+    if (!isTooOld(error) && (await this.#parts.target.admin.cluster()).featureLevel !== COPIES_LEVEL) throw error;
+  }
+
+  #markOf({ id }: TopicInfo): MirrorMark {
+    return { ...this.#parts.mark, topicId: id };
+  }
+
+  #historyOf(topic: TopicInfo): readonly Timeline[] {
+    return historyOf(topic, this.#parts.mark.clusterId);
+  }
 }
 
 /**
- * What somebody agrees to: these records are deleted, and no others. After another promotion it is void, since the flag
- * may still be in the file of a service.
+ * Why the topic of the target cannot hold the records of the source, if so.
+ * @param isRelated The topics have a timeline in common. The copy then follows added partitions and enabled streams.
  */
-function placeOf(topic: string, { partition, common, targetTail }: Fork, promoted: MirrorMark | undefined): string {
-  const place = `${topic}/${partition}:${common}-${targetTail}`;
-  return promoted === undefined ? place : `${place}@${promoted.epoch}`;
-}
-
-async function describe({ admin }: Client, name: string): Promise<TopicInfo | undefined> {
-  try {
-    return await admin.describeTopic(name);
-  } catch (error) {
-    if (isRefusal(error, 'TOPIC_NOT_FOUND')) return undefined;
-    throw error;
+function mismatchOf(topic: TopicInfo, copy: TopicInfo, isRelated: boolean): string | undefined {
+  const differs = (what: string): string => `differs from its source in the target: ${what}`;
+  const [there, here] = [topic.partitions.length, copy.partitions.length];
+  const canGrow = isRelated && copy.streams !== true && copy.compaction === undefined;
+  if (here > there || (here < there && !canGrow)) return differs(`it has ${here} partitions, not ${there}`);
+  if (copy.compaction?.tombstoneRetentionMs !== topic.compaction?.tombstoneRetentionMs) {
+    return differs('its compaction is not the same');
   }
-}
-
-async function create({ target, mark }: Adoption, topic: TopicInfo): Promise<TopicInfo> {
-  const { admin } = target;
-  const { name, partitions } = topic;
-  const unknown = partitions.find(({ state }) => state === 'unknown');
-  if (unknown !== undefined) {
-    const what = `Partition ${unknown.partition} of topic "${name}" has no leader in the source: where it begins is not known.`;
-    throw new LogError('NO_LEADER', what);
+  if (copy.streams !== topic.streams && (copy.streams === true || !isRelated)) {
+    return differs(copy.streams === true ? 'it has streams' : 'it has no streams');
   }
-  try {
-    // A cluster that is too old refuses it, and gets no topic.
-    await admin.setMirror(name, mark);
-  } catch (error) {
-    if (!isRefusal(error, 'TOPIC_NOT_FOUND')) throw error;
+  if (isRelated) return undefined;
+  for (const { partition, earliest, streamsFrom = 0 } of copy.partitions) {
+    const original = topic.partitions[partition]!;
+    if (earliest > original.earliest) return differs(`partition ${partition} begins at a later offset`);
+    if (streamsFrom !== (original.streamsFrom ?? 0)) return differs('its streams begin at another offset');
   }
-  const settings = settingsOf(topic);
-  const { nodes } = await admin.cluster();
-  const firstOffsets = partitions.map(({ earliest }) => earliest);
-  const copy = await admin.createTopic(specOf(settings, firstOffsets, Math.min(settings.replicas, nodes.length)));
-  await admin.setMirror(name, mark);
-  return copy;
+  return undefined;
 }
 
-async function forksOf(adoption: Adoption, topic: TopicInfo, copy: TopicInfo): Promise<readonly Fork[]> {
-  const { source, target, filler } = adoption;
-  const { name } = topic;
-  return await Promise.all(
-    copy.partitions.map(async ({ partition }) => {
-      const [{ offset: targetTail, earliest }, sourceTail] = await Promise.all([
-        target.topic(name).tail(partition),
-        partition < topic.partitions.length
-          ? source
-              .topic(name)
-              .tail(partition)
-              .then(({ offset }) => offset)
-          : 0,
-      ]);
-      const pair = { source, target, topic: name, partition, filler };
-      // What both have is a beginning of both, so the search can halve.
-      let [common, differs] = [Math.min(earliest, sourceTail), Math.min(targetTail, sourceTail)];
-      if (await isSameBelow(pair, differs)) common = differs;
-      while (differs - common > 1) {
-        const middle = Math.floor((common + differs) / 2);
-        if (await isSameBelow(pair, middle)) common = middle;
-        else differs = middle;
-      }
-      return { partition, common, sourceTail, targetTail };
-    }),
-  );
+function placesOf(forks: readonly Fork[]): string {
+  const places = forks.map(({ partition, common, sourceTail, targetTail }) => {
+    return `${partition} from offset ${common} on (the source ends at ${sourceTail}, the target at ${targetTail})`;
+  });
+  return places.join(', ');
 }
 
-/** By the last record below the offset that both have. */
-async function isSameBelow(pair: Pair, offset: number): Promise<boolean> {
-  for (let at = offset - 1; at >= 0 && at >= offset - MISSING_MAX; at -= 1) {
-    const isSame = await isSameAt(pair, at);
-    if (isSame !== undefined) return isSame;
-  }
-  return true;
+function delayedReason(ids: readonly string[]): string {
+  const shown = ids.slice(0, 10).join(', ') + (ids.length > 10 ? ` and ${ids.length - 10} more` : '');
+  return `has delayed records in the target that the source is not known to have received: ${shown}`;
 }
 
-function foreign(name: string, { source, clusterId }: MirrorMark, mark: MirrorMark): LogError {
+function foreign(name: string, { source, clusterId }: MirrorMark, mark: MirrorMark): Undecided {
   const what =
     clusterId === mark.clusterId
       ? `Topic "${name}" was deleted in ${source}, and another one has its name`
       : `Topic "${name}" is a copy of the one in ${source}`;
-  return new LogError('INVALID', `${what}. To copy the one of ${mark.source}, delete the copy first.`);
-}
-
-function undecided(name: string, parted: readonly Fork[], wanted: readonly string[]): LogError {
-  const flag = `--discard-from ${wanted.join(',')}`;
-  if (parted.length === 0) {
-    return new LogError('INVALID', `Topic "${name}" was promoted in the target. To make it a copy again, add ${flag}`);
-  }
-  const places = parted.map(({ partition, common, sourceTail, targetTail }) => {
-    return `${partition} from offset ${common} on (the source ends at ${sourceTail}, the target at ${targetTail})`;
-  });
-  const what = `Topic "${name}" has records of its own in the target: in partition ${places.join(', ')}.`;
-  return new LogError('INVALID', `${what} To delete the topic there and copy it anew, add ${flag}`);
+  return new Undecided(`${what}. To copy the one of ${mark.source}, delete the copy first.`);
 }

@@ -5,41 +5,53 @@
  * first records of its source, each one once and none missing, also when several mirrors send, or one sends twice:
  *
  *   - Killed before an append: the next mirror begins at the tail of the copy, which is the first offset that it lacks.
- *   - Killed after it, without the answer: the tail lies behind the batch.
+ *   - Killed after it, without the answer: the tail lies after the batch.
  *   - Paused, and late: its batch does not begin at the tail any more, and is refused. If it does, it is the same one
  *     that the next mirror sends, and that one is refused.
- *   - Killed within a gap, where compaction or retention left nothing to copy: the next one fills the rest, with
- *     records of the same name.
+ *
+ * A gap in a compacted source may have held the tombstone of a key that is already copied. Before it crosses such a
+ * gap, the mirror stores that the partition is unchecked. It compares the keys of both sides before the copy catches
+ * up, and a mirror that finds the mark compares them first.
  */
-import type { Client } from '../../src/client/index.ts';
-import { type DecodedRecord, decodeRecords, LogError, readBatchHeader } from '../../src/protocol/index.ts';
-import { type Filler, fillGap, fillGaps } from '../backup/fill-gaps.ts';
-import { BatchLoader } from '../backup/loader.ts';
-import { isRefusal } from '../backup/refusal.ts';
-import { type BatchRead, isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
+import type { BatchAppender } from '../../src/client/index.ts';
+import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
+import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
+import type { Writer } from './filling-writer.ts';
+import { differsAt, lacksTombstone, type Pair } from './records.ts';
 import type { Slots } from './slots.ts';
-import type { MirrorEnv } from './timing.ts';
+import type { MirrorState } from './state.ts';
 
-export interface PartitionCopyParts {
-  readonly env: MirrorEnv;
-  readonly source: Client;
-  readonly target: Client;
-  readonly topic: string;
-  readonly partition: number;
-  /** Of the lock that this mirror holds. */
+export interface PartitionCopyParts extends Pair {
+  /** The fencing token of the lock that this mirror holds. */
   readonly epoch: number;
-  readonly filler: { readonly name: string; readonly record: Filler };
-  /** Each holds the records of one read until they are appended. */
-  readonly slots: Slots;
+  readonly isCompacted: boolean;
+  readonly state: MirrorState;
+  /** A slot holds the records of one read until they are appended. Reads that wait for a check have their own. */
+  readonly slots: { readonly reads: Slots; readonly checks: Slots };
+  openWriter(appender: BatchAppender, tail: number): Writer;
+  /** @throws LogError if a response came from another topic than the one that is copied. */
+  expectSource(topicId: number): void;
 }
+
+/** The copy has a key whose tombstone the source has removed. */
+export class MissedTombstone extends LogError {
+  constructor({ topic, partition }: Pair) {
+    super('INVALID', `Partition ${partition} of topic "${topic}" has missed a tombstone.`);
+  }
+}
+
+/** 'behind': the replica that answered has nothing new. 'unchecked': the keys must be compared first. */
+type Step = 'copied' | 'behind' | 'unchecked';
 
 export class PartitionCopy {
   readonly #parts: PartitionCopyParts;
-  /** Undefined: to be opened, at the tail of the copy. */
-  #loader: BatchLoader | undefined;
+  /** Undefined until it is opened, at the tail of the copy. */
+  #writer: Writer | undefined;
   #next: number | undefined;
   #earliest = 0;
-  #timestampMs: number | undefined;
+  /** The copy does not reach this offset before its keys were compared with those of the source. */
+  #checkAt: number | undefined;
+  #isClosed = false;
   #bytes = 0;
   #records = 0;
 
@@ -47,138 +59,147 @@ export class PartitionCopy {
     this.#parts = parts;
   }
 
-  /** All records below it are copied. Undefined: the copy was not looked at yet. */
+  /** All records below this offset are copied. Undefined: the copy was not opened yet. */
   get next(): number | undefined {
     return this.#next;
   }
 
-  /** Of the last record that was copied. */
-  get timestampMs(): number | undefined {
-    return this.#timestampMs;
-  }
-
-  /** Of a record, on average. */
+  /** The average size of the records that were copied. */
   get recordBytes(): number {
     return this.#records === 0 ? 0 : this.#bytes / this.#records;
   }
 
   /**
-   * Copies what the source has below `tail`, and deletes what it has deleted.
+   * Deletes the records below `trimTo`, and copies those below `tail`.
    * @throws LogError; the next call begins at the tail of the copy.
    */
-  async follow({ earliest, tail }: { readonly earliest: number; readonly tail: number }): Promise<void> {
-    const { target, topic, partition, epoch: mirrorEpoch, slots } = this.#parts;
+  async follow({ trimTo, tail }: { readonly trimTo: number; readonly tail: number }): Promise<void> {
+    const { reads, checks } = this.#parts.slots;
     try {
-      this.#loader ??= await this.#open();
-      while (this.#next! < tail && (await slots.run(() => this.#copySome(tail))));
-      const before = Math.min(earliest, this.#next!);
-      if (before <= this.#earliest) return;
-      await target.admin.trim(topic, before, partition, { mirrorEpoch });
-      this.#earliest = before;
+      this.#writer ??= await this.#open();
+      await this.#trim(trimTo);
+      while (!this.#isClosed && this.#next! < tail) {
+        let step = await reads.run(() => this.#copySome(tail, false));
+        if (step === 'unchecked') step = await checks.run(() => this.#copySome(tail, true));
+        if (step === 'behind') break;
+      }
     } catch (error) {
-      this.close();
+      this.#closeWriter();
       throw error;
     }
+    if (this.#isClosed) this.#closeWriter();
   }
 
   close(): void {
-    this.#loader?.close();
-    this.#loader = undefined;
+    this.#isClosed = true;
+    this.#writer?.close();
   }
 
-  async #open(): Promise<BatchLoader> {
-    const { source, target, topic, partition, epoch: mirrorEpoch, filler } = this.#parts;
+  #closeWriter(): void {
+    this.#writer?.close();
+    this.#writer = undefined;
+  }
+
+  async #open(): Promise<Writer> {
+    const { source, target, topic, partition, epoch: mirrorEpoch, isCompacted, state, slots } = this.#parts;
     const { earliest, offset } = await target.topic(topic).tail(partition);
     const { offset: sourceTail } = await source.topic(topic).tail(partition);
-    const isSame = await isSameAt({ source, target, topic, partition, filler: filler.name }, offset - 1);
-    if (isSame === false || offset > sourceTail) {
+    if (offset > sourceTail || (offset > earliest && (await differsAt(this.#parts, offset - 1)))) {
       const what = `Partition ${partition} of topic "${topic}" has records that its source does not have`;
       throw new LogError('INVALID', `${what}: delete the copy, and it is made anew.`, {
         details: { topic, partition },
       });
     }
+    if (isCompacted) {
+      await state.rows.refresh();
+      if (state.isUnchecked(topic, partition)) await slots.checks.run(() => this.#checkKeys());
+    }
     [this.#next, this.#earliest] = [offset, earliest];
-    return new BatchLoader(await target.topic(topic).batchAppender(partition, { mirrorEpoch }));
+    return this.#parts.openWriter(await target.topic(topic).batchAppender(partition, { mirrorEpoch }), offset);
   }
 
-  /** @returns false if there is nothing to copy for now: the replica that answered is behind. */
-  async #copySome(tail: number): Promise<boolean> {
-    const { filler } = this.#parts;
-    const [before, loader] = [this.#next!, this.#loader!];
-    const { batches, nextOffset } = await this.#read(before);
-    // Later ones may have been written under other settings of the topic.
-    const found = batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < tail);
-    if (found.length === 0 && (batches.length > 0 || nextOffset <= before)) return false;
-    const last = found.at(-1);
-    const copied =
-      last === undefined
-        ? fillGap(before, nextOffset, filler.record, this.#parts.env.clock.nowMs())
-        : fillGaps(each(found), before, filler.record);
-    let next = before;
-    for await (const batch of copied) {
-      await loader.load(batch);
-      const { baseOffset, recordCount } = readBatchHeader(batch);
-      next = baseOffset + recordCount;
-    }
-    await loader.settled();
-    this.#next = next;
-    if (last !== undefined) this.#timestampMs = readBatchHeader(last).maxTimestampMs;
-    this.#records += next - before;
-    this.#bytes += found.reduce((sum, { length }) => sum + length, 0);
-    return true;
+  async #trim(offset: number): Promise<void> {
+    const { target, topic, partition, epoch: mirrorEpoch } = this.#parts;
+    const before = Math.min(offset, this.#next!);
+    if (before <= this.#earliest) return;
+    await target.admin.trim(topic, before, partition, { mirrorEpoch });
+    this.#earliest = before;
   }
 
-  /** From that offset on, or from the first one that retention has left. */
-  async #read(next: number): Promise<BatchRead> {
+  async #copySome(tail: number, mayCheck: boolean): Promise<Step> {
     const { source, topic, partition } = this.#parts;
-    const readAt = (offset: number): Promise<BatchRead> =>
-      source.topic(topic).readBatches({ partition, from: { offset }, maxBytes: READ_BYTES });
-    try {
-      return await readAt(next);
-    } catch (error) {
-      if (!LogError.is(error) || !isTrimmed(error)) throw error;
-      return await readAt(error.details.earliest);
+    const from = this.#next!;
+    const read = await source
+      .topic(topic)
+      .readBatches({ partition, from: { offset: from }, maxBytes: READ_BYTES })
+      .catch((error: unknown) => {
+        if (LogError.is(error) && isTrimmed(error)) return error;
+        throw error;
+      });
+    if (LogError.is(read)) return await this.#skipTrimmed(read.details.earliest);
+    this.#parts.expectSource(read.topicId);
+    // Batches from the tail on may have been written under other settings of the topic.
+    const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < tail);
+    const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, tail);
+    if (end <= from) return 'behind';
+    const records = batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0);
+    if (hasGaps(batches, from, end)) await this.#markUnchecked(tail);
+    if (end >= (this.#checkAt ?? Number.POSITIVE_INFINITY)) {
+      if (!mayCheck) return 'unchecked';
+      await this.#checkKeys();
     }
+    await this.#append(batches, end);
+    this.#records += records;
+    this.#bytes += batches.reduce((sum, { length }) => sum + length, 0);
+    return 'copied';
+  }
+
+  /** The copy is trimmed at once: its readers must get TRIMMED for the records that it lacks, not skip them. */
+  async #skipTrimmed(earliest: number): Promise<Step> {
+    const { source, topic, partition } = this.#parts;
+    // The error does not say which topic of this name has answered.
+    const { topicId } = await source.topic(topic).readBatches({ partition, from: 'latest' });
+    this.#parts.expectSource(topicId);
+    await this.#append([], earliest);
+    await this.#trim(earliest);
+    return 'copied';
+  }
+
+  async #append(batches: readonly Uint8Array[], end: number): Promise<void> {
+    const writer = this.#writer!;
+    for (const batch of batches) await writer.write(batch);
+    await writer.skipTo(end);
+    await writer.settled();
+    this.#next = writer.next;
+  }
+
+  async #markUnchecked(tail: number): Promise<void> {
+    const { topic, partition, isCompacted, state } = this.#parts;
+    // An empty copy has no key that a tombstone could delete.
+    if (!isCompacted || this.#checkAt !== undefined || this.#next === this.#earliest) return;
+    await state.setUnchecked(topic, partition, true);
+    this.#checkAt = tail;
+  }
+
+  async #checkKeys(): Promise<void> {
+    const { topic, partition, state } = this.#parts;
+    if (await lacksTombstone(this.#parts)) throw new MissedTombstone(this.#parts);
+    this.#checkAt = undefined;
+    await state.setUnchecked(topic, partition, false);
   }
 }
 
-async function* each<T>(items: readonly T[]): AsyncGenerator<T> {
-  yield* items;
+function endOf(batch: Uint8Array): number {
+  const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
+  return baseOffset + lastOffsetDelta + 1;
 }
 
-/** A partition in both clusters. */
-export interface Pair {
-  readonly source: Client;
-  readonly target: Client;
-  readonly topic: string;
-  readonly partition: number;
-  /** The key of records that fill gaps. */
-  readonly filler: string;
-}
-
-/** Whether both have the same record at an offset. Undefined: one of them has none, or one that fills a gap. */
-export async function isSameAt(pair: Pair, offset: number): Promise<boolean | undefined> {
-  if (offset < 0) return undefined;
-  const found = await Promise.all([recordAt(pair, pair.target, offset), recordAt(pair, pair.source, offset)]);
-  if (found.some((record) => record === undefined)) return undefined;
-  const [copy, original] = found.map((record) => JSON.stringify(shownRecord(record!)));
-  return copy === original;
-}
-
-async function recordAt(pair: Pair, client: Client, offset: number): Promise<DecodedRecord | undefined> {
-  const { topic, partition, filler } = pair;
-  try {
-    const { batches } = await client.topic(topic).readBatches({ partition, from: { offset }, maxBytes: 1 });
-    const record = batches[0] && decodeRecords(batches[0].bytes, offset)[0];
-    const isFiller = record?.key !== undefined && Buffer.from(record.key).toString() === filler;
-    return record?.offset === offset && !isFiller ? record : undefined;
-  } catch (error) {
-    if (isRefusal(error, 'TRIMMED', 'OUT_OF_RANGE')) return undefined;
-    throw error;
+function hasGaps(batches: readonly Uint8Array[], from: number, end: number): boolean {
+  let next = from;
+  for (const batch of batches) {
+    const { baseOffset, recordCount, lastOffsetDelta } = readBatchHeader(batch);
+    if (baseOffset > next || recordCount <= lastOffsetDelta) return true;
+    next = endOf(batch);
   }
-}
-
-function shownRecord({ key, value, timestampMs, headers }: DecodedRecord): unknown {
-  const text = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('base64');
-  return [text(key), text(value), timestampMs, headers.map((header) => [header.key, text(header.value)])];
+  return next < end;
 }

@@ -1,33 +1,40 @@
 /**
- * Ends the copying of a topic, so that applications can write to it. A promotion that was interrupted can be repeated:
+ * Ends the copying of topics, so that applications can write to them. A promotion that was interrupted can be repeated:
  *
- *   1. The work queues are created, at their oldest record that was not settled.
- *   2. The state says that the promotion has begun, and the catalog promotes the topic. From then on the mirror is
- *      refused.
- *   3. The records that wait are sent, or wait in the target. Then the state of the topic is deleted.
+ *   1. While the topic is still a copy, its queues and positions are imported. A repetition replaces them.
+ *   2. The state notes that the promotion has begun. Then the cluster fences the mirror and starts a new timeline.
+ *      From here on applications may write, so a repetition skips step 1.
+ *   3. Delayed records are imported in slices, and each slice is then replaced by receipts. Schedules follow.
+ *   4. The other items are replaced by receipts, and the note is deleted.
  */
 import { sleep } from '../../src/base/sleep.ts';
-import type { Client, TopicInfo } from '../../src/client/index.ts';
-import type { SavedQueue } from '../backup/format.ts';
-import { waitAgain } from '../backup/later.ts';
-import { restoreQueues } from '../backup/queues.ts';
+import type { Client } from '../../src/client/index.ts';
+import { isCovered, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { isRefusal } from '../backup/refusal.ts';
-import { settingsOf } from '../backup/topic-settings.ts';
-import { restoreSchedules } from './schedules.ts';
-import { endedRows, type MirrorState, readState, topicRow, writeState } from './state.ts';
+import { concurrently } from '../state/concurrently.ts';
+import { DELAYED, dependenciesOf, importState, type StateItem } from '../state/index.ts';
+import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
+import type { Rows } from './rows.ts';
+import { MirrorState, stateRows } from './state.ts';
 import type { MirrorEnv } from './timing.ts';
+import { isCopy, type Marked, markedIn, tailsOf, topicsOf } from './topics.ts';
 
-const LEARN_MS = 5_000;
-const RETRY_MS = 50;
+export interface PromotionParts {
+  readonly env: MirrorEnv;
+  readonly target: Client;
+  /** Names of topics. One that ends with `*` is a prefix. */
+  readonly topics: readonly string[];
+  warn(line: string): void;
+}
 
 /** What the copy has of a partition, and what it may lack. */
 export interface PromotedPartition {
   readonly partition: number;
-  /** All records of the source below it are here. */
+  /** All records of the source below this offset are here. */
   readonly copied: number;
-  /** Of the last one, in ms since the epoch. */
+  /** The timestamp of the last one, in ms since the epoch. */
   readonly timestampMs: number | undefined;
-  /** As the source last reported it. Undefined: it never did. */
+  /** The tail that the source last reported. Undefined: it never did. */
   readonly sourceTail: number | undefined;
 }
 
@@ -36,131 +43,217 @@ export interface Promoted {
   readonly source: string;
   readonly partitions: readonly PromotedPartition[];
   readonly queues: readonly string[];
-  /** Records for later. */
+  /** The number of delayed records. */
   readonly waiting: number;
 }
 
-/** Whether something is left to do. */
-export function isPromotable({ name, mirror }: TopicInfo, state: MirrorState | undefined): boolean {
-  return mirror !== undefined && (mirror.isPromoted !== true || state?.topics.get(name)?.isPromoting === true);
-}
+/** How long the other nodes may take to learn of a promotion. */
+const LEARN_MS = 5_000;
+const RETRY_MS = 50;
+/** Below feature level 10, an interruption duplicates at most this many delayed batches. */
+const SLICE_ITEMS = 200;
 
-export async function promote(
-  env: MirrorEnv,
-  client: Client,
-  topics: readonly TopicInfo[],
-  warn: (line: string) => void,
-): Promise<readonly Promoted[]> {
-  const before = await readState(client);
-  const released: Released[] = [];
-  for (const topic of topics) released.push(await release(client, topic, stateOf(topic, before), warn));
-  // The mirror can have written until now.
-  const after = await readState(client);
-  const sources = new Set(topics.map(({ mirror }) => mirror!.clusterId));
-  for (const source of sources) await restoreSchedules(client, after.get(source));
-  const promoted: Promoted[] = [];
-  for (const one of released) promoted.push(await complete(env, client, one, stateOf(one.topic, after)));
-  return promoted;
-}
-
-function stateOf({ mirror }: TopicInfo, states: ReadonlyMap<string, MirrorState>): MirrorState | undefined {
-  return states.get(mirror!.clusterId);
-}
-
-interface Released {
-  readonly topic: TopicInfo;
-  /** By partition: the end of what was copied. */
-  readonly tails: readonly number[];
-  readonly queues: readonly string[];
-}
-
-async function release(
-  client: Client,
-  topic: TopicInfo,
-  state: MirrorState | undefined,
-  warn: (line: string) => void,
-): Promise<Released> {
-  const { name, mirror } = topic;
-  const last = state?.topics.get(name);
-  const ends = await Promise.all(topic.partitions.map(({ partition }) => client.topic(name).tail(partition)));
-  const tails = ends.map(({ offset }) => offset);
-  // Since the first attempt, applications may have written.
-  if (mirror!.isPromoted === true) {
-    return { topic, tails: tails.map((tail, at) => last?.progress[at]?.next ?? tail), queues: [] };
-  }
-  const { queues = [], deadJobs = [], removesSettled = false } = last ?? {};
-  const startOf = ({ firstOffsets }: SavedQueue): readonly number[] =>
-    tails.map((tail, partition) => Math.min(firstOffsets[partition] ?? 0, tail));
-  const wanted = queues.map((queue) => ({ ...queue, firstOffsets: startOf(queue) }));
-  const settings = { ...settingsOf(topic), ...(removesSettled && { removesSettled }) };
-  for (const queue of queues) await deleteQueue(client, name, queue.name);
-  const restored = await restoreQueues(client, { ...settings, queues: wanted, deadJobs }, warn);
-  await noteBegun(client, topic, state);
-  await client.admin.setMirror(name, { ...mirror!, isPromoted: true });
-  return { topic, tails, queues: restored.map((queue) => queue.name) };
-}
-
-/** From a time when applications worked here: it does not know what they have settled in the source since. */
-async function deleteQueue({ admin }: Client, topic: string, queue: string): Promise<void> {
-  try {
-    await admin.deleteQueue(topic, queue);
-  } catch (error) {
-    if (!isRefusal(error, 'QUEUE_NOT_FOUND')) throw error;
-  }
-}
-
-async function noteBegun(client: Client, { name, mirror }: TopicInfo, state: MirrorState | undefined): Promise<void> {
-  const last = state?.topics.get(name);
-  if (last === undefined) return;
-  await writeState(client, [topicRow(mirror!.clusterId, name, { ...last, isPromoting: true })]);
-}
-
-async function complete(
-  env: MirrorEnv,
-  client: Client,
-  { topic, tails, queues }: Released,
-  state: MirrorState | undefined,
-): Promise<Promoted> {
-  const { name, mirror } = topic;
-  const { clusterId, source } = mirror!;
-  const last = state?.topics.get(name);
-  // The mirror may have written its own in the meantime.
-  await noteBegun(client, topic, state);
-  let waiting = 0;
-  for (const one of state?.waiting.get(name) ?? []) {
-    waiting += await onceWritable(env, () => waitAgain(client.topic(name), one, one.batch));
-    await writeState(client, endedRows(clusterId, name, one.id, one.bytes));
-  }
-  if (last !== undefined) await writeState(client, [topicRow(clusterId, name, undefined)]);
-  const partitions = tails.map(async (copied, partition): Promise<PromotedPartition> => {
-    const timestampMs = await timeBefore(client, name, partition, copied);
-    return { partition, copied, timestampMs, sourceTail: last?.progress[partition]?.tail };
+/** @returns nothing if none of the topics is a copy or has an unfinished promotion. */
+export async function promote(parts: PromotionParts): Promise<readonly Promoted[]> {
+  const { target, topics: patterns } = parts;
+  const rows = stateRows(target, (_, topic) => topic === SCHEDULES_TOPIC || isCovered(patterns, topic));
+  const [marked] = await Promise.all([markedIn(target, patterns), rows.refresh()]);
+  const copies = new Set<Marked>();
+  await concurrently(marked.filter(isCopy), async (topic) => {
+    if (await isStillCopy(target, topic)) copies.add(topic);
   });
-  return { topic: name, source, partitions: await Promise.all(partitions), queues, waiting };
+  const isUnfinished = (topic: Marked): boolean => topic.isPromoting ?? hasPromotion(stateOf(rows, topic), topic.name);
+  const topics = marked.filter((topic) => copies.has(topic) || isUnfinished(topic));
+  return topics.length === 0
+    ? []
+    : await new Promotion(parts, rows, topics).run(topics.filter((one) => copies.has(one)));
 }
 
-/** The other nodes learn of the promotion a moment later. */
-async function onceWritable<T>(env: MirrorEnv, write: () => Promise<T>): Promise<T> {
-  for (const untilMs = env.clock.monotonicMs() + LEARN_MS; ; await sleep(env.timers, RETRY_MS)) {
-    try {
-      return await write();
-    } catch (error) {
-      if (!isRefusal(error, 'FORBIDDEN') || env.clock.monotonicMs() > untilMs) throw error;
+/**
+ * A description may come from a node that has not learned of a promotion, and step 1 would then replace queues that are
+ * in use. Setting the same mark again changes nothing, but the leader of the catalog has to accept it.
+ */
+async function isStillCopy({ admin }: Client, { name, mirror }: Marked): Promise<boolean> {
+  try {
+    await admin.setMirror(name, mirror);
+  } catch (error) {
+    if (!isRefusal(error, 'FORBIDDEN', 'PRODUCER_FENCED')) throw error;
+    if (error.code === 'PRODUCER_FENCED') return true;
+    // The node has applied the refused entry by now. If it still shows a copy, the caller lacks the permission.
+    const now = await admin.describeTopic(name);
+    if (isCopy(now) && now.isPromoting !== true) throw error;
+    return false;
+  }
+  return true;
+}
+
+function stateOf(rows: Rows, { mirror }: Marked): MirrorState {
+  return new MirrorState(rows, mirror.clusterId);
+}
+
+class Promotion {
+  readonly #parts: PromotionParts;
+  readonly #rows: Rows;
+  readonly #topics: readonly Marked[];
+  /** The end of the copied records in each partition, by topic. */
+  readonly #tails = new Map<string, readonly number[]>();
+
+  constructor(parts: PromotionParts, rows: Rows, topics: readonly Marked[]) {
+    this.#parts = parts;
+    this.#rows = rows;
+    this.#topics = topics;
+  }
+
+  /** @param copies The topics to which their mirror can still write. */
+  async run(copies: readonly Marked[]): Promise<readonly Promoted[]> {
+    const { target, warn } = this.#parts;
+    await this.#refresh();
+    for (const [name, tails] of await tailsOf(target, copies)) this.#tails.set(name, tails);
+    await this.#warnOfLosses(copies);
+    const prepared = await importState(
+      { client: target, stage: 'prepare', tails: this.#tails, warn },
+      this.#load(copies),
+    );
+    await concurrently(this.#topics, (topic) => this.#release(topic));
+    // The mirror could write until now.
+    await this.#refresh();
+    const waiting = new Map<string, number>();
+    await concurrently(this.#topics, async (topic) => void waiting.set(topic.name, await this.#activate(topic)));
+    await this.#importSchedules();
+    const results = new Map<string, Promoted>();
+    await concurrently(this.#topics, async (topic) => {
+      const { name, mirror } = topic;
+      const queues = prepared.get(name)?.queues.map((queue) => queue.name) ?? [];
+      const partitions = await this.#describe(topic);
+      results.set(name, { topic: name, source: mirror.source, partitions, queues, waiting: waiting.get(name)! });
+    });
+    await concurrently(this.#topics, (topic) => this.#finish(topic));
+    if ([...results.values()].some(({ queues }) => queues.length > 0)) {
+      warn('Workers before 0.4.0 get new job ids in this cluster, and run the stored steps of their jobs again.');
+    }
+    return this.#topics.map(({ name }) => results.get(name)!);
+  }
+
+  /** Reads the state, and converts what a mirror of 0.3.0 has stored. */
+  async #refresh(): Promise<void> {
+    await this.#rows.refresh();
+    await concurrently(this.#topics, (topic) => convertTopic(stateOf(this.#rows, topic), topic.name));
+    await this.#rows.refresh();
+  }
+
+  /** Loads all items of the topics except their delayed records. */
+  *#load(topics: readonly Marked[]): Generator<StateItem> {
+    for (const topic of topics) {
+      const state = stateOf(this.#rows, topic);
+      yield* state.load(state.itemsOf(topic.name).filter(({ feature }) => feature !== DELAYED));
     }
   }
+
+  async #warnOfLosses(copies: readonly Marked[]): Promise<void> {
+    const { target, warn } = this.#parts;
+    const inTarget = await topicsOf(target);
+    for (const topic of copies) {
+      const { name, partitions } = topic;
+      const state = stateOf(this.#rows, topic);
+      if (lastReport(state, topic)?.stateAtMs === undefined) {
+        warn(`${name}: its state was never copied in full. Queues, positions and delayed records may be missing.`);
+      }
+      if (partitions.some(({ partition }) => state.isUnchecked(name, partition))) {
+        warn(`${name}: the mirror may have missed tombstones, so the topic may have keys that were deleted.`);
+      }
+      for (const needed of new Set([...this.#load([topic])].flatMap(dependenciesOf))) {
+        const other = inTarget.get(needed);
+        if (other === undefined || !isCopy(other) || copies.some((copy) => copy.name === needed)) continue;
+        warn(`${name}: its dead letters go to ${needed}, which stays a copy. Promote that topic too.`);
+      }
+    }
+  }
+
+  async #release(topic: Marked): Promise<void> {
+    const { admin } = this.#parts.target;
+    const { name, mirror } = topic;
+    const state = stateOf(this.#rows, topic);
+    const tails = this.#tails.get(name) ?? state.promotionOf(name) ?? [];
+    await state.setPromotion(name, tails);
+    try {
+      const { timelines } = await admin.promoteTopic(name);
+      this.#tails.set(name, timelines?.at(-1)?.firstOffsets ?? tails);
+    } catch (error) {
+      // Below feature level 10 a topic has no timelines.
+      if (!isRefusal(error, 'UNSUPPORTED') || topic.timelines !== undefined) throw error;
+      await admin.setMirror(name, { ...mirror, isPromoted: true });
+      this.#tails.set(name, tails);
+    }
+  }
+
+  /** @returns the number of delayed records. */
+  async #activate(topic: Marked): Promise<number> {
+    const state = stateOf(this.#rows, topic);
+    const delayed = state.itemsOf(topic.name).filter(({ feature }) => feature === DELAYED);
+    let records = 0;
+    for (let at = 0; at < delayed.length; at += SLICE_ITEMS) {
+      const slice = delayed.slice(at, at + SLICE_ITEMS);
+      records += (await this.#import(() => state.load(slice))).get(topic.name)?.delayed ?? 0;
+      await state.markReceived(slice);
+    }
+    await this.#import(() => this.#load([topic]));
+    return records;
+  }
+
+  /** Schedules belong to no topic. Their items stay, because other topics of the source may be promoted later. */
+  async #importSchedules(): Promise<void> {
+    for (const clusterId of new Set(this.#topics.map(({ mirror }) => mirror.clusterId))) {
+      const state = new MirrorState(this.#rows, clusterId);
+      await this.#import(() => state.load(state.itemsOf(SCHEDULES_TOPIC)));
+      await this.#import(() => legacySchedules(state));
+    }
+  }
+
+  async #import(items: () => Iterable<StateItem>): ReturnType<typeof importState> {
+    const { env, target, warn } = this.#parts;
+    for (const untilMs = env.clock.monotonicMs() + LEARN_MS; ; await sleep(env.timers, RETRY_MS)) {
+      try {
+        return await importState({ client: target, stage: 'activate', tails: this.#tails, warn }, items());
+      } catch (error) {
+        if (!isRefusal(error, 'FORBIDDEN') || env.clock.monotonicMs() > untilMs) throw error;
+      }
+    }
+  }
+
+  async #describe(topic: Marked): Promise<readonly PromotedPartition[]> {
+    const { progress = [] } = lastReport(stateOf(this.#rows, topic), topic) ?? {};
+    return await Promise.all(
+      this.#tails.get(topic.name)!.map(async (copied, partition) => {
+        const timestampMs = await timestampBefore(this.#parts.target, topic.name, partition, copied);
+        const known = progress[partition];
+        return { partition, copied, timestampMs, sourceTail: known?.tailAtMs === undefined ? undefined : known.tail };
+      }),
+    );
+  }
+
+  async #finish(topic: Marked): Promise<void> {
+    const { name } = topic;
+    const state = stateOf(this.#rows, topic);
+    await state.markReceived(state.itemsOf(name).filter(({ feature }) => feature !== DELAYED));
+    await state.writeReports(new Map([[name, undefined]]));
+    await state.setPromotion(name, undefined);
+  }
 }
 
-/** Of the last record below the offset. Undefined: there is none. */
-async function timeBefore(
+/** The timestamp of the record just below an offset. Undefined: there is none. */
+async function timestampBefore(
   client: Client,
   name: string,
   partition: number,
   offset: number,
 ): Promise<number | undefined> {
-  const topic = client.topic(name);
-  const { earliest } = await topic.tail(partition);
-  if (offset <= earliest) return undefined;
-  // The mirror may have gone on until the promotion, so the last record of all can be a later one.
-  const { records } = await topic.read({ partition, from: { offset: offset - 1 }, maxRecords: 1 });
-  return records[0]?.offset === offset - 1 ? records[0].timestamp : undefined;
+  if (offset === 0) return undefined;
+  try {
+    const from = { offset: offset - 1 };
+    const { records } = await client.topic(name).read({ partition, from, maxRecords: 1, level: 'linearizable' });
+    return records[0]?.offset === offset - 1 ? records[0].timestamp : undefined;
+  } catch (error) {
+    if (isRefusal(error, 'TRIMMED')) return undefined;
+    throw error;
+  }
 }

@@ -1,158 +1,241 @@
 /**
- * What a promotion needs besides the records, kept in the target, because the source may be lost by then: the queues of
- * each topic, the records that wait for it, and how far the copy was. It is a compacted topic with a JSON text, or a
- * part of a batch, for each key.
+ * What a promotion needs besides the records. It is kept in the target, because the source may be lost by then.
+ *
+ *   CLUSTER topic     TOPIC                     the mirror's last report
+ *   CLUSTER item      TOPIC FEATURE KEY         an exported item: hash, number of further parts, and its first part
+ *   CLUSTER part      TOPIC FEATURE KEY HASH N  a further part, written before the item that names it
+ *   CLUSTER received  TOPIC FEATURE KEY         a promotion has imported this item
+ *   CLUSTER promotion TOPIC                     a promotion has begun and has not finished
+ *   CLUSTER unchecked TOPIC PARTITION           the copy may lack a tombstone
+ *   CLUSTER request   -                         `mirror switch` asks for a round of state
+ *
+ * Version 0.3.0 reads the same topic, and ignores rows of unknown kinds if their keys have five words. So shorter keys
+ * are padded.
  */
+import { createHash } from 'node:crypto';
 import type { Client } from '../../src/client/index.ts';
-import type { LaterInfo } from '../../src/protocol/index.ts';
-import type { SavedDeadJobs, SavedQueue } from '../backup/format.ts';
-import { isRefusal } from '../backup/refusal.ts';
-import type { Progress } from './topic-copy.ts';
+import type { ItemId, StateItem } from '../state/index.ts';
+import { type RowChange, type RowKey, Rows, STATE_TOPIC } from './rows.ts';
 
-/** Also the beginning of the names of locks. */
-export const STATE_TOPIC = 'logdrive-mirror';
+/** How far the copy of a partition has come. Times are those of the mirror's clock. */
+export interface Progress {
+  readonly partition: number;
+  /** All records below this offset are copied. Undefined: that is not known yet. */
+  readonly next: number | undefined;
+  /** The tail that the source last reported. */
+  readonly tail: number;
+  /** When the source reported it. Undefined: it never did. */
+  readonly tailAtMs: number | undefined;
+  /** An estimate from the size of the records that were copied. */
+  readonly lagBytes: number;
+  /** Every record that the source had acknowledged by this time is copied. */
+  readonly syncedAtMs: number | undefined;
+}
 
-/** As the mirror last saw a topic. */
-export interface TopicState {
+export interface Report {
   readonly atMs: number;
+  /** The id of the topic in the target. Undefined: the mirror has not made the topic its copy. */
+  readonly copyId: number | undefined;
   readonly progress: readonly Progress[];
-  readonly queues: readonly SavedQueue[];
-  readonly deadJobs: readonly SavedDeadJobs[];
-  /** Retention removes what all queues have settled. */
-  readonly removesSettled: boolean;
-  /** A promotion has begun, and has not ended. */
-  readonly isPromoting?: true;
+  /** The start of the last complete round of state whose records are copied too. */
+  readonly stateAtMs?: number | undefined;
+  /** The last request that had been made before that round began. */
+  readonly answered?: number | undefined;
+  readonly problem?: string | undefined;
+  /** The topic should be copied, but cannot be adopted, or waits for an operator's decision. */
+  readonly isRefused?: boolean | undefined;
 }
 
-export interface WaitingBatch extends Pick<LaterInfo, 'id' | 'partition' | 'dueMs'> {
-  readonly bytes: number;
-  /** Empty if only the others were wanted. */
-  readonly batch: Buffer;
-}
+/** The kind of the rows in which version 0.3.0 stored delayed records. */
+export const LEGACY_DELAYED = 'later';
 
-export interface MirrorState {
-  readonly topics: ReadonlyMap<string, TopicState>;
-  /** By topic, in no order. */
-  readonly waiting: ReadonlyMap<string, readonly WaitingBatch[]>;
-  /** By name: the last record of its stream. */
-  readonly schedules: ReadonlyMap<string, Uint8Array>;
-}
-
-/** Undefined removes the key. */
-export type StateRow = readonly [key: string, value: object | Uint8Array | undefined];
-
-/** A batch may be larger than a record. */
+/** An item may be larger than a record. */
 const PART_BYTES = 512 * 1024;
-const ROWS_MAX = 500;
-const NO_BYTES = Buffer.alloc(0);
-const BATCH_BYTES = 2 * 1024 * 1024;
+const NEWLINE = 0x0a;
+const PRESENT = Buffer.from('1');
+const NO_BYTES = new Uint8Array(0);
+const REPORT_VERSION = 2;
+/**
+ * `mirror promote` of 0.3.0 cannot read items, and would promote a topic without its queues and delayed records. A
+ * queue without a name makes it fail before it has changed anything.
+ */
+const REPORT_HEAD = { version: REPORT_VERSION, queues: [{ name: '', firstOffsets: [] }] };
 
-export function topicRow(clusterId: string, topic: string, state: TopicState | undefined): StateRow {
-  return [keyOf(clusterId, 'topic', topic), state];
+/** The name of the lock that elects the mirror of a source cluster. */
+export function lockOf(clusterId: string): string {
+  return `${STATE_TOPIC}.${clusterId}`;
 }
 
-export function scheduleRow(clusterId: string, name: string, value: Uint8Array | undefined): StateRow {
-  return [keyOf(clusterId, 'schedule', encodeURIComponent(name)), value];
-}
-
-export function waitingRows(clusterId: string, topic: string, waiting: WaitingBatch): readonly StateRow[] {
-  const { id, partition, dueMs, bytes, batch } = waiting;
-  const key = keyOf(clusterId, 'later', topic, id);
-  const parts = Array.from({ length: partsOf(bytes) }, (_, at): StateRow => {
-    return [keyOf(key, at), batch.subarray(at * PART_BYTES, (at + 1) * PART_BYTES)];
-  });
-  // The last row says that the others are there.
-  return [...parts, [key, { partition, dueMs, bytes }]];
-}
-
-/** It waits no more. @param bytes Of its batch. */
-export function endedRows(clusterId: string, topic: string, id: string, bytes: number): readonly StateRow[] {
-  const key = keyOf(clusterId, 'later', topic, id);
-  return [
-    [key, undefined],
-    ...Array.from({ length: partsOf(bytes) }, (_, at): StateRow => [keyOf(key, at), undefined]),
-  ];
-}
-
-function partsOf(bytes: number): number {
-  return Math.ceil(bytes / PART_BYTES);
-}
-
-export async function ensureState({ admin }: Client): Promise<void> {
-  await admin.ensureTopic({ name: STATE_TOPIC, compaction: {} });
-}
-
-export async function writeState(client: Client, rows: readonly StateRow[]): Promise<void> {
-  const topic = client.topic(STATE_TOPIC);
-  let batch: { readonly key: Uint8Array; readonly value: Uint8Array }[] = [];
-  let bytes = 0;
-  for (const [key, value] of rows) {
-    const written = value instanceof Uint8Array ? value : Buffer.from(value === undefined ? '' : JSON.stringify(value));
-    if (batch.length === ROWS_MAX || (batch.length > 0 && bytes + written.length > BATCH_BYTES)) {
-      await topic.appendBatch(batch);
-      [batch, bytes] = [[], 0];
-    }
-    batch.push({ key: Buffer.from(key), value: written });
-    bytes += written.length;
-  }
-  if (batch.length > 0) await topic.appendBatch(batch);
-}
-
-/** By the ids of the source clusters. */
-export async function readState(
+/** The table of a cluster. The bodies of items stay in memory only for the rows that `keepsBody` selects. */
+export function stateRows(
   client: Client,
-  { hasBatches = true }: { readonly hasBatches?: boolean } = {},
-): Promise<ReadonlyMap<string, MirrorState>> {
-  const rows = await readRows(client, hasBatches);
-  const found = new Map<string, ReturnType<typeof emptyState>>();
-  for (const [key, value] of rows) {
-    const [clusterId, kind, topic, id, part] = key.split(' ') as [string, string, string, string?, string?];
-    const state = found.get(clusterId) ?? emptyState();
-    found.set(clusterId, state);
-    if (kind === 'topic') state.topics.set(topic, JSON.parse(value.toString()) as TopicState);
-    else if (kind === 'schedule') state.schedules.set(decodeURIComponent(topic), value);
-    else if (part === undefined) {
-      const { partition, dueMs, bytes } = JSON.parse(value.toString()) as WaitingBatch;
-      const batch = Buffer.concat(Array.from({ length: partsOf(bytes) }, (_, at) => rows.get(keyOf(key, at))!));
-      const waiting = state.waiting.get(topic) ?? [];
-      state.waiting.set(topic, waiting);
-      waiting.push({ id: id!, partition, dueMs, bytes, batch });
+  keepsBody: (kind: string, topic: string) => boolean = () => false,
+  signal?: AbortSignal,
+): Rows {
+  const retain = ([, kind, topic]: RowKey, value: Uint8Array): Uint8Array => {
+    if (keepsBody(kind, topic)) return value;
+    if (kind === 'item') return value.subarray(0, value.indexOf(NEWLINE) + 1);
+    return kind === 'part' || kind === LEGACY_DELAYED ? NO_BYTES : value;
+  };
+  return new Rows(client, retain, signal);
+}
+
+/** The rows that concern one source cluster. Reads return what the last `rows.refresh()` found. */
+export class MirrorState {
+  readonly rows: Rows;
+  readonly clusterId: string;
+
+  constructor(rows: Rows, clusterId: string) {
+    this.rows = rows;
+    this.clusterId = clusterId;
+  }
+
+  /** Undefined also for a report of version 0.3.0. */
+  reportOf(topic: string): Report | undefined {
+    const row = this.rows.get([this.clusterId, 'topic', topic]);
+    const report = row && (JSON.parse(row.value.toString()) as Report & { readonly version?: number });
+    return report?.version === REPORT_VERSION ? report : undefined;
+  }
+
+  async writeReports(reports: ReadonlyMap<string, Report | undefined>): Promise<void> {
+    const changes = [...reports].map(([topic, report]): RowChange => {
+      return [[this.clusterId, 'topic', topic], report && json({ ...report, ...REPORT_HEAD })];
+    });
+    await this.rows.write(changes);
+  }
+
+  itemsOf(topic: string): readonly ItemId[] {
+    const rows = this.rows.list(this.clusterId, 'item', topic);
+    return rows.map(({ key: [, , , feature, key] }) => ({ feature: feature!, topic, key: key! }));
+  }
+
+  has(id: ItemId): boolean {
+    return this.rows.get(this.#keyOf('item', id)) !== undefined;
+  }
+
+  /** Loads items one at a time, and skips those without a value. */
+  *load(ids: readonly ItemId[]): Generator<StateItem> {
+    for (const id of ids) {
+      const { hash, parts, first } = this.#headOf(id)!;
+      const rest = this.#partKeys(id, hash, parts).map((key) => this.rows.get(key)!.value);
+      const value: unknown = JSON.parse(Buffer.concat([first, ...rest]).toString());
+      if (value !== null) yield { ...id, value };
     }
   }
-  return found;
-}
 
-function emptyState() {
-  const waiting = new Map<string, WaitingBatch[]>();
-  return { topics: new Map<string, TopicState>(), waiting, schedules: new Map<string, Uint8Array>() };
-}
-
-async function readRows(client: Client, hasBatches: boolean): Promise<ReadonlyMap<string, Buffer>> {
-  const rows = new Map<string, Buffer>();
-  const topic = client.topic(STATE_TOPIC);
-  try {
-    const { earliest, offset: tail } = await topic.tail();
-    for (let offset = earliest; offset < tail; ) {
-      const { records, nextOffset } = await topic.read({ from: { offset }, level: 'linearizable' });
-      for (const { key, value } of records) {
-        const name = Buffer.from(key!).toString();
-        if (value.length === 0) rows.delete(name);
-        else rows.set(name, hasBatches || !isPart(name) ? Buffer.from(value) : NO_BYTES);
-      }
-      offset = nextOffset;
-    }
-  } catch (error) {
-    if (!isRefusal(error, 'TOPIC_NOT_FOUND')) throw error;
+  /**
+   * Stores the items that have changed, in order. A failure leaves each one whole, in its old or its new version. An
+   * item with the value null is never imported: it stands for state that the copy has from an earlier time.
+   */
+  async store(items: readonly StateItem[]): Promise<void> {
+    const changes = items.flatMap((item): readonly RowChange[] => {
+      const bytes = json(item.value);
+      const hash = hashOf(bytes);
+      if (this.#headOf(item)?.hash === hash) return [];
+      const parts = Math.ceil(bytes.length / PART_BYTES) - 1;
+      const part = (at: number): Buffer => bytes.subarray(at * PART_BYTES, (at + 1) * PART_BYTES);
+      return [
+        ...this.#partKeys(item, hash, parts).map((key, at): RowChange => [key, part(at + 1)]),
+        [this.#keyOf('item', item), Buffer.concat([Buffer.from(`${hash} ${parts}\n`), part(0)])],
+        ...this.#partDeletions(item),
+      ];
+    });
+    await this.rows.write(changes);
   }
-  return rows;
+
+  async remove(ids: readonly ItemId[]): Promise<void> {
+    await this.rows.write(ids.flatMap((id) => this.#deletions(id)));
+  }
+
+  /** Replaces items by receipts, from which a later failback learns that this cluster has had them. */
+  async markReceived(ids: readonly ItemId[]): Promise<void> {
+    await this.rows.write(
+      ids.flatMap((id): readonly RowChange[] => [[this.#keyOf('received', id), PRESENT], ...this.#deletions(id)]),
+    );
+  }
+
+  wasReceived(id: ItemId): boolean {
+    return this.rows.get(this.#keyOf('received', id)) !== undefined;
+  }
+
+  /** The tails of the topic when its unfinished promotion began, if there is one. */
+  promotionOf(topic: string): readonly number[] | undefined {
+    const row = this.rows.get(this.#padded('promotion', topic));
+    return row && (JSON.parse(row.value.toString()) as readonly number[]);
+  }
+
+  async setPromotion(topic: string, tails: readonly number[] | undefined): Promise<void> {
+    await this.rows.write([[this.#padded('promotion', topic), tails && json(tails)]]);
+  }
+
+  isUnchecked(topic: string, partition: number): boolean {
+    return this.rows.get(this.#padded('unchecked', topic, String(partition))) !== undefined;
+  }
+
+  async setUnchecked(topic: string, partition: number, isUnchecked: boolean): Promise<void> {
+    await this.rows.write([[this.#padded('unchecked', topic, String(partition)), isUnchecked ? PRESENT : undefined]]);
+  }
+
+  /** A request is numbered by its offset, so no clocks are compared to tell that a round began after it. */
+  get lastRequest(): number | undefined {
+    return this.rows.get(this.#padded('request', '-'))?.offset;
+  }
+
+  async requestRound(): Promise<number> {
+    return (await this.rows.write([[this.#padded('request', '-'), PRESENT]]))!;
+  }
+
+  /** Deletes everything about a topic, whichever cluster it came from. Parts go last, so that no item lacks one. */
+  async clear(topic: string): Promise<void> {
+    await this.rows.refresh();
+    const keys = this.rows.listAll(topic).map(({ key }) => key);
+    // In a row of kind `schedule`, which 0.3.0 wrote, the third word is the name of a schedule.
+    const own = keys.filter(([, kind]) => kind !== 'schedule').sort((a, b) => a.length - b.length);
+    if (own.length === 0) return;
+    await this.rows.write(own.map((key) => [key, undefined]));
+    await this.rows.refresh();
+  }
+
+  #headOf(id: ItemId): { readonly hash: string; readonly parts: number; readonly first: Buffer } | undefined {
+    const value = this.rows.get(this.#keyOf('item', id))?.value;
+    if (value === undefined) return undefined;
+    const end = value.indexOf(NEWLINE);
+    const [hash, parts] = value.toString('latin1', 0, end).split(' ');
+    return { hash: hash!, parts: Number(parts), first: value.subarray(end + 1) };
+  }
+
+  #deletions(id: ItemId): readonly RowChange[] {
+    return [[this.#keyOf('item', id), undefined], ...this.#partDeletions(id)];
+  }
+
+  #partDeletions(id: ItemId): readonly RowChange[] {
+    const head = this.#headOf(id);
+    return head === undefined ? [] : this.#partKeys(id, head.hash, head.parts).map((key) => [key, undefined]);
+  }
+
+  #partKeys(id: ItemId, hash: string, parts: number): readonly RowKey[] {
+    return Array.from({ length: parts }, (_, at) => [...this.#keyOf('part', id), hash, String(at + 1)]);
+  }
+
+  #keyOf(kind: string, { topic, feature, key }: ItemId): RowKey {
+    return [this.clusterId, kind, topic, feature, key];
+  }
+
+  #padded(kind: string, topic: string, word = '-'): RowKey {
+    return [this.clusterId, kind, topic, word, '-'];
+  }
 }
 
-/** Of a batch. */
-function isPart(key: string): boolean {
-  return key.split(' ').length > 4;
+/** A string that identifies an item. */
+export function nameOf({ feature, topic, key }: ItemId): string {
+  return `${topic} ${feature} ${key}`;
 }
 
-/** None of them has a space. */
-function keyOf(...words: readonly (string | number)[]): string {
-  return words.join(' ');
+/** 128 bits of SHA-256, in hexadecimal. */
+export function hashOf(data: Uint8Array | string): string {
+  return createHash('sha256').update(data).digest('hex').slice(0, 32);
+}
+
+function json(value: unknown): Buffer {
+  return Buffer.from(JSON.stringify(value));
 }

@@ -7,9 +7,9 @@ export type MirrorEnv = Pick<Env, 'clock' | 'timers'>;
 export interface Intervals {
   /** Between two polls of a topic. With more topics than this, it is one millisecond per topic. */
   readonly pollMs: number;
-  /** From the start of a session until groups, queues and delayed records are first copied. */
+  /** The pause before a round of state for topics that have had none, and between two checks for new problems. */
   readonly firstStateMs: number;
-  /** Between two copies of groups, queues and delayed records, and between two searches for new topics. */
+  /** From the start of one round of state to the start of the next. A round also searches for new topics. */
   readonly stateMs: number;
   /** Before a partition that failed is copied again. */
   readonly partitionRetryMs: number;
@@ -33,3 +33,13 @@ export const INTERVALS: Intervals = {
   sessionMs: 10_000,
   lockNoticeMs: 3_000,
 };
+
+/** A mirror reports at least this often, also while a round of state takes longer. */
+export function reportMs({ stateMs }: Intervals): number {
+  return 1.5 * stateMs;
+}
+
+/** What a mirror reported longer ago than this says nothing about the present. */
+export function staleMs({ stateMs }: Intervals): number {
+  return 3 * stateMs;
+}

@@ -1,204 +1,221 @@
-/** Follows one topic: its settings, its partitions, and what it has deleted. */
-import type { Client, MirrorMark, TopicInfo } from '../../src/client/index.ts';
-import { LogError } from '../../src/protocol/index.ts';
+/** Follows one topic: adopts it, polls its source, and applies changes of its settings. */
+import type { BatchAppender, TopicInfo } from '../../src/client/index.ts';
+import { historyOf, LogError } from '../../src/protocol/index.ts';
+import { CopyWriter } from '../backup/copy-writer.ts';
 import { emptyAs, erasedAs } from '../backup/fill-gaps.ts';
+import { isRefusal } from '../backup/refusal.ts';
 import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
-import { adopt } from './adoption.ts';
-import { PartitionCopy } from './partition-copy.ts';
-import type { Slots } from './slots.ts';
+import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
+import { FillingWriter, type Writer } from './filling-writer.ts';
+import { FollowedPartition } from './followed-partition.ts';
+import { lastReport } from './legacy-state.ts';
+import { MissedTombstone, PartitionCopy, type PartitionCopyParts } from './partition-copy.ts';
+import { FILLER_PREFIX } from './records.ts';
+import type { Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
+import { TopicRounds } from './topic-rounds.ts';
+import { isCopy, isTooOld } from './topics.ts';
 
-export interface TopicCopyParts {
+export interface TopicCopyParts extends AdoptionParts, Pick<PartitionCopyParts, 'slots'> {
   readonly env: MirrorEnv;
   readonly intervals: Intervals;
-  readonly source: Client;
-  readonly target: Client;
+  log(line: string): void;
+  /** @throws LogError if the source's address now belongs to another cluster. */
+  expectSameCluster(): void;
+}
+
+/** A topic from its adoption until the mirror has to adopt it again. */
+export interface ActiveCopy {
   readonly name: string;
-  /** Of the source cluster, and the lock. */
-  readonly mark: Omit<MirrorMark, 'topicId'>;
-  readonly discarded: ReadonlySet<string>;
-  readonly slots: Slots;
-  /** By partition, from an earlier mirror: see Progress. */
-  readonly syncedAtMs: readonly number[];
-  /** A problem that is new, or undefined when there is none any more. */
-  onProblem(what: string | undefined): void;
-}
-
-/** How far a partition has come. */
-export interface Progress {
-  readonly partition: number;
-  /** All records below it are copied. Undefined: that is not known yet. */
-  readonly next: number | undefined;
-  /** Of the last record that was copied. */
-  readonly timestampMs: number | undefined;
-  /** As the source last reported it. */
-  readonly tail: number;
-  /** Estimated from the records that were copied. */
-  readonly lagBytes: number;
-  /** Everything that the source had at that time is copied. */
-  readonly syncedAtMs: number;
-}
-
-interface Followed {
-  readonly copy: PartitionCopy;
-  isBusy: boolean;
-  retryAtMs: number;
-  earliest: number;
-  tail: number;
-  /** What the source reported when the present round began. */
-  goal: { readonly tail: number; readonly atMs: number } | undefined;
-  syncedAtMs: number;
-  problem: string | undefined;
+  /** The topic in the source, as it was adopted. */
+  readonly original: TopicInfo;
+  /** The topic in the target. */
+  info: TopicInfo;
+  readonly partitions: FollowedPartition[];
+  readonly rounds: TopicRounds;
+  /** The last report of an earlier mirror about the same copy. */
+  readonly known: Report | undefined;
 }
 
 export class TopicCopy {
+  readonly name: string;
   readonly #parts: TopicCopyParts;
-  readonly #partitions: Followed[] = [];
-  #copy: TopicInfo | undefined;
-  /** Of the topic in the source. */
-  #topicId = 0;
-  #problem: string | undefined;
-  #removesSettled = false;
-  #lookAtMs = 0;
-  #isEnded = false;
+  readonly #adoption: Adoption;
+  #active: ActiveCopy | undefined;
+  #error: LogError | undefined;
+  #adoptionError: unknown;
+  #pollAtMs = 0;
 
-  constructor(parts: TopicCopyParts) {
+  constructor(parts: TopicCopyParts, name: string) {
+    this.name = name;
     this.#parts = parts;
-  }
-
-  get name(): string {
-    return this.#parts.name;
+    this.#adoption = new Adoption(parts);
   }
 
   /** Undefined: the topic is no copy yet, or not any more. */
-  get progress(): readonly Progress[] | undefined {
-    if (this.#copy === undefined || this.#partitions.length === 0) return undefined;
-    return this.#partitions.map(({ copy, tail, syncedAtMs }, partition) => {
-      const { next, timestampMs, recordBytes } = copy;
-      const lagBytes = Math.round(Math.max(0, tail - (next ?? tail)) * recordBytes);
-      return { partition, next, timestampMs, tail, lagBytes, syncedAtMs };
+  get active(): ActiveCopy | undefined {
+    return this.#active;
+  }
+
+  /** Whether the topic should be copied, but cannot be adopted, or waits for an operator's decision. */
+  get isRefused(): boolean {
+    if (this.#error instanceof Undecided) return !this.#error.isPromoted;
+    return this.#error !== undefined && this.#error === this.#adoptionError;
+  }
+
+  get problem(): string | undefined {
+    return this.#error?.message ?? this.#active?.rounds.problem;
+  }
+
+  get report(): Report {
+    const { env, state } = this.#parts;
+    const now = { atMs: env.clock.nowMs(), problem: this.problem, isRefused: this.isRefused };
+    // A promotion still needs to know how far an earlier mirror has come.
+    if (this.#active === undefined) return { copyId: undefined, progress: [], ...state.reportOf(this.name), ...now };
+    const { info, partitions, rounds } = this.#active;
+    return { copyId: info.id, progress: partitions.map(({ progress }) => progress), ...rounds.completed, ...now };
+  }
+
+  /** Asks the source what it has, and starts to copy that. @throws LogError if the session cannot go on. */
+  async poll(): Promise<void> {
+    const { env, intervals } = this.#parts;
+    if (env.clock.monotonicMs() < this.#pollAtMs) return;
+    try {
+      await this.#poll();
+      this.#setError(this.#active?.partitions.find(({ error }) => error !== undefined)?.error);
+    } catch (error) {
+      if (!LogError.is(error) || error.code === 'PRODUCER_FENCED' || isTooOld(error)) throw error;
+      if (isRefusal(error, 'FORBIDDEN', 'TOPIC_NOT_FOUND')) this.drop();
+      this.#setError(error);
+      const pauseMs = error.code === 'INVALID' ? intervals.decisionRetryMs : intervals.topicRetryMs;
+      this.#pollAtMs = env.clock.monotonicMs() + pauseMs;
+    }
+  }
+
+  /** Stops copying. The next poll adopts the topic again. */
+  drop(): void {
+    for (const partition of this.#active?.partitions ?? []) partition.close();
+    this.#active = undefined;
+  }
+
+  #setError(error: LogError | undefined): void {
+    if (error?.message !== this.#error?.message) {
+      this.#parts.log(error?.message ?? `topic "${this.name}" is copied again`);
+    }
+    this.#error = error;
+  }
+
+  async #poll(): Promise<void> {
+    const atMs = this.#parts.env.clock.nowMs();
+    const topic = await this.#describeSource();
+    const errors = this.#active?.partitions.map(({ error }) => error) ?? [];
+    // The copy was promoted or deleted, its source was replaced, or a permission is missing.
+    const refusal = errors.find((error) => isRefusal(error, 'FORBIDDEN', 'TOPIC_NOT_FOUND'));
+    if (refusal !== undefined) throw refusal;
+    if (this.#active !== undefined && !this.isSameSource(topic)) this.drop();
+    if (this.#active !== undefined && errors.some((error) => error instanceof MissedTombstone)) {
+      await this.#startOver(topic, this.#active);
+    }
+    this.#active ??= await this.#adopt(topic);
+    const active = this.#active;
+    await this.#followSettings(active, topic);
+    if (active !== this.#active) return;
+    // Records before the start of the streams must not close or delete one, so the copy switches at the same offsets.
+    const isSwitching = topic.streams === true && active.info.streams !== true;
+    for (const info of topic.partitions) {
+      const limit = isSwitching ? (info.streamsFrom ?? 0) : Number.POSITIVE_INFINITY;
+      active.partitions[info.partition] ??= this.#open(active, info.partition);
+      active.partitions[info.partition]!.follow(info, atMs, active.rounds.holdsTrims, limit);
+    }
+  }
+
+  /** Whether a topic of the source is the one that is being copied, and has not been promoted again since. */
+  isSameSource(topic: TopicInfo | undefined): boolean {
+    const timelineOf = (one: TopicInfo): number => historyOf(one, this.#parts.mark.clusterId).at(-1)!.number;
+    const original = this.#active?.original;
+    return topic !== undefined && original?.id === topic.id && timelineOf(original) === timelineOf(topic);
+  }
+
+  async #describeSource(): Promise<TopicInfo> {
+    const { source, expectSameCluster } = this.#parts;
+    const topic = await source.admin.describeTopic(this.name).catch((error: unknown) => {
+      if (!isRefusal(error, 'TOPIC_NOT_FOUND')) throw error;
+      throw new LogError('TOPIC_NOT_FOUND', `topic "${this.name}" is gone in the source; the copy stays`);
     });
+    expectSameCluster();
+    if (!isCopy(topic)) return topic;
+    this.drop();
+    // Following it could close a circle of copies, to which nobody can write.
+    throw new Undecided(`Topic "${this.name}" is itself a copy in the source, of ${topic.mirror.source}.`, true);
   }
 
-  /** Of the source: retention removes what all queues have settled. */
-  get removesSettled(): boolean {
-    return this.#removesSettled;
+  /** The copy stays stopped until the operator agrees or deletes it. */
+  async #startOver(topic: TopicInfo, { info, partitions }: ActiveCopy): Promise<void> {
+    for (const partition of partitions) partition.close();
+    await this.#adoption.startOver(topic, info);
+    this.drop();
   }
 
-  /** Looks what the source has, and begins to copy it. @throws LogError PRODUCER_FENCED if another mirror took over */
-  async look(): Promise<void> {
-    const { env, intervals } = this.#parts;
-    if (env.clock.monotonicMs() < this.#lookAtMs) return;
-    try {
-      await this.#look();
-      this.#report(this.#partitions.find(({ problem }) => problem !== undefined)?.problem);
-    } catch (error) {
-      if (!LogError.is(error) || error.code === 'PRODUCER_FENCED' || error.code === 'UNSUPPORTED') throw error;
-      const { code, message } = error;
-      // What is gone has no lag.
-      if (code === 'FORBIDDEN' || code === 'TOPIC_NOT_FOUND') this.#copy = undefined;
-      this.#report(code === 'TOPIC_NOT_FOUND' ? `topic "${this.name}" is gone in the source; the copy stays` : message);
-      this.#lookAtMs =
-        env.clock.monotonicMs() + (code === 'INVALID' ? intervals.decisionRetryMs : intervals.topicRetryMs);
-    }
+  async #adopt(original: TopicInfo): Promise<ActiveCopy> {
+    const { name } = this;
+    const { state } = this.#parts;
+    const { copy: info, isResumed } = await this.#adoption.adopt(original).catch((error: unknown) => {
+      this.#adoptionError = error;
+      throw error;
+    });
+    const known = isResumed ? lastReport(state, info) : undefined;
+    return { name, original, info, partitions: [], rounds: new TopicRounds(state.itemsOf(name), known), known };
   }
 
-  /** The target does not list it among the copies: it was promoted, or deleted. */
-  lookAnew(): void {
-    this.#copy = undefined;
+  #open({ original, info, known }: ActiveCopy, partition: number): FollowedPartition {
+    const { env, intervals, source, target, mark, state, slots, expectSameCluster } = this.#parts;
+    const openWriter = (appender: BatchAppender, tail: number): Writer => {
+      if (info.timelines !== undefined) return new CopyWriter(appender, tail);
+      // All mirrors of a source use one name, because one may have to finish the gap that another one began.
+      const filler = (info.streams === true ? erasedAs : emptyAs)(FILLER_PREFIX + mark.clusterId);
+      return new FillingWriter(env, appender, tail, filler);
+    };
+    const expectSource = (topicId: number): void => {
+      expectSameCluster();
+      if (topicId === original.id) return;
+      throw new LogError('TOPIC_NOT_FOUND', `Topic "${this.name}" was deleted in the source, and created again.`);
+    };
+    const isCompacted = info.compaction !== undefined;
+    const place = { source, target, topic: this.name, partition };
+    const copy = new PartitionCopy({
+      ...place,
+      epoch: mark.epoch,
+      isCompacted,
+      state,
+      slots,
+      openWriter,
+      expectSource,
+    });
+    return new FollowedPartition(env, intervals, copy, partition, known?.progress[partition]);
   }
 
-  end(): void {
-    this.#isEnded = true;
-    this.#beginAnew();
-  }
-
-  #report(problem: string | undefined): void {
-    if (problem !== this.#problem) this.#parts.onProblem(problem);
-    this.#problem = problem;
-  }
-
-  async #look(): Promise<void> {
-    const { env, source, target, name, mark, discarded } = this.#parts;
-    const atMs = env.clock.nowMs();
-    const topic = await source.admin.describeTopic(name);
-    if (this.#copy === undefined || topic.id !== this.#topicId) {
-      const filler = fillerName(mark.clusterId);
-      const adoption = { source, target, mark: { ...mark, topicId: topic.id }, filler, discarded };
-      this.#copy = await adopt(adoption, topic);
-      this.#topicId = topic.id;
-      this.#beginAnew();
-    }
-    this.#removesSettled = topic.retention.settled === true;
-    await this.#followSettings(this.#copy, topic);
-    for (const { partition, earliest, tail, state } of topic.partitions) {
-      this.#partitions[partition] ??= this.#begin(partition, topic, atMs);
-      const followed = this.#partitions[partition];
-      // A partition without a leader reports nothing.
-      if (state === 'unknown') continue;
-      followed.earliest = Math.max(followed.earliest, earliest);
-      followed.tail = Math.max(followed.tail, tail);
-      followed.goal ??= { tail: followed.tail, atMs };
-      if (!followed.isBusy && env.clock.monotonicMs() >= followed.retryAtMs) void this.#follow(followed);
-    }
-  }
-
-  /** The copy is another topic, or its gaps are to be filled in another way. */
-  #beginAnew(): void {
-    for (const { copy } of this.#partitions.splice(0)) copy.close();
-  }
-
-  #begin(partition: number, { streams }: TopicInfo, atMs: number): Followed {
-    const { env, source, target, name: topic, mark, slots, syncedAtMs: known } = this.#parts;
-    const name = fillerName(mark.clusterId);
-    const filler = { name, record: streams === true ? erasedAs(name) : emptyAs(name) };
-    const copy = new PartitionCopy({ env, source, target, topic, partition, epoch: mark.epoch, filler, slots });
-    const syncedAtMs = known[partition] ?? atMs;
-    const none = { earliest: 0, tail: 0, goal: undefined, problem: undefined };
-    return { copy, isBusy: false, retryAtMs: 0, syncedAtMs, ...none };
-  }
-
-  async #follow(followed: Followed): Promise<void> {
-    const { env, intervals } = this.#parts;
-    followed.isBusy = true;
-    const { copy, goal, earliest } = followed;
-    try {
-      await copy.follow({ earliest, tail: followed.tail });
-      if (goal !== undefined && copy.next! >= goal.tail) {
-        followed.syncedAtMs = goal.atMs;
-        followed.goal = undefined;
-      }
-      followed.problem = undefined;
-    } catch (error) {
-      // Any other error is a broken invariant.
-      if (!LogError.is(error)) throw error;
-      followed.retryAtMs = env.clock.monotonicMs() + intervals.partitionRetryMs;
-      // It was promoted, or deleted: the next look finds out.
-      if (error.code === 'FORBIDDEN' || error.code === 'TOPIC_NOT_FOUND') this.#copy = undefined;
-      else if (!this.#isEnded) followed.problem = error.message;
-    }
-    followed.isBusy = false;
-  }
-
-  /** Retention of the copy has no effect before it is promoted. */
-  async #followSettings(copy: TopicInfo, topic: TopicInfo): Promise<void> {
+  /** The retention of a copy has no effect until it is promoted. */
+  async #followSettings(active: ActiveCopy, topic: TopicInfo): Promise<void> {
     const { admin } = this.#parts.target;
-    const { name } = topic;
+    const { name, info: copy, partitions } = active;
     const [wanted, present] = [boundsOf(settingsOf(topic)), boundsOf(settingsOf(copy))];
-    const isChanged = JSON.stringify(wanted) !== JSON.stringify(present);
+    const isSwitching = topic.streams === true && copy.streams !== true;
+    // A topic without streams refuses `streamIdleMs`.
+    const isChanged = !isSwitching && JSON.stringify(wanted) !== JSON.stringify(present);
     const isGrown = topic.partitions.length > copy.partitions.length;
-    const isSwitched = topic.streams === true && copy.streams !== true;
+    const isSwitchDue =
+      isSwitching &&
+      topic.partitions.every(({ partition, state, streamsFrom = 0 }) => {
+        return state === 'ok' && (partitions[partition]?.next ?? -1) >= streamsFrom;
+      });
+    if (!isGrown && !isChanged && !isSwitchDue) return;
+    // These changes carry no epoch. The target refuses this call if the topic was promoted since the last append.
+    await admin.setMirror(name, copy.mirror!);
     if (isGrown) await admin.setPartitions(name, topic.partitions.length);
-    if (isSwitched) {
-      await admin.enableStreams(name);
-      this.#beginAnew();
-    }
     if (isChanged) await admin.setRetention(name, wanted);
-    if (isChanged || isGrown || isSwitched) this.#copy = await admin.describeTopic(name);
+    if (isSwitchDue) {
+      await admin.enableStreams(name);
+      this.drop();
+    } else active.info = { ...(await admin.describeTopic(name)), mirror: copy.mirror };
   }
-}
-
-/** The same for all mirrors of a source: one may have to finish the gap that another one began. */
-function fillerName(clusterId: string): string {
-  return `erased-${clusterId}`;
 }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { restoreQueues, type TopicWithQueues } from '../../../bin/backup/queues.ts';
+import type { SavedQueue } from '../../../bin/backup/format.ts';
+import { importState, itemsOfSummary } from '../../../bin/state/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
 test('a queue names its dead-letter topic only to users who may know it', async () => {
@@ -97,8 +98,11 @@ test('a queue that was saved with a hidden dead-letter topic is restored with th
   const client = broker.client();
   await client.admin.createTopic({ name: 'orders' });
   const warnings: string[] = [];
-  const queues = [{ name: 'checks', from: 'earliest', deadLetters: '(hidden)' }];
-  await restoreQueues(client, { name: 'orders', queues } as unknown as TopicWithQueues, (line) => warnings.push(line));
+  const queues = [{ name: 'checks', from: 'earliest', deadLetters: '(hidden)', firstOffsets: [0] }];
+  await importState(
+    { client, stage: 'prepare', tails: new Map([['orders', [0]]]), warn: (line) => warnings.push(line) },
+    itemsOfSummary('orders', { queues: queues as unknown as SavedQueue[] }),
+  );
   expect((await client.admin.describeQueue('orders', 'checks')).deadLetters).toBe('orders.dead');
   expect(warnings).toEqual([expect.stringContaining('default dead-letter topic')]);
 });

@@ -2,9 +2,8 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { SavedQueue } from '../../../bin/backup/format.ts';
 import { runMirror } from '../../../bin/mirror/mirror.ts';
-import { readState } from '../../../bin/mirror/state.ts';
+import { readStatus } from '../../../bin/mirror/status.ts';
 import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
 import { type Client, createClient, type LogRecord, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
@@ -122,6 +121,16 @@ async function copied(topic: string, { partition = 0, from = source!, to = targe
   await eventually(isCopied, { what: `the copy of ${topic}/${partition}`, timeoutMs: 40_000 });
 }
 
+/** Resolves when a complete round of state has begun after the call. */
+async function stateCopied(topic: string, to: Client): Promise<void> {
+  const sinceMs = Date.now();
+  const isCopied = async (): Promise<boolean> => {
+    const [row] = await readStatus({ env: nodePlatform, intervals: INTERVALS, target: to, topics: [topic] });
+    return (row?.stateAtMs ?? 0) >= sinceMs;
+  };
+  await eventually(isCopied, { what: `the state of ${topic}`, timeoutMs: 40_000 });
+}
+
 test('is equal to its source, however often the mirror is killed, and with a second one that takes over', async () => {
   await source!.admin.createTopic({ name: 'killed' });
   let isOver = false;
@@ -200,8 +209,7 @@ test('has the latest record of each key of a compacted topic, at its offset', as
   await copied('keys');
   const kept = await recordsOf(source!, 'keys');
   const copy = await recordsOf(target!, 'keys');
-  expect(copy.filter((record) => kept.includes(record))).toEqual(kept);
-  expect(copy.filter((record) => !kept.includes(record) && !record.includes('"erased-'))).toEqual([]);
+  expect(copy).toEqual(kept);
 }, 60_000);
 
 test('has the streams of its source, without deleted ones, also when the topic gets them later', async () => {
@@ -320,17 +328,9 @@ test('can go back, and deletes nothing before somebody has named the offset', as
   const [there, here] = [source!.topic('back', utf8), target!.topic('back', utf8)];
   await source!.admin.ensureQueue({ topic: 'back', name: 'mails', from: 'earliest' });
   for (let at = 0; at < 10; at += 1) await there.append({ value: `v${at}` });
-  const queueOf = async (client: Client): Promise<SavedQueue | undefined> => {
-    const states = [...(await readState(client)).values()];
-    return states.flatMap(({ topics }) => topics.get('back')?.queues ?? [])[0];
-  };
   {
     await using _mirror = new Mirror('back');
-    await copied('back');
-    await eventually(async () => (await queueOf(target!)) !== undefined, {
-      what: 'the state of the queue',
-      timeoutMs: 30_000,
-    });
+    await stateCopied('back', target!);
   }
   await promote('back');
   for (const value of ['us1', 'us2']) await here.append({ value });
@@ -349,10 +349,7 @@ test('can go back, and deletes nothing before somebody has named the offset', as
   {
     await using _mirror = new Mirror('back', { ...way, more: ['--discard-from', 'back/0:10-11'] });
     await copied('back', { from: target!, to: source! });
-    await eventually(async () => (await queueOf(source!)) !== undefined, {
-      what: 'the state of the queue',
-      timeoutMs: 30_000,
-    });
+    await stateCopied('back', source!);
   }
   await promote('back', eu!);
   expect(await recordsOf(source!, 'back')).toEqual(await recordsOf(target!, 'back'));
@@ -363,22 +360,12 @@ test('can go back, and deletes nothing before somebody has named the offset', as
   }
   // What is the same on both sides is not copied again.
   const { id } = await target!.admin.describeTopic('back');
-  const flagOf = async (more: readonly string[] = []): Promise<string> => {
-    await using mirror = new Mirror('back', { more });
-    const found = (): string | undefined => /--discard-from (\S+)/.exec(mirror.log)?.[1];
-    return (await eventually(found, { what: 'the flag that it needs' }))!;
-  };
-  const flag = await flagOf();
   {
-    await using _mirror = new Mirror('back', { more: ['--discard-from', flag] });
-    await copied('back');
+    await using _mirror = new Mirror('back');
+    await stateCopied('back', target!);
     expect((await target!.admin.describeTopic('back')).id).toBe(id);
-    const isSettled = async (): Promise<boolean> => (await queueOf(target!))?.firstOffsets[0] === 13;
-    await eventually(isSettled, { what: 'the state of the queue', timeoutMs: 30_000 });
   }
-  // A service may still have the flag.
   await promote('back');
-  expect(await flagOf(['--discard-from', flag])).not.toBe(flag);
   expect((await recordsOf(target!, 'back')).at(-1)).toContain('eu again');
   await here.append({ value: 'us again' });
   for await (const job of here.queue('mails').jobs()) {

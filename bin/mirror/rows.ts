@@ -1,0 +1,138 @@
+/**
+ * The compacted topic in which mirrors keep their state, as a table. A key consists of words: the id of the source
+ * cluster, the kind of the row, a topic, and whatever tells the rows of that topic apart.
+ */
+import type { Client } from '../../src/client/index.ts';
+import { decodeRecords } from '../../src/protocol/index.ts';
+import { isRefusal } from '../backup/refusal.ts';
+
+export const STATE_TOPIC = 'logdrive-mirror';
+
+/** No word contains a space. */
+export type RowKey = readonly [clusterId: string, kind: string, topic: string, ...rest: readonly string[]];
+
+/** A value of undefined deletes the row. */
+export type RowChange = readonly [key: RowKey, value: Uint8Array | undefined];
+
+export interface Row {
+  readonly key: RowKey;
+  readonly value: Buffer;
+  readonly offset: number;
+}
+
+const BATCH_ROWS_MAX = 500;
+const BATCH_BYTES_MAX = 2 * 1024 * 1024;
+const NO_BYTES = new Uint8Array(0);
+
+export class Rows {
+  readonly #client: Client;
+  readonly #retain: (key: RowKey, value: Uint8Array) => Uint8Array;
+  readonly #signal: AbortSignal | undefined;
+  #reading: Promise<unknown> = Promise.resolve();
+  /** The read that starts when the current one has ended. All calls until then share it. */
+  #queued: Promise<void> | undefined;
+  /** The rows by topic, then by cluster and kind, then by the rest of their key. */
+  readonly #topics = new Map<string, Map<string, Map<string, Row>>>();
+  /** Undefined while the state topic is not known to exist. */
+  #position: { readonly topicId: number; readonly offset: number } | undefined;
+
+  /**
+   * @param retain Returns the part of a value that stays in memory.
+   * @param signal Ends all writes and their retries, so that a mirror without its lock does not overwrite newer rows.
+   */
+  constructor(client: Client, retain: (key: RowKey, value: Uint8Array) => Uint8Array, signal?: AbortSignal) {
+    this.#signal = signal;
+    this.#client = client;
+    this.#retain = retain;
+  }
+
+  topics(): readonly string[] {
+    return [...this.#topics.keys()];
+  }
+
+  get([clusterId, kind, topic, ...rest]: RowKey): Row | undefined {
+    return this.#topics.get(topic)?.get(`${clusterId} ${kind}`)?.get(rest.join(' '));
+  }
+
+  list(clusterId: string, kind: string, topic: string): readonly Row[] {
+    return [...(this.#topics.get(topic)?.get(`${clusterId} ${kind}`)?.values() ?? [])];
+  }
+
+  /** The rows of a topic, of all clusters and kinds. */
+  listAll(topic: string): readonly Row[] {
+    return [...(this.#topics.get(topic)?.values() ?? [])].flatMap((rows) => [...rows.values()]);
+  }
+
+  /** Reads every change that was acknowledged before the call. Writes become visible only through it. */
+  refresh(): Promise<void> {
+    this.#queued ??= this.#reading.then(async () => {
+      this.#queued = undefined;
+      try {
+        while (!(await this.#readPage()));
+      } catch (error) {
+        if (!isRefusal(error, 'TOPIC_NOT_FOUND')) throw error;
+        this.#reset();
+      }
+    });
+    this.#reading = Promise.allSettled([this.#queued]);
+    return this.#queued;
+  }
+
+  /** Applies the changes in order. A failure leaves a prefix of them. @returns the offset of the last one. */
+  async write(changes: readonly RowChange[]): Promise<number | undefined> {
+    if (changes.length === 0) return undefined;
+    if (this.#position === undefined) await this.#client.admin.ensureTopic({ name: STATE_TOPIC, compaction: {} });
+    const topic = this.#client.topic(STATE_TOPIC);
+    const options = { signal: this.#signal };
+    let batch: { readonly key: Uint8Array; readonly value: Uint8Array }[] = [];
+    let bytes = 0;
+    for (const [key, value = NO_BYTES] of changes) {
+      if (batch.length === BATCH_ROWS_MAX || (batch.length > 0 && bytes + value.length > BATCH_BYTES_MAX)) {
+        await topic.appendBatch(batch, options);
+        [batch, bytes] = [[], 0];
+      }
+      batch.push({ key: Buffer.from(key.join(' ')), value });
+      bytes += value.length;
+    }
+    return (await topic.appendBatch(batch, options)).lastOffset;
+  }
+
+  /**
+   * Compaction removes a row only in favor of a later one, so a reader that reaches the current tail misses no key.
+   * @returns true at the tail.
+   */
+  async #readPage(): Promise<boolean> {
+    const position = this.#position;
+    const from = position === undefined ? 'earliest' : { offset: position.offset };
+    try {
+      const page = await this.#client.topic(STATE_TOPIC).readBatches({ from, level: 'linearizable' });
+      if (position === undefined || page.topicId === position.topicId) {
+        for (const { bytes } of page.batches) {
+          for (const { key, value, offset } of decodeRecords(bytes, position?.offset)) this.#apply(key!, value, offset);
+        }
+        this.#position = { topicId: page.topicId, offset: page.nextOffset };
+        return page.nextOffset >= page.tail;
+      }
+    } catch (error) {
+      if (position === undefined || !isRefusal(error, 'OUT_OF_RANGE', 'TRIMMED')) throw error;
+    }
+    // Somebody has trimmed the topic, or deleted it so that it was created again.
+    this.#reset();
+    return false;
+  }
+
+  #reset(): void {
+    this.#position = undefined;
+    this.#topics.clear();
+  }
+
+  #apply(keyBytes: Uint8Array, value: Uint8Array, offset: number): void {
+    const key = Buffer.from(keyBytes).toString().split(' ') as unknown as RowKey;
+    const [clusterId, kind, topic, ...rest] = key;
+    const kinds = this.#topics.get(topic) ?? new Map<string, Map<string, Row>>();
+    const rows = kinds.get(`${clusterId} ${kind}`) ?? new Map<string, Row>();
+    if (value.length === 0) rows.delete(rest.join(' '));
+    else rows.set(rest.join(' '), { key, value: Buffer.from(this.#retain(key, value)), offset });
+    this.#topics.set(topic, kinds.set(`${clusterId} ${kind}`, rows));
+  }
+}

@@ -1,0 +1,155 @@
+/** How far the copies in a cluster are behind. What is not known about the present is left undefined. */
+import type { Client, PartitionInfo } from '../../src/client/index.ts';
+import { isCovered } from '../../src/protocol/index.ts';
+import { isOfPartition, isRefusal } from '../backup/refusal.ts';
+import { hasPromotion, lastReport } from './legacy-state.ts';
+import type { Rows } from './rows.ts';
+import { lockOf, MirrorState, type Report, stateRows } from './state.ts';
+import { type Intervals, type MirrorEnv, staleMs } from './timing.ts';
+import { isCopy, type Marked, markedIn } from './topics.ts';
+
+export interface StatusParts {
+  readonly env: MirrorEnv;
+  readonly intervals: Intervals;
+  readonly target: Client;
+  /** Names of topics. One that ends with `*` is a prefix. */
+  readonly topics: readonly string[];
+}
+
+export interface StatusRow {
+  readonly topic: string;
+  /** Undefined for a topic that has not become a copy. */
+  readonly partition: number | undefined;
+  readonly source: string | undefined;
+  readonly copied: number | undefined;
+  /** The tail that the source last reported, however long ago. */
+  readonly sourceTail: number | undefined;
+  readonly lagRecords: number | undefined;
+  readonly lagBytes: number | undefined;
+  /** The time from `syncedAtMs` until now. */
+  readonly lagSeconds: number | undefined;
+  readonly reportedAtMs: number | undefined;
+  /** Every record that the source had acknowledged by this time is copied. */
+  readonly syncedAtMs: number | undefined;
+  /** The same for the state of groups, queues, delayed records and schedules. */
+  readonly stateAtMs: number | undefined;
+  /** Why the copy does not follow its source, or may not. */
+  readonly problem: string | undefined;
+}
+
+const UNKNOWN: Omit<StatusRow, 'topic'> = {
+  partition: undefined,
+  source: undefined,
+  copied: undefined,
+  sourceTail: undefined,
+  lagRecords: undefined,
+  lagBytes: undefined,
+  lagSeconds: undefined,
+  reportedAtMs: undefined,
+  syncedAtMs: undefined,
+  stateAtMs: undefined,
+  problem: undefined,
+};
+
+export async function readStatus(parts: StatusParts): Promise<readonly StatusRow[]> {
+  const { env, target, topics } = parts;
+  const rows = stateRows(target);
+  const [marked, unreadable] = await Promise.all([markedIn(target, topics), refreshProblem(rows)]);
+  const nowMs = env.clock.nowMs();
+  const isStale = (atMs: number | undefined): boolean => atMs === undefined || nowMs - atMs > staleMs(parts.intervals);
+  const stopped = new Set<string>();
+  for (const id of new Set(marked.filter(isCopy).map(({ mirror }) => mirror.clusterId))) {
+    if (await isUnlocked(target, id)) stopped.add(id);
+  }
+  const found = marked.flatMap((topic): readonly StatusRow[] => {
+    const { name, mirror, partitions } = topic;
+    const state = new MirrorState(rows, mirror.clusterId);
+    const isInterrupted = isCopy(topic) ? topic.isPromoting === true : hasPromotion(state, name);
+    if (mirror.isPromoted === true && !isInterrupted) return [];
+    const report = lastReport(state, topic);
+    const problem = isInterrupted
+      ? 'Its promotion has not finished: run mirror promote again.'
+      : (unreadable ?? mirrorProblem(topic, report, stopped.has(mirror.clusterId), isStale(report?.atMs)));
+    return partitions.map((partition) => rowOf({ topic, partition, report, problem, nowMs, isStale }));
+  });
+  const shown = new Set(found.map(({ topic }) => topic));
+  const others = rows.topics().filter((name) => isCovered(topics, name) && !shown.has(name));
+  return [...found, ...others.sort().flatMap((name) => refusalsOf(rows, name, isStale))];
+}
+
+async function refreshProblem(rows: Rows): Promise<string | undefined> {
+  try {
+    await rows.refresh();
+    return undefined;
+  } catch (error) {
+    if (isOfPartition(error)) return `The reports of the mirror cannot be read. ${error.message}`;
+    throw error;
+  }
+}
+
+/** True if no mirror holds the lock of this source. If the lock cannot be read, the age of the reports decides. */
+async function isUnlocked({ admin }: Client, clusterId: string): Promise<boolean> {
+  try {
+    return (await admin.describeGroup(lockOf(clusterId))).consumers.length === 0;
+  } catch (error) {
+    if (isRefusal(error, 'GROUP_NOT_FOUND')) return true;
+    if (isRefusal(error, 'FORBIDDEN') || isOfPartition(error)) return false;
+    throw error;
+  }
+}
+
+function mirrorProblem(
+  { mirror }: Marked,
+  report: Report | undefined,
+  isStopped: boolean,
+  isStale: boolean,
+): string | undefined {
+  if (isStopped) {
+    return `No mirror is copying from ${mirror.source}: it has stopped, cannot reach that cluster, or found another there.`;
+  }
+  if (report === undefined) return 'The mirror has not reported yet.';
+  return isStale ? `The mirror has not reported since ${new Date(report.atMs).toISOString()}.` : report.problem;
+}
+
+interface RowFacts {
+  readonly topic: Marked;
+  readonly partition: PartitionInfo;
+  readonly report: Report | undefined;
+  /** The problem of the whole topic. */
+  readonly problem: string | undefined;
+  readonly nowMs: number;
+  isStale(atMs: number | undefined): boolean;
+}
+
+function rowOf({ topic, partition: info, report, problem: ofTopic, nowMs, isStale }: RowFacts): StatusRow {
+  const { partition } = info;
+  const { tail, tailAtMs, lagBytes, syncedAtMs } = report?.progress[partition] ?? {};
+  const copied = info.state === 'unknown' ? undefined : info.tail;
+  let problem = ofTopic;
+  if (copied === undefined) problem ??= 'The partition has no leader in the target.';
+  if (isStale(tailAtMs)) problem ??= 'The source has not reported the tail of the partition lately.';
+  return {
+    topic: topic.name,
+    partition,
+    source: topic.mirror.source,
+    copied,
+    sourceTail: tailAtMs === undefined ? undefined : tail,
+    lagRecords: problem === undefined ? Math.max(0, tail! - copied!) : undefined,
+    lagBytes: problem === undefined ? lagBytes : undefined,
+    lagSeconds: syncedAtMs === undefined ? undefined : Math.max(0, nowMs - syncedAtMs) / 1_000,
+    reportedAtMs: report?.atMs,
+    syncedAtMs,
+    stateAtMs: report?.stateAtMs,
+    problem,
+  };
+}
+
+/** A row for each running mirror that would copy the topic, but cannot. */
+function refusalsOf(rows: Rows, topic: string, isStale: (atMs: number) => boolean): readonly StatusRow[] {
+  const sources = new Set(rows.listAll(topic).map(({ key: [clusterId] }) => clusterId));
+  return [...sources].flatMap((clusterId) => {
+    const report = new MirrorState(rows, clusterId).reportOf(topic);
+    if (report?.isRefused !== true || isStale(report.atMs)) return [];
+    return [{ topic, ...UNKNOWN, reportedAtMs: report.atMs, problem: report.problem }];
+  });
+}

@@ -1,0 +1,145 @@
+/**
+ * A planned move to the target. It promotes the copies only after this sequence, in which no clocks are compared:
+ *
+ *   1. Read the tails of the source.
+ *   2. Request a round of state from the running mirror, and wait until a complete round has begun after the request.
+ *      The mirror reports a round only when the records up to its end are copied too.
+ *   3. Read the tails again. If they have moved, the round did not begin after the last append: start over.
+ */
+import { sleep } from '../../src/base/sleep.ts';
+import type { Client, TopicInfo } from '../../src/client/index.ts';
+import { historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
+import { UsageError } from '../cli/exit.ts';
+import { hasPromotion, lastReport } from './legacy-state.ts';
+import { type Promoted, type PromotionParts, promote } from './promotion.ts';
+import { MirrorState, stateRows } from './state.ts';
+import type { Intervals } from './timing.ts';
+import { clusterIdOf, isCopy, isWanted, tailsOf, topicsOf } from './topics.ts';
+
+export interface SwitchParts extends PromotionParts {
+  readonly intervals: Intervals;
+  readonly source: Client;
+  /** How long to wait for the mirror and for the last appends. */
+  readonly timeoutMs: number;
+  log(line: string): void;
+}
+
+/**
+ * @returns the promoted topics, with the tails that the source had after the promotion. If one of them is above
+ * `copied`, somebody has appended during the switch.
+ * @throws LogError TIMEOUT before anything is promoted. After any failure the switch can be repeated.
+ */
+export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[]> {
+  const { source, target } = parts;
+  const [sourceId, targetId] = [await clusterIdOf(source, 'source'), await clusterIdOf(target, 'target')];
+  if (sourceId === targetId) throw new UsageError('--from and --to are the same cluster');
+  const names = await new Drain(parts, sourceId).run();
+  const promoted = await promote({ ...parts, topics: names });
+  const originals = [...(await topicsOf(source)).values()].filter(({ name }) => names.includes(name));
+  const tails = await tailsOf(source, originals);
+  return promoted.map((one) => ({
+    ...one,
+    partitions: one.partitions.map((found) => ({ ...found, sourceTail: tails.get(one.topic)?.[found.partition] })),
+  }));
+}
+
+interface Selection {
+  /** All topics of the switch. */
+  readonly names: readonly string[];
+  /** Those that are not promoted yet, as the source has them. */
+  readonly open: readonly TopicInfo[];
+  /** Those whose promotion has finished. */
+  readonly done: readonly { readonly original: TopicInfo; readonly promoted: TopicInfo }[];
+}
+
+/** Waits until the target has everything that the source has. */
+class Drain {
+  readonly #parts: SwitchParts;
+  readonly #state: MirrorState;
+  readonly #deadlineMs: number;
+  #reason: string | undefined;
+
+  constructor(parts: SwitchParts, sourceId: string) {
+    this.#parts = parts;
+    this.#state = new MirrorState(stateRows(parts.target), sourceId);
+    this.#deadlineMs = parts.env.clock.monotonicMs() + parts.timeoutMs;
+  }
+
+  /** @returns the names of the topics to promote. */
+  async run(): Promise<readonly string[]> {
+    const { source } = this.#parts;
+    await this.#state.rows.refresh();
+    for (;;) {
+      const { names, open, done } = await this.#select();
+      if (open.length === 0) return names;
+      await this.#expectNothingLeft(done);
+      const before = await tailsOf(source, open);
+      const request = await this.#state.requestRound();
+      for (let reason = await this.#lack(open, request); reason !== undefined; ) {
+        await this.#wait(reason);
+        reason = await this.#lack(open, request);
+      }
+      const after = await tailsOf(source, (await this.#select()).open);
+      const [busy] = [...after].find(([name, tails]) => tails.join() !== before.get(name)?.join()) ?? [];
+      if (busy === undefined) return names;
+      await this.#wait(`Topic "${busy}" is still being appended to in the source.`);
+    }
+  }
+
+  /** A copy whose topic is gone in the source is left alone. */
+  async #select(): Promise<Selection> {
+    const { source, target, topics: patterns } = this.#parts;
+    const [originals, inTarget] = await Promise.all([topicsOf(source), topicsOf(target)]);
+    const wanted = [...originals.values()].filter((topic) => isWanted(topic, patterns));
+    const open = wanted.filter((topic) => !this.#isPromotedFrom(topic, inTarget.get(topic.name)));
+    const done = wanted
+      .filter((topic) => !open.includes(topic) && !hasPromotion(this.#state, topic.name))
+      .map((original) => ({ original, promoted: inTarget.get(original.name)! }));
+    return { names: wanted.map(({ name }) => name), open, done };
+  }
+
+  /** A topic that was promoted for a drill lacks what the source has appended since. */
+  async #expectNothingLeft(done: Selection['done']): Promise<void> {
+    for (const { original, promoted } of done) {
+      const tails = (await tailsOf(this.#parts.source, [original])).get(original.name)!;
+      if (tails.join() === promoted.timelines?.at(-1)?.firstOffsets.join()) continue;
+      const what = `Nothing was promoted. Topic "${original.name}" was promoted earlier, and its source may have more.`;
+      throw new LogError('INVALID', `${what} Delete it in the target, so that it is copied again, or leave it out.`);
+    }
+  }
+
+  /** Whether an earlier attempt, or a drill, has promoted the copy of this topic in its present timeline. */
+  #isPromotedFrom(original: TopicInfo, copy: TopicInfo | undefined): boolean {
+    const { clusterId } = this.#state;
+    if (copy?.mirror?.clusterId !== clusterId || copy.mirror.topicId !== original.id) return false;
+    if (copy.mirror.isPromoted !== true && copy.isPromoting !== true) return false;
+    const current = historyOf(original, clusterId).at(-1)!;
+    return copy.timelines?.some((timeline) => isSameTimeline(timeline, current)) ?? true;
+  }
+
+  /** What the switch is still waiting for, if anything. */
+  async #lack(open: readonly TopicInfo[], request: number): Promise<string | undefined> {
+    const [inTarget] = await Promise.all([topicsOf(this.#parts.target), this.#state.rows.refresh()]);
+    for (const { name, id } of open) {
+      const copy = inTarget.get(name);
+      const isOwn = copy !== undefined && isCopy(copy) && copy.mirror.clusterId === this.#state.clusterId;
+      const report = isOwn ? lastReport(this.#state, copy) : this.#state.reportOf(name);
+      if (isOwn && copy.mirror.topicId === id && (report?.answered ?? -1) >= request) continue;
+      const why = report?.problem ?? 'A mirror of version 0.4.0 or later must be running for it.';
+      return `Topic "${name}" ${isOwn ? 'is not completely copied yet' : 'has no copy in the target'}. ${why}`;
+    }
+    return undefined;
+  }
+
+  async #wait(reason: string): Promise<void> {
+    const { env, intervals, timeoutMs, log } = this.#parts;
+    const leftMs = this.#deadlineMs - env.clock.monotonicMs();
+    if (leftMs <= 0) throw new LogError('TIMEOUT', `Nothing was promoted. ${reason}`, { outcome: 'none' });
+    // A switch that goes well needs no explanation.
+    if (reason !== this.#reason && timeoutMs - leftMs > intervals.stateMs) {
+      log(`waiting: ${reason}`);
+      this.#reason = reason;
+    }
+    await sleep(env.timers, intervals.pollMs);
+  }
+}

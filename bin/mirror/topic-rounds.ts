@@ -1,0 +1,91 @@
+/**
+ * What the rounds of state have achieved for one topic. An export takes full effect only when the copy has the records
+ * that the source had at its end: until then, a delayed record that is missing from it may be in neither place.
+ */
+import { DELAYED, type ItemId, isFollowed } from '../state/index.ts';
+import type { FollowedPartition } from './followed-partition.ts';
+import { nameOf, type Report } from './state.ts';
+
+/** The end of an export. */
+export interface Checkpoint {
+  readonly startedAtMs: number;
+  /** The last request for a round that was made before the export began. */
+  readonly request: number | undefined;
+  /** The tails of the source after the export. */
+  readonly tails: readonly number[];
+  /** The stored items that the source no longer had. */
+  readonly vanished: readonly ItemId[];
+  /** Whether all state could be read. */
+  readonly isComplete: boolean;
+}
+
+/** Trims that the source made before an export began. */
+export interface HeldTrim {
+  readonly earliest: readonly number[];
+  readonly exportedAtMs: number;
+  /** The topics whose records the exported state relies on. */
+  readonly dependencies: ReadonlySet<string>;
+}
+
+export class TopicRounds {
+  completed: Pick<Report, 'stateAtMs' | 'answered'>;
+  /** Why the last round could not read all state. */
+  problem: string | undefined;
+  hasHadRound = false;
+  /** The followed items as they were imported into the target, by name. */
+  readonly imported: Map<string, string> = new Map();
+  #holdsTrims = false;
+  /** The oldest of each are kept until they are due, so that a copy with a steady lag advances. */
+  #checkpoint: Checkpoint | undefined;
+  #trim: HeldTrim | undefined;
+
+  constructor(stored: readonly ItemId[], known: Report | undefined) {
+    this.completed = { stateAtMs: known?.stateAtMs };
+    this.noteItems(stored);
+  }
+
+  /**
+   * Whether trims wait for a round of state. A job that was dead-lettered and then trimmed would otherwise be lost by a
+   * promotion: the stored state calls it open, and its record is gone.
+   */
+  get holdsTrims(): boolean {
+    return this.#holdsTrims;
+  }
+
+  noteItems(items: readonly ItemId[]): void {
+    this.#holdsTrims ||= items.some((item) => item.feature !== DELAYED && !isFollowed(item));
+  }
+
+  /**
+   * Returns the checkpoint that the copy has reached: the latest one, or else the oldest one that was not reached yet.
+   * An item that has come back since then does not count as vanished.
+   */
+  takeReached(latest: Checkpoint, partitions: readonly FollowedPartition[]): Checkpoint | undefined {
+    const earlier = this.#checkpoint;
+    if (isReached(latest, partitions)) {
+      this.#checkpoint = undefined;
+      return latest;
+    }
+    if (earlier !== undefined && !isReached(earlier, partitions)) return undefined;
+    this.#checkpoint = latest;
+    const gone = new Set(latest.vanished.map(nameOf));
+    return earlier && { ...earlier, vanished: earlier.vanished.filter((item) => gone.has(nameOf(item))) };
+  }
+
+  /** @param syncedAtMs Returns the time up to which another topic is copied. */
+  releaseTrims(
+    latest: HeldTrim,
+    partitions: readonly FollowedPartition[],
+    syncedAtMs: (topic: string) => number,
+  ): void {
+    const isDue = ({ exportedAtMs, dependencies }: HeldTrim): boolean =>
+      [...dependencies].every((topic) => syncedAtMs(topic) >= exportedAtMs);
+    const due = [latest, this.#trim].find((trim) => trim !== undefined && isDue(trim));
+    if (due !== undefined || this.#trim === undefined) this.#trim = due === latest ? undefined : latest;
+    for (const [at, earliest] of due?.earliest.entries() ?? []) partitions[at]!.releasedTrim = earliest;
+  }
+}
+
+export function isReached({ tails }: Checkpoint, partitions: readonly FollowedPartition[]): boolean {
+  return tails.every((tail, at) => (partitions[at]!.next ?? -1) >= tail);
+}

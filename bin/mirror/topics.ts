@@ -1,0 +1,68 @@
+/** What the mirror and its commands ask a cluster about its topics. */
+import type { Client, MirrorMark, TopicInfo } from '../../src/client/index.ts';
+import { isCovered, LogError } from '../../src/protocol/index.ts';
+import { ignoring } from '../backup/refusal.ts';
+import { concurrently } from '../state/concurrently.ts';
+import { STATE_TOPIC } from './rows.ts';
+
+/** A topic that is a copy, or was one until its promotion. */
+export type Marked = TopicInfo & { readonly mirror: MirrorMark };
+
+/** Whether only a mirror may write to the topic. */
+export function isCopy(topic: TopicInfo): topic is Marked {
+  return topic.mirror !== undefined && topic.mirror.isPromoted !== true;
+}
+
+/** Whether a mirror with these patterns copies a topic of its source. It skips copies, so that no circle can form. */
+export function isWanted(topic: TopicInfo, patterns: readonly string[]): boolean {
+  return isCovered(patterns, topic.name) && topic.name !== STATE_TOPIC && !isCopy(topic);
+}
+
+/**
+ * Whether a cluster has refused a call because a node is too old. It uses the same code when it cannot raise its
+ * feature level because a node is down, and only the message tells the two apart.
+ */
+export function isTooOld({ code, message }: LogError): boolean {
+  return code === 'UNSUPPORTED' && (message.includes('upgrade first') || !message.includes('cannot be reached'));
+}
+
+export async function clusterIdOf({ admin }: Client, side: 'source' | 'target'): Promise<string> {
+  const { clusterId } = await admin.cluster();
+  if (clusterId !== undefined) return clusterId;
+  throw new LogError('NO_LEADER', `The nodes of the ${side} have not formed a cluster yet.`);
+}
+
+export async function topicsOf({ admin }: Client): Promise<ReadonlyMap<string, TopicInfo>> {
+  const topics = new Map<string, TopicInfo>();
+  for await (const topic of admin.listTopics()) topics.set(topic.name, topic);
+  return topics;
+}
+
+/** Describes the topics among `patterns` that are or were copies, in the order of their names. */
+export async function markedIn(client: Client, patterns: readonly string[]): Promise<readonly Marked[]> {
+  const listed = [...(await topicsOf(client)).values()];
+  const marked: Marked[] = [];
+  await concurrently(
+    listed.filter(({ name, mirror }) => mirror !== undefined && isCovered(patterns, name)),
+    async ({ name }) => {
+      const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+      if (topic?.mirror !== undefined) marked.push(topic as Marked);
+    },
+  );
+  return marked.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** The tail of a partition, by a linearizable read. */
+export async function tailOf(client: Client, topic: string, partition: number): Promise<number> {
+  return (await client.topic(topic).tail(partition)).offset;
+}
+
+/** The tails of all partitions of the topics, by topic. */
+export async function tailsOf(client: Client, topics: readonly TopicInfo[]): Promise<ReadonlyMap<string, number[]>> {
+  const tails = new Map(topics.map(({ name, partitions }) => [name, partitions.map(() => 0)]));
+  const places = topics.flatMap(({ name, partitions }) => partitions.map(({ partition }) => ({ name, partition })));
+  await concurrently(places, async ({ name, partition }) => {
+    tails.get(name)![partition] = await tailOf(client, name, partition);
+  });
+  return tails;
+}

@@ -1,0 +1,192 @@
+/** An existing topic becomes a copy without losing anything that its source never had. */
+// @module-tag slow
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { utf8 } from '../../../src/client/index.ts';
+import { copy, Death, intercepted, Mirror, Region, until } from './support.ts';
+
+let eu: Region;
+let us: Region;
+
+beforeEach(async () => {
+  [eu, us] = await Promise.all([Region.start(), Region.start()]);
+});
+afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]())));
+
+async function failOver(topic: string): Promise<void> {
+  await copy(eu, us, [topic], { topics: [topic] });
+  await us.promote([topic]);
+}
+
+test('asks before it deletes records above the fork, even if the source has nothing left to compare', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'a', 'b');
+  await failOver('orders');
+  await eu.append('orders', 'never copied');
+  await us.append('orders', 'c', 'd', 'e');
+  await us.admin.trim('orders', 4);
+  {
+    await using mirror = new Mirror(us, eu, { discarded: ['orders/0:2-4'] });
+    expect(await mirror.flags()).toEqual(['orders/0:2-3']);
+    const [row] = await until('a refusal in the status', async () => (await eu.status()).length > 0 && eu.status());
+    expect(row).toMatchObject({ topic: 'orders', problem: expect.stringContaining('--discard-from orders/0:2-3') });
+  }
+  expect(await eu.values('orders')).toEqual(['a', 'b', 'never copied']);
+  await copy(us, eu, ['orders'], { discarded: ['orders/0:2-3'] });
+  expect(await eu.values('orders')).toEqual(['e']);
+});
+
+test('needs no flag and keeps the records if nothing lies above the fork, in both directions', async () => {
+  const { id } = await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'a');
+  await failOver('orders');
+  await us.admin.setPartitions('orders', 2);
+  await us.append('orders', 'b');
+  await copy(us, eu, ['orders']);
+  await eu.promote();
+  await eu.append('orders', 'c');
+  await copy(eu, us, ['orders']);
+  expect(await us.values('orders')).toEqual(['a', 'b', 'c']);
+  const [first, second] = await Promise.all([eu, us].map(({ admin }) => admin.describeTopic('orders')));
+  expect([first!.id, first!.partitions.length, first!.timelines!.length]).toEqual([id, 2, 3]);
+  expect(second!.timelines).toEqual(first!.timelines);
+});
+
+test('does not undo a promotion, and a flag is void after the next one', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await failOver('orders');
+  const flagsOf = async (discarded: readonly string[]): Promise<readonly string[]> => {
+    await using mirror = new Mirror(eu, us, { discarded });
+    const flags = await mirror.flags();
+    expect(await us.status()).toEqual([]);
+    return flags;
+  };
+  const flags = await flagsOf([]);
+  await copy(eu, us, ['orders'], { discarded: flags });
+  await us.promote();
+  expect(await flagsOf(flags)).not.toEqual(flags);
+});
+
+test('asks before it cancels a delayed record that the source never received', async () => {
+  await eu.admin.createTopic({ name: 'reminders' });
+  const copied = await eu.appendLater('reminders', 'copied');
+  await failOver('reminders');
+  const lost = await eu.appendLater('reminders', 'never copied');
+  let flags: readonly string[];
+  {
+    await using mirror = new Mirror(us, eu);
+    flags = await mirror.flags();
+    expect(mirror.log).toContain(`not known to have received: ${lost}.`);
+  }
+  expect(await eu.delayedIds('reminders')).toEqual([copied, lost].sort());
+  await copy(us, eu, ['reminders'], { discarded: flags });
+  expect(await eu.delayedIds('reminders')).toEqual([]);
+});
+
+test('follows what the source did to delayed records and queues, and keeps a queue that it never had', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  for (const name of ['kept', 'deleted']) await eu.admin.ensureQueue({ topic: 'orders', name, deadLetters: false });
+  const [kept, canceled] = [await eu.appendLater('orders', 'kept'), await eu.appendLater('orders', 'canceled')];
+  await failOver('orders');
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'own', deadLetters: false });
+  expect(await us.admin.cancelLater('orders', canceled)).toBe(true);
+  await us.admin.deleteQueue('orders', 'deleted');
+  const added = await us.appendLater('orders', 'added');
+  await copy(us, eu, ['orders']);
+  await eu.promote();
+  expect(await eu.delayedIds('orders')).toEqual([kept, added].sort());
+  expect(await eu.queues('orders')).toEqual(['kept', 'own']);
+});
+
+test('keeps a record that is appended between the check and the takeover', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await failOver('orders');
+  let isFirst = true;
+  await using mirror = new Mirror(us, eu, {
+    target: (client) =>
+      intercepted(client, async (method, _, call) => {
+        if (method === 'setMirror' && isFirst) {
+          isFirst = false;
+          await eu.append('orders', 'last moment');
+        }
+        return await call();
+      }),
+  });
+  expect(await mirror.flags()).toEqual(['orders/0:0-1']);
+  await eu.promote();
+  expect(await eu.values('orders')).toEqual(['last moment']);
+});
+
+test.each([
+  ['kept', []],
+  ['created again', ['lost']],
+])(
+  'can be killed after every step of the takeover of a topic that is %s',
+  async (_, lost) => {
+    for (let steps = 1; ; steps++) {
+      const name = `orders-${steps}`;
+      await eu.admin.createTopic({ name });
+      await eu.append(name, 'a');
+      const [kept, canceled] = [await eu.appendLater(name, 'kept'), await eu.appendLater(name, 'canceled')];
+      await failOver(name);
+      await eu.append(name, ...lost);
+      await us.append(name, 'b');
+      await us.admin.cancelLater(name, canceled);
+      const options = { topics: [name], discarded: [`${name}/0:1-2`] };
+      const death = new Death(steps);
+      {
+        await using mirror = new Mirror(us, eu, { ...options, target: death.of });
+        await until('its death or the copy', () => death.hasHappened || mirror.lag().has(name));
+        if (mirror.lag().has(name)) return void expect(steps).toBeGreaterThan(4);
+      }
+      await copy(us, eu, [name], options);
+      expect(await eu.delayedIds(name)).toEqual([]);
+      await eu.promote([name]);
+      expect([await eu.values(name), await eu.delayedIds(name)]).toEqual([['a', 'b'], [kept]]);
+    }
+  },
+  180_000,
+);
+
+test.each([
+  [{ partitions: 2, streams: true }, { partitions: 8, streams: true }, '8 partitions, not 2'],
+  [{ partitions: 2 }, { partitions: 1 }, '1 partitions, not 2'],
+  [{}, { compaction: {} }, 'its compaction'],
+  [{ streams: true }, {}, 'it has no streams'],
+  [{}, { streams: true }, 'it has streams'],
+  [{}, { firstOffsets: [5] }, 'begins at a later offset'],
+] as const)('replaces an empty topic with other settings only on request: %j, %j', async (original, other, why) => {
+  await eu.admin.createTopic({ name: 'chats', ...original });
+  await us.admin.createTopic({ name: 'chats', ...other });
+  let discarded: readonly string[];
+  {
+    await using mirror = new Mirror(eu, us);
+    discarded = await mirror.flags();
+    expect(mirror.log).toContain(why);
+  }
+  expect((await us.admin.describeTopic('chats')).mirror).toBeUndefined();
+  await copy(eu, us, ['chats'], { discarded });
+  const [first, second] = await Promise.all(
+    [eu, us].map(async ({ admin }) => {
+      const { partitions, streams, compaction } = await admin.describeTopic('chats');
+      return [partitions.map(({ earliest }) => earliest), streams, compaction];
+    }),
+  );
+  expect(second).toEqual(first);
+});
+
+test('compares every record of topics without a common timeline', async () => {
+  const fill = async (region: Region, name: string, values: string): Promise<void> => {
+    await region.admin.createTopic({ name });
+    await region.client.topic(name, utf8).appendBatch([...values].map((value) => ({ value, timestamp: 1 })));
+  };
+  for (const name of ['equal', 'differs', 'trimmed']) await fill(us, name, 'abcd');
+  await fill(eu, 'equal', 'abc');
+  await fill(eu, 'differs', 'aXc');
+  await fill(eu, 'trimmed', 'abc');
+  await us.admin.trim('trimmed', 1);
+  await using mirror = new Mirror(us, eu);
+  await mirror.round('equal');
+  expect(await eu.values('equal')).toEqual([...'abcd']);
+  await mirror.logged('--discard-from differs/0:1-3\n');
+  await mirror.logged('--discard-from trimmed/0:0-3\n');
+});

@@ -1,0 +1,159 @@
+/** What a promotion finds in the target, whenever the mirror or the promotion itself has died. */
+// @module-tag slow
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
+import { copy, Death, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
+
+let eu: Region;
+let us: Region;
+
+beforeEach(async () => {
+  [eu, us] = await Promise.all([Region.start(), Region.start()]);
+});
+afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]())));
+
+/** A source client that cannot read the records of a topic while `isBlocked` returns true. */
+function withoutRecords(topic: string, isBlocked: () => boolean): (client: Client) => Client {
+  return (client) =>
+    intercepted(client, (method, [name], call) => {
+      const fails = method === 'readBatches' && name === topic && isBlocked();
+      return fails ? Promise.reject(new LogError('TIMEOUT', 'The link is too slow.')) : call();
+    });
+}
+
+test('can be killed after every step, and never replaces a queue that applications have used since', async () => {
+  for (let steps = 1; ; steps++) {
+    const topic = `orders-${steps}`;
+    await eu.admin.createTopic({ name: topic });
+    await eu.admin.ensureQueue({ topic, name: 'mails', from: 'earliest', deadLetters: false });
+    await eu.append(topic, 'a', 'b', 'c');
+    await eu.work(topic, 'mails', 1);
+    const id = await eu.appendLater(topic, 'later');
+    await copy(eu, us, [topic], { topics: [topic] });
+    const death = new Death(steps);
+    const [outcome] = await Promise.allSettled([us.promote([topic], death.of(us.client))]);
+    if (outcome.status === 'fulfilled') return void expect(steps).toBeGreaterThan(6);
+    expect(outcome.reason).toMatchObject({ code: 'CLOSED' });
+    const isWritable = (await us.admin.describeTopic(topic)).mirror!.isPromoted === true;
+    const worked = isWritable ? await us.work(topic, 'mails', 1) : [];
+    if (isWritable) await us.append(topic, 'd');
+    const isUnfinished = (await us.status()).some((row) => row.topic === topic);
+    const repeated = await us.promote([topic]);
+    expect(repeated).toMatchObject(isUnfinished ? [{ partitions: [{ copied: 3 }] }] : []);
+    expect([...worked, ...(await us.work(topic, 'mails', 2 - worked.length))]).toEqual(['b', 'c']);
+    expect(await us.delayedIds(topic)).toEqual([id]);
+  }
+}, 180_000);
+
+test('leaves the queues alone if a node still describes the promoted topic as a copy', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await eu.append('orders', 'a', 'b');
+  await copy(eu, us, ['orders']);
+  const stale = [await us.admin.describeTopic('orders')];
+  const dying = intercepted(us.client, async (method, _, call) => {
+    const result = await call();
+    if (method === 'promoteTopic') throw new LogError('CLOSED');
+    return result;
+  });
+  await expect(us.promote(['orders'], dying)).rejects.toMatchObject({ code: 'CLOSED' });
+  await us.work('orders', 'mails', 1);
+  const lagging = intercepted(
+    us.client,
+    async (method, _, call) => (method === 'describeTopic' && stale.pop()) || call(),
+  );
+  await us.promote(['orders'], lagging);
+  expect(await us.work('orders', 'mails', 1)).toEqual(['b']);
+});
+
+test('forgets a canceled record in one round, and a delivered one only when the copy has it', async () => {
+  await eu.admin.createTopic({ name: 'reminders' });
+  const canceled = await eu.appendLater('reminders', 'canceled');
+  await eu.client.topic('reminders', utf8).appendLater({ value: 'delivered' }, { afterMs: HOUR_MS });
+  let isBlocked = false;
+  {
+    await using mirror = new Mirror(eu, us, { source: withoutRecords('reminders', () => isBlocked) });
+    await mirror.round('reminders');
+    await eu.admin.cancelLater('reminders', canceled);
+    await mirror.round('reminders');
+    isBlocked = true;
+    await eu.broker.advance(2 * HOUR_MS);
+    await mirror.logged('too slow');
+    await eu.admin.createTopic({ name: 'other' });
+    await mirror.round('other');
+  }
+  expect(await us.promote(['reminders'])).toMatchObject([{ waiting: 1, partitions: [{ copied: 0, sourceTail: 1 }] }]);
+  expect(await us.delayedIds('reminders')).not.toContain(canceled);
+});
+
+test('follows a trim only when the state and the dead letters that preceded it are copied', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
+  await eu.append('orders', 'a');
+  let isBlocked = false;
+  await using mirror = new Mirror(eu, us, { source: withoutRecords('orders.dead', () => isBlocked) });
+  await mirror.round('orders', 'orders.dead');
+  isBlocked = true;
+  for await (const job of eu.client.topic('orders', utf8).queue('mails').jobs()) {
+    await job.reject('no');
+    break;
+  }
+  await mirror.logged('too slow');
+  await eu.admin.trim('orders', 1);
+  for (const value of ['b', 'c']) {
+    await eu.append('orders', value);
+    await mirror.round('orders');
+  }
+  expect(await us.values('orders')).toEqual(['a', 'b', 'c']);
+  isBlocked = false;
+  await until('the dead letter', async () => (await us.values('orders.dead')).length === 1);
+  await mirror.round('orders', 'orders.dead');
+  await until('the trim', async () => (await us.values('orders'))[0] === 'b');
+  await us.promote();
+  expect(await listOf(us.admin.listJobs('orders', 'mails', { state: 'dead' }))).toHaveLength(1);
+});
+
+test('brings newer schedules after a drill', async () => {
+  for (const name of ['orders', 'drill']) await eu.admin.createTopic({ name });
+  const client = eu.broker.client();
+  await client.schedule('invoices', { everyMs: HOUR_MS, missed: 'all' }, () => undefined);
+  const runsIn = async (region: Region) => (await listOf(region.client.schedules())).map(({ runs }) => runs);
+  await copy(eu, us, ['orders', 'drill']);
+  await us.promote(['drill']);
+  await eu.broker.advance(HOUR_MS);
+  await until('a run', async () => (await runsIn(eu))[0]! > (await runsIn(us))[0]!);
+  await client.close();
+  await copy(eu, us, ['orders']);
+  await us.promote(['orders']);
+  expect(await runsIn(us)).toEqual(await runsIn(eu));
+});
+
+test('keeps a delayed batch that is larger than a row, and removes a group that the source has deleted', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  const value = 'x'.repeat(900_000);
+  await eu.client.topic('orders', utf8).appendLater({ value }, { afterMs: HOUR_MS });
+  await eu.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 0 }]);
+  const groups = async () => (await listOf(us.admin.listGroups())).filter(({ kind }) => kind === 'group');
+  await copy(eu, us, ['orders']);
+  expect(await groups()).toHaveLength(1);
+  await eu.admin.deleteGroup('billing');
+  await copy(eu, us, ['orders']);
+  expect(await groups()).toEqual([]);
+  await us.promote();
+  await us.broker.advance(2 * HOUR_MS);
+  await until('the record', async () => (await us.values('orders'))[0] === value);
+});
+
+test('warns of state that was never copied, and of dead letters that stay a copy', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails' });
+  await copy(eu, us, ['orders', 'orders.dead']);
+  await us.promote(['orders']);
+  expect(us.warnings.splice(0)).toEqual([
+    expect.stringContaining('orders.dead, which stays a copy'),
+    expect.stringContaining('Workers before 0.4.0'),
+  ]);
+  await us.admin.deleteTopic('logdrive-mirror');
+  await us.promote(['orders.dead']);
+  expect(us.warnings).toEqual([expect.stringContaining('never copied in full')]);
+});

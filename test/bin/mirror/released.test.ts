@@ -1,0 +1,123 @@
+/** Mirrors, commands and clusters of earlier releases beside today's. */
+// @module-tag slow
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { promisify } from 'node:util';
+import { describe, expect, test } from 'vitest';
+import { utf8 } from '../../../src/client/index.ts';
+import { hasReleased, Released, type Version } from '../../support/released.ts';
+import { copy, HOUR_MS, listOf, Mirror, Region, until } from './support.ts';
+
+async function startReleased(version: Version): Promise<Region> {
+  return await Region.start((await (await Released.build(version)).module('logdrive/testing')).testBroker);
+}
+
+/** Creates a topic whose queue and group have handled the first of three records. */
+async function fill(region: Region): Promise<void> {
+  await region.admin.createTopic({ name: 'orders' });
+  await region.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await region.append('orders', 'a', 'b', 'c');
+  await region.work('orders', 'mails', 1);
+  await region.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
+}
+
+async function expectContinued(region: Region): Promise<void> {
+  expect(await region.work('orders', 'mails', 2)).toEqual(['b', 'c']);
+  expect((await region.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }]);
+}
+
+/** Runs the mirror of 0.3.0 until it has stored the state of the topic. */
+async function copyAsReleased(from: Region, to: Region): Promise<void> {
+  const { executable } = await Released.build('0.3.0');
+  const child = spawn(process.execPath, [executable, 'mirror', '--from', from.url, '--to', to.url], {
+    stdio: 'ignore',
+  });
+  const ended = once(child, 'close');
+  try {
+    await until('its report', async () => (await to.status())[0]?.lagRecords === 0);
+  } finally {
+    child.kill('SIGTERM');
+    await ended;
+  }
+}
+
+async function runReleased(...words: readonly string[]): Promise<string> {
+  const { executable } = await Released.build('0.3.0');
+  return (await promisify(execFile)(process.execPath, [executable, ...words])).stdout;
+}
+
+describe.runIf(hasReleased)('earlier releases', () => {
+  test.each(['upgraded', 'promoted at once'])('a copy made by a mirror of 0.3.0 can be %s', async (how) => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await fill(eu);
+    const ids = [await eu.appendLater('orders', 'x'), await eu.appendLater('orders', 'y')].sort();
+    await eu.broker.client().schedule('report', { everyMs: 1_000 * HOUR_MS }, () => undefined);
+    await copyAsReleased(eu, us);
+    const { id } = await us.admin.describeTopic('orders');
+    if (how === 'upgraded') {
+      await eu.admin.cancelLater('orders', ids.pop()!);
+      await copy(eu, us, ['orders']);
+    }
+    await us.promote();
+    const { id: sourceId } = await eu.admin.describeTopic('orders');
+    expect(await us.admin.describeTopic('orders')).toMatchObject({ id, timelines: [{ number: sourceId }, {}] });
+    await expectContinued(us);
+    expect(await us.delayedIds('orders')).toEqual(ids);
+    expect(await listOf(us.client.schedules())).toMatchObject([{ name: 'report' }]);
+  });
+
+  test('the commands of 0.3.0 show the status, and refuse a promotion that would lose state', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await fill(eu);
+    await copy(eu, us, ['orders']);
+    const rows: unknown = JSON.parse(await runReleased('mirror', 'status', '--to', us.url, '--output', 'json'));
+    expect(rows).toMatchObject([{ topic: 'orders', copied: 3, lagRecords: 0 }]);
+    await expect(runReleased('mirror', 'promote', '--to', us.url)).rejects.toThrow('INVALID');
+    await us.promote();
+    await expectContinued(us);
+  });
+
+  test('a topic that 0.3.0 promoted needs a flag unless its records are proven equal', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await fill(eu);
+    await copyAsReleased(eu, us);
+    await runReleased('mirror', 'promote', '--to', us.url);
+    await eu.append('orders', 'lost');
+    await us.append('orders', 'd');
+    await using mirror = new Mirror(us, eu);
+    expect(await mirror.flags()).toEqual(['orders/0:3-4']);
+  });
+
+  test.each(['0.2.0', '0.3.0'] as const)('a source of %s is copied', async (version) => {
+    await using eu = await startReleased(version);
+    await using us = await Region.start();
+    await fill(eu);
+    await copy(eu, us, ['orders']);
+    await us.promote();
+    await expectContinued(us);
+  });
+
+  test('a target of 0.3.0 gets filler records, is promoted, and can be failed back from', async () => {
+    await using eu = await Region.start();
+    await using us = await startReleased('0.3.0');
+    await fill(eu);
+    await eu.appendLater('orders', 'x');
+    await eu.admin.createTopic({ name: 'keys', compaction: { tombstoneRetentionMs: HOUR_MS } });
+    await until('a gap', async () => {
+      await eu.client.topic('keys', utf8).append({ key: 'key', value: 'value' });
+      await eu.admin.snapshot('keys', 0);
+      await eu.broker.advance(HOUR_MS);
+      return (await eu.values('keys')).length < (await eu.client.topic('keys').tail()).offset;
+    });
+    await copy(eu, us, ['orders', 'keys']);
+    expect(await us.values('keys')).toContain('');
+    expect(await us.promote(['orders'])).toMatchObject([{ queues: ['mails'], waiting: 1 }]);
+    await expectContinued(us);
+    await us.append('orders', 'd');
+    await copy(us, eu, ['orders']);
+    expect(await eu.values('orders')).toEqual([...'abcd']);
+  });
+});

@@ -1,0 +1,141 @@
+/** `mirror status` never shows an old report as the present. */
+// @module-tag slow
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
+import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { logdrive } from '../../support/command.ts';
+import { copy, HOUR_MS, intercepted, Mirror, QUICK, Region, until } from './support.ts';
+
+let eu: Region;
+let us: Region;
+
+beforeEach(async () => {
+  [eu, us] = await Promise.all([Region.start(), Region.start()]);
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'a');
+});
+afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]())));
+
+function rowWith(problem: string): Promise<StatusRow> {
+  return until(problem, async () => (await us.status()).find((row) => row.problem?.includes(problem)));
+}
+
+test('exits with 0 while the mirror runs, and with 1 and an unknown lag once it has stopped', async () => {
+  const status = async () => {
+    const { code, stdout, stderr } = await logdrive(['mirror', 'status', '--to', us.url, '--output', 'json']);
+    return { code, stderr, rows: JSON.parse(stdout.toString()) as unknown };
+  };
+  const known = { topic: 'orders', copied: 1, sourceTail: 1, stateAtMs: expect.any(Number) };
+  {
+    await using mirror = new Mirror(eu, us);
+    await mirror.round('orders');
+    expect(await status()).toMatchObject({ code: 0, stderr: '', rows: [{ ...known, lagRecords: 0, problem: null }] });
+  }
+  expect(await status()).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('orders: No mirror is copying from source'),
+    rows: [{ ...known, lagRecords: null, lagBytes: null }],
+  });
+});
+
+test('counts the lag from now, and distrusts a mirror that holds its lock but does not report', async () => {
+  await using mirror = new Mirror(eu, us);
+  await mirror.round('orders');
+  const [row] = await us.status(4 * HOUR_MS);
+  expect(row).toMatchObject({ lagRecords: undefined, problem: expect.stringContaining('has not reported since') });
+  expect(row!.lagSeconds).toBeGreaterThanOrEqual(4 * 3_600);
+});
+
+test('says that the source cannot be reached, and recovers', async () => {
+  let isDown = false;
+  const source = (client: Client): Client =>
+    intercepted(client, (_, __, call) => (isDown ? Promise.reject(new LogError('TIMEOUT', 'No answer.')) : call()));
+  await using mirror = new Mirror(eu, us, { source });
+  await mirror.round('orders');
+  isDown = true;
+  expect(await rowWith('No answer.')).toMatchObject({ copied: 1, sourceTail: 1, lagRecords: undefined });
+  isDown = false;
+  await until('the recovery', async () => (await us.status())[0]!.lagRecords === 0);
+});
+
+test('does not believe a source that answers polls but has no majority', async () => {
+  let isCutOff = false;
+  const source = (client: Client): Client =>
+    intercepted(client, (method, [topic], call) => {
+      const fails = isCutOff && method === 'tail' && topic === 'orders';
+      return fails ? Promise.reject(new LogError('NO_LEADER', 'No majority.')) : call();
+    });
+  await using mirror = new Mirror(eu, us, { source });
+  await mirror.round('orders');
+  isCutOff = true;
+  const cutAtMs = Date.now();
+  await eu.admin.createTopic({ name: 'other' });
+  await mirror.round('other');
+  const row = await rowWith('No majority.');
+  expect(row).toMatchObject({ topic: 'orders', lagRecords: undefined });
+  expect(Math.max(row.syncedAtMs!, row.stateAtMs!)).toBeLessThanOrEqual(cutAtMs);
+});
+
+test('says that the topic was deleted or recreated in the source, also after a restart of the mirror', async () => {
+  {
+    await using mirror = new Mirror(eu, us);
+    await mirror.round('orders');
+  }
+  await eu.admin.deleteTopic('orders');
+  await using _mirror = new Mirror(eu, us);
+  expect(await rowWith('gone in the source')).toMatchObject({ sourceTail: 1, lagRecords: undefined });
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'x', 'y');
+  expect(await rowWith('another one has its name')).toMatchObject({ copied: 1, lagRecords: undefined });
+});
+
+test('copies nothing from another cluster at the address of the source, although its topic has the same id', async () => {
+  await using rebuilt = await Region.start();
+  const { id } = await rebuilt.admin.createTopic({ name: 'orders' });
+  expect(id).toBe((await eu.admin.describeTopic('orders')).id);
+  await rebuilt.append('orders', 'x', 'y');
+  let current: Client | undefined;
+  const source = (client: Client): Client =>
+    new Proxy(client, {
+      get(_, name) {
+        const member: unknown = Reflect.get(current ?? client, name);
+        return typeof member === 'function' ? member.bind(current ?? client) : member;
+      },
+    });
+  await using mirror = new Mirror(eu, us, { source });
+  await mirror.round('orders');
+  current = rebuilt.client;
+  await mirror.logged('delete the copy first');
+  await rowWith('No mirror is copying');
+  expect(await us.values('orders')).toEqual(['a']);
+});
+
+test('shows a topic whose copy cannot be created', async () => {
+  const target = (client: Client): Client =>
+    intercepted(client, (method, _, call) =>
+      method === 'createTopic' ? Promise.reject(new LogError('FORBIDDEN', 'No permission.')) : call(),
+    );
+  await using _mirror = new Mirror(eu, us, { target });
+  expect(await rowWith('No permission.')).toMatchObject({ topic: 'orders', copied: undefined });
+});
+
+test('prints every row if the reports cannot be read', async () => {
+  await copy(eu, us, ['orders']);
+  const target = intercepted(us.client, (method, _, call) =>
+    method === 'readBatches' ? Promise.reject(new LogError('NO_LEADER')) : call(),
+  );
+  expect(await readStatus({ env: nodePlatform, intervals: QUICK, target, topics: ['*'] })).toMatchObject([
+    { copied: 1, lagRecords: undefined, lagSeconds: undefined, problem: expect.stringContaining('cannot be read') },
+  ]);
+});
+
+test('waits for a node of a new target that is down, and then creates a copy with a history', async () => {
+  await using target = new Region(await testBroker({ nodes: 3, listen: true }));
+  await target.broker.kill('n3');
+  await using mirror = new Mirror(eu, target);
+  await mirror.logged('cannot be reached');
+  await target.broker.restart();
+  await mirror.round('orders');
+  expect((await target.admin.describeTopic('orders')).timelines).toHaveLength(1);
+});

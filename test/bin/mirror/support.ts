@@ -1,0 +1,250 @@
+/** Two clusters within the test's process, mirrors between them, and clients that die at a chosen step. */
+import { expect } from 'vitest';
+import { runMirror } from '../../../bin/mirror/mirror.ts';
+import { type Promoted, promote } from '../../../bin/mirror/promotion.ts';
+import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
+import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
+import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
+import { type Client, createClient, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
+
+export const HOUR_MS = 3_600_000;
+const WAIT_MS = 40_000;
+
+/** Tests request the rounds of state that they need. */
+export const QUICK: Intervals = {
+  ...INTERVALS,
+  pollMs: 10,
+  firstStateMs: 40,
+  stateMs: 15_000,
+  partitionRetryMs: 50,
+  topicRetryMs: 50,
+  decisionRetryMs: 100,
+};
+
+export class Region implements AsyncDisposable {
+  readonly broker: TestBroker;
+  readonly client: Client;
+  /** The warnings of its promotions. */
+  readonly warnings: string[] = [];
+
+  constructor(broker: TestBroker) {
+    this.broker = broker;
+    this.client = this.connect();
+  }
+
+  static async start(start: typeof testBroker = testBroker): Promise<Region> {
+    return new Region(await start({ listen: true }));
+  }
+
+  get url(): string {
+    return this.broker.url!;
+  }
+
+  get admin(): Client['admin'] {
+    return this.client.admin;
+  }
+
+  connect(requestTimeoutMs: number = WAIT_MS): Client {
+    return createClient(nodePlatform, this.url, { requestTimeoutMs });
+  }
+
+  async append(topic: string, ...values: readonly string[]): Promise<void> {
+    for (const value of values) await this.client.topic(topic, utf8).append({ value, partition: 0 });
+  }
+
+  /** @returns its id. */
+  async appendLater(topic: string, value: string): Promise<string> {
+    return (await this.client.topic(topic, utf8).appendLater({ value }, { afterMs: 1_000 * HOUR_MS })).id;
+  }
+
+  async values(topic: string): Promise<readonly string[]> {
+    const found: string[] = [];
+    const { earliest, offset: tail } = await this.client.topic(topic).tail();
+    for (let offset = earliest; offset < tail; ) {
+      const page = await this.client.topic(topic, utf8).read({ from: { offset } });
+      found.push(...page.records.map(({ value }) => value));
+      offset = page.nextOffset;
+    }
+    return found;
+  }
+
+  async delayedIds(topic: string): Promise<readonly string[]> {
+    // The first list on a new leader can exceed its time limit on a busy machine.
+    const rows = await until('the delayed records', () => listOf(this.admin.listLater(topic)));
+    return rows.map(({ id }) => id).sort();
+  }
+
+  async queues(topic: string): Promise<readonly string[]> {
+    return (await listOf(this.admin.listQueues(topic))).map(({ name }) => name).sort();
+  }
+
+  /** Acknowledges the next jobs of a queue. @returns their values. */
+  async work(topic: string, queue: string, count: number): Promise<readonly string[]> {
+    const values: string[] = [];
+    for await (const job of this.client.topic(topic, utf8).queue(queue).jobs()) {
+      await job.ack();
+      if (values.push(job.value) === count) break;
+    }
+    return values;
+  }
+
+  promote(topics: readonly string[] = ['*'], target: Client = this.client): Promise<readonly Promoted[]> {
+    return promote({ env: nodePlatform, target, topics, warn: (line) => this.warnings.push(line) });
+  }
+
+  /** @param aheadMs How much later than now the status is read. */
+  status(aheadMs = 0): Promise<readonly StatusRow[]> {
+    const clock = { ...nodePlatform.clock, nowMs: () => nodePlatform.clock.nowMs() + aheadMs };
+    return readStatus({ env: { ...nodePlatform, clock }, intervals: QUICK, target: this.client, topics: ['*'] });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.client.close();
+    await this.broker.stop();
+  }
+}
+
+export interface MirrorOptions {
+  readonly discarded?: readonly string[];
+  readonly topics?: readonly string[];
+  readonly requestTimeoutMs?: number;
+  /** Replace the mirror's clients. */
+  source?(client: Client): Client;
+  target?(client: Client): Client;
+}
+
+export class Mirror implements AsyncDisposable {
+  log = '';
+  lag: () => ReadonlyMap<string, number> = () => new Map();
+  readonly #from: Region;
+  readonly #to: Region;
+  readonly #clients: readonly Client[];
+  readonly #stop = new AbortController();
+  readonly #running: Promise<void>;
+
+  constructor(from: Region, to: Region, options: MirrorOptions = {}) {
+    const { discarded = [], topics = ['*'], requestTimeoutMs } = options;
+    const [source, target] = [from.connect(requestTimeoutMs), to.connect()];
+    this.#from = from;
+    this.#to = to;
+    this.#clients = [source, target];
+    const parts = {
+      env: nodePlatform,
+      intervals: QUICK,
+      source: options.source?.(source) ?? source,
+      target: options.target?.(target) ?? target,
+      sourceName: 'source',
+      topics,
+      discarded: new Set(discarded),
+      log: (line: string) => {
+        this.log += `${line}\n`;
+      },
+      onBegun: (lag: Mirror['lag']) => {
+        this.lag = lag;
+      },
+    };
+    this.#running = runMirror(parts, this.#stop.signal);
+  }
+
+  /** Resolves when a complete round of state that began after the call has been reported for the topics. */
+  async round(...topics: readonly string[]): Promise<void> {
+    const { clusterId } = await this.#from.admin.cluster();
+    const state = new MirrorState(stateRows(this.#to.client), clusterId!);
+    const request = await state.requestRound();
+    const isAnswered = async (): Promise<boolean> => {
+      await state.rows.refresh();
+      if (topics.every((topic) => (state.reportOf(topic)?.answered ?? -1) >= request)) return true;
+      throw new Error(`the mirror has logged: ${this.log}`);
+    };
+    await until('a round of state', isAnswered);
+  }
+
+  async logged(text: string): Promise<void> {
+    await until(`"${text}" in the log`, () => expect(this.log).toContain(text) ?? true);
+  }
+
+  /** The values of the last --discard-from that the mirror has asked for. */
+  async flags(): Promise<readonly string[]> {
+    await this.logged('--discard-from');
+    return [...this.log.matchAll(/--discard-from (\S+)/g)].at(-1)![1]!.split(',');
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort();
+    await this.#clients[0]!.close();
+    await this.#running;
+    await this.#clients[1]!.close();
+  }
+}
+
+/** Runs a mirror for one complete round. */
+export async function copy(
+  from: Region,
+  to: Region,
+  topics: readonly string[],
+  options?: MirrorOptions,
+): Promise<void> {
+  await using mirror = new Mirror(from, to, options);
+  await mirror.round(...topics);
+}
+
+export function until<T>(
+  what: string,
+  check: () => Promise<T | undefined | false> | T | undefined | false,
+): Promise<T> {
+  return eventually(check, { what, timeoutMs: WAIT_MS });
+}
+
+export async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const list: T[] = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+type Interceptor = (method: string, words: readonly unknown[], call: () => Promise<unknown>) => Promise<unknown>;
+
+/** Passes the asynchronous calls of `admin` and of topics to `intercept`. A topic's name is its first argument. */
+export function intercepted(client: Client, intercept: Interceptor): Client {
+  const wrap = <T extends object>(object: T, ...first: readonly unknown[]): T =>
+    new Proxy(object, {
+      get(_, name: string) {
+        const member: unknown = Reflect.get(object, name);
+        if (typeof member !== 'function') return member;
+        if (/^(list|stream$)/.test(name)) return member.bind(object);
+        return (...words: unknown[]) => intercept(name, [...first, ...words], () => member.apply(object, words));
+      },
+    });
+  return new Proxy(client, {
+    get(_, name: string) {
+      if (name === 'admin') return wrap(client.admin);
+      if (name === 'topic') return (topic: string) => wrap(client.topic(topic), topic);
+      const member: unknown = Reflect.get(client, name);
+      return typeof member === 'function' ? member.bind(client) : member;
+    },
+  });
+}
+
+/** Makes a client fail like a killed process: its last change takes effect, but is never answered. */
+export class Death {
+  hasHappened = false;
+  #left: number;
+
+  constructor(changes: number) {
+    this.#left = changes;
+  }
+
+  readonly of = (client: Client): Client =>
+    intercepted(client, async (method, words, call) => {
+      const isChange = /^(set|create|delete|cancel|append|promote|save|import)/.test(
+        method === 'run' ? String(words[0]) : method,
+      );
+      if (!this.hasHappened) {
+        const result = await call();
+        if (isChange && --this.#left === 0) this.hasHappened = true;
+        if (!this.hasHappened) return result;
+      }
+      throw new LogError('CLOSED', 'The process was killed.');
+    });
+}

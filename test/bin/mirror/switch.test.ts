@@ -1,0 +1,111 @@
+/** `mirror switch` promotes only copies that lack nothing. */
+// @module-tag slow
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { type SwitchParts, switchOver } from '../../../bin/mirror/switch.ts';
+import { nodePlatform } from '../../../src/client/index.ts';
+import { type Finished, logdrive } from '../../support/command.ts';
+import { copy, intercepted, Mirror, QUICK, Region } from './support.ts';
+
+let eu: Region;
+let us: Region;
+
+beforeEach(async () => {
+  [eu, us] = await Promise.all([Region.start(), Region.start()]);
+  await eu.admin.createTopic({ name: 'orders' });
+});
+afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]())));
+
+function command(from: Region, to: Region, ...more: readonly string[]): Promise<Finished> {
+  return logdrive(['mirror', 'switch', '--from', from.url, '--to', to.url, ...more]);
+}
+
+function run(parts: Partial<SwitchParts>): ReturnType<typeof switchOver> {
+  const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 40_000 };
+  return switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {}, ...parts });
+}
+
+async function isPromoted(topic: string): Promise<boolean> {
+  return (await us.admin.describeTopic(topic)).mirror!.isPromoted === true;
+}
+
+test('moves everything that happened since the last round, there and back', async () => {
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
+  const canceled = await eu.appendLater('orders', 'canceled');
+  await using mirror = new Mirror(eu, us);
+  await mirror.round('orders', 'orders.dead');
+  await eu.append('orders', 'a', 'b', 'c');
+  await eu.work('orders', 'mails', 1);
+  await eu.admin.cancelLater('orders', canceled);
+  const kept = await eu.appendLater('orders', 'kept');
+  await eu.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 2 }]);
+  await eu.admin.createTopic({ name: 'new' });
+  await eu.append('new', 'x');
+
+  const there = await command(eu, us);
+  expect([there.code, there.stdout.toString()]).toEqual([0, expect.stringContaining('new is promoted')]);
+  expect(await us.work('orders', 'mails', 1)).toEqual(['b']);
+  expect([await us.delayedIds('orders'), await us.values('new')]).toEqual([[kept], ['x']]);
+  expect((await us.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 2 }]);
+
+  await using _back = new Mirror(us, eu);
+  expect((await command(us, eu)).code).toBe(0);
+  expect([await eu.work('orders', 'mails', 1), await eu.delayedIds('orders')]).toEqual([['c'], [kept]]);
+  // The first mirror is still running, and takes up its work again.
+  await eu.append('orders', 'd');
+  await mirror.round('orders');
+  expect(await us.values('orders')).toEqual(['a', 'b', 'c', 'd']);
+});
+
+test('starts over if a record is appended while it waits', async () => {
+  await using _mirror = new Mirror(eu, us);
+  let reads = 0;
+  const source = intercepted(eu.client, async (method, _, call) => {
+    if (method === 'tail' && ++reads === 2) {
+      await eu.append('orders', 'late');
+      await eu.appendLater('orders', 'late');
+    }
+    return await call();
+  });
+  expect(await run({ source })).toMatchObject([{ waiting: 1, partitions: [{ copied: 1, sourceTail: 1 }] }]);
+});
+
+test('promotes nothing while producers go on', async () => {
+  await using _mirror = new Mirror(eu, us);
+  let [reads, aheadMs] = [0, 0];
+  const source = intercepted(eu.client, async (method, _, call) => {
+    if (method === 'tail') await eu.append('orders', 'more');
+    if (method === 'tail' && ++reads === 4) aheadMs = 60_000;
+    return await call();
+  });
+  const clock = { ...nodePlatform.clock, monotonicMs: () => nodePlatform.clock.monotonicMs() + aheadMs };
+  await expect(run({ source, env: { ...nodePlatform, clock } })).rejects.toThrow('still being appended to');
+  expect(await isPromoted('orders')).toBe(false);
+});
+
+test('promotes nothing without a running mirror, although its last report shows no lag', async () => {
+  await copy(eu, us, ['orders']);
+  const { code, stderr } = await command(eu, us, '--wait', '100ms');
+  expect(code).not.toBe(0);
+  expect(stderr).toContain('Nothing was promoted. Topic "orders" is not completely copied yet.');
+  expect(await isPromoted('orders')).toBe(false);
+});
+
+test('refuses a topic that was promoted for a drill and has missed records since', async () => {
+  await eu.admin.createTopic({ name: 'drill' });
+  await using mirror = new Mirror(eu, us);
+  await mirror.round('orders', 'drill');
+  await us.promote(['drill']);
+  await eu.append('drill', 'missed');
+  await expect(run({})).rejects.toThrow('Topic "drill" was promoted earlier');
+  expect(await isPromoted('orders')).toBe(false);
+});
+
+test('reports a record that the source got during the promotion', async () => {
+  await using _mirror = new Mirror(eu, us);
+  const target = intercepted(us.client, async (method, _, call) => {
+    const result = await call();
+    if (method === 'promoteTopic') await eu.append('orders', 'too late');
+    return result;
+  });
+  expect(await run({ target })).toMatchObject([{ partitions: [{ copied: 0, sourceTail: 1 }] }]);
+});
