@@ -17,6 +17,7 @@ import { idle } from './idle.ts';
 import { latency } from './latency.ts';
 import { limit } from './limit.ts';
 import { memory } from './memory.ts';
+import { mirror } from './mirror.ts';
 import { mixed } from './mixed.ts';
 import { pack } from './pack.ts';
 import { peers } from './peers.ts';
@@ -59,6 +60,7 @@ export const SCENARIOS: readonly Scenario[] = [
   streams,
   work,
   turns,
+  mirror,
   memory,
   idle,
   badClients,

@@ -109,3 +109,12 @@ test('a small run of `groups` measures every part and leaves no files', { timeou
   expect(Math.round(medianOf('saving 100 positions: log entries'))).toBeGreaterThanOrEqual(1);
   expect(await readdir(dir)).toEqual(['results']);
 });
+
+test('a small run of `mirror` measures every part and leaves no files', { timeout: 120_000 }, async () => {
+  const sizes = ['--megabytes', '2', '--rate', '100', '--seconds', '1', '--topics', '3'];
+  const { code, stdout, stderr } = await bench(['mirror', '--json', '--repeats', '1', ...sizes, ...inDir(dir)]);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  const { figures } = checkResult(JSON.parse(stdout), 'stdout');
+  expect(figures.map(({ name }) => name)).toEqual(['processor time per 100 MB', 'lag, p99', 'round of state']);
+  expect(await readdir(dir)).toEqual(['results']);
+});
