@@ -53,8 +53,9 @@ export class Consumer implements Work {
       for await (const { partition, offset } of subscription) {
         const signal = subscription.signalOf(partition);
         await it.sleep(random.below(random.pick(WORK_MS)));
-        if (!signal.aborted) oracle.handled(consumer, partition, offset);
         if (random.chance(0.02)) await subscription.save().catch(ignore);
+        // A record is handled when the loop asks for the next one.
+        if (!signal.aborted) oracle.handled(consumer, partition, offset);
       }
     } catch (error) {
       ignore(error);
