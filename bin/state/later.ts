@@ -1,5 +1,5 @@
 /** The state of delayed records: one immutable item for each batch, with its public id as the key. */
-import type { LaterInfo, TopicInfo } from '../../src/client/index.ts';
+import type { Client, LaterInfo, TopicInfo } from '../../src/client/index.ts';
 import {
   decodeRecords,
   LATER_PER_PAGE_MAX,
@@ -110,6 +110,10 @@ async function listPage(
 async function importTopic(context: ImportContext, topic: TopicInfo, items: readonly DelayedItem[]): Promise<void> {
   const { client, warn } = context;
   const { name, timelines, partitions } = topic;
+  if (timelines === undefined && !(await supportsDelays(client, name))) {
+    warn(`${name}: delayed records were not restored, because the cluster is older than 0.3.0.`);
+    return;
+  }
   const keepsId = ({ value }: DelayedItem): boolean =>
     timelines !== undefined && value.partition < partitions.length && value.batch.length <= BATCH_CHARS_MAX;
   for (const [partition, ofPartition] of groupedBy(items.filter(keepsId), ({ value }) => value.partition)) {
@@ -132,6 +136,10 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
   }
   const counts = items.map(({ value }) => readBatchHeader(Buffer.from(value.batch, 'base64')).recordCount);
   context.importedIn(name).delayed += counts.reduce((sum, count) => sum + count, 0);
+}
+
+async function supportsDelays({ admin }: Client, topic: string): Promise<boolean> {
+  return (await admin.run('listLater', { topic, max: 1 }).catch(ignoring('UNSUPPORTED'))) !== undefined;
 }
 
 function* requestsOf(items: readonly DelayedItem[]): Generator<readonly DelayedItem[]> {

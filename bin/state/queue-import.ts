@@ -49,6 +49,10 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   }
   if (isPaused) await importJobs(context, info, target, queue);
   else await dropHandled(client, topic, queue);
+  if (!isPaused && isExact(queue)) {
+    const why = 'Keeping the state of each job needs every node running with version 0.4.0.';
+    warn(`${topic}: queue ${name} continues at its oldest unsettled job, so later jobs run again. ${why}`);
+  }
   context.importedIn(topic).queues.push(saved);
   return true;
 }
@@ -63,7 +67,8 @@ async function createPaused({ admin }: Client, topic: string, exported: Exported
     await admin.run('createQueue', { topic, queue, ...settings, paused: true, originalPartitions });
     return true;
   } catch (error) {
-    if (isRefusal(error, 'UNSUPPORTED') || isUnknownField(error, 'originalPartitions')) return false;
+    const isTooOld = ['paused', 'originalPartitions'].some((field) => isUnknownField(error, field));
+    if (isTooOld || isRefusal(error, 'UNSUPPORTED')) return false;
     throw error;
   }
 }

@@ -34,6 +34,16 @@ export function canRaise(parts: FeatureLevelParts, level: number): boolean {
 }
 
 /**
+ * For a call between nodes that changes nothing, and so needs no higher level. A node that is down does not get it.
+ * @throws LogError UNSUPPORTED when a running member is too old to know the call.
+ */
+export function expectRunningSupport(parts: FeatureLevelParts, level: number): void {
+  const { old } = obstaclesTo(parts, level);
+  if (parts.host.catalog.level >= level || old.length === 0) return;
+  throw new LogError('UNSUPPORTED', `This needs feature level ${level}. It is missing on ${old.join(', ')}.`);
+}
+
+/**
  * Whether the cluster's level has to rise first.
  * @throws LogError UNSUPPORTED when a member is too old for that.
  */

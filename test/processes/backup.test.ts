@@ -324,7 +324,8 @@ describe('work queues', () => {
       await job.ack();
       if (seen.length === 7) break;
     }
-    expect(seen).toEqual(Array.from({ length: 7 }, (_, at) => `m${at + 5} 1`));
+    // Jobs that were running alternate with new ones.
+    expect(new Set(seen)).toEqual(new Set(Array.from({ length: 7 }, (_, at) => `m${at + 5} 1`)));
     const dead = await logdriveOk(['consume', `${TOPIC}.dead`, '-o', 'earliest', '-e', '-s', target.servers]);
     expect(dead.stdout.toString()).toBe('m1\nm2\n');
     const postponed = restored.admin.listJobs(TOPIC, 'mails', { state: 'postponed' })[Symbol.asyncIterator]();

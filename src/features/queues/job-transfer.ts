@@ -1,5 +1,5 @@
 /** The operations that export and import the jobs of a queue, from any node. The partition's leader does the work. */
-import { mustRaise } from '../../broker/feature-level.ts';
+import { expectRunningSupport } from '../../broker/feature-level.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import {
   EXPORTED_STATES,
@@ -26,8 +26,8 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
   const { queue, from = 0 } = fields;
   const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
   const { deadLetters, partitions, originalPartitions = partitions } = expectQueue(topic, queue);
-  // This throws if the leader may not know the call. It raises nothing: a backup must not prevent a downgrade.
-  mustRaise(context, IMPORT_LEVEL);
+  // The level is not raised, because a backup must not prevent a downgrade.
+  expectRunningSupport(context, IMPORT_LEVEL);
   const { groupId } = partition;
   const call = { groupId, queue, exportFrom: from };
   const { head } = await ask(groupId, 'export-jobs', call, env.clock.monotonicMs() + REQUEST_MS);

@@ -5,6 +5,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
 import { type Client, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { createJobs, DAY_MS, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
@@ -264,3 +265,25 @@ test.each([4, 5])(
     expect((await target.topic('reminders', utf8).read()).records).toMatchObject([{ key: 'ann', value: 'pay' }]);
   },
 );
+
+test('a source with a node down saves each job, and such a target says that it restores a summary', async () => {
+  await using scene = await Scene.start();
+  await using eu = await testBroker({ nodes: 3 });
+  await using us = await testBroker({ nodes: 3 });
+  const [source, target] = [eu.client(), us.client()];
+  await createJobs(source, ['postponed', 'done']);
+  await work(source, 2, (job) => (job.value === 'done' ? undefined : job.postpone({ afterMs: DAY_MS })));
+  expect((await source.admin.cluster()).featureLevel).toBeLessThan(10);
+  await eu.kill('n3');
+  await scene.save('backup', { client: source });
+  await scene.restore();
+  expect(await jobsIn(scene.target)).toMatchObject([{ offset: 0, state: 'postponed' }]);
+
+  // The target has used queues before, but nothing of feature level 10.
+  await target.admin.createTopic({ name: 'other' });
+  await target.admin.ensureQueue({ topic: 'other', name: 'jobs' });
+  await us.kill('n3');
+  await scene.restore('backup', { client: target, replicas: 2 });
+  expect(scene.lines.join('\n')).toMatch(/continues at its oldest unsettled job[\s\S]*the jobs of orders have new ids/);
+  expect((await work(target, 2)).sort()).toEqual(['done', 'postponed']);
+});
