@@ -4,8 +4,7 @@
  * it sends such an error, this node catches up with the catalog, and retries the request if anything has changed.
  */
 import type { Context } from '../broker/feature.ts';
-import { CATALOG_GROUP } from '../machines/index.ts';
-import { waitApplied, withDeadline } from '../node/index.ts';
+import { withDeadline } from '../node/index.ts';
 import { type ErrorCode, LogError } from '../protocol/index.ts';
 
 export type LatestCatalogParts = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
@@ -25,8 +24,6 @@ const FROM_CATALOG: ReadonlySet<ErrorCode> = new Set([
 
 export class LatestCatalog {
   readonly #parts: LatestCatalogParts;
-  #round: Promise<number> | undefined;
-  #nextRound: Promise<number> | undefined;
 
   constructor(parts: LatestCatalogParts) {
     this.#parts = parts;
@@ -47,40 +44,15 @@ export class LatestCatalog {
   }
 
   async #hasNews(version: number): Promise<boolean> {
-    const { env, host, routes } = this.#parts;
-    const catalog = host.get(CATALOG_GROUP);
-    if (catalog === undefined) return false;
+    const { env, host, routes, levels } = this.#parts;
     const late = (): LogError => routes.noLeader('The catalog has no leader.');
     try {
-      const index = await withDeadline(env.timers, CONFIRM_MS, this.#commitIndex(), late);
-      await waitApplied(env.timers, catalog, index, CONFIRM_MS);
+      await withDeadline(env.timers, CONFIRM_MS, levels.catchUpWithCatalog(), late);
     } catch (error) {
       if (!LogError.is(error)) throw error;
       env.logger.debug({ err: error }, 'a refusal could not be confirmed by the leader of the catalog');
     }
     return host.catalog.version !== version;
-  }
-
-  /** Uses a read-index round that starts after this call. Calls during a round share the next one. */
-  #commitIndex(): Promise<number> {
-    if (this.#round === undefined) return this.#begin();
-    this.#nextRound ??= this.#round
-      .catch(() => undefined)
-      .then(() => {
-        this.#nextRound = undefined;
-        return this.#begin();
-      });
-    return this.#nextRound;
-  }
-
-  async #begin(): Promise<number> {
-    const asked = this.#parts.levels.requestReadIndex(CATALOG_GROUP, CONFIRM_MS).then(({ index }) => index);
-    this.#round = asked;
-    try {
-      return await asked;
-    } finally {
-      if (this.#round === asked) this.#round = undefined;
-    }
   }
 }
 

@@ -3,12 +3,12 @@
  * node that has just joined, or is cut off, may only not know of it yet, and must not answer that there is nothing.
  */
 import { onLogError } from '../base/background.ts';
-import { CATALOG_GROUP, type CatalogPartition, type CatalogTopic } from '../machines/index.ts';
-import { type InternalTopic, waitApplied } from '../node/index.ts';
+import type { CatalogPartition, CatalogTopic } from '../machines/index.ts';
+import type { InternalTopic } from '../node/index.ts';
 import type { MissingPartition } from '../protocol/index.ts';
 import type { Context } from './feature.ts';
 
-type CatalogContext = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
+type CatalogContext = Pick<Context, 'host' | 'routes' | 'levels'>;
 
 export interface ListSources {
   readonly sources: readonly CatalogPartition[];
@@ -16,7 +16,6 @@ export interface ListSources {
   readonly unknown: readonly MissingPartition[];
 }
 
-const CONFIRM_MS = 1_000;
 const UNCONFIRMED = 'This node cannot confirm that its catalog is up to date.';
 
 /**
@@ -57,10 +56,9 @@ async function knowsOf(context: CatalogContext, name: string): Promise<boolean> 
   return host.catalog.topic(name) !== undefined || (await catchUp(context));
 }
 
-async function catchUp({ env, host, levels }: CatalogContext): Promise<boolean> {
-  const read = await levels.requestReadIndex(CATALOG_GROUP, CONFIRM_MS).catch(onLogError(() => undefined));
-  const catalog = host.get(CATALOG_GROUP);
-  if (read === undefined || catalog === undefined) return false;
-  await waitApplied(env.timers, catalog, read.index, CONFIRM_MS);
-  return catalog.reads.appliedIndex >= read.index;
+function catchUp({ levels }: CatalogContext): Promise<boolean> {
+  return levels.catchUpWithCatalog().then(
+    () => true,
+    onLogError(() => false),
+  );
 }

@@ -49,6 +49,9 @@ const EPOCH_LIMIT = 0x8000_0000;
 
 export class ReadLevels {
   readonly #parts: ReadLevelsParts;
+  /** The request for the catalog's read index that is in flight, and the one that starts after it. */
+  #catalogRound: Promise<number> | undefined;
+  #nextCatalogRound: Promise<number> | undefined;
 
   constructor(parts: ReadLevelsParts) {
     this.#parts = parts;
@@ -107,12 +110,30 @@ export class ReadLevels {
    * @throws LogError if the catalog has no reachable leader, or this node does not catch up in time.
    */
   async catchUpWithCatalog(): Promise<void> {
-    const { env, host } = this.#parts;
-    const { index } = await this.requestReadIndex(CATALOG_GROUP, CATALOG_WAIT_MS);
+    const { env, host, routes } = this.#parts;
+    await routes.waitForLeader(CATALOG_GROUP, CATALOG_WAIT_MS);
+    const index = await this.#catalogIndex();
     const catalog = host.get(CATALOG_GROUP);
     if (catalog !== undefined) await waitApplied(env.timers, catalog, index, CATALOG_WAIT_MS);
     if ((catalog?.reads.appliedIndex ?? 0) < index)
       throw new LogError('NOT_YET', 'The catalog of this node is behind.');
+  }
+
+  /** The catalog's read index, from a request that starts after this call. Calls during a request share the next. */
+  #catalogIndex(): Promise<number> {
+    if (this.#nextCatalogRound !== undefined) return this.#nextCatalogRound;
+    const begin = (): Promise<number> => {
+      this.#nextCatalogRound = undefined;
+      this.#catalogRound = this.#ask({ groupId: CATALOG_GROUP, mayLease: false }, READ_LEVEL_MS)
+        .then(({ index }) => index)
+        .finally(() => {
+          this.#catalogRound = undefined;
+        });
+      return this.#catalogRound;
+    };
+    if (this.#catalogRound === undefined) return begin();
+    this.#nextCatalogRound = this.#catalogRound.then(begin, begin);
+    return this.#nextCatalogRound;
   }
 
   /** On the leader itself. @throws LogError NOT_LEADER if it does not lead, or is replaced before the confirmation. */

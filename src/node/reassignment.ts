@@ -12,6 +12,7 @@
  * without knowing it could report that a node has no replica any more, when its successor has just given it one.
  */
 
+import { Background } from '../base/background.ts';
 import type { Env } from '../base/env.ts';
 import {
   CATALOG_GROUP,
@@ -25,21 +26,18 @@ import { LogError } from '../protocol/index.ts';
 import type { Host } from './host.ts';
 import type { LeadershipTransfer } from './leadership-transfer.ts';
 import type { ReadLevels } from './read-levels.ts';
-import { waitApplied } from './waits.ts';
 
 export interface ReassignmentParts {
   readonly nodeId: string;
   readonly env: Env;
   readonly host: Host;
-  readonly levels: Pick<ReadLevels, 'requestReadIndex' | 'readIndexHere'>;
+  readonly levels: Pick<ReadLevels, 'catchUpWithCatalog' | 'readIndexHere'>;
   /** Sends a command to the catalog's leader, wherever it is. */
   change(command: CatalogCommand): Promise<CatalogOutcome>;
   readonly leadershipTransfer: Pick<LeadershipTransfer, 'attempt'>;
 }
 
 const PERIOD_MS = 100;
-/** Longest wait for the catalog's leader, or for this node's catalog to catch up with it. */
-const WAIT_MS = 1_000;
 
 export class Reassignment {
   readonly #parts: ReassignmentParts;
@@ -50,10 +48,11 @@ export class Reassignment {
   #steps: ReadonlyMap<number, { readonly step: string; readonly sinceMs: number }> = new Map();
   /** Partitions that this node led, with the term, when its catalog was last confirmed to be up to date. */
   #confirmed: ReadonlyMap<number, number> = new Map();
-  #isConfirming = false;
+  readonly #confirmations: Background;
 
   constructor(parts: ReassignmentParts) {
     this.#parts = parts;
+    this.#confirmations = new Background(parts.env.logger, 'moving replicas waits until the catalog is up to date');
   }
 
   tick(): void {
@@ -91,23 +90,12 @@ export class Reassignment {
     }
     this.#steps = steps;
     const isNew = [...led].some(([groupId, term]) => this.#confirmed.get(groupId) !== term);
-    if (isNew && !this.#isConfirming) void this.#confirmCatalog(led);
+    if (isNew) this.#confirmations.run(() => this.#confirmCatalog(led));
   }
 
   async #confirmCatalog(led: ReadonlyMap<number, number>): Promise<void> {
-    const { env, host, levels } = this.#parts;
-    this.#isConfirming = true;
-    try {
-      const { index } = await levels.requestReadIndex(CATALOG_GROUP, WAIT_MS);
-      const partition = host.get(CATALOG_GROUP);
-      if (partition !== undefined) await waitApplied(env.timers, partition, index, WAIT_MS);
-      if ((partition?.reads.appliedIndex ?? 0) >= index) this.#confirmed = led;
-    } catch (error) {
-      if (!LogError.is(error)) throw error;
-      env.logger.debug({ err: error }, 'moving replicas waits until the catalog is up to date');
-    } finally {
-      this.#isConfirming = false;
-    }
+    await this.#parts.levels.catchUpWithCatalog();
+    this.#confirmed = led;
   }
 
   /** Every node votes in the catalog, from the time when it has caught up until it has no replica left. */

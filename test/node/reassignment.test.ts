@@ -47,16 +47,11 @@ class Bench {
       }),
     });
     const { catalogAt } = this;
-    const reads = {
-      get appliedIndex(): number {
-        return catalogAt.here;
-      },
-      watchApplied: () => ({ cancel: () => undefined }),
-    };
-    const ofCatalog = { reads };
-    const host = { catalog, get: (groupId: number) => (groupId === 1 ? moving : ofCatalog) };
+    const host = { catalog, get: (groupId: number) => (groupId === 1 ? moving : {}) };
     const levels = {
-      requestReadIndex: async () => ({ index: catalogAt.leader }),
+      catchUpWithCatalog: async () => {
+        if (catalogAt.here < catalogAt.leader) throw new LogError('NOT_YET');
+      },
       readIndexHere: async () => {
         if (!this.isConfirmed) throw new LogError('NOT_LEADER');
       },

@@ -116,9 +116,7 @@ export class Balancing implements Feature {
     routes.expectMember();
     if (host.catalog.level < BALANCING_LEVEL) {
       // No run was ever started, unless this node has yet to learn of it.
-      const { index } = await levels.requestReadIndex(CATALOG_GROUP, VACANCY_MS);
-      const isCurrent = (host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0) >= index;
-      if (!isCurrent) throw new LogError('NOT_YET', 'The catalog of this node is behind.');
+      await levels.catchUpWithCatalog();
       if (host.catalog.level < BALANCING_LEVEL) return { isRunning: false, canceled: 0 };
     }
     await topics.change({ kind: 'set-balance' });
