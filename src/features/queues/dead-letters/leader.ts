@@ -68,6 +68,7 @@ export class DeadLetterLeader {
   tick(): void {
     const { env, machine, catalog } = this.#partition;
     const active = new Set<Delivery>();
+    const unwanted: Queue[] = [];
     const withoutTopic = new Map<string, string>();
     for (const queue of machine.all()) {
       const { name } = queue;
@@ -75,12 +76,13 @@ export class DeadLetterLeader {
         if (inFlight !== undefined || catalog().isDeleted(target)) active.add(this.#deliveryOf(name, target));
       }
       const destination = queue.unsent.size > 0 ? this.#destinationOf(name) : undefined;
-      if (destination === 'dropped') this.#drops.run(() => this.#dropUnwanted(queue));
+      if (destination === 'dropped') unwanted.push(queue);
       else if (typeof destination === 'number') active.add(this.#deliveryOf(name, destination));
       else if (destination !== undefined) {
         withoutTopic.set(name, `Topic "${destination.missingTopic}" does not exist: create it again.`);
       }
     }
+    if (unwanted.length > 0) this.#drops.run(() => Promise.all(unwanted.map((queue) => this.#dropUnwanted(queue))));
     for (const [key, delivery] of this.#deliveries) {
       if (active.has(delivery)) this.#send(delivery);
       else if (delivery.sender.isIdle) this.#deliveries.delete(key);
