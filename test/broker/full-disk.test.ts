@@ -278,6 +278,50 @@ describe('disks without a free byte', () => {
     await expect(say('a')).rejects.toMatchObject({ code: 'STORAGE_FULL', outcome: 'none' });
   });
 
+  test('trim by age after the leader of the catalog has died', { tags: 'slow' }, async () => {
+    const { cluster, disks } = await start();
+    const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
+    const leader = IDS.find((id) => id !== catalogLeader)!;
+    const broker = cluster.broker(leader);
+    await cluster.wait(broker.run('transferLeader', { topic: 't', partition: 0, to: leader }));
+    await cluster.wait(broker.run('setRetention', { topic: 't', maxAgeMs: 20_000 }));
+    await cluster.time.advance(7_000);
+    for (const disk of disks.values()) takeLastByte(disk);
+    await cluster.time.advance(2_500);
+    cluster.kill(catalogLeader);
+    await cluster.time.advance(20_000);
+    const { partitions } = await cluster.wait(broker.run('describeTopic', { topic: 't' }));
+    expect(partitions).toMatchObject([{ earliest: 5 }]);
+  });
+
+  test.each([
+    ['without a free byte', takeLastByte],
+    [
+      'that refuse appends',
+      (disk: FaultyDisk) => {
+        disk.freeBytes = MiB;
+      },
+    ],
+  ])('%s trim their only replica by age while the catalog changes', { tags: 'slow' }, async (_, fill) => {
+    const { cluster, disks } = await start();
+    const broker = cluster.broker('n1');
+    await cluster.wait(broker.run('createTopic', { name: 'one', replicas: 1, retention: { maxAgeMs: 20_000 } }));
+    const request = { topic: { name: 'one' }, partition: 0, producer: undefined, redirect: false };
+    await cluster.wait(broker.append({ ...request, batch: batchOf(['old']) }));
+    const partition = async () => (await cluster.wait(broker.run('describeTopic', { topic: 'one' }))).partitions[0]!;
+    await cluster.time.advance(7_000);
+    const leader = (await partition()).leader!;
+    fill(disks.get(leader)!);
+    await cluster.time.advance(5_000);
+    await cluster.createTopic(
+      'other',
+      { replicas: 1 },
+      IDS.find((id) => id !== leader),
+    );
+    await cluster.time.advance(15_000);
+    expect(await partition()).toMatchObject({ earliest: 1 });
+  });
+
   test('keep the reserve of a leader for what frees space', async () => {
     const cluster = new SimCluster(['n1'], { segmentBytes: 65_536, cacheBytesMax: 1, space: SPACE });
     endLater(cluster);
