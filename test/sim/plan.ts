@@ -53,7 +53,7 @@ export const KINDS: readonly string[] = [
 const WORKLOAD_SLOWDOWN = 3;
 
 /** The random stream of a seed that has this name. */
-function namedStream(seed: number, name: string): Prng {
+export function namedStream(seed: number, name: string): Prng {
   return new Prng(createHash('sha256').update(`${seed} ${name}`).digest().readUInt32BE(0));
 }
 

@@ -49,6 +49,8 @@ import { Scheduler } from './world/scheduler.ts';
 import { quietProcess } from './world/unhandled-rejections.ts';
 
 export interface SimulationOptions extends PlanOptions {
+  /** Runs two clusters instead of one (regions/simulation.ts). */
+  readonly regions?: boolean;
   /** Receives each line of the trace. */
   readonly onTrace?: (line: string) => void;
 }
@@ -66,10 +68,11 @@ export interface Report {
   readonly simulatedMs: number;
   readonly nodes: number;
   readonly acked: number;
-  readonly refused: number;
-  readonly unknown: number;
-  readonly reads: number;
-  readonly trimmed: number;
+  /** The counts of the judge. A run with two clusters has none. */
+  readonly refused?: number;
+  readonly unknown?: number;
+  readonly reads?: number;
+  readonly trimmed?: number;
   readonly checks: number;
   /** How often faults and operations took effect. */
   readonly effects: Readonly<Record<string, number>>;
@@ -88,7 +91,7 @@ export function simulate(options: SimulationOptions): Report {
   return quietProcess(simulation.scheduler, () =>
     guarded(() =>
       observed(
-        simulation.view,
+        () => simulation.view,
         () => simulation.scheduler.current?.name,
         () => simulation.run(),
       ),

@@ -41,10 +41,15 @@ export class SimClient {
     this.world = world;
     this.process = world.cluster.process(name);
     this.random = new Prng(seed);
-    const servers = [...world.cluster.nodes.keys()].map((id) => `ws://${id}/v1/ws`);
-    const platform = { ...platformOf(world.cluster, this.process), ...change?.(this.process) };
-    this.sdk = createClient(platform, servers, {
-      clientId: name,
+    this.sdk = this.connect(world.cluster, change);
+  }
+
+  /** Creates a client of this process for the cluster. */
+  connect(cluster: SimCluster, change?: PlatformChange): Client {
+    const servers = [...cluster.nodes.keys()].map((id) => `ws://${id}/v1/ws`);
+    const platform = { ...platformOf(cluster, this.process), ...change?.(this.process) };
+    return createClient(platform, servers, {
+      clientId: this.name,
       requestTimeoutMs: this.random.pick([1_000, 3_000, 10_000]),
       connectTimeoutMs: 1_000,
       heartbeatMs: 2_000,

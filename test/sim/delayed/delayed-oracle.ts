@@ -21,16 +21,25 @@ export interface DelayedCall {
   arrivedMs?: number;
 }
 
+type KnownArrivals = Pick<Arrivals, 'of' | 'expect'>;
+type KnownTargets = Pick<Targets, 'watch' | 'growing' | 'partitions'>;
+
 export class DelayedOracle {
-  readonly #arrivals: Arrivals;
-  readonly #targets: Targets;
+  readonly #arrivals: KnownArrivals;
+  readonly #targets: KnownTargets;
   readonly #anomalies: Anomalies;
   readonly #scheduler: Scheduler;
   /** How far the clock of a node may be off. */
   readonly #skewMs: number;
   readonly #calls: DelayedCall[] = [];
 
-  constructor(arrivals: Arrivals, targets: Targets, anomalies: Anomalies, scheduler: Scheduler, hasSkew: boolean) {
+  constructor(
+    arrivals: KnownArrivals,
+    targets: KnownTargets,
+    anomalies: Anomalies,
+    scheduler: Scheduler,
+    hasSkew: boolean,
+  ) {
     this.#arrivals = arrivals;
     this.#targets = targets;
     this.#anomalies = anomalies;

@@ -27,7 +27,8 @@ export class LoggedRecords {
       this.#entries.set(id, known);
       for (const { header, payload } of entries) {
         const key = header.index * TERMS + header.term;
-        if (header.kind === 'batch' && !known.has(key)) known.set(key, recordsOf(payload));
+        // A gap in a copy is a batch entry without a payload.
+        if (header.kind === 'batch' && payload.length > 0 && !known.has(key)) known.set(key, recordsOf(payload));
       }
     },
   };

@@ -104,11 +104,11 @@ function countProblem(queue: Queue): string | undefined {
   return queue.ahead.runs.some(({ first }) => first <= queue.next) ? `next is ${queue.next}, behind ahead` : undefined;
 }
 
-/** Every record that was given out before still is; each new one is open, unless it was skipped or trimmed. */
+/** Every record that was given out before still is; each new one is open, unless skipped, trimmed or imported. */
 function givenProblem(before: Queue, queue: Queue, change: QueueChange): string | undefined {
   const isKept = before.ahead.runs.every(({ first, last }) => queue.isDispatched(first) && queue.isDispatched(last));
   if (queue.next < before.next || !isKept) return 'what was given out is no more';
-  if (change.kind === 'trim' || change.kind === 'skip') return undefined;
+  if (change.kind === 'trim' || change.kind === 'skip' || change.kind === 'import') return undefined;
   const given = givenCount(queue) - givenCount(before);
   const opened = [...openIn(queue).keys()].filter((offset) => !before.isDispatched(offset)).length;
   return given === opened ? undefined : `${given} records were given out, and ${opened} opened`;
@@ -125,6 +125,8 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
     if (isSame(old, record)) continue;
     // A dead letter was sent back.
     if (change.kind === 'reopen' && old === undefined && isIn(offset, change.ranges)) continue;
+    // A restore or a promotion opens the jobs that were open in another cluster.
+    if (change.kind === 'import' && old === undefined && change.jobs.some((job) => job.offset === offset)) continue;
     const problem =
       old === undefined
         ? before.isDispatched(offset)

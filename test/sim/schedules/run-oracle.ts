@@ -44,6 +44,18 @@ export class RunOracle {
     return this.#runs.size;
   }
 
+  get isDefined(): boolean {
+    return this.#definedMs !== undefined;
+  }
+
+  /** Another cluster takes over. It may repeat the runs after `listedMs`, and has tokens of its own. */
+  rewind(listedMs: number): void {
+    this.#listedMs = listedMs;
+    this.#token = 0;
+    this.#running.clear();
+    for (const dueMs of this.#groups.keys()) if (dueMs > listedMs) this.#groups.delete(dueMs);
+  }
+
   hasBegun(dueMs: number): boolean {
     return this.#runs.has(dueMs);
   }

@@ -67,6 +67,8 @@ export interface ClusterEvents {
 }
 
 export interface ClusterSettings {
+  /** With several clusters in a run: the name of the process in which this one dials its links and starts nodes. */
+  readonly name?: string;
   readonly nodeIds: readonly string[];
   /** The nodes are assigned to so many zones in turn. Absent or 0: they have none. */
   readonly zones?: number | undefined;
@@ -99,6 +101,7 @@ export class SimCluster {
   readonly #random: Prng;
   readonly #events: ClusterEvents;
   readonly #settings: ClusterSettings;
+  readonly #owner: SimProcess | undefined;
   #processes = 0;
 
   constructor(scheduler: Scheduler, seed: number, settings: ClusterSettings, events: ClusterEvents) {
@@ -106,6 +109,7 @@ export class SimCluster {
     this.#random = new Prng(seed);
     this.#events = events;
     this.#settings = settings;
+    this.#owner = settings.name === undefined ? undefined : this.process(settings.name);
     this.network = new NetworkConditions(scheduler, new Prng(seed + 1), settings.latencyMs);
     const { network } = this;
     this.peers = new PeerNetwork({
@@ -340,7 +344,7 @@ export class SimCluster {
   }
 
   #later(ms: number, act: () => void): void {
-    this.scheduler.in(ms, 'world', undefined, act);
+    this.scheduler.in(ms, 'world', this.#owner, act);
   }
 
   #diskOptions(node: SimNode): ModelDiskOptions {

@@ -143,7 +143,7 @@ export function rowsOf(machine: Coordinator): CoordinatorRows {
 
 /** The listeners of the current run. */
 class Watch {
-  readonly events: ObserverEvents;
+  readonly #currentEvents: () => ObserverEvents;
   readonly currentNode: () => string | undefined;
   readonly replicas = new WeakMap<Log, Observed>();
   readonly cores = new WeakMap<Raft, Observed>();
@@ -156,17 +156,21 @@ class Watch {
   /** The replica whose core ran last. Its messages are sent in the same turn, before any other core runs. */
   driven: Observed | undefined;
 
-  constructor(events: ObserverEvents, currentNode: () => string | undefined) {
-    this.events = events;
+  constructor(currentEvents: () => ObserverEvents, currentNode: () => string | undefined) {
+    this.#currentEvents = currentEvents;
     this.currentNode = currentNode;
+  }
+
+  get events(): ObserverEvents {
+    return this.#currentEvents();
   }
 }
 
 let watch: Watch | undefined;
 let isWrapped = false;
 
-/** Reports everything to `events` while `work` runs. */
-export function observed<T>(events: ObserverEvents, currentNode: () => string | undefined, work: () => T): T {
+/** Reports everything while `work` runs. `events` returns the listener of the cluster whose event is running. */
+export function observed<T>(events: () => ObserverEvents, currentNode: () => string | undefined, work: () => T): T {
   if (!isWrapped) wrapAll();
   watch = new Watch(events, currentNode);
   try {
