@@ -6,8 +6,9 @@
 import { execFileSync, fork } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { addTally, appendToLedger, NO_TALLY, type Tally, tallyOf } from './ledger.ts';
-import { KINDS, Plan } from './plan.ts';
-import { EXIT_CODES, type FailureKind, type Outcome, replayCommand, runSeed } from './run-seed.ts';
+import { KINDS } from './plan.ts';
+import { REGION_KINDS } from './regions/plan.ts';
+import { EXIT_CODES, type FailureKind, type Outcome, planOf, replayCommand, runSeed } from './run-seed.ts';
 import { shrink } from './shrink.ts';
 import type { SimulationOptions } from './simulation.ts';
 
@@ -58,6 +59,7 @@ function settings(): Settings {
       worker: { type: 'boolean', default: false },
       ledger: { type: 'boolean', default: false },
       shrink: { type: 'boolean', default: true },
+      regions: { type: 'boolean', default: false },
       nodes: { type: 'string' },
       with: { type: 'string' },
       without: { type: 'string' },
@@ -65,12 +67,13 @@ function settings(): Settings {
     },
     allowNegative: true,
   });
-  const { nodes, 'chaos-ms': chaosMs } = values;
+  const { regions, nodes, 'chaos-ms': chaosMs } = values;
   const without = values.without?.split(',');
   const needed = values.with?.split(',') ?? [];
-  const unknown = [...needed, ...(without ?? [])].filter((name) => !KINDS.includes(name));
+  const kinds = regions ? REGION_KINDS : KINDS;
+  const unknown = [...needed, ...(without ?? [])].filter((name) => !kinds.includes(name));
   if (unknown.length > 0) {
-    console.error(`unknown kinds: ${unknown.join(', ')}; known: ${KINDS.join(', ')}`);
+    console.error(`unknown kinds: ${unknown.join(', ')}; known: ${kinds.join(', ')}`);
     process.exit(2);
   }
   return {
@@ -86,6 +89,7 @@ function settings(): Settings {
     hasShrinking: values.shrink,
     needed,
     options: {
+      regions,
       ...(nodes === undefined ? {} : { nodes: Number(nodes) }),
       ...(chaosMs === undefined ? {} : { chaosMs: Number(chaosMs) }),
       ...(without === undefined ? {} : { without }),
@@ -117,7 +121,7 @@ async function many(
   let code = 0;
   for (let seed = from; seed < from + seeds && Date.now() < endMs && !isInterrupted; seed += stride) {
     const run = { ...options, seed };
-    const { kinds, chaosMs } = new Plan(run);
+    const { kinds, chaosMs } = planOf(run);
     if (!needed.every((kind) => kinds.includes(kind))) continue;
     const outcome = await runSeed(run);
     if (outcome.kind === 'ok') {

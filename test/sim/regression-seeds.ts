@@ -16,7 +16,7 @@ export function readSeeds(path: string): RegressionSeed[] {
 }
 
 function parse(line: string, number: number): RegressionSeed {
-  const match = /^(\d+)((?: +--[a-z-]+ \S+)*) +# (\S.*)$/.exec(line);
+  const match = /^(\d+)((?: +--regions| +--[a-z-]+ \S+)*) +# (\S.*)$/.exec(line);
   if (match === null) throw new Error(`${SEEDS}, line ${number}: not "seed [options] # reason": ${line}`);
   const [, seed, flags = '', reason] = match;
   const flag = (name: string): string | undefined => new RegExp(`--${name} (\\S+)`).exec(flags)?.[1];
@@ -24,6 +24,7 @@ function parse(line: string, number: number): RegressionSeed {
   return {
     options: {
       seed: Number(seed),
+      ...(flags.includes('--regions') && { regions: true }),
       ...(without === undefined ? {} : { without: without.split(',') }),
       ...(chaosMs === undefined ? {} : { chaosMs: Number(chaosMs) }),
       ...(nodes === undefined ? {} : { nodes: Number(nodes) }),

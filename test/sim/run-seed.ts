@@ -1,5 +1,8 @@
 /** Runs one seed to its end, for the tests and for the command line. */
 import { Violation } from './invariants/view.ts';
+import { Plan } from './plan.ts';
+import { RegionsPlan } from './regions/plan.ts';
+import { simulateRegions } from './regions/simulation.ts';
 import { LivenessFailure, type Report, type SimulationOptions, simulate } from './simulation.ts';
 import { onFreshTurn } from './world/scheduler.ts';
 
@@ -13,6 +16,11 @@ export type Outcome =
   | { readonly kind: 'ok'; readonly report: Report }
   | { readonly kind: FailureKind; readonly error: unknown };
 
+/** What a seed switches on, without running it. */
+export function planOf(options: SimulationOptions): Pick<Plan, 'kinds' | 'chaosMs'> {
+  return options.regions === true ? new RegionsPlan(options) : new Plan(options);
+}
+
 /** A run that crashed is repeated with stack traces. Collecting them in every run would take too long. */
 export async function runSeed(options: SimulationOptions): Promise<Outcome> {
   const hasStacks = options.onTrace !== undefined;
@@ -25,7 +33,7 @@ function attempt(options: SimulationOptions, hasStacks: boolean): Promise<Outcom
     const { stackTraceLimit } = Error;
     if (!hasStacks) Error.stackTraceLimit = 0;
     try {
-      return { kind: 'ok', report: simulate(options) } as const;
+      return { kind: 'ok', report: options.regions === true ? simulateRegions(options) : simulate(options) } as const;
     } catch (error) {
       return { kind: kindOf(error), error };
     } finally {
@@ -40,8 +48,9 @@ function kindOf(error: unknown): FailureKind {
 }
 
 /** The command that repeats this run. */
-export function replayCommand({ seed, chaosMs, nodes, without = [] }: SimulationOptions): string {
+export function replayCommand({ seed, regions, chaosMs, nodes, without = [] }: SimulationOptions): string {
   const parts = [`npm run sim -- --seed ${seed}`];
+  if (regions === true) parts.push('--regions');
   if (nodes !== undefined) parts.push(`--nodes ${nodes}`);
   if (chaosMs !== undefined) parts.push(`--chaos-ms ${chaosMs}`);
   if (without.length > 0) parts.push(`--without ${without.join(',')}`);

@@ -93,8 +93,25 @@ export function testSeeds(from: number, count: number): void {
       expect(EFFECTS.filter((name) => (totals.get(name) ?? 0) < due(name))).toEqual([]);
       const sum = (of: (report: Report) => number): number => reports.reduce((total, each) => total + of(each), 0);
       expect(sum(({ acked }) => acked)).toBeGreaterThan(100 * count);
-      expect(sum(({ unknown }) => unknown)).toBeGreaterThan(0);
-      expect(sum(({ reads }) => reads)).toBeGreaterThan(20 * count);
+      expect(sum(({ unknown = 0 }) => unknown)).toBeGreaterThan(0);
+      expect(sum(({ reads = 0 }) => reads)).toBeGreaterThan(20 * count);
+    });
+  });
+}
+
+export function testRegionSeeds(from: number, count: number): void {
+  describe(`seeds ${from} to ${from + count - 1} with two clusters`, () => {
+    const reports: Report[] = [];
+
+    test('keep every promise through their moves', { timeout: TIMEOUT_MS }, async () => {
+      for (let seed = from; seed < from + count; seed += 1) reports.push(await run({ seed, regions: true }));
+      const total = (name: string): number => reports.reduce((sum, { effects }) => sum + (effects[name] ?? 0), 0);
+      expect(total('moved')).toBeGreaterThanOrEqual(count);
+      expect(REGION_EFFECTS.filter((name) => total(name) < Math.floor(count / SEEDS_PER_EFFECT))).toEqual([]);
+    });
+
+    test('have the same history when they run again', { timeout: TIMEOUT_MS }, async () => {
+      expect(await run({ seed: from, regions: true })).toEqual(reports[0]);
     });
   });
 }
@@ -202,5 +219,28 @@ const EFFECTS = [
   'outbox check',
   'time skipped',
   'job with steps done',
+  'scheduled run done',
+] as const;
+
+/** What runs with two clusters add. */
+const REGION_EFFECTS = [
+  'restore',
+  'promote',
+  'switch',
+  'drill',
+  'records lost',
+  'discard confirmed',
+  'save repeated',
+  'restore repeated',
+  'promote repeated',
+  'switch repeated',
+  'mirror-kill',
+  'mirror-outage',
+  'mirror-pause',
+  'mirror-cut',
+  'job sent back',
+  'job answered',
+  'queue repartitioned',
+  'delayed record canceled',
   'scheduled run done',
 ] as const;

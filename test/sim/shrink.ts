@@ -34,7 +34,7 @@ export async function shrink(
     best = { options, error: outcome.error, runs };
     return true;
   };
-  if (first.nodes === undefined) await attempt({ ...first, nodes: 3 });
+  if (first.nodes === undefined) await attempt({ ...first, nodes: first.regions === true ? 1 : 3 });
   for (const name of kinds) {
     await attempt({ ...best.options, without: [...(best.options.without ?? []), name] });
   }

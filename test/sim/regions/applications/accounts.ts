@@ -1,0 +1,54 @@
+/** A compacted topic whose tombstones are soon removed. A key that was deleted before the fork must not return. */
+import { utf8 } from '../../../../src/client/records/codec.ts';
+import type { SimClient } from '../../clients/client-world.ts';
+import { listOf, none } from '../../queues/settling.ts';
+import type { TopicRules } from '../lineage.ts';
+import { type Application, type ApplicationContext, type Fork, repeat } from './application.ts';
+
+const TOPIC = 'accounts';
+const TOMBSTONE_RETENTION_MS = 1_000;
+/** The number of keys in use at a time. */
+const KEYS = 6;
+/** Fills a segment several times per second. */
+const PADDING = '.'.repeat(700);
+
+export class Accounts implements Application {
+  readonly topics: readonly TopicRules[] = [{ name: TOPIC, isCompacted: true }];
+  readonly #context: ApplicationContext;
+  /** A backup has said that it may contain deleted keys. */
+  #isWarned = false;
+  #oldest = 0;
+  #made = 0;
+
+  constructor(context: ApplicationContext) {
+    this.#context = context;
+  }
+
+  async setUp({ sdk }: SimClient): Promise<void> {
+    await sdk.admin.ensureTopic({ name: TOPIC, compaction: { tombstoneRetentionMs: TOMBSTONE_RETENTION_MS } });
+  }
+
+  work(it: SimClient): Promise<void> {
+    const { random, sdk } = it;
+    return repeat(it, 100, () => {
+      const record = random.chance(0.15)
+        ? { key: `account ${this.#oldest++}`, value: '' }
+        : { key: `account ${this.#oldest + random.below(KEYS)}`, value: `${this.#made++}${PADDING}` };
+      return sdk.topic(TOPIC, utf8).append(record).catch(none);
+    });
+  }
+
+  moved({ warnings }: Fork): void {
+    this.#isWarned ||= warnings.some((line) => line.includes('tombstone retention'));
+  }
+
+  async check({ sdk }: SimClient): Promise<void> {
+    const { world, lineage } = this.#context;
+    const read = await listOf(sdk.topic(TOPIC, utf8).subscribe({ to: 'tail', level: 'linearizable' }));
+    const expected = new Map(lineage.recordsOf(TOPIC).map(({ key, value }) => [key, value]));
+    for (const [key, value] of new Map(read.map((record) => [record.key, record.value]))) {
+      if (value !== '' && expected.get(key) === '' && !this.#isWarned)
+        world.anomalies.add('deleted-key', `${key} was deleted, and is in the copy`);
+    }
+  }
+}

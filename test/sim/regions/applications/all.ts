@@ -1,0 +1,19 @@
+import { Accounts } from './accounts.ts';
+import type { Application, ApplicationContext } from './application.ts';
+import { Billing } from './billing.ts';
+import { Chats } from './chats.ts';
+import { Mails } from './mails.ts';
+import { Reminders } from './reminders.ts';
+import { Reports } from './reports.ts';
+import { Shop } from './shop.ts';
+
+/** All applications, by their kind for `--with` and `--without`. */
+export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext) => Application>> = {
+  groups: (context) => new Billing(context),
+  queues: (context) => new Mails(context),
+  steps: (context) => new Shop(context),
+  delayed: (context) => new Reminders(context),
+  schedules: (context) => new Reports(context),
+  streams: (context) => new Chats(context),
+  compaction: (context) => new Accounts(context),
+};

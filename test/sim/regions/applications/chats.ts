@@ -1,0 +1,62 @@
+/** Streams that are closed, deleted and trimmed away, and whose names are used again. */
+import { utf8 } from '../../../../src/client/records/codec.ts';
+import { MARKS } from '../../../../src/partition/streams/places.ts';
+import type { SimClient } from '../../clients/client-world.ts';
+import { listOf, none } from '../../queues/settling.ts';
+import type { TopicRules } from '../lineage.ts';
+import { type Application, type ApplicationContext, type Fork, repeat } from './application.ts';
+
+const TOPIC = 'chats';
+const PARTITIONS = 2;
+const NAMES = ['a', 'b', 'c', 'd', 'e'];
+
+export class Chats implements Application {
+  readonly topics: readonly TopicRules[] = [{ name: TOPIC }];
+  readonly #context: ApplicationContext;
+  /** The streams whose last deletion was lost. The records that it had hidden may or may not be in the copy. */
+  readonly #uncertain = new Set<string | undefined>();
+  #made = 0;
+
+  constructor(context: ApplicationContext) {
+    this.#context = context;
+  }
+
+  async setUp({ sdk }: SimClient): Promise<void> {
+    await sdk.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS, streams: true });
+  }
+
+  work(it: SimClient): Promise<void> {
+    const { random, sdk } = it;
+    const topic = sdk.topic(TOPIC, utf8);
+    const trim = async (partition: number): Promise<void> =>
+      await sdk.admin.trim(TOPIC, (await topic.tail(partition)).offset, partition);
+    return repeat(it, 120, () => {
+      const stream = topic.stream(random.pick(NAMES));
+      if (random.chance(0.08)) return stream.close().catch(none);
+      if (random.chance(0.08)) return stream.delete().catch(none);
+      if (random.chance(0.04)) return trim(random.below(PARTITIONS)).catch(none);
+      return stream.append(`message ${this.#made++}`).catch(none);
+    });
+  }
+
+  moved({ lost }: Fork): void {
+    for (const { key, mark } of lost(TOPIC)) if (mark === MARKS.delete) this.#uncertain.add(key);
+  }
+
+  /** Each stream has the records since its last deletion. */
+  async check({ sdk }: SimClient): Promise<void> {
+    const { world, lineage } = this.#context;
+    const records = lineage
+      .partitionsOf(TOPIC)
+      .flatMap(({ records: all, earliest }) => all.filter(({ offset }) => offset >= earliest));
+    for (const name of NAMES.filter((each) => !this.#uncertain.has(each))) {
+      const own = records.filter(({ key }) => key === name);
+      const current = own.slice(own.findLastIndex(({ mark }) => mark === MARKS.delete) + 1);
+      const expected = current.filter(({ mark }) => mark === MARKS.none).map(({ value }) => value);
+      const read = await listOf(sdk.topic(TOPIC, utf8).stream(name).read({ follow: false }));
+      const found = read.map(({ value }) => value);
+      if (`${found}` !== `${expected}`)
+        world.anomalies.add('wrong-stream', `stream ${name} has [${found}], and should have [${expected}]`);
+    }
+  }
+}

@@ -1,0 +1,49 @@
+/** The records that one cluster has committed, with their times. Trims and compaction remove none of them. */
+import { type LoggedRecord, LoggedRecords } from '../invariants/logged-records.ts';
+import type { Invariant } from '../invariants/view.ts';
+import { trueTimeMs } from '../workloads/skip-time.ts';
+import type { Scheduler } from '../world/scheduler.ts';
+
+export interface Committed extends LoggedRecord {
+  readonly partition: number;
+  /** When the first replica applied it. No client was told of it earlier. */
+  readonly atMs: number;
+  readonly producerEpoch: number | undefined;
+}
+
+export interface CommittedPartition {
+  readonly records: readonly Committed[];
+  readonly earliest: number;
+  readonly tail: number;
+}
+
+export const EMPTY: CommittedPartition = { records: [], earliest: 0, tail: 0 };
+
+interface Group {
+  readonly records: Omit<Committed, 'partition'>[];
+  readonly earliest: number;
+  readonly tail: number;
+  readonly appliedIndex: number;
+}
+
+export class CommittedRecords {
+  readonly invariants: readonly Invariant[];
+  readonly #groups = new Map<number, Group>();
+
+  constructor(scheduler: Scheduler) {
+    const logged = new LoggedRecords();
+    const applied: Invariant['applied'] = ({ id }, { index, term, producer }, state) => {
+      const { records = [], appliedIndex = 0 } = this.#groups.get(id) ?? {};
+      if (index <= appliedIndex) return;
+      const stamp = { atMs: trueTimeMs(scheduler), producerEpoch: producer?.epoch };
+      records.push(...logged.of(id, index, term).map((record) => ({ ...record, ...stamp })));
+      this.#groups.set(id, { records, earliest: state.logStart, tail: state.highWatermark, appliedIndex: index });
+    };
+    this.invariants = [logged.invariant, { applied }];
+  }
+
+  of(group: number, partition: number): CommittedPartition {
+    const { records, earliest, tail } = this.#groups.get(group) ?? EMPTY;
+    return { records: records.map((record) => ({ ...record, partition })), earliest, tail };
+  }
+}

@@ -1,0 +1,302 @@
+/**
+ * The script of a run with two clusters. The applications work in one region, and the operator moves them to the other
+ * one as docs/losing-a-region.md and docs/operations.md say. After each move the oracles compare and go on.
+ */
+import { restoreBackup } from '../../../bin/backup/restore.ts';
+import { saveBackup } from '../../../bin/backup/save.ts';
+import { promote } from '../../../bin/mirror/promotion.ts';
+import { switchOver } from '../../../bin/mirror/switch.ts';
+import type { SimClient } from '../clients/client-world.ts';
+import { retry } from '../clients/operators.ts';
+import { APPLICATIONS } from './applications/all.ts';
+import type { Application, Fork } from './applications/application.ts';
+import { JobLedger } from './applications/job-ledger.ts';
+import { Deployment } from './deployment.ts';
+import { Lineage, type TopicRules } from './lineage.ts';
+import { MemoryFiles } from './memory-files.ts';
+import { MirrorService } from './mirror-service.ts';
+import type { Region } from './region.ts';
+import { Stranded } from './stranded.ts';
+import type { World } from './world.ts';
+
+const DRILL_TOPIC = 'drill';
+const MISFIT_PARTITIONS = 5;
+const BACKUP = 'backup.logdrive';
+/** About how long a command runs, and so the time within which it is killed. */
+const COMMAND_MS = 400;
+const SWITCH_TIMEOUT_MS = 5_000;
+
+type Recovery = Pick<Fork, 'attempts' | 'warnings'> & { readonly recoveryMs: number };
+
+export class Operator {
+  readonly #world: World;
+  readonly #lineage: Lineage;
+  readonly #jobs: JobLedger;
+  readonly #applications: ReadonlyMap<string, Application>;
+  readonly #topics: readonly TopicRules[];
+  #active: Region;
+  #standby: Region;
+  #deployment: Deployment | undefined;
+  #mirror: MirrorService | undefined;
+  #stranded = new Stranded();
+  /** A topic of the second cluster whose settings differ from those of the first, until the first move. */
+  #misfit: string | undefined;
+
+  constructor(world: World) {
+    this.#world = world;
+    [this.#active, this.#standby] = world.regions as [Region, Region];
+    this.#lineage = new Lineage(world, this.#active);
+    this.#jobs = new JobLedger(world);
+    const chosen = Object.entries(APPLICATIONS).filter(([name]) => world.plan.has(name));
+    const shared = { world, lineage: this.#lineage, jobs: this.#jobs };
+    this.#applications = new Map(
+      chosen.map(([name, create]) => [name, create({ ...shared, random: world.plan.stream(name) })]),
+    );
+    this.#topics = [{ name: DRILL_TOPIC }, ...[...this.#applications.values()].flatMap(({ topics }) => topics)];
+  }
+
+  /** The number of records in the surviving history. */
+  get records(): number {
+    return this.#topics.reduce((sum, { name }) => sum + this.#lineage.recordsOf(name).length, 0);
+  }
+
+  async run(): Promise<void> {
+    const world = this.#world;
+    await this.#setUp(this.#active);
+    if (world.plan.has('other-setup')) await this.#createMisfit();
+    if (world.plan.has('same-setup')) await this.#setUp(this.#standby);
+    this.#deploy();
+    const isReady = (): boolean => [...this.#applications.values()].every((each) => each.isReady?.() !== false);
+    await world.settle(() => (isReady() ? undefined : 'the applications have not started'));
+    for (const move of world.plan.moves) {
+      await this.#workAndStopMirror();
+      await this.#start(this.#standby);
+      if (move === 'restore' && this.#standby.nodeIds.length > 1) await this.#raiseLevel();
+      this.#say(`${move} from ${this.#active.name} to ${this.#standby.name}`);
+      const moves = { restore: this.#restore, promote: this.#promote, switch: this.#switch };
+      await this.#continueInStandby(await moves[move].call(this));
+      world.count(move);
+    }
+    await this.#workAndStopMirror();
+    await this.#finish();
+  }
+
+  async #start(region: Region): Promise<void> {
+    region.start();
+    await this.#world.settle(() => (region.isReady ? undefined : `${region.name} is not ready`));
+  }
+
+  async #setUp(region: Region): Promise<void> {
+    await this.#start(region);
+    await this.#world.command(region, 'setup', async (it) => {
+      await it.sdk.admin.ensureTopic({ name: DRILL_TOPIC });
+      for (const application of this.#applications.values()) await application.setUp(it);
+    });
+  }
+
+  /**
+   * P26 needs feature level 10 in the target. A restore goes on without it if a node is down, so the operator raises
+   * the level beforehand, by creating a copy.
+   */
+  async #raiseLevel(): Promise<void> {
+    const [name, clusterId] = ['probe', '0'.repeat(32)];
+    const mirror = { source: name, clusterId, topicId: 1, epoch: 1 };
+    const spec = { name, mirror, timelines: [{ clusterId, number: 1, firstOffsets: [] }] };
+    await this.#world.command(this.#standby, 'setup', (it) =>
+      retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic(spec)),
+    );
+    await this.#deleteInStandby(name);
+  }
+
+  async #createMisfit(): Promise<void> {
+    const { random } = this.#world;
+    const spec = { name: random.pick(this.#topics).name, partitions: MISFIT_PARTITIONS, streams: random.chance(0.7) };
+    await this.#start(this.#standby);
+    await this.#world.command(this.#standby, 'setup', ({ sdk }) => sdk.admin.ensureTopic(spec));
+    this.#misfit = spec.name;
+  }
+
+  #deploy(): void {
+    this.#deployment = new Deployment(this.#world, this.#active, this.#applications);
+  }
+
+  /** Lets the applications work under faults for a random time. */
+  async #work(): Promise<void> {
+    const world = this.#world;
+    const forMs = world.random.below(world.plan.chaosMs);
+    world.allowFaults(forMs + COMMAND_MS);
+    await world.sleep(forMs);
+  }
+
+  /** The mirror of the last move may still run, with its flags, while its source returns. */
+  async #workAndStopMirror(): Promise<void> {
+    if (this.#mirror !== undefined) await this.#start(this.#standby);
+    await this.#work();
+    this.#stopMirror();
+    for (const { name } of this.#topics)
+      if (this.#active.isCopy(name)) this.#world.anomalies.add('not-promoted', `${name} is a copy after the move`);
+  }
+
+  #stopMirror(): void {
+    this.#mirror?.stop();
+    this.#mirror = undefined;
+  }
+
+  async #restore(): Promise<Recovery> {
+    const world = this.#world;
+    const files = new MemoryFiles();
+    const warnings: string[] = [];
+    const say = (line: string): void => this.#say(line);
+    const report = { warn: (line: string) => void warnings.push(line), info: say, progress: () => undefined };
+    const partsOf = ({ sdk }: SimClient) => ({ client: sdk, files, path: BACKUP, report });
+    const recoveryMs = world.nowMs;
+    const save = async (it: SimClient): Promise<void> => {
+      const resume = await files.exists(`${BACKUP}.partial`);
+      await saveBackup({ ...partsOf(it), env: it.process.env, topics: [], resume, withoutMajority: false });
+    };
+    await world.command(this.#active, 'save', save, COMMAND_MS);
+    await this.#work();
+    await this.#loseActive();
+    const restore = async (it: SimClient): Promise<void> => {
+      await deleteTopics(it);
+      await restoreBackup({ ...partsOf(it), topics: [] });
+    };
+    await world.command(this.#standby, 'restore', restore, 2 * COMMAND_MS);
+    return { recoveryMs, attempts: 1, warnings };
+  }
+
+  async #promote(): Promise<Recovery> {
+    const mirror = await this.#protect();
+    await this.#loseActive();
+    const recoveryMs = await mirror.recoveryPoint();
+    mirror.leave();
+    let attempts = 0;
+    const run = (it: SimClient): Promise<unknown> => {
+      attempts += 1;
+      return promote({ env: it.process.env, target: it.sdk, topics: ['*'], warn: (line) => this.#say(line) });
+    };
+    await this.#world.command(this.#standby, 'promote', run, COMMAND_MS);
+    return { recoveryMs, attempts, warnings: [] };
+  }
+
+  async #switch(): Promise<Recovery> {
+    const world = this.#world;
+    const mirror = await this.#protect();
+    await this.#deployment!.stop();
+    const recoveryMs = world.nowMs;
+    let attempts = 0;
+    const run = async (it: SimClient): Promise<void> => {
+      attempts += 1;
+      mirror.decide();
+      const say = (line: string): void => this.#say(line);
+      const clients = { source: it.connect(this.#active.cluster), target: it.sdk };
+      const timing = { env: it.process.env, intervals: mirror.intervals, timeoutMs: SWITCH_TIMEOUT_MS };
+      await switchOver({ ...clients, ...timing, topics: ['*'], log: say, warn: say });
+    };
+    await world.command(this.#standby, 'switch', run, 4 * COMMAND_MS);
+    mirror.leave();
+    return { recoveryMs, attempts, warnings: [] };
+  }
+
+  /** Starts a mirror, which is a failback after the first move, and lets the applications work on. */
+  async #protect(): Promise<MirrorService> {
+    const world = this.#world;
+    const topics = this.#topics.map(({ name }) => name);
+    const stranded = this.#stranded;
+    const mirror = new MirrorService({ world, source: this.#active, target: this.#standby, topics, stranded });
+    this.#mirror = mirror;
+    if (this.#misfit !== undefined) {
+      await world.sleep(2 * COMMAND_MS);
+      if (!this.#standby.isCopy(this.#misfit)) await this.#deleteInStandby(this.#misfit);
+    }
+    world.allowFaults(world.plan.chaosMs / 2);
+    await mirror.catchUp();
+    if (world.plan.has('drill')) await this.#drill();
+    if (world.plan.has('drill') || world.random.chance(0.5)) {
+      await this.#work();
+      await mirror.catchUp();
+    }
+    await this.#work();
+    return mirror;
+  }
+
+  async #drill(): Promise<void> {
+    await this.#world.command(this.#standby, 'drill', async (it) => {
+      await promote({ env: it.process.env, target: it.sdk, topics: [DRILL_TOPIC], warn: (line) => this.#say(line) });
+    });
+    await this.#deleteInStandby(DRILL_TOPIC);
+    this.#world.count('drill');
+  }
+
+  #deleteInStandby(topic: string): Promise<void> {
+    return this.#world.command(this.#standby, 'delete', (it) =>
+      retry(it, ['TOPIC_NOT_FOUND'], () => it.sdk.admin.deleteTopic(topic)),
+    );
+  }
+
+  /** The nodes fail one after the other, and then the machines of the applications. */
+  async #loseActive(): Promise<void> {
+    const world = this.#world;
+    for (const id of this.#active.nodeIds) {
+      this.#active.powerOff(id);
+      await world.sleep(world.random.below(200));
+    }
+    this.#deployment!.kill();
+    this.#say(`${this.#active.name} is lost`);
+    world.allowFaults(2 * COMMAND_MS);
+  }
+
+  async #continueInStandby({ recoveryMs, ...recovery }: Recovery): Promise<void> {
+    const world = this.#world;
+    this.#say(`the recovery point is ${world.nowMs - recoveryMs} ms ago`);
+    if (!world.plan.has('old-mirror')) this.#stopMirror();
+    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs);
+    [this.#active, this.#standby] = [this.#standby, this.#active];
+    this.#misfit = undefined;
+    this.#stranded = new Stranded();
+    for (const [topic, records] of lost) {
+      const partitions = this.#standby.partitionsOf(topic);
+      for (const record of records)
+        if (record.offset >= partitions[record.partition]!.earliest) this.#stranded.addRecord(topic, record);
+      if (records.length > 0) world.count('records lost');
+    }
+    world.journal.rewind(recoveryMs);
+    this.#jobs.moved();
+    const fork: Fork = { ...recovery, stranded: this.#stranded, lost: (topic) => lost.get(topic)! };
+    for (const application of this.#applications.values()) application.moved?.(fork);
+    await this.#checkState();
+    world.count('moved');
+    this.#deploy();
+  }
+
+  async #checkState(): Promise<void> {
+    for (const application of this.#applications.values())
+      await this.#world.command(this.#active, 'check', async (it) => await application.check?.(it));
+  }
+
+  /** The faults end, and the applications have to finish all their work. */
+  async #finish(): Promise<void> {
+    const world = this.#world;
+    // After a loss, the applications would wait in vain.
+    world.anomalies.check();
+    world.allowFaults(0);
+    for (const id of this.#standby.nodeIds) this.#standby.powerOff(id);
+    this.#deployment!.stopProducing();
+    await this.#start(this.#active);
+    for (const application of this.#applications.values()) await world.settle(() => application.remaining?.());
+    await this.#deployment!.stop();
+    await this.#lineage.moveTo(this.#active, this.#topics, world.nowMs);
+    for (const application of this.#applications.values()) application.judge?.();
+  }
+
+  #say(line: string): void {
+    this.#world.trace(() => `OPERATOR ${line}`);
+  }
+}
+
+/** A restore only creates topics, so those of an earlier attempt or of an earlier life of the cluster must go. */
+async function deleteTopics({ sdk: { admin } }: SimClient): Promise<void> {
+  const names: string[] = [];
+  for await (const { name } of admin.listTopics()) names.push(name);
+  for (const name of names) await admin.deleteTopic(name);
+}

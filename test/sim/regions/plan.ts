@@ -1,0 +1,94 @@
+/** What a seed with two clusters switches on. It shares no random stream with the same seed on one cluster. */
+import type { Prng } from '../../raft/support/prng.ts';
+import type { Fault } from '../faults/fault.ts';
+import { NETWORK_FAULTS } from '../faults/network-faults.ts';
+import { PROCESS_FAULTS } from '../faults/process-faults.ts';
+import { namedStream, type PlanOptions } from '../plan.ts';
+import type { ClusterSettings } from '../world/cluster.ts';
+import { APPLICATIONS } from './applications/all.ts';
+
+/** The ways in which the applications move to the other cluster. */
+const MOVES = ['restore', 'promote', 'switch'] as const;
+export type Move = (typeof MOVES)[number];
+
+export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'mirror-cut'] as const;
+
+/**
+ * - `same-setup`: the setup script also runs in the second cluster.
+ * - `other-setup`: the second cluster has one of the topics with other settings.
+ * - `drill`: a small topic is promoted and then deleted while the mirror runs.
+ * - `interrupt`: backups, restores, promotions and switches are killed and repeated.
+ * - `old-mirror`: the mirror goes on after a promotion, and its source returns.
+ */
+const HABITS = ['same-setup', 'other-setup', 'drill', 'interrupt', 'old-mirror'] as const;
+
+/** Recovery points are times, and workers measure their leases, so no fault changes a clock. */
+const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter(({ name }) => !name.startsWith('clock'));
+
+export const REGION_KINDS: readonly string[] = [
+  ...MOVES,
+  ...Object.keys(APPLICATIONS),
+  ...HABITS,
+  ...MIRROR_FAULTS,
+  ...FAULTS.map(({ name }) => name),
+];
+
+export class RegionsPlan {
+  readonly #seed: number;
+  /** The kinds of this run, which can be left out. */
+  readonly kinds: readonly string[];
+  /** The applications move back and forth: every move but the first returns to a cluster that they have used. */
+  readonly moves: readonly Move[];
+  readonly faults: readonly Fault[];
+  readonly clusters: readonly Required<Omit<ClusterSettings, 'zones'>>[];
+  /** How long the applications work between two steps of the operator, at most. */
+  readonly chaosMs: number;
+
+  constructor({ seed, without = [], nodes = 3, chaosMs }: PlanOptions) {
+    this.#seed = seed;
+    const random = this.stream('plan');
+    const some = (names: readonly string[], chance: number): readonly string[] =>
+      names.filter((name) => this.stream(`has ${name}`).chance(chance));
+    const moves = Array.from({ length: random.pick([1, 1, 2, 2, 2, 3]) }, () => random.pick([...MOVES, 'promote']));
+    const applications = Object.keys(APPLICATIONS);
+    const kinds = [
+      ...moves,
+      random.pick(applications),
+      ...some(applications, 0.35),
+      ...some([...HABITS, ...MIRROR_FAULTS], 0.35),
+      ...some(
+        FAULTS.map(({ name }) => name),
+        0.1,
+      ),
+    ];
+    this.kinds = [...new Set(kinds)].filter((kind) => !without.includes(kind));
+    this.moves = moves.filter((move): move is Move => this.has(move));
+    this.faults = FAULTS.filter(({ name }) => this.has(name));
+    const drawnMs = random.pick([700, 1_500, 3_000]);
+    this.chaosMs = chaosMs ?? drawnMs;
+    this.clusters = ['eu', 'us'].map((name) => ({
+      name,
+      nodeIds: Array.from({ length: Math.min(nodes, random.pick([1, 1, 1, 3])) }, (_, at) => `${name}${at + 1}`),
+      broker: {
+        tickMs: 20,
+        timing: { electionTicksMin: 10, electionTicksMax: 20, heartbeatTicks: 2 },
+        segmentBytes: 8 * 1024,
+        cacheBytesMax: random.pick([4 * 1024, 1024 * 1024]),
+        clockHoldMs: 5_000,
+        compactionMapBytes: 64 * 1024,
+        ...(this.has('streams') && { eraseMs: 400 }),
+        compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 },
+      },
+      latencyMs: random.pick([0.3, 1, 5]),
+      flushMs: random.pick([0.3, 2, 8]),
+    }));
+  }
+
+  has(kind: string): boolean {
+    return this.kinds.includes(kind);
+  }
+
+  stream(name: string): Prng {
+    return namedStream(this.#seed, `regions ${name}`);
+  }
+}

@@ -1,0 +1,79 @@
+/** One of the two clusters, with the invariants that watch its replicas. */
+import { CATALOG_GROUP, type Catalog } from '../../../src/machines/catalog/catalog.ts';
+import type { Prng } from '../../raft/support/prng.ts';
+import { DamageReports } from '../damage-reports.ts';
+import { lineText } from '../end/describe-cluster.ts';
+import { Harm } from '../faults/harm.ts';
+import { allInvariants } from '../invariants/all.ts';
+import { type Invariant, View } from '../invariants/view.ts';
+import { type ClusterSettings, SimCluster } from '../world/cluster.ts';
+import { type CommittedPartition, CommittedRecords } from './committed-records.ts';
+import type { World } from './world.ts';
+
+export class Region {
+  readonly name: string;
+  readonly cluster: SimCluster;
+  readonly view: View;
+  readonly harm: Harm;
+  readonly #committed: CommittedRecords;
+  /** The view decodes the catalog at each use, so it is kept until the next entry is applied. */
+  #catalog: Catalog | undefined;
+
+  constructor(world: World, random: Prng, settings: ClusterSettings & { readonly name: string }) {
+    const fail = (error: unknown): void => world.fail(error);
+    this.name = settings.name;
+    this.#committed = new CommittedRecords(world.scheduler);
+    const applied: Invariant['applied'] = ({ id }) => {
+      if (id === CATALOG_GROUP) this.#catalog = undefined;
+    };
+    this.view = new View([...allInvariants(), ...this.#committed.invariants, { applied }], fail);
+    this.cluster = new SimCluster(world.scheduler, random.below(2 ** 31), settings, {
+      onLine: (process, line) => {
+        world.trace(() => `${process.name} ${lineText(line)}`);
+        if (!process.isOver) damageReports.check(process.name, line);
+      },
+      onUnexpectedEnd: ({ id }, error) => fail(new Error(`${id} ended by itself: ${error}`, { cause: error })),
+      onGone: ({ id }) => this.view.forget(id),
+    });
+    this.harm = new Harm(settings.nodeIds[0]!, this.view, (node) => this.cluster.nodes.has(node));
+    const damageReports = new DamageReports({ cluster: this.cluster, harm: this.harm, view: this.view, fail });
+  }
+
+  get nodeIds(): readonly string[] {
+    return [...this.cluster.nodes.keys()];
+  }
+
+  get isReady(): boolean {
+    return [...this.cluster.nodes.values()].every(({ broker }) => broker?.api.readiness().every(({ isOk }) => isOk));
+  }
+
+  /** Starts the nodes that are down, with the disks that they had. */
+  start(): void {
+    for (const node of this.cluster.nodes.values()) {
+      node.isKeptDown = false;
+      this.cluster.boot(node.id);
+    }
+  }
+
+  /** Cuts the power of a node until the next start(). */
+  powerOff(id: string): void {
+    this.cluster.node(id).isKeptDown = true;
+    this.cluster.end(id, 'power');
+  }
+
+  topic(name: string): ReturnType<Catalog['topic']> {
+    this.#catalog ??= this.view.catalog;
+    return this.#catalog.topic(name);
+  }
+
+  partitionsOf(topic: string): readonly CommittedPartition[] {
+    const partitions = this.topic(topic)?.partitions ?? [];
+    return partitions.map(({ groupId, partition }) => this.#committed.of(groupId, partition));
+  }
+
+  /** Whether a mirror owns the topic. */
+  isCopy(topic: string): boolean {
+    const mirror = this.topic(topic)?.mirror;
+    return mirror !== undefined && mirror.isPromoted !== true;
+  }
+}
