@@ -12,6 +12,7 @@ import { PARTITION_MUTANTS } from './list/partition.ts';
 import { QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
+import { REGION_MUTANTS } from './list/regions.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
 import { STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
@@ -41,4 +42,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,
   ...JOB_MUTANTS,
+  ...REGION_MUTANTS,
 ];

@@ -66,7 +66,7 @@ process.exitCode = rows.filter(({ foundBy }) => foundBy !== undefined).length ==
 
 /** The last commit that changed the product or the simulator. */
 function codeState(): string {
-  const code = ['--', 'src', 'storage', 'test/sim/*.ts', 'test/sim/*/', 'test/support', 'test/raft/support'];
+  const code = ['--', 'src', 'storage', 'bin', 'test/sim/*.ts', 'test/sim/*/', 'test/support', 'test/raft/support'];
   const git = (...args: string[]): string =>
     execFileSync('git', [...args, ...code], { cwd: root, encoding: 'utf8' }).trim();
   return `${git('log', '-1', '--format=%h')}${git('status', '--porcelain') === '' ? '' : '+'}`;

@@ -13,7 +13,7 @@ describe('the mutants', () => {
 
   test.each([...MUTANTS, ...TESTED_MUTANTS])('$id fits the current source: $mistake', (mutant) => {
     for (const file of new Set(mutant.edits.map((edit) => edit.file))) {
-      expect(file).toMatch(/^(src|storage)\//);
+      expect(file).toMatch(/^(src|storage|bin)\//);
       const text = readFileSync(join(ROOT, file), 'utf8');
       expect(patch(text, file, mutant)).not.toBe(patch(text, file, undefined));
     }

@@ -16,6 +16,8 @@ export interface Mutant {
   /** What the changed code does wrong. */
   readonly mistake: string;
   readonly edits: readonly Edit[];
+  /** Only runs with two clusters can find it, and only those that have these kinds are tried. */
+  readonly regions?: readonly string[];
 }
 
 /** One that the simulation cannot show. */

@@ -71,11 +71,11 @@ export async function simulateMutant(
   await bundle(root, outfile, mutant);
   const end = limits.firstSeed + limits.seeds;
   for (let firstSeed = limits.firstSeed; firstSeed < end; ) {
-    const verdict = await run(outfile, { ...limits, firstSeed, seeds: end - firstSeed });
+    const verdict = await run(outfile, mutant, { ...limits, firstSeed, seeds: end - firstSeed });
     if (verdict.kind === 'survived') return { kind: 'survived', seeds: firstSeed + verdict.seeds - limits.firstSeed };
     // The bundler does not check names, and the code around the mistake may have changed.
     if (verdict.failure.includes('ReferenceError')) throw new Error(`${mutant.id} does not run: ${verdict.failure}`);
-    const without = await run(join(folder, 'unchanged.mjs'), { ...limits, firstSeed: verdict.seed, seeds: 1 });
+    const without = await run(join(folder, 'unchanged.mjs'), mutant, { ...limits, firstSeed: verdict.seed, seeds: 1 });
     if (without.kind === 'survived') return verdict;
     onRealFailure(verdict.seed, without.failure);
     firstSeed = verdict.seed + 1;
@@ -84,7 +84,7 @@ export async function simulateMutant(
 }
 
 /** Runs a bundle over seeds, at low priority. */
-function run(bundleFile: string, { firstSeed, seeds, minutes, kinds }: Limits): Promise<Verdict> {
+function run(bundleFile: string, { regions }: Mutant, { firstSeed, seeds, minutes, kinds }: Limits): Promise<Verdict> {
   return new Promise((resolve, reject) => {
     const args = [
       '-n',
@@ -93,7 +93,9 @@ function run(bundleFile: string, { firstSeed, seeds, minutes, kinds }: Limits): 
       bundleFile,
       String(firstSeed),
       String(seeds),
-      ...(kinds === undefined ? [] : [kinds]),
+      regions === undefined ? '1' : '2',
+      ...(regions ?? []),
+      ...(kinds?.split(',') ?? []),
     ];
     const child = spawn('nice', args, { stdio: ['ignore', 'pipe', 'pipe'] });
     let last: SeedReport | undefined;

@@ -2,13 +2,13 @@
  * The process that simulates a mutant: this file is bundled with the mistake in it. It runs one seed after the other
  * and prints one JSON line for each, until a seed fails or there are no more.
  *
- *   node worker.js <first seed> <seeds> [kind,kind]     exit 0: all passed; 1: one failed; other codes: it crashed
+ *   node worker.js <first seed> <seeds> <clusters> [kind...]
  *
- * With kinds of faults or clients, it skips the seeds that do not have all of them.
+ * With kinds of faults or clients, it skips the seeds that do not have all of them. It exits with 0 if all passed, with
+ * 1 if one failed, and with another code if it crashed.
  */
 import { writeSync } from 'node:fs';
-import { Plan } from '../plan.ts';
-import { runSeed } from '../run-seed.ts';
+import { planOf, runSeed } from '../run-seed.ts';
 
 /** One line about one seed; `failure` holds the error and its causes. */
 export interface SeedReport {
@@ -27,11 +27,12 @@ function describeError(error: unknown): string {
   return `${error.name}: ${error.message}${cause}`;
 }
 
-const [first, count] = process.argv.slice(2).map(Number) as [number, number];
-const needed = process.argv[4]?.split(',') ?? [];
+const [first, count, clusters] = process.argv.slice(2).map(Number) as [number, number, number];
+const needed = process.argv.slice(5);
 for (let seed = first; seed < first + count; seed += 1) {
-  const { kinds } = new Plan({ seed });
-  const outcome = needed.every((kind) => kinds.includes(kind)) ? await runSeed({ seed }) : undefined;
+  const options = { seed, regions: clusters === 2 };
+  const { kinds } = planOf(options);
+  const outcome = needed.every((kind) => kinds.includes(kind)) ? await runSeed(options) : undefined;
   if (outcome !== undefined && outcome.kind !== 'ok') {
     report({ seed, failure: `${outcome.kind}: ${describeError(outcome.error)}` });
     process.exit(1);
