@@ -1,6 +1,6 @@
 /**
  * The history of each topic as the applications have it: what survived each move, and what the current cluster has
- * committed since. It checks the first part of P26: a copy is a prefix of its source, up to the recovery point at least.
+ * committed since. It checks the first part of P26: a copy is a prefix of its source, up to the recovery point.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { MARKS } from '../../../src/partition/streams/places.ts';

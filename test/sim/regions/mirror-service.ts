@@ -148,7 +148,7 @@ export class MirrorService {
 
   #checkLag({ topic, partition, copied, lagSeconds }: StatusRow, askedMs: number): void {
     const { world, source, target } = this.#parts;
-    if (lagSeconds === undefined) return;
+    if (partition === undefined || lagSeconds === undefined) return;
     const tail = Math.max(copied ?? 0, target.partitionsOf(topic)[partition]?.tail ?? 0);
     const first = source.partitionsOf(topic)[partition]?.records.find(({ offset }) => offset >= tail);
     if (first === undefined || first.atMs >= askedMs - lagSeconds * 1_000) return;
