@@ -14,7 +14,9 @@ interface Pool {
   readonly topicIds: number[];
 }
 
-/** @param partitionsOf The number of partitions of a topic, or 0 if it does not exist. */
+/**
+ * Computes the target assignment. @param partitionsOf Returns the partition count of a topic, or 0 if it is missing.
+ */
 export function assign(group: Group, partitionsOf: (topicId: number) => number): readonly AssignedRow[] {
   /** How many partitions each consumer has been assigned so far. */
   const loads = new Map([...group.consumers.keys()].map((id) => [id, 0]));

@@ -49,7 +49,7 @@ export interface CoordinatorLeaderParts {
   readonly log: InternalLog;
   readonly removalClock: RemovalClock;
   /** See onePerTick(). */
-  nextTurn(): Promise<void>;
+  nextTick(): Promise<void>;
 }
 
 export class CoordinatorLeader implements Leader {
@@ -89,7 +89,9 @@ export class CoordinatorLeader implements Leader {
     for (const group of this.#groups.values()) group.end();
   }
 
-  /** @throws LogError NOT_LEADER also if this node cannot confirm that it still led when the request arrived. */
+  /**
+   * Answers a request. @throws LogError NOT_LEADER unless this node can confirm that it led when the request arrived.
+   */
   async answer(request: CoordinatorRequest): Promise<unknown> {
     this.#logicalTime += 1;
     const arrived = this.#logicalTime;
@@ -162,14 +164,14 @@ export class CoordinatorLeader implements Leader {
   #leaderOf(name: string): GroupLeader {
     const known = this.#groups.get(name);
     if (known !== undefined) return known;
-    const { env, metrics, topics, machine, nextTurn } = this.#parts;
+    const { env, metrics, topics, machine, nextTick } = this.#parts;
     const group = new GroupLeader({
       name,
       env,
       metrics,
       topics,
       machine,
-      nextTurn,
+      nextTick,
       nowMs: () => this.#time.nowMs,
       propose: (command) => this.#propose(command),
       expectSpace: (rows) => this.#expectSpace(rows),
@@ -187,14 +189,14 @@ export class CoordinatorLeader implements Leader {
   }
 
   async #expireUnused(): Promise<void> {
-    const { removalClock, nextTurn } = this.#parts;
+    const { removalClock, nextTick } = this.#parts;
     const unused: { readonly name: string; readonly usedAtMs: number }[] = [];
     let left = GROUPS_AT_ONCE;
     for (const { name, consumers, expiry } of this.machine.groups()) {
       left -= 1;
       if (left === 0) {
         left = GROUPS_AT_ONCE;
-        await nextTurn();
+        await nextTick();
       }
       if (expiry === undefined || consumers.size > 0) continue;
       const { afterMs, usedAtMs } = expiry;
@@ -212,7 +214,7 @@ export class CoordinatorLeader implements Leader {
   }
 
   async #forgetDeletedTopics(): Promise<void> {
-    const { topics, nextTurn } = this.#parts;
+    const { topics, nextTick } = this.#parts;
     const { version } = topics;
     const deleted = new Set<number>();
     let left = TOPICS_AT_ONCE;
@@ -222,7 +224,7 @@ export class CoordinatorLeader implements Leader {
       left -= group.topics.size;
       if (left > 0) continue;
       left = TOPICS_AT_ONCE;
-      await nextTurn();
+      await nextTick();
     }
     if (deleted.size > 0) await this.#propose({ kind: 'forget-topics', topicIds: [...deleted] });
     this.#seenTopics = version;

@@ -40,7 +40,7 @@ export interface GroupLeaderParts {
   /** The running time of this process, as of the last tick. */
   nowMs(): number;
   /** Yields to the event loop, because a new leader rebalances all groups. See onePerTick(). */
-  nextTurn(): Promise<void>;
+  nextTick(): Promise<void>;
   /** Resolves when the command is applied. */
   propose(command: CoordinatorCommand): Promise<CoordinatorOutcome>;
   /** @throws LogError INVALID if the coordinator has no space for this many consumers and partitions. */
@@ -64,7 +64,7 @@ interface Assigned {
 }
 
 /** How many long polls end in one event-loop tick. A rebalance can affect a thousand consumers. */
-const ANSWERS_PER_TURN = 20;
+const ANSWERS_PER_TICK = 20;
 /** Membership changes within this time cause a single rebalance. */
 const DEBOUNCE_MS = 100;
 
@@ -80,7 +80,7 @@ export class GroupLeader {
   /** Consumers whose first command is not applied yet. */
   #joining = 0;
   #assigned: Assigned | undefined;
-  /** Runs while membership changes are collected. */
+  /** The timer that collects membership changes before a rebalance. */
   #debounce: TimerHandle | undefined;
   /** When the revocation of each partition began, by partition and grant. Undefined if there is none. */
   #revoking: ReadonlyMap<string, number> | undefined = new Map();
@@ -109,7 +109,7 @@ export class GroupLeader {
     const known = this.#consumer(id);
     if (known === undefined && seen > 0) throw fenced(request, this.#group);
     const isJoining = known === undefined || hasChanged(known, request);
-    // This comes first, so that a forbidden request is no heartbeat for the consumer that has the id.
+    // This check comes first, so that a forbidden request does not count as a heartbeat of the consumer with that id.
     if (isJoining && request.keepsTopics === true) this.#expectTopicsKept(request);
     this.heartbeat(id);
     if (isJoining) await this.#join(request);
@@ -168,7 +168,7 @@ export class GroupLeader {
         if (!this.#isEnded && poll.untilMs >= nextMs && !poll.isOver()) continue;
         poll.end();
         ended += 1;
-        if (ended % ANSWERS_PER_TURN === 0) yield;
+        if (ended % ANSWERS_PER_TICK === 0) yield;
       }
     }
     this.#isEndingPolls = false;
@@ -325,9 +325,9 @@ export class GroupLeader {
   }
 
   async #assign(): Promise<void> {
-    const { name, topics, propose, nextTurn } = this.#parts;
+    const { name, topics, propose, nextTick } = this.#parts;
     if (this.#group === undefined || !this.#mustAssign(this.#group)) return;
-    await nextTurn();
+    await nextTick();
     const group = this.#group;
     if (group === undefined || !this.#mustAssign(group)) return;
     const { epoch } = group;
@@ -375,8 +375,8 @@ function hasChanged(known: GroupConsumer, { topicIds, instance, sessionMs, revok
 }
 
 /**
- * Partitions that were added to a topic that the group reads, with their first offset as position. Without one, a
- * consumer that starts at the tail would skip what was written before it got them.
+ * Returns a position at offset 0 for each partition that was added to a topic of the group. Without a position, a
+ * consumer that starts at the tail would skip what was written before it got the partition.
  */
 function addedTo({ topics }: Group, partitionsOf: (topicId: number) => number): readonly PositionSave[] {
   return [...topics].flatMap(([topicId, known]) => {

@@ -85,12 +85,12 @@ export class Groups implements Feature {
   readonly #context: Context;
   /** The partitions of the coordinator that this node leads, by partition number. */
   readonly #leaders: LocalLeaders<CoordinatorLeader, GroupCalls>;
-  readonly #nextTurn: () => Promise<void>;
+  readonly #nextTick: () => Promise<void>;
 
   constructor(context: Context) {
     const { env, metrics, removalClock } = context;
     this.#context = context;
-    this.#nextTurn = onePerTick(env.timers);
+    this.#nextTick = onePerTick(env.timers);
     this.#leaders = new LocalLeaders<CoordinatorLeader, GroupCalls>(
       context,
       GROUP_CALLS,
@@ -101,7 +101,7 @@ export class Groups implements Feature {
     );
     this.operations = handlersOf(GROUP_OPERATIONS, this);
     this.calls = this.#leaders.calls;
-    const parts = { env, metrics, removalClock, topics: knownTopics(context), nextTurn: this.#nextTurn };
+    const parts = { env, metrics, removalClock, topics: knownTopics(context), nextTick: this.#nextTick };
     this.internalTopic = {
       ...COORDINATOR_TOPIC,
       lead: (partition, machine, log) =>
@@ -316,7 +316,7 @@ export class Groups implements Feature {
           left -= rows.size;
           if (left > 0) continue;
           left = ROWS_AT_ONCE;
-          await this.#nextTurn();
+          await this.#nextTick();
         }
       }
     }

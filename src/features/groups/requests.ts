@@ -45,7 +45,7 @@ export type CoordinatorRequest =
       /** Empty for a save from outside the group. */
       readonly consumer: string;
       readonly rows: readonly PositionSave[];
-      /** The partitions count as assigned before, so that later ones are held back. See added-partitions.ts. */
+      /** Marks the partitions as previously assigned, so that added ones are held back. See added-partitions.ts. */
       readonly wereAssigned?: boolean | undefined;
     }
   | { readonly kind: 'describe'; readonly group: string }

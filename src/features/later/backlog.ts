@@ -10,9 +10,9 @@ export interface BacklogParts {
   readonly bytesMax: number;
   /** The buckets that hold records. */
   buckets(): Promise<readonly number[]>;
-  /** The bytes that wait in a bucket, by target. */
+  /** Counts the pending bytes of a bucket, by target. */
   count(bucket: number): Promise<ReadonlyMap<number, number>>;
-  /** Records of buckets up to this one may have been sent. */
+  /** The latest bucket whose records may have been delivered. */
   currentBucket(): number;
   isEnded(): boolean;
 }
@@ -38,7 +38,10 @@ export class Backlog {
     this.#parts = parts;
   }
 
-  /** Discounts what was sent or canceled, if the bytes do not fit otherwise. @throws LogError when the log fails. */
+  /**
+   * Subtracts the batches that were delivered or canceled, if the new bytes do not fit otherwise.
+   * @throws LogError if the log cannot be read.
+   */
   async makeRoom(target: number, bytes: number): Promise<void> {
     const { clock, bytesMax, count, currentBucket } = this.#parts;
     this.#begin();
@@ -49,7 +52,7 @@ export class Backlog {
     for (const [bucket, counted] of [...tally.byBucket]) {
       if (!tally.shrunk.delete(bucket) && bucket > currentBucket()) continue;
       const waiting = (await count(bucket)).get(target) ?? 0;
-      // What was reserved meanwhile stays.
+      // Bytes that were reserved during the recount stay counted.
       if (tally.byBucket.has(bucket)) this.#add(target, bucket, Math.min(0, waiting - counted));
     }
   }
@@ -66,12 +69,12 @@ export class Backlog {
     this.#add(target, bucket, bytes);
   }
 
-  /** A batch of the bucket was canceled, or was not appended after all. */
+  /** Marks a bucket for a recount, because one of its batches was canceled or was not appended after all. */
   shrunk(target: number, bucket: number): void {
     this.#tallies.get(target)?.shrunk.add(bucket);
   }
 
-  /** The bucket was deleted. */
+  /** Subtracts the bytes of a deleted bucket. */
   forget(bucket: number): void {
     for (const [target, { byBucket }] of this.#tallies) this.#add(target, bucket, -(byBucket.get(bucket) ?? 0));
   }

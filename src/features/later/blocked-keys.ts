@@ -8,15 +8,15 @@ import { visitKeys } from '../../protocol/index.ts';
 import { type Due, isAfter } from './machine/index.ts';
 import type { DelayedBatch } from './records.ts';
 
-/** With more blocked keys, every later batch waits. */
+/** Once this many keys are blocked, every later batch waits. */
 const KEYS_MAX = 100_000;
 
 export class BlockedKeys {
   /** Every batch up to this position was delivered or is blocked. */
   scanned: Due = { dueMs: 0, id: -1 };
-  /** Monotonic time at which the scan starts again with no blocked keys. Undefined: it has not caught up yet. */
+  /** Monotonic time at which the scan restarts with no blocked keys. Undefined until the scan has caught up. */
   expiresAtMs: number | undefined;
-  /** The first blocked batch of each key, by the key's checksum. A collision only blocks one key more. */
+  /** The first blocked batch of each key, by the key's checksum. A collision only blocks one extra key. */
   readonly #first = new Map<number, Due>();
 
   get isFull(): boolean {

@@ -10,7 +10,7 @@ export class BucketCache {
   readonly #reads: LaterReads;
   readonly #usage: CacheUsage;
   readonly #timers: Pick<Timers, 'soon'>;
-  /** In the order of last use. */
+  /** The cached buckets, least recently used first. */
   readonly #loaded = new Map<number, Bucket>();
 
   constructor(reads: LaterReads, timers: Pick<Timers, 'soon'>, usage: CacheUsage = { bytes: 0 }) {
@@ -31,7 +31,7 @@ export class BucketCache {
     return row?.isDeleted === false ? row.first : undefined;
   }
 
-  /** Returns the bucket with every batch that is due until `untilMs`. See Bucket.load(). */
+  /** Returns the bucket with every batch that is due by `untilMs`. See Bucket.load(). */
   async load(bucket: number, untilMs: number): Promise<Bucket> {
     const loaded = this.#loaded.get(bucket) ?? new Bucket(bucket, this.#usage, this.#timers);
     this.#loaded.delete(bucket);
@@ -42,7 +42,7 @@ export class BucketCache {
     return loaded;
   }
 
-  /** Whether records of the bucket were moved to other partitions, also if that is not committed yet. */
+  /** Whether records of the bucket were moved to other partitions, even if the move is not committed yet. */
   hasMoved(bucket: number): boolean {
     if (!this.#reads.hasStreams) throw withoutIndex();
     return this.#reads.streamRow(movedNameOf(bucket)) !== undefined;

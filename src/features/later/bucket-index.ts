@@ -1,6 +1,6 @@
 /**
- * The time buckets of a partition of `.later` that hold records, so that a list costs time only for those. The log can
- * only be asked for one bucket at a time: a leader asks for each one once, and adds those that it appends to.
+ * Tracks which time buckets of a partition of `.later` hold records, so that listing skips the empty ones. The log can
+ * only be queried for one bucket at a time, so a leader looks up each bucket once, and adds those that it appends to.
  */
 import type { Timers } from '../../base/env.ts';
 
@@ -11,7 +11,7 @@ export class BucketIndex {
   readonly #timers: Pick<Timers, 'soon'>;
   readonly #isUsed: (bucket: number) => boolean;
   readonly #used = new Set<number>();
-  /** Undefined: a bucket was added or deleted since. */
+  /** The used buckets in order. Undefined after a bucket was added or deleted. */
   #sorted: readonly number[] | undefined;
   /** The first bucket that was not looked up yet. */
   #next = 0;
@@ -26,14 +26,14 @@ export class BucketIndex {
     this.#used.add(bucket);
   }
 
-  /** No earlier bucket holds records any more. */
+  /** Forgets the buckets before `first`, which no longer hold records. */
   deleteBefore(first: number): void {
     for (const bucket of this.#used) if (bucket < first && this.#used.delete(bucket)) this.#sorted = undefined;
   }
 
   /**
-   * All buckets that hold records, in order. Some may have become empty.
-   * @param first No earlier bucket holds any, and none after `last`.
+   * Returns all buckets that hold records, in order. Some may have become empty.
+   * @param first The caller knows that no bucket before `first` or after `last` holds records.
    * @throws LogError NOT_YET
    */
   async used(first: number, last: number): Promise<readonly number[]> {

@@ -42,15 +42,15 @@ export class Bucket {
   readonly #usage: CacheUsage;
   readonly #timers: Pick<Timers, 'soon'>;
   readonly #name: Uint8Array;
-  /** By target, in due order. */
+  /** The batches of each target, in due order. */
   readonly #entries = new Map<number, BucketEntry[]>();
-  /** By target: how many entries at the start are known not to be pending. */
+  /** For each target, how many leading entries are known to be delivered or canceled. */
   readonly #skipped = new Map<number, number>();
   readonly #canceled = new Set<number>();
   /** The batches that were delivered out of order. */
   readonly #delivered = new Set<number>();
   #lastOffset = -1;
-  /** Every batch that is due until this time was loaded. */
+  /** Every batch that is due by this time has been loaded. */
   #untilMs = -1;
   #loading: Promise<unknown> = Promise.resolve();
   #isReleased = false;
@@ -80,10 +80,10 @@ export class Bucket {
   }
 
   /**
-   * Loads the records that were appended since the last call. They become visible at once and sorted, so that an append
-   * that is chosen meanwhile skips no batch.
-   * @param untilMs Every batch that is due until then is in the log; nothing is read if those were loaded before. Only
-   * the delivery round knows such a time. Other callers pass Infinity, which always reads and marks nothing.
+   * Loads the records that were appended since the last call. They become visible together and already sorted, so that
+   * a concurrent choose() skips no batch.
+   * @param untilMs Every batch that is due by then is in the log; nothing is read if those were loaded before. Only the
+   * delivery round knows such a time. Other callers pass Infinity, which always reads and is not remembered.
    * @throws LogError when the log cannot be read now.
    */
   load(reads: LaterReads, untilMs: number): Promise<void> {
@@ -180,7 +180,7 @@ export class Bucket {
     entry.batch = undefined;
   }
 
-  /** The batches that are neither delivered nor canceled, in due order. @param after Skips those up to here. */
+  /** Yields the batches that are neither delivered nor canceled, in due order, starting after `after`. */
   *pending(target: number, state: DeliveryState, after?: Due): Generator<BucketEntry> {
     const entries = this.#entries.get(target) ?? [];
     let at = this.#skipped.get(target) ?? 0;

@@ -30,7 +30,7 @@ interface Types {
   readonly cancellation: {
     readonly target: number;
     readonly id: number;
-    /** The bucket of the batch. */
+    /** The time bucket of the batch. Nodes exchange the field under this name. */
     readonly minute: number;
     readonly timeline?: number | undefined;
     /** The permissions of a caller who may cancel only the records of some streams. */
@@ -65,7 +65,7 @@ const ROWS = {
     answer: { accepted: 'acceptedBatch' },
     isRepeatable: false,
   },
-  // The record batches follow the request. It needs feature level 10, as every timeline does.
+  // The record batches follow the request. The call needs feature level 10, as timelines do.
   import: {
     method: 'later',
     form: 'importTo',

@@ -1,4 +1,4 @@
-/** Lets the caller of a commit wait until its records are in their topics. Only the present leader knows of it. */
+/** Lets the caller of a commit wait until its records are in their topics. The waits live in the leader's memory. */
 import type { TimerHandle, Timers } from '../../base/env.ts';
 
 /** `dropped`: at least one record was dropped, and none is pending. `pending`: the wait ended first. */
@@ -19,14 +19,14 @@ interface Wait {
 
 export class CommitWaiters {
   readonly #timers: Pick<Timers, 'after'>;
-  /** By the id of a batch. */
+  /** The wait that each batch belongs to, by batch id. */
   readonly #waits = new Map<number, { readonly target: number; readonly wait: Wait }>();
 
   constructor(timers: Pick<Timers, 'after'>) {
     this.#timers = timers;
   }
 
-  /** Never rejects. */
+  /** Resolves when all batches are settled, or with 'pending' after `waitMs`. It never rejects. */
   wait(batches: readonly Tracked[], waitMs: number): Promise<Delivery> {
     if (waitMs <= 0) return Promise.resolve('pending');
     return new Promise((resolve) => {
@@ -36,7 +36,7 @@ export class CommitWaiters {
     });
   }
 
-  /** Some records of a batch were dropped, or wait in other batches from now on. */
+  /** Reports that some records of a batch were dropped, or were moved to other batches. */
   revised(id: number, moved: readonly Tracked[], hasDropped: boolean): void {
     const wait = this.#waits.get(id)?.wait;
     if (wait === undefined) return;
@@ -53,7 +53,7 @@ export class CommitWaiters {
     if (wait.ids.size === 0) this.#finish(wait, wait.hasDropped ? 'dropped' : 'delivered');
   }
 
-  /** The topic of a target was deleted. */
+  /** Settles all batches of a target as dropped, because its topic was deleted. */
   droppedAll(target: number): void {
     for (const [id, tracked] of this.#waits) {
       if (tracked.target !== target) continue;

@@ -54,11 +54,11 @@ export interface LaterPartition extends SenderContext {
   readonly batchBytesMax: number;
   /**
    * Commits changes to due batches.
-   * @param rewinds How often the clock had gone back when they were chosen.
-   * @returns false if it has gone back since, and nothing was changed.
+   * @param rewinds The number of clock rewinds at the time when the batches were chosen.
+   * @returns false if there was another rewind since, in which case nothing was changed.
    */
   revise(revisions: readonly Revision[], rewinds: number): Promise<boolean>;
-  /** Every batch that is due until this time is in the log. */
+  /** Returns the time up to which every due batch is in the log. */
   readyMs(): number;
   onDelivered(records: number): void;
   onDropped(records: number): void;
@@ -68,13 +68,13 @@ export interface LaterPartition extends SenderContext {
 interface Selection {
   readonly batches: readonly DelayedBatch[];
   readonly rewinds: number;
-  /** They overtake blocked batches. */
+  /** Whether the batches overtake blocked ones. */
   readonly isOutOfOrder: boolean;
-  /** The last batch that was examined for it. Undefined: it was read back from the state. */
+  /** The last batch that was examined for this selection. Undefined if the selection was restored from the state. */
   readonly scanned?: Due;
 }
 
-/** The first due batches were refused with STREAMS_FULL. */
+/** The state of a target that has refused its first due batches with STREAMS_FULL. */
 interface Blockage {
   readonly keys: BlockedKeys;
   /** The ids of the refused batches. */
@@ -90,7 +90,7 @@ const BLOCKED_RETRY_MS = 5_000;
  * The pause between two scans of all blocked batches. A scan retries those that were refused after the first append.
  */
 const RESCAN_MS = 60_000;
-/** As the `last` of an append, it advances no watermark. */
+/** An append with this position as its `last` advances no watermark. */
 const BEFORE_ALL: Due = { dueMs: 0, id: 0 };
 
 export function isOutOfOrder({ last }: InFlightBatch): boolean {
@@ -108,7 +108,7 @@ export class DueBatches implements Source<Selection> {
   /** What `later resolve --drop` drops: the records whose append or move was refused. They are not in flight. */
   #refused: readonly Revision[] | undefined;
   #blockage: Blockage | undefined;
-  /** How many batches are still sent one by one, to find the one that is too large. */
+  /** How many more batches are sent one at a time, to find the one that is too large. */
   #singly = 0;
   #oldestMs: number | undefined;
   #isFinished = false;
@@ -133,12 +133,12 @@ export class DueBatches implements Source<Selection> {
     return this.#isFinished;
   }
 
-  /** Whether it is busy with an earlier bucket than this one. */
+  /** Whether the sender is still delivering a bucket before this one. */
   lagsBehind(bucket: number): boolean {
     return !this.#sender.isIdle && this.stall === undefined && (this.#firstBucket(0) ?? bucket) < bucket;
   }
 
-  /** Notes that a bucket has batches for the target. */
+  /** Registers a bucket that has batches for the target. */
   add(bucket: number): void {
     this.#buckets.add(bucket);
   }
@@ -235,8 +235,9 @@ export class DueBatches implements Source<Selection> {
   }
 
   encode({ batches }: Selection, topic: CatalogTopic, isFirst: boolean): Pick<AppendRequest, 'batch' | 'isAnywhere'> {
-    // Without `isAnywhere` the target refuses records outside their stream, of which this node may not know yet.
-    // Below the level, a batch that may have been sent cannot be fenced, so it must not be refused and rerouted.
+    // Without `isAnywhere`, the target refuses records whose stream is in another partition, and this node may not know
+    // yet that the topic has streams. Below ROUTING_LEVEL, a batch that may have been sent cannot be fenced, so it must
+    // not be refused and rerouted.
     const isAnywhere =
       (!isFirst && this.#partition.catalog().level < ROUTING_LEVEL) ||
       batches.some((one) => hasStrayKeys(topic, one) && !(followsKeys(topic, one) && this.#mayMove(one)));
@@ -276,7 +277,7 @@ export class DueBatches implements Source<Selection> {
     await this.#onRefused(selection, withoutRefused(batches, error), error);
   }
 
-  /** Drops the batches of each bucket that has ended, and at last the delivery state. */
+  /** Drops the batches of each bucket that has ended, and finally the delivery state. */
   async onTargetDeleted(): Promise<void> {
     const { machine, cache, waiters, readyMs, onDropped } = this.#partition;
     const target = this.#target;
@@ -317,7 +318,7 @@ export class DueBatches implements Source<Selection> {
     return first;
   }
 
-  /** The next due batches that fit into one append. @param blocked Skips the batches that it has scanned. */
+  /** Returns the next due batches that fit into one append. @param blocked Batches that it has scanned are skipped. */
   async #due(blocked: BlockedKeys | undefined): Promise<readonly DelayedBatch[]> {
     const { machine, cache, readyMs, batchBytesMax } = this.#partition;
     for (;;) {
@@ -344,7 +345,7 @@ export class DueBatches implements Source<Selection> {
     return entries.map((entry, at) => ({ ...entry, batch: cached[at] ?? read.get(entry.offset)! }));
   }
 
-  /** Moves the records whose keys belong to other partitions by now. @returns false if there are none to move. */
+  /** Moves the records whose keys now hash to other partitions. @returns false if there are none to move. */
   async #reroute(selection: Selection): Promise<boolean> {
     const { batches, rewinds } = selection;
     const topic = this.#partition.catalog().topicOfGroup(this.#target);
@@ -370,7 +371,7 @@ export class DueBatches implements Source<Selection> {
     return true;
   }
 
-  /** A leader of 0.3.0 would report a moved batch as canceled. */
+  /** Whether a batch may be rerouted. A leader of 0.3.0 would report a moved batch as canceled. */
   #mayMove({ isCommitted }: DelayedBatch): boolean {
     return isCommitted || this.#partition.catalog().level >= ROUTING_LEVEL;
   }
@@ -444,7 +445,7 @@ export class DueBatches implements Source<Selection> {
   }
 
   #revise(revisions: readonly Revision[], rewinds: number): Promise<boolean> {
-    // The buckets are noted first, because an append that fails may still take effect.
+    // The buckets are marked as revised first, because an append that fails may still take effect.
     for (const { original } of revisions) this.#revised.add(bucketAt(original.dueMs));
     return this.#partition.revise(revisions, rewinds);
   }

@@ -1,7 +1,8 @@
 /**
- * The public id of a delayed batch is `partition-number-minute`. In an ordinary topic the number is the batch's offset
- * in `.later`, which other clusters use too. After a restore or a promotion, the random number of the topic's timeline
- * is added to the offset, so that a new id equals no id of an earlier timeline. An imported batch keeps its id.
+ * The public id of a delayed batch is `partition-number-bucket`. In an ordinary topic the number is the batch's offset
+ * in `.later`, so other clusters use the same numbers. After a restore or a promotion, the random number of the topic's
+ * timeline is added to the offset, so that a new id equals no id of an earlier timeline. An imported batch keeps its
+ * id.
  */
 import type { CatalogTopic } from '../../machines/index.ts';
 import { laterId } from '../../protocol/index.ts';
@@ -30,7 +31,7 @@ export function publicIdOf(delayed: Identity, partition: number): string {
   return delayed.importedId ?? laterId(partition, numberOf(delayed), delayed.dueMs);
 }
 
-/** Whether a batch of the bucket `minute` has this number in its public id. */
-export function hasNumber(delayed: Identity, number: number, minute: number): boolean {
-  return delayed.importedId?.endsWith(`-${number}-${minute}`) ?? numberOf(delayed) === number;
+/** Whether a batch in this bucket has this number in its public id. */
+export function hasNumber(delayed: Identity, number: number, bucket: number): boolean {
+  return delayed.importedId?.endsWith(`-${number}-${bucket}`) ?? numberOf(delayed) === number;
 }

@@ -18,5 +18,5 @@ export const LATER_TOPIC: Omit<InternalTopic, 'lead'> = {
   createMachine: () => new LaterMachine(),
 };
 
-/** A clock that goes back by less causes no rewind, and delays new batches by as much. */
+/** A clock that goes back by less than this causes no rewind. New batches are then late by the difference. */
 export const SKEW_MS_MAX = 1_000;

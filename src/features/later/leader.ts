@@ -1,8 +1,8 @@
 /**
  * The leader of one partition of `.later`. It accepts delayed batches into time buckets, and delivers them when due.
  *
- * The leader keeps a closed timestamp: it accepts nothing that is due at or before it. So one watermark per target says
- * of all batches whether they were delivered, also to the next leader. One delivery round has these steps:
+ * The leader keeps a closed timestamp: it accepts nothing that is due at or before it. So one watermark per target
+ * tells this leader and the next one which batches were delivered. One delivery round has these steps:
  *
  *   1. The closed timestamp advances to the current time.
  *   2. Appends that began earlier are awaited. The log now has every batch that is due until the closed timestamp.
@@ -55,11 +55,11 @@ import { producerFor } from './sequences.ts';
 export interface LaterLeaderParts
   extends Omit<LaterPartition, 'cache' | 'waiters' | 'revise' | 'readyMs' | 'isEnded' | 'log'> {
   readonly log: StreamLog;
-  /** The outboxes need the log from this offset on. */
+  /** Returns the first offset that the outboxes still need. */
   keptFrom(): number;
   /** The limit of the delayed bytes of one target. Undefined: there is none. */
   readonly delayedBytesMax?: number | undefined;
-  /** A batch was refused because of that limit. */
+  /** Called when a batch is refused because of `delayedBytesMax`. */
   onFull(): void;
 }
 
@@ -85,12 +85,12 @@ export interface LaterPage {
 const LIST_MS = 2_000;
 /** How long a loaded bucket stays cached between pages. */
 const LISTING_MS = 10_000;
-/** Lists keep no batches in memory. */
+/** A cache usage that is always over the limit, so that the cache for lists keeps no batch bytes in memory. */
 const NO_BATCHES: CacheUsage = { bytes: Number.POSITIVE_INFINITY };
 /** Delivered buckets are kept for a while, so that a repeated cancellation gets the same answer. */
 const KEPT_BUCKETS = 5;
-const TRIM_MINUTES = 60;
-const DAY_MINUTES = 24 * 60;
+const TRIM_BUCKETS = 60;
+const BUCKETS_PER_DAY = 24 * 60;
 /** Batches that are due within this many buckets are not relocated. */
 const NEAR_BUCKETS = 2;
 /** The next bucket is loaded this long before it begins. */
@@ -112,7 +112,7 @@ export class LaterLeader {
   readonly #waiters: CommitWaiters;
   readonly #index: BucketIndex;
   readonly #backlog: Backlog | undefined;
-  /** The cache for lists and cancellations. Undefined: there were none for a while. */
+  /** The cache for lists and cancellations. It is dropped after LISTING_MS without use. */
   #listing: { readonly cache: BucketCache; readonly timer: TimerHandle } | undefined;
   readonly #targets = new Map<number, DueBatches>();
   /** The pending appends to `.later`, and when their records are due. */
@@ -121,7 +121,7 @@ export class LaterLeader {
   readonly #ended = new Set<number>();
   /** The first bucket that was not loaded completely. */
   #nextBucket: number;
-  /** The current bucket at the last deletion, and below at the last trim. */
+  /** The bucket that was current at the last deletion. `#trimmedAt` is the same for the last trim. */
   #deletedAt = 0;
   #trimmedAt = 0;
   readonly #beganMs: number;
@@ -231,7 +231,11 @@ export class LaterLeader {
 
   // Accepting.
 
-  /** @throws LogError INVALID when it is too far away or its producer id collides, STORAGE_FULL when too much waits. */
+  /**
+   * Stores a delayed batch.
+   * @throws LogError INVALID if the due time is too far ahead or the producer id collides, STORAGE_FULL if the target
+   * has too many delayed bytes.
+   */
   async accept(target: number, wanted: Wanted, batch: Uint8Array, given?: ProducerTuple): Promise<Accepted> {
     const { delayMs, atMs, isByKey, timeline } = wanted;
     const { log } = this.#parts;
@@ -245,7 +249,7 @@ export class LaterLeader {
       throw new LogError('INVALID', `A record can wait for ${LATER_MS_MAX / 86_400_000} days at most.`);
     }
     const dueMs = Math.max(wantedMs, this.#closedMs + 1);
-    // A retry takes no room, and must get the answer of the first attempt.
+    // A retry does not count against the limit, and must get the answer of the first attempt.
     const isRetry = producer !== undefined && log.checkProducer(producer).kind === 'known';
     if (!isRetry && this.#backlog?.reserve(target, bucketAt(dueMs), batch.length) === false) throw this.#full(target);
     const delayed = recordOf({ target, dueMs, batch, isCommitted: false, isByKey, timeline });
@@ -346,10 +350,11 @@ export class LaterLeader {
   }
 
   /**
+   * Cancels a delayed batch.
    * @param number The number in the batch's public id.
-   * @param isAllowed Whether the caller may cancel a batch. Absent: it may cancel all of the target.
+   * @param isAllowed Whether the caller may cancel a batch. If absent, it may cancel any batch of the target.
    * @param timeline The current timeline of the target's topic.
-   * @returns false: it is too late, or there is no such record for this caller.
+   * @returns false if it is too late, or there is no such record for this caller.
    */
   async cancel(
     target: number,
@@ -363,7 +368,7 @@ export class LaterLeader {
     if (id >= log.reads.tail) return false;
     const { rewinds } = machine;
     const [first] = await this.#cache.read([id]);
-    // The log can still have the records of a deleted bucket, but not what says that they were delivered.
+    // The log may still have the batches of a deleted bucket, but no longer the proof that they were delivered.
     const isInBucket = first !== undefined && first.offset >= (this.#cache.firstOffsetOf(bucket) ?? log.reads.tail);
     const delayed = isInBucket ? first : await this.#copyOf(target, id, bucket);
     // A new leader's clock may be behind the time at which the batch was due and moved.
@@ -397,7 +402,7 @@ export class LaterLeader {
     return true;
   }
 
-  /** The id in this log of the batch with a public number, in a topic with a history. */
+  /** Maps the number in a public id to the batch's id in this log, for a topic that was restored or promoted. */
   async #findId(target: number, number: number, bucket: number, timeline: number): Promise<number> {
     const id = offsetOf(number, timeline);
     const [direct] = id < this.#parts.log.reads.tail ? await this.#cache.read([id]) : [];
@@ -425,7 +430,7 @@ export class LaterLeader {
     return (await this.#cache.load(bucketAt(dueMs), Number.POSITIVE_INFINITY)).hasDeliveryMark(id);
   }
 
-  /** Finds the relocated copy of a batch. True: it was canceled. False: the bucket does not have it. */
+  /** Finds the relocated copy of a batch. @returns true if it was canceled, false if the bucket does not have it. */
   async #copyOf(target: number, id: number, bucket: number): Promise<DelayedBatch | boolean> {
     const cache = this.#listingCache();
     if (!cache.isUsed(bucket)) return false;
@@ -450,8 +455,8 @@ export class LaterLeader {
   }
 
   /**
-   * An operator has decided about records that were refused or may have arrived.
-   * @returns how many that were.
+   * Resends or drops the records that were refused or are in doubt, as an operator has decided.
+   * @returns the number of these records.
    */
   async resolve(targets: readonly number[], isDropped: boolean): Promise<number> {
     let records = 0;
@@ -494,11 +499,11 @@ export class LaterLeader {
   }
 
   /**
-   * No batch is due after this bucket. The clock of an earlier leader may have been ahead, but append times never go
-   * back. One more day does no harm.
+   * The last bucket that can hold a batch. The clock of an earlier leader may have been ahead, but append times never
+   * go back. One day is added as a margin.
    */
   get #lastBucket(): number {
-    return bucketAt(Math.max(this.#nowMs, this.#appendTimeMs) + LATER_MS_MAX) + DAY_MINUTES;
+    return bucketAt(Math.max(this.#nowMs, this.#appendTimeMs) + LATER_MS_MAX) + BUCKETS_PER_DAY;
   }
 
   /** Registers the append synchronously, so that no round can close its due time without waiting for it. */
@@ -554,7 +559,7 @@ export class LaterLeader {
     this.#closedMs = Math.max(nowMs, latestMs);
     const isBack = nowMs < latestMs - SKEW_MS_MAX || bucketAt(nowMs) < machine.firstBucket;
     if (isBack || machine.firstBucket === 0) await this.#rewind(nowMs);
-    // The clock may be right again before an attempt to follow it has succeeded.
+    // The clock may have been corrected before a pending rewind has succeeded.
     else this.#endRewind();
     const closedMs = this.#closedMs;
     await Promise.allSettled([...this.#appends].filter(([, dueMs]) => dueMs <= closedMs).map(([append]) => append));
@@ -639,20 +644,20 @@ export class LaterLeader {
       await this.#trimTo(this.#relocator.copied.before);
       this.#relocator.copied = undefined;
     }
-    if (current >= this.#trimmedAt + TRIM_MINUTES && (await this.#knowsLastBucket())) {
+    if (current >= this.#trimmedAt + TRIM_BUCKETS && (await this.#knowsLastBucket())) {
       await this.#trim(first);
       this.#trimmedAt = current;
     }
     this.#deletedAt = current;
   }
 
-  /** Whether no earlier leader with a clock far ahead can have accepted a batch after `#lastBucket`. */
+  /** Whether `#lastBucket` is reliable: an earlier leader whose clock was far ahead may have used later buckets. */
   async #knowsLastBucket(): Promise<boolean> {
     if (this.#appendTimeMs > 0) return true;
     // Without appends the log does not grow, so there is no hurry.
-    if (this.#nowMs < this.#beganMs + TRIM_MINUTES * BUCKET_MS) return false;
+    if (this.#nowMs < this.#beganMs + TRIM_BUCKETS * BUCKET_MS) return false;
     const { reads } = this.#parts.log;
-    const found = await reads.offsetOfTime(this.#nowMs + TRIM_MINUTES * BUCKET_MS);
+    const found = await reads.offsetOfTime(this.#nowMs + TRIM_BUCKETS * BUCKET_MS);
     return found.kind === 'offset' && found.offset >= reads.tail;
   }
 
@@ -663,7 +668,7 @@ export class LaterLeader {
       if (bucket >= first) before = Math.min(before, this.#cache.firstOffsetOf(bucket) ?? before);
     }
     await this.#trimTo(before);
-    // A new leader, which may not last, relocates nothing.
+    // The first trim relocates nothing, because a new leader may soon be replaced.
     if (this.#trimmedAt > 0) this.#relocator.begin(before);
   }
 

@@ -91,7 +91,7 @@ export function isDeliveryMark({ headers }: DecodedRecord): boolean {
   return headers.some(({ key }) => key === DELIVERED_HEADER);
 }
 
-/** The id that a record of a bucket cancels. Undefined: it is no cancellation. */
+/** Returns the id that a record of a bucket cancels, or undefined if the record is not a cancellation. */
 export function canceledBy({ value }: DecodedRecord): number | undefined {
   return value[0] === KINDS.canceled ? new ByteReader(value.subarray(1)).varint() : undefined;
 }
@@ -112,7 +112,7 @@ export function replacementOf(delayed: DelayedBatch): NewRecord {
   return copyOf({ ...recordOf(delayed), offset: delayed.id });
 }
 
-/** The stream that notes which batches of a bucket had records moved. It goes when the log is trimmed. */
+/** The stream that lists the batches of a bucket whose records were moved. It is removed when the log is trimmed. */
 export function movedNameOf(bucket: number): Uint8Array {
   return Buffer.from(`moved-${bucket}`);
 }

@@ -30,7 +30,7 @@ export interface RelocatorParts {
   nearBucket(): number;
   /** @param dueMs No record of the batch is due earlier. */
   append(dueMs: number, batch: Uint8Array): Promise<void>;
-  /** Another node leads the partition. */
+  /** Whether this node has lost the leadership of the partition. */
   isEnded(): boolean;
 }
 
@@ -42,7 +42,7 @@ interface Copied {
 
 const DAY_MS = 24 * 3_600_000;
 const READ_BYTES = 256 * 1024;
-/** Cancellations that are kept in memory. The records of further ones are copied until there is room. */
+/** The limit of cancellations in memory. Canceled batches beyond it are copied like others until there is room. */
 const CANCELED_MAX = 1_000_000;
 
 export class Relocator {
@@ -53,7 +53,7 @@ export class Relocator {
   #done = 0;
   /** The last bucket whose batches were not relocated. */
   #near = 0;
-  /** The ids that the cancellations from `#done` up to `#scanned` name. */
+  /** The ids that are canceled by the records from `#done` up to `#scanned`. */
   readonly #canceled = new Set<number>();
   #scanned = 0;
   #isMoving = false;
@@ -62,14 +62,14 @@ export class Relocator {
     this.#parts = parts;
   }
 
-  /** @param first The offset of the oldest record that is still needed. */
+  /** Starts a relocation unless one is running. @param first The offset of the oldest record that is still needed. */
   begin(first: number): void {
     if (this.#isMoving) return;
     this.#isMoving = true;
     this.#relocate(first)
       .catch(
         onLogError((error) => {
-          // The next hour tries again.
+          // The next hourly run retries.
           const { env, isEnded } = this.#parts;
           if (!isEnded()) env.logger.warn({ err: error }, 'old records for later cannot be copied');
         }),

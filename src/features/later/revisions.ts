@@ -34,10 +34,10 @@ export interface Revision {
   readonly isDelivered?: boolean;
 }
 
-/** New delayed batches per step, unless a single revision has more. */
+/** The limit of new delayed batches per step. A single revision may exceed it. */
 const MOVED_MAX = 4_000;
 
-/** Moves the stray records of the first batches. The others are left for the next step. */
+/** Moves the records whose keys hash to other partitions. Batches beyond MOVED_MAX are left for the next step. */
 export function rerouted(topic: CatalogTopic, batches: readonly DelayedBatch[]): readonly Revision[] {
   const revisions: Revision[] = [];
   let count = 0;
@@ -56,7 +56,7 @@ export function rerouted(topic: CatalogTopic, batches: readonly DelayedBatch[]):
   return revisions;
 }
 
-/** Drops the records that an error names, or all if it names none. @param batches What the refused append held. */
+/** Drops the records that an error names, or all if it names none. @param batches The batches of the refused append. */
 export function withoutRefused(batches: readonly DelayedBatch[], { details }: LogError): readonly Revision[] {
   const refused = details.records === undefined ? undefined : indexesIn(String(details.records));
   let before = 0;
@@ -75,7 +75,7 @@ function indexesIn(text: string): ReadonlySet<number> {
   return new Set(whole.map(Number));
 }
 
-/** The records for `.later`, the moved batches first. @param dueMs When those are due. */
+/** Encodes revisions as records of `.later`, the moved batches first. @param dueMs The due time of those batches. */
 export function recordsOfRevisions(revisions: readonly Revision[], dueMs: number): readonly NewRecord[] {
   return [
     ...revisions.flatMap(({ moved }) => moved.map((part) => recordOf({ ...part, dueMs, isCommitted: true }))),

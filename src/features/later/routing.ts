@@ -49,7 +49,7 @@ export function hasStrayKeys(
   return isStray;
 }
 
-/** Whether the records of a batch go where their keys belong. */
+/** Whether a batch is routed by its keys, and so follows them when partitions are added. */
 export function followsKeys(topic: CatalogTopic, delayed: DelayedBatch): boolean {
   if (delayed.isCommitted) return true;
   return delayed.isByKey ?? earlierCounts(topic).some((count) => !hasStrayKeys(topic, delayed, count));
@@ -81,7 +81,7 @@ export function splitByKey(topic: CatalogTopic, part: TargetBatch): readonly Tar
   return [...groups].map(([target, records]) => ({ target, batch: batchOf(records) }));
 }
 
-/** Records that were admitted before, as one batch. */
+/** Encodes records that were already admitted as one batch. */
 export function batchOf(records: readonly DecodedRecord[]): Uint8Array {
   return encodeRecordBatch(records, { nowMs: 0, crc32c, isStored: true });
 }

@@ -14,7 +14,7 @@ export interface SequenceParts {
   readonly log: Pick<StreamLog, 'checkProducer'>;
   /** Whether every node scopes ids. */
   readonly isScoped: boolean;
-  /** The target of the batch at an offset. Undefined: it is gone. */
+  /** Returns the target of the batch at an offset, or undefined if the log no longer has the batch. */
   targetAt(offset: number): Promise<number | undefined>;
 }
 

@@ -45,13 +45,13 @@ export class AnswerWatcher {
     this.#parts = parts;
   }
 
-  /** The job has begun to wait. Its answer may have arrived since the worker checked. */
+  /** Reports that a job has begun to wait. Its answer may have arrived since the worker checked. */
   began(offset: number): void {
     this.#due.add(offset);
     this.#checkDue();
   }
 
-  /** The job has received an answer. @returns whether it waited for one that is there, and was woken. */
+  /** Reports that a job has received an answer. @returns whether the job was waiting for a stored answer and woke. */
   answered(offset: number): Promise<boolean> {
     return this.#check(offset, new Set());
   }

@@ -8,7 +8,7 @@ import { isFree, type OffsetRange, type OpenRecord, offsetsOf, type Queue, type 
 
 export interface CandidatesParts {
   /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */
-  nextTurn(): Promise<void>;
+  nextTick(): Promise<void>;
   queue(): Queue | undefined;
   /** Reports that there may be new candidates. `nonJobs` are markers and deleted records, which must be skipped. */
   found(nonJobs: readonly OffsetRange[]): void;
@@ -180,7 +180,7 @@ export class Candidates {
     let next: number | undefined = this.#lookUpSome(0, untilMs);
     while (next !== undefined) {
       this.#lookup = { offset: next, untilMs };
-      await this.#parts.nextTurn();
+      await this.#parts.nextTick();
       next = this.#lookUpSome(next, untilMs);
       this.#parts.found([]);
     }

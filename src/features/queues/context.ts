@@ -18,5 +18,5 @@ export interface QueueContext extends Context {
   /** Requests time slots for the rate limit of a queue. */
   requestSlots(topicId: number, queue: string): Promise<Slots>;
   /** Yields to the event loop. See onePerTick(). */
-  nextTurn(): Promise<void>;
+  nextTick(): Promise<void>;
 }

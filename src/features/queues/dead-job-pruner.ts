@@ -6,7 +6,7 @@ import { NUMBER_MAX } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { type DeadLetterRef, encodeQueueCommand, type Queues as QueueMachine, rangesOf } from './machine/index.ts';
 
-type PrunerContext = Pick<QueueContext, 'env' | 'host' | 'topics' | 'nextTurn'>;
+type PrunerContext = Pick<QueueContext, 'env' | 'host' | 'topics' | 'nextTick'>;
 
 /** The jobs of a partition that this node leads. */
 interface Jobs {
@@ -58,7 +58,7 @@ export class DeadJobPruner {
   async #forget({ machine, log }: Jobs, queue: string, earliestIn: (group: number) => Promise<number>): Promise<void> {
     for (let from = 0; ; ) {
       // Yields before the first page too, because hundreds of partitions may have a few dead jobs each.
-      await this.#context.nextTurn();
+      await this.#context.nextTick();
       const letters: { readonly offset: number; readonly copy: DeadLetterRef | undefined }[] = [];
       for (const row of machine.get(queue)?.dead.from(from) ?? []) {
         if (letters.push(row) === LETTERS_AT_ONCE) break;

@@ -72,11 +72,11 @@ export class Dispatcher {
     this.#queue = queue;
     this.#log = log;
     this.#onLogClosed = onLogClosed;
-    const { env, time, nextTurn } = context;
+    const { env, time, nextTick } = context;
     const { rules, topicId, partition, name } = queue;
     const { reads } = queue.log;
     const state = (): Queue | undefined => log.state;
-    const parts = { nextTurn, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
+    const parts = { nextTick, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...parts, rules, reads });
     const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });

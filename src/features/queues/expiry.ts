@@ -9,7 +9,7 @@ export interface ExpiryParts {
   readonly clock: RemovalClock;
   /** Records in the log that the queue is in use now. */
   noteUse(): Promise<unknown>;
-  /** Only for the first partition: deletes the queue, unless it was used or its period was set after `sinceMs`. */
+  /** Deletes the queue, unless it was used or its period was set after `sinceMs`. Only the first partition has it. */
   end: ((sinceMs: number) => Promise<unknown>) | undefined;
 }
 
@@ -31,7 +31,7 @@ export class Expiry {
   readonly #startedMs: number;
   /** The setting at the last tick. Undefined before the first tick. */
   #last: Pick<Use, 'expiresAfterMs'> | undefined;
-  /** Whether there was use after the last note. */
+  /** Whether the queue was used since its use was last recorded. */
   #mustNote = false;
   /** The last use that this leader saw. Monotonic, so that a jump of the wall clock does not shorten the period. */
   #usedMs = Number.NEGATIVE_INFINITY;

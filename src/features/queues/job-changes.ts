@@ -9,7 +9,7 @@ export interface JobChangeParts {
   view(): JobsView;
   monotonicMs(): number;
   /** Yields to the event loop, because a scan may pass a million jobs without a match. See onePerTick(). */
-  nextTurn(): Promise<void>;
+  nextTick(): Promise<void>;
   /** @returns how many jobs were changed. */
   change(offsets: readonly number[]): Promise<number>;
   /** Why a job is dead, as its dead letter says. */
@@ -29,7 +29,7 @@ const CHANGE_MS = 3_000;
 const JOBS_AT_ONCE = 2_000;
 
 export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Promise<ChangedJobs> {
-  const { view, monotonicMs, nextTurn } = parts;
+  const { view, monotonicMs, nextTick } = parts;
   const { offset, state, max } = wanted;
   if (offset !== undefined) {
     const current = stateOf(view(), offset);
@@ -56,7 +56,7 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
     const isAll = jobs.length < JOBS_AT_ONCE && from > (jobs.at(-1)?.offset ?? -1);
     if (isAll) return { records };
     if (records >= max || monotonicMs() >= untilMs) return { records, next: from };
-    await nextTurn();
+    await nextTick();
   }
 }
 

@@ -16,8 +16,8 @@ export function jobIdAt(topic: CatalogTopic, partition: number, offset: number):
 }
 
 /**
- * Where the job of an id is. Undefined: the id is malformed, belongs to another topic, or names a job that was lost
- * before a promotion or restore, whose offset now holds another job.
+ * Returns the partition and offset of a job id. Returns undefined if the id is malformed, belongs to another topic, or
+ * names a job that was lost before a promotion or restore, whose offset now holds another job.
  */
 export function findJob(
   { clusterId }: Pick<Catalog, 'clusterId'>,

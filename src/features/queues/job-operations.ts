@@ -74,7 +74,7 @@ export class JobOperations {
       throw new LogError('INVALID', 'Name a job, or the state of the jobs that are to be dropped.');
     }
     checkAgeFilter(fields, state);
-    // A leader of 0.3.0 would take a job that is not dead for zero seconds old.
+    // A leader of 0.3.0 would treat a job that is not dead as zero seconds old.
     return await this.#changeAll(topic, fields, { state: hasAgeFilter(fields) ? 'dead' : state });
   }
 

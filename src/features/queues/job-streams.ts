@@ -27,7 +27,7 @@ export class JobStreams implements StreamHolder {
     const { env, host, jobsLevel, ask } = this.#context;
     const jobs = this.#jobsTopic(topic);
     if (jobs === undefined) return false;
-    // The queues of a copy appear at its promotion, which may come after that of its steps.
+    // The queues of a mirror appear when it is promoted, which may be after the promotion of its steps topic.
     if (mirrorOf(jobs) !== undefined) return true;
     const [queue = '', id = ''] = stream.split('/', 2);
     const job = findJob(host.catalog, jobs, id);
@@ -36,9 +36,9 @@ export class JobStreams implements StreamHolder {
     // Below that level, a leader may not know the request.
     if (!jobsLevel.isReached) return true;
     // With `max: 0` it changes nothing, and returns the job's state.
-    const steer = { offset: job.offset, state: 'postponed', from: 0, to: '', max: 0 } as const;
+    const change = { offset: job.offset, state: 'postponed', from: 0, to: '', max: 0 } as const;
     const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
-    const { head } = await ask(groupId, 'change-jobs', { groupId, queue, steer }, deadlineMs);
+    const { head } = await ask(groupId, 'change-jobs', { groupId, queue, steer: change }, deadlineMs);
     return head.state !== undefined;
   }
 

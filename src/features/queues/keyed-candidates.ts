@@ -268,9 +268,9 @@ export class KeyedCandidates extends Candidates {
   }
 
   override settling(ranges: readonly OffsetRange[]): () => void {
-    const shares = new Set(offsetsOf(ranges).map((offset) => this.#keyHashOf(offset)));
+    const keyHashes = new Set(offsetsOf(ranges).map((offset) => this.#keyHashOf(offset)));
     return () => {
-      for (const keyHash of shares) this.#release(keyHash);
+      for (const keyHash of keyHashes) this.#release(keyHash);
     };
   }
 
@@ -296,7 +296,7 @@ export class KeyedCandidates extends Candidates {
     this.#isSweeping = true;
     let visits = 0;
     for (const key of this.#keys.values()) {
-      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTurn();
+      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
       const queue = this.#parts.queue();
       if (queue === undefined || this.#isEnded) break;
@@ -343,7 +343,7 @@ export class KeyedCandidates extends Candidates {
 
   /** Indexes postponed jobs, which block the next record of their keys. */
   async #indexPostponed(from: number): Promise<void> {
-    await this.#parts.nextTurn();
+    await this.#parts.nextTick();
     this.#postponedFrom = undefined;
     let visits = 0;
     for (const { offset, keyHash } of this.#parts.queue()?.postponed.from(from) ?? []) {
@@ -363,7 +363,7 @@ export class KeyedCandidates extends Candidates {
     for (const wanted of this.#unkeyed) {
       const outcome = this.#isEnded ? undefined : await this.#parts.reads.read(wanted, READ_BYTES);
       for (const batch of outcome?.kind === 'batches' ? outcome.batches : []) {
-        await this.#parts.nextTurn();
+        await this.#parts.nextTick();
         for (const { offset, keyHash } of this.#recordsOf(batch)) {
           if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
           this.#loadedKeys.set(offset, keyHash);
@@ -382,9 +382,9 @@ export class KeyedCandidates extends Candidates {
     nonJobs: OffsetRange[],
     advanceTo: (offset: number) => void,
   ): Promise<void> {
-    await this.#parts.nextTurn();
+    await this.#parts.nextTick();
     for (const [at, { offset, keyHash, headers }] of this.#recordsOf(batch).entries()) {
-      if (at % RECORDS_AT_ONCE === RECORDS_AT_ONCE - 1) await this.#parts.nextTurn();
+      if (at % RECORDS_AT_ONCE === RECORDS_AT_ONCE - 1) await this.#parts.nextTick();
       advanceTo(offset);
       if (offset < from || this.#parts.queue()?.isDispatched(offset) !== false) continue;
       const key = this.#keyState(keyHash);

@@ -113,7 +113,7 @@ export class PartitionLeader implements Leader {
   }
 
   async changeJobs(name: string, change: JobChange): Promise<ChangedJobs> {
-    const { env, deadLetters, nextTurn } = this.#context;
+    const { env, deadLetters, nextTick } = this.#context;
     const { state, offset, copy, to } = change;
     const leader = this.expectQueue(name);
     const view = (): JobsView => this.#viewOf(leader, name);
@@ -129,7 +129,7 @@ export class PartitionLeader implements Leader {
       {
         view,
         monotonicMs: () => env.clock.monotonicMs(),
-        nextTurn,
+        nextTick,
         change: async (offsets) => {
           if (to === undefined) {
             await leader.drop(rangesOf(offsets));
@@ -184,7 +184,9 @@ export class PartitionLeader implements Leader {
     if (!this.#isEnded) this.#reconcile();
   }
 
-  /** Whether a deleted queue still has to write dead letters. In a copy it does not, since its source has the jobs. */
+  /**
+   * Whether a deleted queue still has to write dead letters. In a mirror it does not, since the source has the jobs.
+   */
   #isSending(queue: Queue): boolean {
     const topic = this.#context.host.catalog.topicOfGroup(this.groupId);
     return isSending(queue) && (topic === undefined || mirrorOf(topic) === undefined);

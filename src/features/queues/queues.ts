@@ -47,7 +47,7 @@ import { isQueueChange, QueueChanges } from './versions.ts';
 
 export interface TakeResult extends TakeAnswer {
   readonly topicId: number;
-  /** Present with the jobs of a topic that was copied or restored. */
+  /** The timelines of the topic, if it was mirrored or restored. */
   readonly timelines?: JobSource['timelines'];
 }
 
@@ -91,7 +91,7 @@ export class Queues implements Feature {
       time: new RunningTime(context.env.clock),
       ask: this.#leaders.ask,
       requestSlots: (topicId, queue) => this.#requestSlots(topicId, queue),
-      nextTurn: onePerTick(context.env.timers),
+      nextTick: onePerTick(context.env.timers),
     };
     this.#operations = new QueueOperations(this.#context);
     this.#pruner = new DeadJobPruner(this.#context);
@@ -177,7 +177,7 @@ export class Queues implements Feature {
 
   /** Job counts for each queue, summed over the partitions that this node leads. */
   async uses(): Promise<readonly QueueOverview[]> {
-    const { host, nextTurn } = this.#context;
+    const { host, nextTick } = this.#context;
     let visits = 0;
     const totals = new Map<string, { -readonly [Name in keyof QueueOverview]: QueueOverview[Name] }>();
     for (const { groupId, queues } of [...this.#leaders.values()]) {
@@ -195,7 +195,7 @@ export class Queues implements Feature {
         total.donePerSecond += leader.donePerSecond;
         totals.set(key, total);
         visits += 1;
-        if (visits % QUEUES_AT_ONCE === 0) await nextTurn();
+        if (visits % QUEUES_AT_ONCE === 0) await nextTick();
       }
     }
     return [...totals.values()];

@@ -11,7 +11,7 @@ export interface RangeRead {
   readonly ranges: readonly OffsetRange[];
   /** Offsets whose records were erased. */
   readonly erased: readonly OffsetRange[];
-  /** The whole runs of offsets without a batch that the read has met. In a copy, one may span billions. */
+  /** The complete offset gaps that the read has encountered. In a mirror, one gap may span billions of offsets. */
   readonly gaps: readonly OffsetRange[];
 }
 

@@ -40,7 +40,7 @@ export async function checkKeys(context: Context, partition: Partition, from: nu
     if (kind !== 'appended') throw new LogError(kind === 'full' ? 'STORAGE_FULL' : 'NOT_LEADER');
   }
   await notifyReplicas(context, groupId);
-  // Every possible later leader was notified, or is down.
+  // Every replica that could become the leader was notified, or is down.
   await levels.readIndexHere({ groupId, mayLease: false });
   // Records that were accepted before the notice may still be uncommitted.
   const { lastIndex } = partition.status;

@@ -174,7 +174,7 @@ export class Streams implements Feature {
   /** See BrokerApi. The marker repeats the headers of the record before it. */
   async touchStream(topic: string, stream: string, everyMs: number): Promise<number> {
     const nowMs = this.#context.env.clock.nowMs();
-    // In a copy, only the uses of the source prolong a stream.
+    // In a mirror, only uses in the source cluster extend the life of a stream.
     if (mirrorOf(this.#context.routes.topic({ name: topic })) !== undefined) return nowMs;
     const ends = await this.streamEnds(topic, stream);
     // Nothing revives a stream that was deleted or has expired.

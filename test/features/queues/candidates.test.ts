@@ -16,14 +16,14 @@ test('finds many jobs that are due at once, in small pieces, and each once', asy
   // Workers have every thousandth so far.
   for (let first = 0; first < JOBS; first += 1_000) postpone(queue, first + 1, first + 999, 5_000);
   let turns = 0;
-  const nextTurn = async (): Promise<void> => {
+  const nextTick = async (): Promise<void> => {
     turns += 1;
     // Before the place of the search, or behind it.
     const offset = 1_000 * (turns % 2 === 0 ? turns : 100 - turns);
     postpone(queue, offset, offset, 6_000);
     candidates.add(offset, 6_000);
   };
-  const candidates = new Candidates({ nextTurn, queue: () => queue, found: () => undefined });
+  const candidates = new Candidates({ nextTick, queue: () => queue, found: () => undefined });
   candidates.tick(false, 0);
   expect(candidates.nextDueMs).toBe(5_000);
   await expect.poll(() => turns).toBeGreaterThan(40);

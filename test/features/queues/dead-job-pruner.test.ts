@@ -9,7 +9,7 @@ test('looks at the dead jobs of each partition in a turn of its own, also if the
   const dead = new JobTable();
   dead.set({ offset: 0, grant: 1, timeMs: 0, deliveries: 1, losses: 0, keyHash: 0, copy: undefined });
   let turn = 0;
-  const nextTurn = async (): Promise<void> => {
+  const nextTick = async (): Promise<void> => {
     turn += 1;
   };
   const turns = new Set<number>();
@@ -18,7 +18,7 @@ test('looks at the dead jobs of each partition in a turn of its own, also if the
     return { dead };
   };
   const led = Array.from({ length: 100 }, () => ({ machine: { all: () => [{ name: 'mails', dead }], get } }));
-  const pruner = new DeadJobPruner({ env: simEnv(time, 1, []), nextTurn } as never);
+  const pruner = new DeadJobPruner({ env: simEnv(time, 1, []), nextTick } as never);
   pruner.tick(led as unknown as Parameters<DeadJobPruner['tick']>[0]);
   await time.advance(1_000);
   expect(turns.size).toBe(100);

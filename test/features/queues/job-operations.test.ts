@@ -182,7 +182,7 @@ describe('people', () => {
       monotonicMs: () => 0,
       change: async (offsets: readonly number[]) => offsets.length,
       reasonIn: async () => undefined,
-      nextTurn: async () => {
+      nextTick: async () => {
         turns += 1;
       },
     };

@@ -24,7 +24,7 @@ async function candidatesOf(
   const candidates = new KeyedCandidates({
     rules,
     reads: reads as unknown as ConstructorParameters<typeof KeyedCandidates>[0]['reads'],
-    nextTurn: async () => undefined,
+    nextTick: async () => undefined,
     queue: () => queue,
     found: () => undefined,
   });

@@ -10,7 +10,7 @@
 import type { Pieces } from '../../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
 import { decodeCommand } from './commands.ts';
-import { decodeState, encodeState, PIECE_ROWS } from './state.ts';
+import { decodeState, encodeState, ROWS_PER_YIELD } from './state.ts';
 import {
   type CoordinatorCommand,
   type CoordinatorOutcome,
@@ -296,7 +296,7 @@ export class Coordinator implements StateMachine {
 
   *decode(bytes: Uint8Array): Pieces<() => void> {
     const decoded = new Coordinator();
-    let left = PIECE_ROWS;
+    let left = ROWS_PER_YIELD;
     for (const { name, isLock, epoch, expiry, consumers, rows } of yield* decodeState(bytes)) {
       const group = decoded.#groupOf(name, isLock);
       group.epoch = epoch;
@@ -308,7 +308,7 @@ export class Coordinator implements StateMachine {
         decoded.#set(group, row);
         left -= 1;
         if (left > 0) continue;
-        left = PIECE_ROWS;
+        left = ROWS_PER_YIELD;
         yield;
       }
     }

@@ -13,7 +13,7 @@ import type { Group, GroupConsumer, GroupPartition } from './types.ts';
 
 const VERSIONS = [1, 2];
 /** How many partitions and consumers are encoded or decoded between two yields. */
-export const PIECE_ROWS = 1_000;
+export const ROWS_PER_YIELD = 1_000;
 
 const CONSUMERS = list(u32, struct<GroupConsumer>({ ...CONSUMER, changed: u53 }));
 
@@ -32,7 +32,7 @@ export function* encodeState(groups: readonly ListedState[]): Pieces<Uint8Array>
   const writer = new ByteWriter();
   const hasExpiry = groups.some(({ expiry }) => expiry !== undefined);
   writer.u8(hasExpiry ? 2 : 1);
-  let left = PIECE_ROWS;
+  let left = ROWS_PER_YIELD;
   for (const { name, isLock, epoch, expiry, consumers, rows } of groups) {
     writer.text(name);
     flag.write(writer, isLock);
@@ -47,7 +47,7 @@ export function* encodeState(groups: readonly ListedState[]): Pieces<Uint8Array>
       writeRow(writer, row, indexes);
       left -= 1;
       if (left > 0) continue;
-      left = PIECE_ROWS;
+      left = ROWS_PER_YIELD;
       yield;
     }
   }
@@ -61,7 +61,7 @@ export function* decodeState(bytes: Uint8Array): Pieces<ListedState[]> {
   const version = reader.u8();
   if (!VERSIONS.includes(version)) throw new UnsupportedEntry(`a state of the coordinator of version ${version}`);
   const groups: ListedState[] = [];
-  let left = PIECE_ROWS;
+  let left = ROWS_PER_YIELD;
   while (!reader.isAtEnd) {
     const name = reader.text();
     const isLock = flag.read(reader);
@@ -75,7 +75,7 @@ export function* decodeState(bytes: Uint8Array): Pieces<ListedState[]> {
       rows.push(readRow(reader, consumers));
       left -= 1;
       if (left > 0) continue;
-      left = PIECE_ROWS;
+      left = ROWS_PER_YIELD;
       yield;
     }
     groups.push({ name, isLock, epoch, expiry, consumers, rows });

@@ -27,7 +27,7 @@ export function isAfter(a: Due, b: Due): boolean {
 }
 
 export class LaterMachine implements StateMachine {
-  /** By the Raft group of the target. Rows are replaced, never changed. */
+  /** The delivery states, by the Raft group of the target. Rows are replaced, never mutated. */
   #states = new Map<number, DeliveryState>();
   #firstBucket = 0;
   #rewinds = 0;
@@ -37,7 +37,7 @@ export class LaterMachine implements StateMachine {
     return this.#rewinds;
   }
 
-  /** All earlier buckets are empty. 0: nothing was ever accepted. */
+  /** The first bucket that may hold records, or 0 if nothing was ever accepted. */
   get firstBucket(): number {
     return this.#firstBucket;
   }

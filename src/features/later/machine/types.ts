@@ -19,7 +19,7 @@ export interface InFlightBatch {
 
 /** Every batch with an id below `before` that is due at or before `last` was delivered or dropped. */
 export interface Watermark {
-  /** Infinite, unless the clock has gone back since. */
+  /** The id limit. It is infinite unless the clock has gone back since the watermark was set. */
   readonly before: number;
   readonly last: Due;
 }
@@ -31,7 +31,7 @@ export interface DeliveryState {
   readonly sequence: number;
   /** The time of the last change. */
   readonly sinceMs: number;
-  /** It becomes a watermark when it is delivered. */
+  /** The batch in flight, which becomes a watermark when it is delivered. */
   readonly inFlight?: (InFlightBatch & Watermark) | undefined;
   readonly watermarks: readonly Watermark[];
 }
@@ -53,7 +53,7 @@ export type LaterCommand =
   | ({ readonly kind: 'begin-batch' } & BatchId & InFlightBatch & Selection)
   /** The target has appended the batch in flight. */
   | ({ readonly kind: 'delivered' } & BatchId)
-  /** The batch in flight has not arrived. Its records wait again, to be sent in this epoch. */
+  /** The batch in flight is known not to have arrived. Its records are pending again, and are sent in this epoch. */
   | { readonly kind: 'abort'; readonly target: number; readonly epoch: number }
   /** The batches up to this position are never sent. */
   | ({ readonly kind: 'drop'; readonly target: number } & Due & Selection)

@@ -9,9 +9,9 @@
  *
  * After a crash at any point:
  *
- *   - Before `prepare` is committed there is nothing. The sender repeats it under the same id, and finds its stream.
- *   - From then on the transaction is open, for every next leader. It never expires. If the sender stays silent,
- *     the processes of the outbox are asked what its database has, again and again.
+ *   - Before `prepare` is committed nothing is stored. The sender repeats it under the same id, which is idempotent.
+ *   - From then on the transaction is open, under any later leader. It never expires. If the sender stays silent,
+ *     the processes of the outbox are asked repeatedly whether their database has committed it.
  *   - After the verdict its stream is deleted. A second verdict finds that, and changes nothing. Each topic gets its
  *     records once, like any delayed batch.
  *
@@ -57,7 +57,7 @@ export interface OutboxLeaderParts {
   readonly env: Env;
   readonly log: StreamLog;
   readonly later: Pick<LaterLeader, 'commit'>;
-  /** A commit appended nothing, because its ref was committed before. */
+  /** Called when a commit appends nothing, because its ref was committed before. */
   onRepeated(): void;
 }
 
@@ -81,13 +81,13 @@ interface OpenTransaction {
 const LISTS: readonly Uint8Array[] = Array.from({ length: 64 }, (_, at) => Buffer.from(`open-${at}`));
 const LISTS_LOCK = 'lists';
 const LIST_RECORDS_MIN = 100;
-/** A list with more open transactions is too large for one batch. Only ids that were chosen to collide get there. */
+/** A list with more open transactions does not fit into one batch. Only deliberately colliding ids cause that. */
 const REWRITTEN_MAX = (2 * PREPARED_MAX) / LISTS.length;
 const VERDICT_HEADER = 'verdict';
 const CHECKED_AT_ONCE = 100;
 /** Maximum number of attempts that one batch marks as repeats. */
 const MARKED_MAX = 1_000;
-/** How long the delivery of a commit is followed, and of how many commits the result is kept. */
+/** How long the delivery of a commit is tracked. TRACKED_MAX limits the number of results that are kept. */
 const TRACKED_MS = 10_000;
 const TRACKED_MAX = 10_000;
 const LISTED_MAX = 1_000;
@@ -143,7 +143,7 @@ export class OutboxLeader {
     return this.#attempts.size;
   }
 
-  /** Transactions whose check is due, and that nobody has decided. */
+  /** The number of undecided transactions whose check is due. */
   get unanswered(): number {
     const nowMs = this.#parts.env.clock.monotonicMs();
     if (nowMs < this.#unanswered.untilMs) return this.#unanswered.count;
@@ -191,7 +191,7 @@ export class OutboxLeader {
     try {
       await this.#write([{ key: Buffer.from(name), value: encodeParts(parts) }, this.#rowOf(open)]);
     } catch (error) {
-      // If it may be in the log, another node leads now.
+      // If the failed write may still be in the log, another node is the leader by now.
       this.#remove(name);
       throw error;
     }
@@ -270,7 +270,7 @@ export class OutboxLeader {
         const marked = others.slice(at, at + MARKED_MAX).map((other) => ({ ...other.open, isRepeated: true }));
         const marks = marked.map((repeat) => this.#rowOf(repeat));
         await (at === 0 ? commit(marks) : this.#write(marks));
-        // The verdict is durable, also if a further batch fails.
+        // The verdict is durable, even if a later batch fails.
         this.#remove(name);
         for (const repeat of marked) this.#add(repeat);
       }
@@ -300,7 +300,7 @@ export class OutboxLeader {
   async #verdictOf(name: string): Promise<Verdict | undefined> {
     const remembered = await this.#verdicts.find(name);
     const row = this.#parts.log.reads.streamRow(Buffer.from(name));
-    // Only a node that has lost the leadership does not know a transaction that is open in its log.
+    // A transaction that is open in the log but missing from memory means that this node has lost the leadership.
     if (row?.isDeleted === false) throw new LogError('NOT_LEADER');
     if (row !== undefined && row.last > (remembered?.offset ?? -1)) return await this.#verdictAt(row.last);
     return remembered && verdictOf(remembered.outcome);
@@ -345,11 +345,11 @@ export class OutboxLeader {
   }
 
   #commitRepeat(open: Transaction): void {
-    // It is tried again with the next check.
+    // A failed commit is retried with the next check.
     this.decide(open, 'commit').catch(onLogError(() => undefined));
   }
 
-  /** @param outbox Empty: all. */
+  /** Lists the open transactions of an outbox, or of all outboxes if the name is empty. */
   async list(outbox: string): Promise<readonly PreparedInfo[]> {
     await this.#loaded;
     const listed: PreparedInfo[] = [];
@@ -360,7 +360,7 @@ export class OutboxLeader {
     return listed.sort((a, b) => a.preparedMs - b.preparedMs);
   }
 
-  /** Nothing below this offset of the log is needed any more. */
+  /** The first offset that the outboxes still need. */
   get keptFrom(): number {
     return this.#keptFrom;
   }
@@ -570,7 +570,7 @@ function refOf({ outbox, ref }: Pick<Transaction, 'outbox' | 'ref'>): string {
   return `${outbox}/=${ref}`;
 }
 
-/** The stream by which 0.3.0 knows a ref. Undefined: UTF-8 would turn the ref into that of another transaction. */
+/** The stream in which 0.3.0 records a ref. Undefined if the ref would collide with another one in UTF-8. */
 function refStreamOf(open: Transaction): Uint8Array | undefined {
   return textProblem(open.ref) === undefined ? Buffer.from(refOf(open)) : undefined;
 }

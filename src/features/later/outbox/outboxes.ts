@@ -51,7 +51,7 @@ export interface PreparedBatch {
 
 /** The checks of the caller's permissions. */
 export interface PreparePermissions {
-  /** Runs before anything else looks at the topic. @throws LogError as for a missing topic, if it is hidden. */
+  /** Runs before any other use of the topic. @throws LogError as for a missing topic, if it is hidden. */
   expectVisible(topic: string): void;
   /** Returns the batch as the caller may append it. @throws LogError FORBIDDEN */
   allowed(prepared: PreparedBatch): Uint8Array;

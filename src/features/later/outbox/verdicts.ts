@@ -19,7 +19,7 @@ import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import { type DecodedRecord, LogError, type NewRecord } from '../../../protocol/index.ts';
 import { type LaterReads, offsetsAfter, readAt, withoutIndex } from '../bucket.ts';
 
-/** Stored by position. `repeated` is a commit that appended nothing. */
+/** An outcome is stored as its index in this list. `repeated` is a commit that appended nothing. */
 const OUTCOMES = ['commit', 'rollback', 'repeated'] as const;
 export type Outcome = (typeof OUTCOMES)[number];
 
@@ -41,7 +41,7 @@ interface Pack {
 /** The first byte of each value. It differs from the kinds of delayed records (records.ts). */
 const FORMAT = 0x80;
 const DIGEST_BYTES = 16;
-/** One per value of the first byte of a digest. */
+/** There is one shard for each value of the first byte of a digest. */
 const SHARDS = 256;
 const PACK_ENTRIES_MIN = 128;
 const PACK_ENTRIES_MAX = 1_024;
@@ -98,7 +98,7 @@ class Shard {
     return this.#reads.streamRow(this.entriesStream) === undefined;
   }
 
-  /** Lookups run one at a time, because each first reads what the log has gained. */
+  /** Finds the newest entry of a digest. Lookups run one at a time, because each first reads the log's new records. */
   find(digest: Buffer): Promise<Remembered | undefined> {
     const found = this.#lookups.then(async () => {
       await this.#catchUp();
@@ -168,7 +168,7 @@ function digestOf(name: string): Buffer {
   return createHash('sha256').update(JSON.stringify(name)).digest().subarray(0, DIGEST_BYTES);
 }
 
-/** Leaves out the first byte, which is the same for a whole shard. */
+/** A fingerprint omits the first byte of the digest, which is the same for a whole shard. */
 function fingerprintOf(digest: Buffer): number {
   return digest.readUInt32BE(1);
 }

@@ -30,7 +30,7 @@ export interface DeadJobArchiveParts {
   readonly env: Env;
   readonly machine: QueueMachine;
   readonly log: TopicLog;
-  /** Adopts the letters of `queue` in its dead-letter topic as dead jobs of `archive`, and completes that. */
+  /** Imports all letters of `queue` in its dead-letter topic as dead jobs of `archive`, and marks that as complete. */
   scan(queue: string, archive: string): Promise<void>;
 }
 
@@ -55,7 +55,10 @@ export class DeadJobArchive {
     return needsArchive ? [{ kind: 'open', queue, next: start }] : this.forgetDelivered(name, start);
   }
 
-  /** A new queue delivers the jobs from `start` on anyway. A redrive would run them again after they have succeeded. */
+  /**
+   * Returns the commands that remove the jobs from `start` on from the archive. A new queue delivers them anyway, so a
+   * redrive would run them again after they have succeeded.
+   */
   forgetDelivered(name: string, start: number): readonly QueueCommand[] {
     const queue = ARCHIVE_PREFIX + name;
     const archive = this.#parts.machine.get(queue);

@@ -38,7 +38,7 @@ export class DeadLetterLeader {
   readonly #partition: QueuePartition & DeadLetterLeaderParts;
   /** The deliveries that have something to send, by queue and target. */
   readonly #deliveries = new Map<string, Delivery>();
-  /** The dead-letter topic of each queue, also of a deleted one. False: its rejected records are dropped. */
+  /** The dead-letter topic of each queue, including deleted queues, or false if its rejected records are dropped. */
   readonly #topics = new Map<string, string | false>();
   readonly #drops: Background;
   /** The stall reasons of the queues whose dead-letter topic does not exist. */
@@ -109,8 +109,8 @@ export class DeadLetterLeader {
 
   /**
    * Carries out an operator's decision about a stalled queue.
-   * @param isDropped True: its rejected records are dropped. False: those in doubt are sent again.
-   * @returns how many records that were.
+   * @param isDropped Whether its rejected records are dropped. Otherwise those in doubt are sent again.
+   * @returns the number of these records.
    */
   async resolve(name: string, isDropped: boolean): Promise<number> {
     const isMeant = ({ sender }: Delivery): boolean => isDropped || sender.stall?.isInDoubt === true;
@@ -140,8 +140,8 @@ export class DeadLetterLeader {
   }
 
   /**
-   * Aborts the batch in flight, whatever became of it.
-   * @param isMeant Asked once the sender is idle, because a retry may have delivered the batch and begun the next one.
+   * Aborts the batch in flight, whether or not it has arrived.
+   * @param isMeant Called once the sender is idle, because a retry may have delivered the batch and begun the next one.
    * @returns the number of its records.
    */
   #abandon(delivery: Delivery, isMeant: (delivery: Delivery) => boolean = () => true): Promise<number> {
@@ -189,7 +189,7 @@ export class DeadLetterLeader {
     return queueIn(catalog().topicOfGroup(groupId), queue) === undefined && isCatalogCurrent();
   }
 
-  /** Drops the records that are rejected by now, unless the queue has a dead-letter topic that this node has missed. */
+  /** Drops the rejected records of a queue, unless the latest catalog shows that it has a dead-letter topic. */
   async #dropUnwanted({ name, unsent }: Queue): Promise<void> {
     const rejected = [...unsent];
     await this.#partition.catchUpWithCatalog();

@@ -86,7 +86,7 @@ export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefin
 /** The record that a redrive of version 0.2.0 appends to the original topic. */
 export function redriven(found: Found): NewRecord {
   const about = typeof found === 'object' ? readDeadLetter(found) : undefined;
-  // The letter was trimmed after it was chosen. A record that no queue takes keeps the count of the batch.
+  // The letter was trimmed after it was chosen. A placeholder that no queue takes preserves the batch's record count.
   if (typeof found === 'string' || about === undefined)
     return { value: NO_BYTES, headers: [headerOf(QUEUE_HEADER, '')] };
   const own = [headerOf(ORIGIN_HEADER, about.origin), headerOf(QUEUE_HEADER, about.queue)];

@@ -49,7 +49,7 @@ export interface QueuePartition extends SenderContext {
 
 export interface LetterBatch {
   readonly offsets: readonly number[];
-  /** One for each offset, also if the record cannot be read, because sequences count records. */
+  /** One letter for each offset, even if its record cannot be read, because sequence numbers count records. */
   readonly letters: readonly NewRecord[];
   /** The offsets of the records whose letters lack key and value. */
   readonly missing: readonly number[];
@@ -133,7 +133,7 @@ export class RejectedRecords implements Source<LetterBatch> {
     return Promise.reject(error);
   }
 
-  /** Nothing that the target has received can be read any more, so the records may go to another topic. */
+  /** Aborts the delivery. The deleted target's records are unreadable, so resending them elsewhere is safe. */
   async onTargetDeleted(): Promise<void> {
     // Epoch 0 deletes the delivery state.
     if (this.state() !== undefined) await this.abort(0);

@@ -36,7 +36,7 @@ const [TIME, DELIVERIES] = [2, 3];
 const GROUP = 6;
 const ROWS_MAX = 512;
 /** How many rows are encoded or decoded between two yields. */
-const PIECE_ROWS = 5_000;
+const ROWS_PER_YIELD = 5_000;
 
 export class JobTable {
   /** The chunks in offset order. None is empty. */
@@ -164,8 +164,8 @@ export class JobTable {
   }
 
   /**
-   * The first of the first `max` jobs that is due or has been delivered, or Infinity. It allocates no rows, because a
-   * node calls it for many partitions in one event-loop tick.
+   * Returns the first offset among the first `max` jobs that is due or has been delivered, or Infinity. It allocates no
+   * rows, because a node calls it for many partitions in one event-loop tick.
    */
   firstLate(nowMs: number, max: number): number {
     let left = max;
@@ -200,7 +200,7 @@ export class JobTable {
       if (copy !== undefined) writer.varint(copy.offset);
       before = offset;
       count += 1;
-      if (count % PIECE_ROWS === 0) yield;
+      if (count % ROWS_PER_YIELD === 0) yield;
     }
   }
 
@@ -213,7 +213,7 @@ export class JobTable {
       const [losses, keyHash, group] = [reader.varint(), reader.varint(), reader.varint()];
       const copy = group === 0 ? undefined : { group, offset: reader.varint() };
       rows.set({ offset, grant, timeMs, deliveries, losses, keyHash, copy });
-      if (left % PIECE_ROWS === 0) yield;
+      if (left % ROWS_PER_YIELD === 0) yield;
     }
     return rows;
   }

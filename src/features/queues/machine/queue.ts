@@ -158,7 +158,7 @@ export class Queue {
     return this.#leasedOfKey.get(keyHash) ?? 0;
   }
 
-  /** Leases those of the requested records that are free to the worker. */
+  /** Leases the requested records to the worker, except those that are not free. */
   take(worker: string, ranges: readonly WantedRange[], perKey: number, grant: number): readonly DispatchedRange[] {
     const dispatched: { first: number; last: number; deliveries: number }[] = [];
     for (const { first, last, keyHash, after } of ranges) {
@@ -265,7 +265,7 @@ export class Queue {
     this.#hasAdopted ||= isLast;
   }
 
-  /** A repeated import changes nothing, as long as no worker has taken a job in between. */
+  /** Adds exported state. A repeated import changes nothing, as long as no worker has taken a job in between. */
   import({ ranges, jobs }: Extract<QueueCommand, { kind: 'import' }>, grant: number): void {
     for (const range of ranges) this.#markDispatched(range);
     for (const { state, error, worker, awaits, ...job } of jobs) {
@@ -280,7 +280,7 @@ export class Queue {
     }
   }
 
-  /** A job that has died again has a later dead letter, and stays. */
+  /** Removes dead jobs whose dead letters are gone. A job that has died again has a later dead letter, and stays. */
   forget({ group, before, ranges }: Extract<QueueCommand, { kind: 'forget' }>): void {
     for (const offset of ranges.flatMap((range) => this.#dead.offsetsIn(range))) {
       const { copy } = this.#dead.get(offset)!;
@@ -288,7 +288,7 @@ export class Queue {
     }
   }
 
-  /** A range of erased records may be much longer than the list of open ones. */
+  /** Returns the open offsets in a range. A range of erased records may be much longer than the list of open ones. */
   #openIn({ first, last }: OffsetRange): readonly number[] {
     if (last - first < this.#open.size) return offsetsOf([{ first, last }]);
     return [...this.#open.keys()].filter((offset) => first <= offset && offset <= last);

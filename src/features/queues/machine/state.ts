@@ -19,7 +19,7 @@ const FIRST_VERSION = 1;
 const VERSION_WITH_JOBS = 2;
 const VERSION_WITH_WAITS = 3;
 /** How many open records are encoded or decoded between two yields. */
-const PIECE_RECORDS = 2_000;
+const RECORDS_PER_YIELD = 2_000;
 
 /** Flags for the optional fields of a run. */
 const FLAGS = { length: 1, deliveries: 2, losses: 4, keyHash: 8, due: 16, reason: 32 } as const;
@@ -102,14 +102,14 @@ function* writeOpen(writer: ByteWriter, open: ReadonlyMap<number, OpenRecord>): 
     const run = runs.at(-1);
     if (run?.last === offset - 1 && isSame(run.record, record)) run.last = offset;
     else runs.push({ first: offset, last: offset, record });
-    if (at % PIECE_RECORDS === PIECE_RECORDS - 1) yield;
+    if (at % RECORDS_PER_YIELD === RECORDS_PER_YIELD - 1) yield;
   }
   writer.varint(runs.length);
   let at = 0;
   for (const [number, run] of runs.entries()) {
     writeRun(writer, run, at, leaseNumbers.get(leaseKey(run.record))!);
     at = run.last + 1;
-    if (number % PIECE_RECORDS === PIECE_RECORDS - 1) yield;
+    if (number % RECORDS_PER_YIELD === RECORDS_PER_YIELD - 1) yield;
   }
 }
 
@@ -161,7 +161,7 @@ function* readOpen(reader: ByteReader, queue: Queue): Pieces<void> {
     };
     for (let offset = first; offset <= last; offset += 1) queue.set(offset, record);
     at = last + 1;
-    if (number % PIECE_RECORDS === PIECE_RECORDS - 1) yield;
+    if (number % RECORDS_PER_YIELD === RECORDS_PER_YIELD - 1) yield;
   }
 }
 

@@ -4,7 +4,7 @@ import type { Pieces } from '../../../base/pieces.ts';
 import { NAMES } from './commands.ts';
 
 /** How many jobs are encoded or decoded between two yields. */
-const PIECE_JOBS = 2_000;
+const JOBS_PER_YIELD = 2_000;
 
 export class Waits {
   /** The names by offset, in the order in which the jobs began to wait. */
@@ -47,7 +47,7 @@ export class Waits {
       writer.varint(offset);
       NAMES.write(writer, names);
       count += 1;
-      if (count % PIECE_JOBS === 0) yield;
+      if (count % JOBS_PER_YIELD === 0) yield;
     }
   }
 
@@ -55,7 +55,7 @@ export class Waits {
     const waits = new Waits();
     for (let left = reader.varint(); left > 0; left -= 1) {
       waits.#names.set(reader.varint(), NAMES.read(reader));
-      if (left % PIECE_JOBS === 0) yield;
+      if (left % JOBS_PER_YIELD === 0) yield;
     }
     return waits;
   }

@@ -85,7 +85,7 @@ export class Led {
       topics: this.topics,
       removalClock: new RemovalClock(env.clock),
       machine,
-      nextTurn: async () => {
+      nextTick: async () => {
         this.turns += 1;
       },
       log: {

@@ -40,7 +40,7 @@ test('the leader refuses an age filter that a node of 0.3.0 has forwarded', asyn
     monotonicMs: () => 0,
     change: async (offsets: readonly number[]) => offsets.length,
     reasonIn: async () => undefined,
-    nextTurn: async () => {},
+    nextTick: async () => {},
   };
   for (const which of [{ state: 'waiting' }, { offset: 1 }] as const) {
     const steered = changeJobs(parts, { ...which, newerThanMs: 1_000, from: 0, max: 10 });
@@ -85,7 +85,7 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
         expect(queue.reopen([{ first: 0, last: 0 }], queue, 2)).toBe(1);
         return 'no address';
       },
-      nextTurn: async () => {},
+      nextTick: async () => {},
     };
     expect(await changeJobs(parts, { ...which, reason: 'address', from: 0, max: 1 })).toMatchObject({ records: 0 });
   },
