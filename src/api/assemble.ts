@@ -127,7 +127,7 @@ export class Broker {
   #isDraining = false;
   #isFounding = false;
   #isStopping = false;
-  /** Opens the catalog and the logs that it lists, once. */
+  /** Resolves when the catalog and the logs that it lists are open. */
   #joining: Promise<void> | undefined;
   /** The catalog that the hosted partitions were last reconciled with. */
   #seenCatalog: { readonly catalog: Catalog; readonly version: number } | undefined;
@@ -327,7 +327,7 @@ export class Broker {
     return this.#topicUsages.list(this.#dependencies.env.timers);
   }
 
-  /** For metrics. Undefined unless this node leads the catalog. */
+  /** The balancing status for the metrics. Undefined unless this node leads the catalog. */
   async balanceIfLeading(): Promise<BalanceStatus | undefined> {
     const { nodeId, catalogLeader } = this.#nodeOperations.cluster();
     return nodeId === catalogLeader ? await this.features.balancing.describeBalance() : undefined;
@@ -338,13 +338,15 @@ export class Broker {
     this.#topicUsages.measure(seconds);
   }
 
-  /** The logs on the disk are open, except those that may wait for long. */
+  /** Whether the logs on disk are open, apart from those that may have a long wait. */
   get hasRecovered(): boolean {
     return this.#readiness.hasRecovered;
   }
 
-  /** Transfers every leadership to another node, to which appends are forwarded from then on. Resolves when that is
-   *  done and what other nodes had forwarded to this one is answered, or has taken too long. */
+  /**
+   * Transfers every leadership to another node, to which appends are forwarded from then on. Resolves when that is done
+   * and the requests that other nodes had forwarded here are answered, or after a timeout.
+   */
   async drain(): Promise<void> {
     this.#isDraining = true;
     await this.#leadershipTransfer.drain();
@@ -359,7 +361,7 @@ export class Broker {
     this.#compaction.stop();
     const closing = this.#host.close();
     await this.#bootstrap.stop();
-    // Ends early because the host is closing; a failure no longer matters.
+    // The join ends early because the host is closing, so its failure no longer matters.
     await this.#joining?.catch(() => undefined);
     await closing;
   }

@@ -377,12 +377,12 @@ export class Guard implements BrokerApi {
     const result = await this.#context.latest.confirmed(
       () => operation.withoutPermission?.(fields, permissions) ?? permissions.whileAllowed(expectAllowed, wait, handle),
     );
-    // Reads the rights only where it needs them: a caller that has just deleted its own token has none.
+    // The permissions are read only if needed, because a caller that has just deleted its own token has none.
     return operation.visible?.(result, permissions.principal.rights, fields) ?? result;
   }
 }
 
-/** This node's catalog may lack a token that was just created. */
+/** Whether a login may have failed only because this node's catalog lacks a token that was just created. */
 function isUnknownCaller(error: unknown): boolean {
   return LogError.is(error) && error.code === 'UNAUTHENTICATED';
 }

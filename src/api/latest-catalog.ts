@@ -56,7 +56,7 @@ export class LatestCatalog {
   }
 }
 
-/** INVALID counts if it is about a property of a topic, such as missing streams. */
+/** Whether a stale catalog can cause the error. That includes INVALID about a topic property, such as streams. */
 function isFromCatalog(error: unknown): boolean {
   if (!LogError.is(error) || error.outcome !== 'none') return false;
   return FROM_CATALOG.has(error.code) || (error.code === 'INVALID' && error.details.topic !== undefined);

@@ -69,7 +69,7 @@ export interface AppendResult {
   /** The offset of the first record. Undefined if it is no longer known, or the records are not contiguous. */
   readonly baseOffset: number | undefined;
   readonly recordCount: number;
-  /** The offsets that a copied batch takes, if it has fewer records than that. */
+  /** The number of offsets that a mirrored batch spans, if that is more than its number of records. */
   readonly offsetCount?: number;
   readonly appendTimeMs: number;
   readonly term: number;
@@ -77,7 +77,7 @@ export interface AppendResult {
   readonly isDuplicate: boolean;
   /** Set if only part of the batch was already in the log. */
   readonly partly?: PartlyKnown | undefined;
-  /** When delayed records will be appended, in ms since the epoch. Their offset is the one at which they wait. */
+  /** When delayed records are due, in ms since the epoch. Their offset is the one in `.later`. */
   readonly dueMs?: number | undefined;
   /** The sequence number that the producer uses next, if the batch was a duplicate. */
   readonly nextSequence?: number | undefined;

@@ -52,13 +52,13 @@ export interface BatchId {
 export interface SenderState extends BatchId {
   /** The time of the last change. */
   readonly sinceMs: number;
-  /** Undefined: no batch is in flight. */
+  /** The batch in flight, if there is one. */
   readonly inFlight?: object | undefined;
 }
 
-/** What a source has for one target. Its methods throw a LogError when its log cannot be read or written now. */
+/** A source's records for one target. Its methods throw a LogError when its log cannot be read or written now. */
 export interface Source<Batch> {
-  /** Undefined: nothing was ever sent. */
+  /** Returns the replicated state, or undefined if nothing was ever sent. */
   state(): SenderState | undefined;
   /** The producer id for the batch in flight. */
   producerId(): string;
@@ -68,9 +68,12 @@ export interface Source<Batch> {
   begin(batch: Batch, id: BatchId): Promise<boolean>;
   /** Reads the batch in flight again, with as many records as it had. */
   read(): Promise<Batch>;
-  /** Returns new bytes on each call, because the target writes into them. @param isFirst Nobody has sent it before. */
+  /**
+   * Encodes the batch. It returns new bytes on each call, because the target writes into them.
+   * @param isFirst Whether the batch has never been sent before.
+   */
   encode(batch: Batch, topic: CatalogTopic, isFirst: boolean): Pick<AppendRequest, 'batch' | 'isAnywhere'>;
-  /** Commits step 3. @param baseOffset The offset of the batch in the target. Undefined: that is not remembered. */
+  /** Commits step 3. @param baseOffset The offset of the batch in the target, if the target still knows it. */
   complete(batch: Batch, id: BatchId, baseOffset: number | undefined): Promise<void>;
   /** Commits that no batch is in flight, and that the next one starts this epoch. */
   abort(epoch: number): Promise<void>;
@@ -78,7 +81,7 @@ export interface Source<Batch> {
   onAborted(batch: Batch, error: LogError): Promise<void>;
   /** Called in place of sending once the target was deleted. */
   onTargetDeleted(): Promise<void>;
-  /** The message for a batch in doubt. @param doubt The predicate of a sentence about its records. */
+  /** Returns the message for a batch in doubt. @param doubt Completes a sentence whose subject is the records. */
   describeDoubt(doubt: string): string;
   /** Logs a stall. Called only when its message is new. */
   onStall(stall: Stall): void;
@@ -191,7 +194,7 @@ export class Sender<Batch> {
       const state = source.state();
       if (state?.inFlight !== undefined) {
         await this.#resend(state);
-        // An operator's decision about that batch must not hit the next one.
+        // The stall is cleared so that an operator's decision about that batch cannot apply to the next one.
         this.#stall = undefined;
         continue;
       }
@@ -261,7 +264,7 @@ export class Sender<Batch> {
     return new LogError('SEQUENCE_GAP', message, { outcome: 'unknown', details });
   }
 
-  /** @param error A target that has fenced the producer names its epoch there. */
+  /** Aborts the batch in flight. @param error If the target has fenced the producer, this has the target's epoch. */
   async #abort(epoch: number, error: LogError | undefined): Promise<void> {
     // This node may lead again by now, with another sender that has sent the batch too.
     if (this.#context.isEnded()) throw new LogError('NOT_LEADER');

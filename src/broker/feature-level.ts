@@ -34,7 +34,7 @@ export function canRaise(parts: FeatureLevelParts, level: number): boolean {
 }
 
 /**
- * For a call between nodes that changes nothing, and so needs no higher level. A node that is down does not get it.
+ * Checks that the running members know a read-only call, which needs no higher level. Nodes that are down are ignored.
  * @throws LogError UNSUPPORTED when a running member is too old to know the call.
  */
 export function expectRunningSupport(parts: FeatureLevelParts, level: number): void {

@@ -161,7 +161,7 @@ export class Fetch implements LocalReads {
       try {
         return await this.#readOn(follower, { ...call, unlessStranded: true }, caller);
       } catch (error) {
-        // The zone is only a preference: whatever keeps this follower from answering, the leader decides.
+        // The zone is only a preference, so after any failure of this follower the read goes to the leader.
         if (!LogError.is(error)) throw error;
         call.waitMs = Math.max(0, waitMs - Math.floor(env.clock.monotonicMs() - startMs));
       }
@@ -320,7 +320,7 @@ export class Fetch implements LocalReads {
     }
   }
 
-  /** The node is stopping or the topic is being deleted. A retry goes to another replica. */
+  /** The error for a node that is stopping or a topic that is being deleted. A retry goes to another replica. */
   #closed(): LogError {
     return this.#parts.routes.noLeader('The partition was closed on this node while it was read.');
   }
@@ -353,7 +353,7 @@ export class Fetch implements LocalReads {
     return { level, node: this.#parts.nodeId, appliedOffset: reads.tail, term };
   }
 
-  /** A replica without a leader receives nothing new, and neither does one whose disk is full. */
+  /** Whether the replica receives no new records, because it has no leader or its disk is full. */
   isStranded({ leader, role }: Replica): boolean {
     return leader === undefined || (role !== 'leader' && this.#parts.isFull());
   }

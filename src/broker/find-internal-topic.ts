@@ -1,6 +1,7 @@
 /**
- * An internal topic is created at its first use, so without it there is no transaction, delayed record or group. But a
- * node that has just joined, or is cut off, may only not know of it yet, and must not answer that there is nothing.
+ * Finds an internal topic. It is created on first use, so its absence means that there is no transaction, delayed
+ * record or group. But a node that has just joined or is partitioned may have a stale catalog, and must not report that
+ * nothing exists.
  */
 import { onLogError } from '../base/background.ts';
 import type { CatalogPartition, CatalogTopic } from '../machines/index.ts';

@@ -234,7 +234,10 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     }
   }
 
-  /** The catalog has no addresses of founding members, and those of others may have changed since they were added. */
+  /**
+   * Returns the members' addresses, preferring those of the current peers. The catalog has none for founding members,
+   * and the addresses of other members may have changed since they were added.
+   */
   addresses(): readonly NodeAddress[] {
     const { host, peers } = this.#parts;
     const present = new Map(peers.list.map(({ id, peerAddress }) => [id, peerAddress]));
@@ -334,7 +337,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     if (this.#parts.host.catalog.node(id) === undefined && !this.#dialed.has(id)) this.#parts.peers.forget(id);
   }
 
-  /** A node that took its next id after it lost its disk (nodeIdRenew) has the address that it had before. */
+  /** Returns the address of a node that took a new id after losing its disk (nodeIdRenew): the one it had before. */
   #addressOfRenewed(id: string, by: string): string | undefined {
     const isRenewed = by.startsWith(`${id.replace(DISK_SUFFIX, '')}.`) && DISK_SUFFIX.test(by);
     return isRenewed ? this.addresses().find((node) => node.id === id)?.peerAddress : undefined;
@@ -391,7 +394,7 @@ function busy(what: string): LogError {
   return new LogError('CHANGE_IN_FLIGHT', what);
 }
 
-/** Every node dials every member, and an invalid port would crash them. */
+/** Validates a peer address. Every node dials every member, so an invalid port would crash them all. */
 function isPeerAddress(address: string): boolean {
   const port = Number(PEER_ADDRESS.exec(address)?.[1] ?? 0);
   return port >= 1 && port <= PORT_MAX;

@@ -149,7 +149,7 @@ export class Produce {
     throw new LogError('UNSUPPORTED', `A copied batch with gaps needs feature level ${TIMELINES_LEVEL}.`);
   }
 
-  /** A batch that the cluster itself sends was admitted earlier, possibly under a higher limit. */
+  /** Returns the limits for a batch. The cluster's own batches were admitted earlier, possibly under a higher limit. */
   #limitsOf(producer: ProducerTuple | undefined): BatchLimits {
     return isClusterProducer(producer) ? { batchBytesMax: BATCH_BYTES_MAX } : this.#parts;
   }
@@ -185,7 +185,7 @@ export class Produce {
   }
 
   /**
-   * The topic may have been deleted, made a copy or promoted while the append waited for a leader.
+   * Checks the topic again: it may have been deleted, made a mirror or promoted while the append waited for a leader.
    * @throws LogError TOPIC_NOT_FOUND, or as expectWriter(); 'unknown' if the batch may have been in its log.
    */
   #expectTopic({ route, isSent, mirrorEpoch }: Attempt): void {
@@ -361,8 +361,8 @@ export function answerOf(
 }
 
 /**
- * Names the refused records of a batch. After the outcome `none` a producer sends the others again in a new epoch,
- * which would duplicate those that are in the log already.
+ * Names the refused records of a batch. If some of the others are in the log already, the outcome is 'unknown': after
+ * 'none' a producer would send them again in a new epoch, and so duplicate them.
  */
 function refusedRecords(
   { at, isPartlyKnown }: { readonly at: readonly number[]; readonly isPartlyKnown?: boolean },

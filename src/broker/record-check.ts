@@ -55,11 +55,11 @@ export function checkDeferredBatch(route: Route, batch: Uint8Array, limits: Batc
   const header = checkBatch(route, batch, limits);
   // Delivery decodes the records, so a batch that cannot be decoded would never be delivered.
   decodeRecords(batch);
-  if (route.topic.streams === true) expectInPlace(route, batch);
+  if (route.topic.streams === true) expectPartitionedByKey(route, batch);
   return header;
 }
 
-/** Compaction keeps the latest record of each key, so a record without a key would be kept forever. */
+/** Refuses records without a key. Compaction keeps the latest record of each key, so they would be kept forever. */
 function expectKeys(route: Route, batch: Uint8Array): void {
   let keyless = 0;
   visitKeys(batch, ({ key }) => {
@@ -70,8 +70,8 @@ function expectKeys(route: Route, batch: Uint8Array): void {
   throw new LogError('INVALID', what, { details: { topic: route.topic.name } });
 }
 
-/** A record in another partition than its stream would be in no stream. */
-function expectInPlace({ topic, partition: { partition } }: Route, batch: Uint8Array): void {
+/** Refuses records whose key hashes to another partition, because they would belong to no stream. */
+function expectPartitionedByKey({ topic, partition: { partition } }: Route, batch: Uint8Array): void {
   const misplaced = misplacedIn(batch, { partition, partitions: topic.partitions.length });
   if (misplaced === undefined) return;
   const details = { topic: topic.name, partition: misplaced.partition };

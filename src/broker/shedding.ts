@@ -16,12 +16,12 @@ const STEP_MS = 1_000;
 /** The longest tolerated event-loop tick, on average over a step. */
 const TICK_MS_MAX = 100;
 /** The highest tolerated use of the limit on bytes in flight, or of the memory. */
-const SHARE_MAX = 0.8;
+const USAGE_MAX = 0.8;
 
 export interface SheddingParts {
   readonly env: Env;
   readonly metrics: Metrics;
-  /** These two return the used fraction of their limit, from 0 to 1. */
+  /** The used fraction of the limit on bytes in flight, from 0 to 1. memoryShare() is the same for memory. */
   inflightShare(): number;
   memoryShare(): number;
 }
@@ -80,12 +80,12 @@ export class Shedding {
 
   #causes(tickMs: number): readonly string[] {
     const { inflightShare, memoryShare } = this.#parts;
-    const percent = (share: number): string => `${Math.round(share * 100)} %`;
+    const percent = (fraction: number): string => `${Math.round(fraction * 100)} %`;
     return [
-      // A pause of the whole process is one long event-loop tick, and has ended.
+      // A single long event-loop tick is a pause of the whole process that has already ended, not an overload.
       ...(tickMs > TICK_MS_MAX && this.#ticks > 1 ? [`a turn of the event loop takes ${Math.round(tickMs)} ms`] : []),
-      ...(inflightShare() > SHARE_MAX ? [`appends in flight use ${percent(inflightShare())} of their limit`] : []),
-      ...(memoryShare() > SHARE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
+      ...(inflightShare() > USAGE_MAX ? [`appends in flight use ${percent(inflightShare())} of their limit`] : []),
+      ...(memoryShare() > USAGE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
     ];
   }
 }

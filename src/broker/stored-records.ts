@@ -1,7 +1,7 @@
 /** Helpers for features that read records back from a log. */
 import { type DecodedRecord, decodeRecords, LogError } from '../protocol/index.ts';
 
-/** @param kind The outcome of the read. */
+/** Returns the error for a failed read. @param kind The outcome of the read. */
 export function unreadable(offset: number, kind: string): LogError {
   const code = kind === 'damaged' ? 'STORAGE_CORRUPT' : 'NOT_YET';
   return new LogError(code, `The record at offset ${offset} cannot be read: ${kind}.`);

@@ -98,7 +98,10 @@ async function generationsOf(log: Log, append: ProducerAppend): Promise<readonly
   return chain;
 }
 
-/** The partition names the expected sequence when it refuses a gap. 0: it does not know the id in this epoch. */
+/**
+ * Returns the next sequence number, which the partition reports when it refuses a gap. It is 0 if the partition does
+ * not know the id in this epoch.
+ */
 async function nextSequenceOf(log: Log, append: ProducerAppend, id: string): Promise<number> {
   try {
     await probe(log, append, id, Number.MAX_SAFE_INTEGER);

@@ -110,7 +110,7 @@ export class TopicLeader {
 
   async #snapshot(partition: Partition): Promise<AnswerOf<'snapshot'>> {
     const outcome = await partition.snapshots.take();
-    // The caller looks for the leader again: this node stops, or the topic is being deleted.
+    // This node is stopping or the topic is being deleted, so the caller must look for the leader again.
     if (outcome.kind === 'closed') throw new LogError('NOT_LEADER');
     if (outcome.kind === 'full') throw new LogError('STORAGE_FULL');
     if (outcome.kind === 'damaged') {

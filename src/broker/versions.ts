@@ -18,7 +18,7 @@ const VERSION_CHARS = 16;
 type Row = StoredUser | IssuerSettings;
 const VERSIONS = new WeakMap<Row, string>();
 
-/** Returns a hash of the row's content. It is the same on every node, and returns if a change is undone. */
+/** Returns a hash of the row's content. It is the same on every node, and undoing a change restores it. */
 export function versionOf(row: Row): string {
   let version = VERSIONS.get(row);
   if (version === undefined) {

@@ -88,7 +88,7 @@ export class Audit {
   /** Called at every tick of the node. */
   tick(): void {
     const nowMs = this.#context.env.clock.monotonicMs();
-    // The oldest come first.
+    // The map is ordered by age, oldest first.
     for (const [kind, { sinceMs }] of this.#counted) {
       if (nowMs - sinceMs < COUNTED_MS) return;
       this.#report(kind);

@@ -176,7 +176,7 @@ export class Authenticator implements AccessSource {
     return { name: 'anonymous', kind: 'anonymous', rightsIn };
   }
 
-  /** Deleting the last user must not open the node to everybody behind a proxy. */
+  /** Whether the cluster never had users. Deleting the last user must not open the node to everybody behind a proxy. */
   #isUnused(): boolean {
     return !hasHadUsers(this.#parts.host.catalog) && this.#isCurrent();
   }

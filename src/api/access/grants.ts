@@ -6,7 +6,7 @@ type Claims = Readonly<Record<string, unknown>>;
 const LISTS = [...TOPIC_RIGHTS, 'names'] as const;
 
 /** Returns the permissions of all grants whose conditions the claims meet. */
-export function grantedRights(grants: readonly Grant[], claims: Claims): Rights {
+export function grantedPermissions(grants: readonly Grant[], claims: Claims): Rights {
   const fitting = grants.filter(({ when = {} }) =>
     Object.entries(when).every(([path, text]) => valuesAt(claims, path).includes(text)),
   );
@@ -40,7 +40,7 @@ function claimAt(claims: Claims, path: string): unknown {
 }
 
 /** Returns the intersection of two sets of permissions. */
-export function commonRights(some: Rights, others: Rights): Rights {
+export function commonPermissions(some: Rights, others: Rights): Rights {
   if (some.admin === true) return others;
   if (others.admin === true) return some;
   return {
@@ -56,7 +56,7 @@ function listsOf(namesOf: (right: (typeof LISTS)[number]) => readonly string[]):
     : Object.fromEntries(lists.filter(([, names]) => names.length > 0));
 }
 
-/** If two patterns overlap, one of them covers the other. */
+/** Returns the intersection of two lists of patterns. If two patterns overlap, one of them covers the other. */
 function commonNames(some: readonly string[], others: readonly string[]): readonly string[] {
   return some.flatMap((one) =>
     others.flatMap((other) => (includesPattern(one, other) ? [other] : includesPattern(other, one) ? [one] : [])),

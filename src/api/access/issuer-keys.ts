@@ -1,6 +1,6 @@
 /**
  * Public keys that issuers publish at a URL. Each node fetches them for itself: when no known key has signed a token,
- * and every ten minutes, so that a withdrawn key ends. The last good answer stays in use.
+ * and every ten minutes, so that a withdrawn key stops being accepted. If a fetch fails, the last key set stays in use.
  */
 import type { Env } from '../../base/env.ts';
 import type { FetchKeySet } from '../../node/index.ts';

@@ -13,7 +13,7 @@ import {
   rightsOf,
   shown,
 } from '../../protocol/index.ts';
-import { commonRights, grantedRights } from './grants.ts';
+import { commonPermissions, grantedPermissions } from './grants.ts';
 import type { IssuerKeys } from './issuer-keys.ts';
 import type { Holder } from './principal.ts';
 import { headOf, type VerifiedToken, verified } from './signatures.ts';
@@ -50,7 +50,7 @@ export class IssuerTokens {
   /** The verified tokens by digest, the oldest first. */
   readonly #checked = new Map<string, CheckedToken>();
   /** Serializes signature checks, because they run in the thread pool that also flushes the log. */
-  #turn: Promise<unknown> = Promise.resolve();
+  #lastCheck: Promise<unknown> = Promise.resolve();
   #revocations: { readonly list: readonly Revocation[]; readonly bySubject: ReadonlyMap<string, Revocation> } = {
     list: [],
     bySubject: new Map(),
@@ -95,9 +95,9 @@ export class IssuerTokens {
     }
     const revocation = this.#revocations.bySubject.get(rowOf(issuer.name, subject));
     if (revocation !== undefined && issuedAtMs <= revocation.issuedBeforeMs) return undefined;
-    const granted = grantedRights(issuer.grants, claims);
+    const granted = grantedPermissions(issuer.grants, claims);
     if (wanted === undefined) return isOwn(issuer) ? NO_RIGHTS : granted;
-    return commonRights(granted, wanted);
+    return commonPermissions(granted, wanted);
   }
 
   async #check(text: string, digest: string): Promise<CheckedToken> {
@@ -111,7 +111,7 @@ export class IssuerTokens {
     const found = await keys.find(issuer, head.kid);
     let isSigned = false;
     const checkWith = (candidates: readonly PublicKey[]): Promise<CheckedToken> => {
-      const checking = this.#turn.then(async () => {
+      const checking = this.#lastCheck.then(async () => {
         const known = this.#find(digest);
         if (known !== undefined) return known;
         const signed = await verified(text, head, candidates);
@@ -122,7 +122,7 @@ export class IssuerTokens {
         if (this.#checked.size > CHECKED_MAX) this.#checked.delete(oldest!);
         return token;
       });
-      this.#turn = checking.catch(() => undefined);
+      this.#lastCheck = checking.catch(() => undefined);
       return checking;
     };
     try {
@@ -135,7 +135,7 @@ export class IssuerTokens {
     }
   }
 
-  /** A token that needs no other check. */
+  /** Returns a cached token if it has not expired and its issuer still has its key. */
   #find(digest: string): CheckedToken | undefined {
     const token = this.#checked.get(digest);
     if (token === undefined) return undefined;

@@ -60,7 +60,7 @@ export class Permissions {
   /** Undefined if the caller is not a user: only users have quotas. */
   readonly quota: UserQuota | undefined;
   readonly #context: PermissionsContext;
-  /** Caches the rights that cover a topic, by its id or name, so that patterns are not matched for each batch. */
+  /** Caches the permissions that cover a topic, by its id or name, so that patterns are not matched for each batch. */
   readonly #covered: Readonly<Record<TopicRight, Map<string | number, Rights>>> = {
     append: new Map(),
     read: new Map(),
@@ -208,7 +208,7 @@ export class Permissions {
     return { ...producer, id };
   }
 
-  /** The size of a result is known only after the read, so it throttles the next one. */
+  /** Charges a read to the quota. Its size is known only afterward, so it throttles the next read. */
   chargeRead({ batches }: Pick<ReadResult, 'batches'>): void {
     this.quota?.useAnyway(
       'readBytesPerSecond',
@@ -216,7 +216,7 @@ export class Permissions {
     );
   }
 
-  /** Only the cluster changes its internal topics. */
+  /** Refuses changes to internal topics, which only the cluster writes. */
   #expectUserTopic(ref: TopicRef, { streams }: Resources): void {
     const { routes } = this.#context;
     const name = 'name' in ref ? ref.name : routes.nameOf(ref.id);

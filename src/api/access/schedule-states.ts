@@ -27,17 +27,17 @@ export async function admitScheduleState(
     throw new LogError('TOO_LARGE', what, { details });
   }
   for (const stream of names) {
-    const place = { topic: SCHEDULES_TOPIC, stream };
+    const target = { topic: SCHEDULES_TOPIC, stream };
     try {
-      const { records, version } = await streams.describeStream(place);
-      if (records >= RECORDS_MAX) await streams.trimStream({ ...place, before: version });
+      const { records, version } = await streams.describeStream(target);
+      if (records >= RECORDS_MAX) await streams.trimStream({ ...target, before: version });
     } catch (error) {
       if (!LogError.is(error) || error.code !== 'NOT_FOUND') throw error;
     }
   }
 }
 
-/** A delayed or prepared record would be appended without these limits. */
+/** The error for a delayed or prepared record in `.schedules`, which would bypass these limits. */
 export function deferredStateError(): LogError {
   return new LogError('FORBIDDEN', `Topic "${SCHEDULES_TOPIC}" accepts no delayed or prepared records.`);
 }

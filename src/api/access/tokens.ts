@@ -23,7 +23,7 @@ const SALT_BYTES = 16;
 const SALT_OF = 'logdrive SCRAM salt of ';
 /** The minimum of RFC 7677. More iterations would not help, because a token has 256 random bits. */
 const SCRAM_ITERATIONS = 4_096;
-/** An unknown token takes as long to refuse as a wrong one. */
+/** The hash that an unknown token is compared with, so that it takes as long to refuse as a wrong one. */
 const NO_HASH = Buffer.alloc(32);
 
 export interface MadeToken {

@@ -53,7 +53,7 @@ export const VISIBLE: {
   }),
   cluster: (result, rights) => {
     if (maySeeAll(rights)) return result;
-    // With the id of its disk, a stranger could pose as a node.
+    // The disk id is hidden, because it would let a stranger pose as the node.
     return { ...result, nodes: result.nodes.map((node) => ({ ...node, diskUuid: undefined, machine: undefined })) };
   },
 };

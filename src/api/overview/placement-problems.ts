@@ -5,8 +5,8 @@ import type { BalanceStatus, NodeBalance, Problem } from '../../protocol/index.t
 const STALLED_MS = 60_000;
 /** Nodes are uneven if their numbers of replicas differ by more than both of these. */
 const UNEVEN_REPLICAS = 2;
-const UNEVEN_SHARE = 0.1;
-/** The planner evens out replica counts only onto disks whose use is below this share. */
+const UNEVEN_FRACTION = 0.1;
+/** The planner evens out replica counts only onto disks whose used fraction is below this. */
 const DISK_USE_MAX = 0.6;
 const BALANCE = 'run `logdrive cluster balance`';
 
@@ -15,7 +15,7 @@ type Domain = 'zone' | 'machine';
 interface Placement {
   readonly topics: readonly CatalogTopic[];
   readonly nodes: ReadonlyMap<string, NodeBalance>;
-  /** The nodes that a run may fill. */
+  /** The nodes to which a balancing run may move replicas. */
   readonly open: readonly NodeBalance[];
 }
 
@@ -63,7 +63,10 @@ function singleReplicas({ topics, open }: Placement): readonly Problem[] {
   return [{ severity: 'note', kind: 'one-replica', text, topic }];
 }
 
-/** Every member votes for the catalog. With a single zone or machine, nobody expects to survive its loss. */
+/**
+ * Reports a zone or machine whose loss costs the catalog its majority. Every member votes for the catalog. Nothing is
+ * reported if there is only one zone or machine, since nobody expects to survive its loss.
+ */
 function catalogMajority(nodes: readonly NodeBalance[], domain: Domain): readonly Problem[] {
   const sizes = sizesOf(nodes, domain);
   const name = indispensable(sizes, nodes.length);
@@ -102,7 +105,7 @@ function uneven({ topics, nodes, open }: Placement): readonly Problem[] {
   const emptiest = new Map(fullestFirst.filter(hasRoom).map((node) => [node.zone, node]));
   for (const to of emptiest.values()) {
     const isMuchFuller = ({ replicas }: NodeBalance): boolean =>
-      replicas - to.replicas > Math.max(UNEVEN_REPLICAS, UNEVEN_SHARE * replicas);
+      replicas - to.replicas > Math.max(UNEVEN_REPLICAS, UNEVEN_FRACTION * replicas);
     if (!isMuchFuller(fullestFirst[0]!)) continue;
     for (const { replicas } of topics.flatMap(({ partitions }) => partitions)) {
       if (replicas.includes(to.node)) continue;

@@ -26,7 +26,7 @@ const MOVES_MIN = 4;
 const MOVES_MAX = 64;
 const SMALL_BYTES = 64 * 1024 * 1024;
 /** Maximum number of queued moves per node that one step examines. */
-const LOOKED_AT_MAX = 256;
+const EXAMINED_MAX = 256;
 const LEADERS_PER_COMMAND = 1_000;
 /** The time between two plans grows with the cluster, so that planning takes a small share of a core. */
 const REPLAN_MS = 1_000;
@@ -43,11 +43,11 @@ interface Schedule {
   /** Moves that have not begun, by receiving node. */
   readonly queues: ReadonlyMap<string, PlannedMove[]>;
   readonly sizes: ReadonlyMap<number, number>;
-  /** Some moves could not be planned, for this reason. */
+  /** Why some moves could not be planned. */
   readonly obstacle: string | undefined;
   /** Queued moves that could not begin. They wait for the next plan, because each attempt polls all nodes. */
   readonly deferred: Set<PlannedMove>;
-  /** Why the last of those could not begin. */
+  /** Why the last deferred move could not begin. */
   delay: string | undefined;
 }
 
@@ -64,7 +64,7 @@ export class Balancer {
     this.#inventories = inventories;
   }
 
-  /** Undefined: this node has no plan. */
+  /** The planned moves that have not begun. Undefined if this node has no plan. */
   get backlog(): Backlog | undefined {
     if (this.#schedule?.premises !== this.#premises()) return undefined;
     const { queues, obstacle, delay } = this.#schedule;
@@ -151,7 +151,7 @@ export class Balancer {
     return { premises, expiresAtMs, queues, sizes, obstacle, deferred: new Set(), delay: undefined };
   }
 
-  /** A move to a full disk would never end. A required one is planned again, to another node. */
+  /** Cancels moves to full disks, which would never finish. A required move is planned again, to another node. */
   async #cancelMovesToFullDisks(inventories: ReadonlyMap<string, Inventory>): Promise<boolean> {
     const { env, host, topics } = this.#context;
     const targets = host.catalog.moving.flatMap(({ groupId, move }) =>
@@ -165,8 +165,9 @@ export class Balancer {
   }
 
   /**
-   * A move that drops another replica may wait forever for a dead node which is leaving: the group needs it for a
-   * majority, or had dropped it already when the move was redirected, and now waits for it to catch up.
+   * Redirects moves so that they drop the replica of a dead node that is leaving. A move that drops another replica
+   * could wait for that node forever: either the group needs it for a majority, or the group had already dropped it
+   * when the move was redirected, and now waits for it to catch up.
    */
   async #dropDeadReplicasFirst(inventories: ReadonlyMap<string, Inventory>): Promise<void> {
     const { nodeId, host, peers, topics } = this.#context;
@@ -211,7 +212,7 @@ export class Balancer {
       const underWay = moving.filter(({ move }) => (move?.to ?? NO_NODE) === node);
       let count = node === NO_NODE ? 0 : underWay.length;
       let bytes = node === NO_NODE ? 0 : underWay.reduce((sum, { groupId }) => sum + (sizes.get(groupId) ?? 0), 0);
-      for (let left = Math.min(queue.length, LOOKED_AT_MAX); left > 0; left -= 1) {
+      for (let left = Math.min(queue.length, EXAMINED_MAX); left > 0; left -= 1) {
         if (count >= MOVES_MIN && (count >= MOVES_MAX || bytes + queue[0]!.bytes > SMALL_BYTES)) break;
         const move = queue.shift()!;
         const placed = catalog.partitionOf(move.groupId);

@@ -21,9 +21,9 @@ import { Verifier } from './verifier.ts';
 export interface LogReport {
   readonly groupId: number;
   readonly bytes: number;
-  /** From the leader only: whether all voters are up to date. */
+  /** Whether all voters are up to date. Only the leader reports it. */
   readonly isInSync?: boolean | undefined;
-  /** From the leader only: how long the move of the partition has not advanced. */
+  /** How long the move of the partition has not advanced. Only the leader reports it. */
   readonly stalledMs?: number | undefined;
   /** Whether the log passed its verification. Absent: none was requested, or it has not ended. */
   readonly isIntact?: boolean | undefined;

@@ -2,7 +2,7 @@
 import { type Catalog, isGivingUp, type PlannedMove, type WantedMove } from '../../machines/index.ts';
 import type { Inventory, LogReport } from './inventory.ts';
 
-/** The node that has the only replica of the partition after this drop. Undefined: the move is no such drop. */
+/** Returns the node that keeps the only replica after this move, or undefined if the move does not leave just one. */
 export function soleSurvivor(catalog: Catalog, { groupId, from, to }: PlannedMove): string | undefined {
   const others = catalog.replicasOf(groupId)?.filter((node) => node !== from);
   return to === undefined && others?.length === 1 ? others[0] : undefined;
@@ -22,11 +22,11 @@ export function checkMove(
   const logOn = (node: string): LogReport | undefined =>
     inventories.get(node)?.logs.find((log) => log.groupId === groupId);
   const target = to === undefined ? undefined : inventories.get(to);
-  // An old log would bring back records that were compacted or erased since. A former target has kept up its own.
+  // An old log would bring back records that were compacted or erased since. A former target's log is current.
   if (to !== undefined && !target?.vacant.includes(groupId) && !catalog.holdersOf(groupId)?.includes(to))
     return { waitsFor: `Node "${to}" has not confirmed that its old replica of ${topic} is removed.` };
   const mayKeepSource = from !== undefined && !isGivingUp(catalog.node(from));
-  // Dropping a live replica could leave the partition with fewer intact copies than it is to have.
+  // Dropping a live replica could leave the partition with fewer intact copies than its replication factor.
   const isDroppingLive = to === undefined && mayKeepSource && inventories.has(from);
   const needsSync = !isRequired || isDroppingLive || survivor !== undefined;
   if (needsSync && !catalog.holdersOf(groupId)?.some((node) => logOn(node)?.isInSync))

@@ -7,7 +7,7 @@ import { hasWork } from './survey.ts';
 
 const MOVES_LISTED_MAX = 1_000;
 
-/** @param bytesPerSecond The limit of each sending node. */
+/** Describes a plan. @param bytesPerSecond The rate limit of each sending node. */
 export function describePlan(catalog: Catalog, plan: Plan, bytesPerSecond: number): BalancePlan {
   const { moves, leaders, before, after } = plan;
   // The leader of a partition sends its copies, and all leaders send at the same time.
@@ -25,7 +25,7 @@ export function describePlan(catalog: Catalog, plan: Plan, bytesPerSecond: numbe
   };
 }
 
-/** @param inventories With the logs of the partitions that are moving. */
+/** Describes the moves in progress. @param inventories They must include the logs of the moving partitions. */
 export function describeStatus(
   catalog: Catalog,
   inventories: ReadonlyMap<string, Inventory>,

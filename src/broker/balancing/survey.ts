@@ -35,7 +35,7 @@ export function* survey(catalog: Catalog, inventories: ReadonlyMap<string, Inven
   return { ...(yield* plan(nodes, planPartitions(topics, sizes), isRun)), sizes };
 }
 
-/** Other files on the disk do not count as used: the limits of the planner are shares of what is left for replicas. */
+/** Describes a node for the planner. Its limits are fractions of the disk space that other files leave for replicas. */
 function planNode(member: CatalogMember, inventory: Inventory | undefined): PlanNode {
   const { id, replacedBy, isEmptied, isDrained } = member;
   const { zone, machine } = inventory ?? member;
@@ -80,7 +80,7 @@ export function hasWork(catalog: Catalog): boolean {
     );
 }
 
-/** Why a balancing run cannot go on. Undefined: it can. */
+/** Returns why a balancing run cannot continue, or undefined if it can. */
 export function obstacleToRun(catalog: Catalog, inventories: ReadonlyMap<string, Inventory>): string | undefined {
   for (const { id, state } of catalog.nodes) {
     if (state !== 'member') return `Node "${id}" is ${state}.`;
