@@ -1,6 +1,6 @@
 /**
- * A consumer as its group sees it: it joins, stays in touch, and learns which partitions it has. One request is always
- * on its way; it returns when something changes, or after a part of the session.
+ * A consumer's membership in its group: it joins, sends heartbeats, and learns its assignment. One long poll is always
+ * in flight; it returns when something changes, or after a fraction of the session timeout.
  */
 import type { AssignedPartition, GrantedPartition, LogError, PositionUpdate } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
@@ -19,39 +19,39 @@ export interface MemberOptions {
 }
 
 export interface MemberEvents {
-  /** All that the consumer has now. @param isFinal False: the group has not been divided since it joined. */
+  /** Reports the whole assignment. @param isFinal False if the group has not rebalanced since the consumer joined. */
   onAssignment(partitions: readonly AssignedPartition[], isFinal: boolean): void;
-  /** The session is over: other consumers may have its partitions. */
+  /** Called when the session has expired, so that other consumers may own its partitions. */
   onSessionLost(): void;
-  /** It is no member, and does not become one again. */
+  /** Called when the membership has failed permanently. */
   onFailure(error: LogError): void;
 }
 
 const CLIENT_NAME_CHARS = 60;
-/** Positions in one request, whose size is limited. */
+/** The limit of positions in one request. */
 const ROWS_MAX = 400;
 
 export class GroupMember {
   readonly id: string;
-  /** By the wall clock, for nodes that do not know the other one. */
+  /** The start time by the wall clock, for older nodes that do not accept `startedAgoMs`. */
   readonly #startedAtMs: number;
-  /** Monotonic. */
+  /** The start time by the monotonic clock. */
   readonly #startedMs: number;
   readonly #host: SubscriptionHost;
   readonly #options: MemberOptions;
   readonly #events: MemberEvents;
   readonly #backoff: Backoff;
-  /** Of the last answer. */
+  /** The `seen` of the last response. */
   #seen = 0;
-  /** Partitions that the consumer gave up, until an answer shows that the cluster knows. */
+  /** Partitions that the consumer has released. They are sent until a response confirms the release. */
   #released: readonly GrantedPartition[] = [];
-  /** The next request shall return at once. */
+  /** Whether the next request must return at once instead of long-polling. */
   #isHurried = false;
-  /** Ends the wait of the request on its way. */
+  /** Aborts the long poll in flight. */
   #request = new AbortController();
   readonly #session: Session;
   #hasAsked = false;
-  /** The group has its setting. */
+  /** Whether the group's expiry has been set, or none was requested. */
   #isSet: boolean;
   #waitingSinceMs: number | undefined;
   /** Ends the delay before the next attempt. */
@@ -77,13 +77,13 @@ export class GroupMember {
     void this.#run();
   }
 
-  /** The consumer does no more work for these partitions: others may have them. */
+  /** Releases partitions on which the consumer has stopped working, so that others can get them. */
   release(partitions: readonly GrantedPartition[]): void {
     this.#released = [...this.#released, ...partitions];
     this.refresh();
   }
 
-  /** Has the cluster say at once what the consumer has. */
+  /** Requests the current assignment at once. */
   refresh(): void {
     this.#isHurried = true;
     this.#request.abort();
@@ -106,7 +106,7 @@ export class GroupMember {
     if (instance === undefined) await this.#host.requests.run('removeConsumer', { group, consumer: this.id });
   }
 
-  /** Without a word to the cluster. */
+  /** Stops without notifying the cluster. */
   end(): void {
     this.#isOver = true;
     this.#session.end();
@@ -141,7 +141,7 @@ export class GroupMember {
         const { topic } = this.#options;
         const waitedMs = platform.clock.monotonicMs() - this.#waitingSinceMs;
         hub.emit({ kind: 'waiting', topic, partition: undefined, waitedMs, error });
-        // The next answer shall come before the session is over.
+        // The next response must arrive before the session expires.
         this.#isHurried = true;
         const delayMs = retryDelayMs(this.#backoff, error, settings);
         await new Promise<void>((resolve) => {
@@ -163,8 +163,8 @@ export class GroupMember {
     this.#isHurried = false;
     this.#request = new AbortController();
     const { signal } = this.#request;
-    // Without a time, the cluster takes it for the newest process of its instance. Later another one may have been
-    // started. The cluster compares ages, not the clocks of clients.
+    // The first request has no start time, so the cluster treats this as the newest process of its instance. Later
+    // requests have one, because another process may have started since. The cluster compares ages, not client clocks.
     const startedAtMs = this.#hasAsked ? this.#startedAtMs : undefined;
     const startedAgoMs = this.#hasAsked ? Math.round(sentMs - this.#startedMs) : undefined;
     this.#hasAsked = true;
@@ -173,7 +173,7 @@ export class GroupMember {
       this.#host.requests.run(
         'syncConsumer',
         { ...fields, ...added, seen: this.#seen, released, sessionMs, revokeMs, waitMs },
-        // So that a node that does not answer costs no more than a part of the session.
+        // With this timeout, an unresponsive node costs only a fraction of the session.
         { signal, timeoutMs: waitMs + stepMs, urgency: 'background' },
       ),
     );
@@ -181,7 +181,7 @@ export class GroupMember {
     this.#waitingSinceMs = undefined;
     this.#backoff.reset();
     if (!this.#session.confirm(sentMs, sessionMs)) {
-      // Others may have by now what a late answer says.
+      // The response is late, so other consumers may own its partitions by now.
       this.#isHurried = true;
       return;
     }
@@ -203,7 +203,7 @@ export class GroupMember {
       await this.#host.requests.run('setGroup', { group, expiresAfterMs }, { timeoutMs, urgency: 'background' });
       this.#isSet = true;
     } catch (error) {
-      // A node is too old, or down: until it is upgraded the group stays, and is read.
+      // A node is too old or down. Until it is upgraded, the group works but does not expire.
       if (asLogError(error).code !== 'UNSUPPORTED') throw error;
     }
   }

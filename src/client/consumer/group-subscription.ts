@@ -1,9 +1,9 @@
 /**
- * A subscription whose partitions the cluster chooses: a consumer in a group. group-member.ts learns which partitions
- * it has, position-saver.ts saves how far it has come; this file reads, and knows which records are handled.
+ * A subscription whose partitions the cluster assigns: a consumer in a group. group-member.ts learns the assignment,
+ * and position-saver.ts saves the positions. This file reads records and tracks which of them are handled.
  *
- * A partition that moves to another consumer is drained: no new records, the record in hand is handled, its position is
- * saved, and then the partition is released.
+ * A partition that moves to another consumer is drained: no new records are delivered, the record in flight is handled,
+ * the position is saved, and then the partition is released.
  */
 
 import {
@@ -47,12 +47,12 @@ import {
   type SubscriptionHost,
 } from './topic-subscription.ts';
 
-/** What a loop works on. */
+/** The record that one loop of the application has in flight. */
 interface Hand {
-  /** undefined: nothing. */
+  /** The reader of the record's partition. Undefined if the loop has no record. */
   reader: PartitionReader | undefined;
   offset: number;
-  /** False: the application left the loop, so the record is never handled here. */
+  /** False if the application has left the loop, so that this consumer never handles the record. */
   isBusy: boolean;
 }
 
@@ -60,21 +60,21 @@ const SAVE_MS_MAX = 3_600_000;
 
 type Progress = Pick<Savable, 'handled' | 'term'>;
 
-/** A partition that this consumer has. */
+/** A partition that this consumer owns. */
 class OwnedPartition implements Savable {
   readonly row: AssignedPartition;
   readonly reader: PartitionReader;
   readonly #work: AbortController = new AbortController();
-  /** How far it was when the signal aborted. */
+  /** The progress at the time when the signal aborted. */
   #aborted: Progress | undefined;
-  /** Other consumers may have it. */
+  /** Whether another consumer may own the partition by now. */
   isLost = false;
   readonly #hands: ReadonlySet<Hand>;
   saved: number | undefined;
   isRewound = false;
-  /** The application knows that it has the partition. */
+  /** Whether the application has been told that it owns the partition. */
   isReady = false;
-  /** It moves to another consumer. */
+  /** Whether the partition is being revoked. */
   isLeaving = false;
 
   constructor(row: AssignedPartition, reader: PartitionReader, hands: ReadonlySet<Hand>) {
@@ -101,7 +101,7 @@ class OwnedPartition implements Savable {
     return this.#work.signal;
   }
 
-  /** The work in hand is to stop. Its records do not count as handled, whatever their loops do next. */
+  /** Aborts the work in flight. Its records do not count as handled, whatever their loops do next. */
   abort(why: LogError): void {
     this.#aborted ??= this.#progress();
     this.#work.abort(why);
@@ -135,9 +135,9 @@ export class ConsumerSubscription<V, K>
   readonly #member: GroupMember;
   readonly #saver: PositionSaver;
   #offSignal: (() => void) | undefined;
-  /** By partition. */
+  /** The owned partitions, by number. */
   readonly #owned = new Map<number, OwnedPartition>();
-  /** Those that it had when its session ended. */
+  /** The partitions that the consumer owned when its session expired. */
   #interrupted: readonly OwnedPartition[] = [];
   readonly #hands = new Set<Hand>();
   #topicId: number | undefined;
@@ -147,11 +147,11 @@ export class ConsumerSubscription<V, K>
    * partition returns, its position may have moved, and a stale seek would skip or repeat records.
    */
   #earlySeeks: [start: WireStartAt, partition: number | undefined][] | undefined = [];
-  /** Nothing more is delivered. */
+  /** Whether the subscription is draining, and delivers no more records. */
   #isDraining = false;
   #ending: Ending | undefined;
   readonly #offEnding: (() => void)[] = [];
-  /** Its end, once that has begun. The loops wait for it, so that positions are saved when they are over. */
+  /** The shutdown, once it has begun. The loops wait for it, so that positions are saved before they end. */
   #end: Promise<void> | undefined;
 
   constructor(host: SubscriptionHost, topicName: string, codec: Decoder<V, K>, options: GroupSubscribeOptions) {
@@ -310,7 +310,7 @@ export class ConsumerSubscription<V, K>
   #newOwned(row: AssignedPartition): OwnedPartition {
     const { from = GROUP_SUBSCRIBE_DEFAULTS.from } = this.#options;
     const before = this.#interrupted.find(({ partition, grant }) => partition === row.partition && grant === row.grant);
-    // One that it still has after its session goes on where it was, so that no handled record is repeated.
+    // A partition that is still owned after the session expired resumes where it was, so no handled record is repeated.
     const position = before?.handled === undefined ? row.position : { next: before.handled, term: before.term };
     const saved = position === undefined ? wireStartAt(from) : ({ kind: 'offset', offset: position.next } as const);
     // The application may have chosen a start that no node has resolved yet.
@@ -338,7 +338,7 @@ export class ConsumerSubscription<V, K>
     );
   }
 
-  /** Other consumers may have them already. */
+  /** Drops partitions that other consumers may already own. */
   #lose(lost: readonly OwnedPartition[]): void {
     if (lost.length === 0) return;
     for (const owned of lost) {
@@ -354,14 +354,14 @@ export class ConsumerSubscription<V, K>
     this.#callOnLost(sudden).catch((error: LogError) => this.fail(error));
   }
 
-  /** Lets other consumers have partitions, in order. */
+  /** Releases partitions to other consumers gracefully. */
   async #giveUp(leaving: readonly OwnedPartition[]): Promise<void> {
     for (const owned of leaving) owned.isLeaving = true;
     this.#ownedChanged();
     try {
       await this.#close(leaving);
     } catch (error) {
-      // Without a saved position the next consumer repeats some records; that is better than to keep the partition.
+      // Without a saved position the next consumer repeats some records, which is better than keeping the partition.
       this.#saver.report(asLogError(error));
     }
     const kept = leaving.filter((owned) => this.#owned.get(owned.partition) === owned);
@@ -369,7 +369,7 @@ export class ConsumerSubscription<V, K>
     if (kept.length > 0) this.#member.release(kept.map(({ row }) => grantOf(row)));
   }
 
-  /** Ends the work on partitions: the records in hand are handled, then the positions are saved. */
+  /** Ends the work on partitions: the records in flight are handled, then the positions are saved. */
   async #close(owned: readonly OwnedPartition[]): Promise<void> {
     for (const { reader } of owned) reader.stop();
     this.onChange();
@@ -402,7 +402,7 @@ export class ConsumerSubscription<V, K>
     return this.#hasAssignment && [...this.#owned.values()].every(isStarted);
   }
 
-  // The end.
+  // Shutdown.
 
   drain(ending?: Ending): Promise<void> {
     if (isEnding(ending)) {
@@ -417,7 +417,7 @@ export class ConsumerSubscription<V, K>
     return this.#finish();
   }
 
-  /** The work in hand is to stop: others get its partitions. */
+  /** Aborts the work in flight, because other consumers will get the partitions. */
   #abort(why: LogError): void {
     for (const owned of this.#owned.values()) owned.abort(why);
   }
@@ -436,7 +436,7 @@ export class ConsumerSubscription<V, K>
     this.#release();
   }
 
-  /** The iteration throws `error`. */
+  /** Makes the iteration throw `error`. */
   fail(error: LogError): void {
     if (this.#isDraining) return;
     this.failure = error;
@@ -447,7 +447,7 @@ export class ConsumerSubscription<V, K>
     this.#isDraining = true;
     if (this.#end === undefined) {
       this.#end = this.#leave().finally(() => this.#release());
-      // The loops, and the callers of drain() and close(), get its failure; there may be none of them.
+      // The loops and the callers of drain() and close() receive a failure, but there may be no such caller.
       this.#end.catch(() => undefined);
     }
     this.onChange();
@@ -458,7 +458,7 @@ export class ConsumerSubscription<V, K>
     try {
       await this.#close([...this.#owned.values()].filter(({ isLeaving }) => !isLeaving));
     } catch (error) {
-      // No node answered for the time of a request. To wait once more would only delay the end of the process.
+      // No node answered within the request timeout. Waiting again would only delay the exit of the process.
       if (asLogError(error).retriable) this.#member.end();
       throw error;
     } finally {
@@ -521,22 +521,22 @@ export class ConsumerSubscription<V, K>
     return hand;
   }
 
-  /** A loop asks for the next record. */
+  /** Marks a loop's record as handled, because the loop asks for the next one. */
   handled(hand: Hand): void {
     if (hand.reader === undefined) return;
     hand.reader = undefined;
-    // Somebody may wait for this record: see #close().
+    // #close() may be waiting for this record.
     if (this.readers.length < this.#owned.size || this.#isDraining) this.onChange();
   }
 
-  /** Ends the subscription. Other loops handle their record first: it is not repeated by another consumer. */
+  /** Ends the subscription. Other loops finish their records first, so that no other consumer repeats them. */
   leaveLoop(hand: Hand): Promise<void> {
     hand.isBusy = false;
     return this.drain();
   }
 }
 
-/** Notes which record its loop works on. */
+/** An iterator that tracks which record its loop has in flight. */
 class ConsumerIterator<V, K> extends RecordIterator<V, K> {
   readonly #source: ConsumerSubscription<V, K>;
   readonly #hand: Hand;

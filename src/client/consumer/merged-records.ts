@@ -23,10 +23,10 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   readonly turns: Turns;
   protected readers: PartitionReader[] = [];
   protected isClosed = false;
-  /** Thrown by the iteration. */
+  /** The error that the iteration throws. */
   protected failure: LogError | undefined;
   readonly #changes = new Changes();
-  /** Index of the reader that is checked first for the next batch, so that partitions take turns. */
+  /** The index of the reader that is checked first for the next batch, so that partitions are served round robin. */
   #turn = 0;
   #isPaused = false;
   #readable: ReadableStream<LogRecord<V, K>> | undefined;
@@ -37,11 +37,11 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     this.codec = codec;
   }
 
-  /** All records were delivered, or it was closed. */
+  /** Whether all records were delivered, or the subscription was closed. */
   protected abstract isOver(): boolean;
   /** Called when an iteration ends, before the application notices. */
   protected abstract onIterationEnd(): Promise<void> | undefined;
-  /** Its partitions and their start positions are known. */
+  /** Whether the partitions and their start positions are known. */
   protected abstract hasStarted(): boolean;
   abstract close(): Promise<void>;
   abstract fail(error: LogError): void;
@@ -126,7 +126,7 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     return this.close();
   }
 
-  // For the iterators.
+  // Methods that the iterators call.
 
   get isPaused(): boolean {
     return this.#isPaused;
@@ -136,7 +136,7 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     return !isDiscarded(taken) && !this.#isPaused && !this.isClosed && this.failure === undefined;
   }
 
-  /** The next batch, from the readers in turn. */
+  /** Takes the next batch from the readers, round robin. */
   takeNow(): Taken | undefined {
     if (this.#isPaused || this.isClosed || this.failure !== undefined) return undefined;
     for (let tried = 0; tried < this.readers.length; tried++) {
@@ -181,7 +181,7 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   protected byPartition<T>(of: (reader: PartitionReader) => T | undefined): ReadonlyMap<number, T> {
     const map = new Map<number, T>();
     // JSON.stringify() writes a Map as `{}`, and a position saved as that would start from the beginning. toJSON
-    // returns the entries as members, on a Map, for replacers that handle Maps. It is not enumerable, so that tests for
+    // returns the entries as fields, on a Map, for replacers that handle Maps. It is not enumerable, so that tests for
     // equality ignore it.
     Object.defineProperty(map, 'toJSON', { value: () => Object.assign(new Map(map), Object.fromEntries(map)) });
     for (const reader of this.readers) {

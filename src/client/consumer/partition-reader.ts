@@ -36,10 +36,10 @@ export type EndAt =
   /** Before the first record appended at or after this time. */
   | { readonly timestamp: number | Date };
 
-/** Records at or after it are not delivered. */
+/** The end of a read. Records at or after it are not delivered. */
 export type ReadEnd = Extract<WireStartAt, { readonly kind: 'offset' | 'timestamp' }>;
 
-/** @throws LogError INVALID for anything that is no end. */
+/** Converts an end to its wire form. @throws LogError INVALID if the value is not a valid end. */
 export function wireEndAt(to: EndAt): ReadEnd {
   const [name, ...others] = typeof to === 'object' && to !== null ? Object.keys(to) : [];
   if ((name === 'offset' || name === 'timestamp') && others.length === 0) return wireStartAt(to) as ReadEnd;
@@ -69,25 +69,25 @@ export interface ReaderHost extends SenderHost {
 }
 
 export interface ReaderOptions {
-  /** Its share of the subscription's buffer, which changes when partitions are added. */
+  /** The reader's part of the subscription's buffer, which changes when partitions are added. */
   readonly windowBytes: () => number;
   readonly onTrimmed: 'error' | 'earliest';
-  /** 'tail': that of the time when the reader opens. undefined: none. */
+  /** Where reading ends. 'tail' is the tail when the reader opens; undefined means that it never ends. */
   readonly end: ReadEnd | 'tail' | undefined;
   /** Read level of each subscribe, on any node. */
   readonly wanted: WantedLevel;
-  /** Only this stream. */
+  /** Limits the reader to the records of this stream. */
   readonly stream?: string | undefined;
 }
 
 export interface ReaderEvents {
-  /** A batch can be taken, the position or tail has changed, or the end is reached. */
+  /** Called when a batch can be taken, the position or tail has changed, or the end is reached. */
   onChange(): void;
-  /** It has stopped, and does not retry. */
+  /** Called when the reader has failed and does not retry. */
   onFailure(error: LogError): void;
 }
 
-/** The clock may be set in the meantime, and a timer is limited to 24 days. */
+/** The longest wait before an end time is checked again. The clock may be set, and a timer is limited to 24 days. */
 const END_CHECK_MS = 3_600_000;
 
 /** Damaged or wrongly ordered messages at one offset, from any node, before the subscription fails. */
@@ -97,7 +97,7 @@ interface BegunBatch {
   readonly batch: ReceivedBatch;
   /** The next offset for the application. */
   next: number;
-  /** Of the record before it. */
+  /** The Raft term of the record before `next`. */
   term: number | undefined;
 }
 
@@ -115,7 +115,7 @@ export class PartitionReader {
   #received: number | undefined;
   /** The next offset for the application. At most #received. */
   #delivered: number | undefined;
-  /** Term of the last delivered record; undefined: none since the start. */
+  /** The term of the last delivered record. Undefined if none was delivered since the start. */
   #deliveredTerm: number | undefined;
   /** Taken batches that are not delivered completely, in order: each loop of the application can have one. */
   #begun: BegunBatch[] = [];
@@ -128,7 +128,7 @@ export class PartitionReader {
   #channel = 0;
   /** Bytes that the node may still send; negative if it sent more. */
   #grantedBytes = 0;
-  /** undefined: there is no end, or its time has not come. */
+  /** The offset at which reading ends. Undefined if there is no end, or its time has not come. */
   #endOffset: number | undefined;
   /** Bytes in #queue. */
   #queuedBytes = 0;
@@ -137,9 +137,9 @@ export class PartitionReader {
   #timer: TimerHandle | undefined;
   #faults = 0;
   #faultOffset = -1;
-  /** Monotonic: when reading became impossible. */
+  /** The monotonic time at which reading became impossible. */
   #waitingSinceMs: number | undefined;
-  /** Monotonic: since when no node has the current position. */
+  /** The monotonic time since which no node has had the current position. */
   #outOfRangeSinceMs: number | undefined;
 
   constructor(host: ReaderHost, ref: PartitionRef, start: WireStartAt, options: ReaderOptions, events: ReaderEvents) {
@@ -165,7 +165,7 @@ export class PartitionReader {
     return this.#options.stream;
   }
 
-  /** Grows with each seek() and stop(): the rest of batches that were taken before is discarded. */
+  /** Increases with each seek() and stop(). The rest of a batch from an earlier generation is discarded. */
   get generation(): number {
     return this.#generation;
   }
@@ -185,12 +185,12 @@ export class PartitionReader {
     return this.#tail;
   }
 
-  /** The application has read everything up to the last known tail. */
+  /** Whether the application has read everything up to the last known tail. */
   get isCaughtUp(): boolean {
     return this.#delivered !== undefined && this.#tail !== undefined && this.#delivered >= this.#tail;
   }
 
-  /** The application has read everything before the end. */
+  /** Whether the application has read everything before the end. */
   get isFinished(): boolean {
     return this.endOffset !== undefined && this.#delivered !== undefined && this.#delivered >= this.endOffset;
   }
@@ -218,7 +218,7 @@ export class PartitionReader {
     return this.#queue.length > 0;
   }
 
-  /** The application has read the batch, which was taken before, up to `offset`. */
+  /** Records that the application has read a taken batch up to `offset`. */
   delivered(batch: ReceivedBatch, offset: number): void {
     const first = this.#begun[0];
     // The usual case, which is called for every record, so it is kept short.
@@ -230,7 +230,7 @@ export class PartitionReader {
       return;
     }
     const begun = this.#begun.find((each) => each.batch === batch);
-    // A seek discarded it.
+    // A seek has discarded the batch.
     if (begun === undefined) return;
     begun.next = offset;
     begun.term = batch.term;
@@ -243,19 +243,19 @@ export class PartitionReader {
     this.#passGap();
   }
 
-  /** Of the last delivered record; undefined: none since the start. */
+  /** The term of the last delivered record. Undefined if none was delivered since the start. */
   get deliveredTerm(): number | undefined {
     return this.#deliveredTerm;
   }
 
-  /** Read token of the last delivered record; undefined: none since the start. */
+  /** The read token of the last delivered record. Undefined if none was delivered since the start. */
   get token(): string | undefined {
     if (this.#delivered === undefined || this.#deliveredTerm === undefined) return undefined;
     const { topicId, partition } = this.#ref;
     return formatReadToken({ topicId, partition, offset: this.#delivered - 1, term: this.#deliveredTerm });
   }
 
-  /** Discards the buffer and starts at another position, also after a failure. */
+  /** Discards the buffer and starts at another position, even after a failure. */
   seek(start: WireStartAt): void {
     this.stop();
     this.#start = start;
@@ -405,7 +405,7 @@ export class PartitionReader {
       return;
     }
     const expected = this.#received ?? (this.#start.kind === 'offset' ? this.#start.offset : undefined);
-    // A stream that rests has nothing up to there.
+    // The stream is idle, and has no records below the offset in the message.
     const isPassed = this.stream !== undefined && this.#received !== undefined && message.offset > this.#received;
     if (isPassed) {
       this.#received = message.offset;
@@ -469,7 +469,7 @@ export class PartitionReader {
     else if (error.code === 'STORAGE_CORRUPT' || error.code === 'CRC') this.#onFault(error);
     // The received records exist, so this node only lags.
     else if (error.code === 'OUT_OF_RANGE' && this.#received !== undefined) this.#onOutOfRange(error);
-    // A partition that was just added, and that this node does not know yet.
+    // The partition was just added, and this node does not know it yet.
     else if (error.code === 'PARTITION_NOT_FOUND') this.#onOutOfRange(error);
     else if (error.code === 'TOPIC_NOT_FOUND') this.#onTopicGone(error);
     else if (error.retriable) {

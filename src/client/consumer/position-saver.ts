@@ -1,6 +1,6 @@
 /**
- * Saves how far a consumer has come: all partitions in one request, once in an interval and on demand. While the group
- * has no leader the positions wait, and the next save has them all.
+ * Saves the positions of a consumer: all partitions in one request, periodically and on demand. While the group has no
+ * leader nothing is saved, and the next save includes all positions.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import type { LogError, PositionUpdate } from '../../protocol/index.ts';
@@ -12,13 +12,13 @@ import type { SubscriptionHost } from './topic-subscription.ts';
 export interface Savable {
   readonly partition: number;
   readonly grant: number;
-  /** Everything before it is handled; undefined: not known yet. */
+  /** All records before this offset are handled. Undefined if that is not known yet. */
   readonly handled: number | undefined;
-  /** Of the record before it, if it is known. */
+  /** The Raft term of the record before `handled`, if it is known. */
   readonly term: number | undefined;
-  /** The position on the cluster; undefined: none. */
+  /** The position that the cluster has saved, if any. */
   saved: number | undefined;
-  /** The application went back, and so may the next save. */
+  /** Whether the application has sought backward, so that the next save may move the position back. */
   isRewound: boolean;
 }
 
@@ -27,21 +27,21 @@ export interface PositionSaverParts {
   readonly member: GroupMember;
   readonly group: string;
   readonly topic: string;
-  /** false: only on demand. */
+  /** The interval between saves, or false to save only on demand. */
   readonly saveMs: number | false;
   partitions(): readonly Savable[];
-  /** The partition belongs to another consumer. */
+  /** Called when the partition belongs to another consumer. */
   onFenced(partition: number): void;
-  /** Positions can never be saved. */
+  /** Called when saving has failed permanently. */
   onFailure(error: LogError): void;
 }
 
 export class PositionSaver {
   readonly #parts: PositionSaverParts;
-  /** One save follows the other, so that none is overtaken. */
+  /** The latest save. Saves run one at a time, so that none overtakes another. */
   #last: Promise<unknown> = Promise.resolve();
   #timer: TimerHandle | undefined;
-  /** Monotonic: since when saving fails. */
+  /** The monotonic time since which saves have been failing. */
   #failingSinceMs: number | undefined;
   #isStopped = false;
 
@@ -56,7 +56,8 @@ export class PositionSaver {
   }
 
   /**
-   * @param chosen Next offsets by partition; absent: what is handled.
+   * Saves positions.
+   * @param chosen The next offsets by partition. The default is the positions of the handled records.
    * @throws LogError CONSUMER_FENCED when a partition belongs to another consumer; the others are saved.
    */
   save(chosen?: ReadonlyMap<number, number>): Promise<void> {
@@ -100,7 +101,7 @@ export class PositionSaver {
       if (isBack && !isRewound && chosen === undefined) return [];
       const { topic } = this.#parts;
       const term = next === handled ? of.term : undefined;
-      // The cluster takes a position back only from a consumer that knows it: a late request must not do that.
+      // Moving a position back is a compare-and-set, so that a delayed request cannot do it.
       const update = { topic, partition, next, term, grant, ...(isBack && { ifWas: saved }) };
       return [{ of, update }];
     });
@@ -116,7 +117,7 @@ export class PositionSaver {
     });
   }
 
-  /** For a failure that no caller gets. */
+  /** Reports a failure that no caller receives. */
   report(error: LogError): void {
     const { host, group, topic, onFailure } = this.#parts;
     if (this.#isStopped || error.code === 'CONSUMER_FENCED') return;

@@ -17,7 +17,7 @@ import type { PartitionReader } from './partition-reader.ts';
 export interface Taken {
   readonly reader: PartitionReader;
   readonly batch: ReceivedBatch;
-  /** Of the reader, when the batch was taken. */
+  /** The reader's generation when the batch was taken. */
   readonly generation: number;
 }
 
@@ -32,7 +32,7 @@ export interface RecordSource {
   hasBatch(): boolean;
   /** Resolves with true when `isReached` is true, and with false at the end of the iteration. @throws its failure. */
   changed(isReached: () => boolean): Promise<boolean>;
-  /** The application has read more records. */
+  /** Called when the application has read more records. */
   onChange(): void;
   /** Makes the iteration throw `error`. */
   fail(error: LogError): void;
@@ -45,7 +45,7 @@ export function isDiscarded({ reader, generation }: Taken): boolean {
 }
 
 const NO_RECORDS: readonly DecodedRecord[] = Object.freeze([]);
-/** Decoded at once. */
+/** How many records are decoded at a time. */
 const PART_RECORDS = 256;
 
 export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
@@ -53,15 +53,15 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
   readonly #topic: string;
   readonly #codec: Decoder<V, K>;
   #taken: Taken | undefined;
-  /** The part of the batch that is delivered, and what decodes the next one. */
+  /** Decodes the next chunk of the batch. `#records` is the chunk that is being delivered. */
   #decoder: NewRecords | undefined;
   #records: readonly DecodedRecord[] = NO_RECORDS;
   #at = 0;
-  /** Records before it are delivered without a look at the time. */
+  /** Records before this index are delivered without checking the clock. */
   #end = 0;
-  /** Calls that come while one waits for a turn stay behind it. */
+  /** Set while a call yields to the event loop. Later calls queue behind it. */
   #pause: Promise<void> | undefined;
-  /** The same while the codec converts a value. */
+  /** Set while the codec converts a value. Later calls queue behind it. */
   #conversion: Promise<void> | undefined;
 
   constructor(subscription: RecordSource, topic: string, codec: Decoder<V, K>) {
@@ -104,7 +104,7 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     const delivery = converted.then(
       (record) => {
         this.#conversion = undefined;
-        // It was paused, closed or moved meanwhile.
+        // The subscription was paused, closed or repositioned meanwhile.
         if (!this.#subscription.isCurrent(taken)) return this.#next();
         this.delivered(taken, record);
         return { value: record, done: false } as const;
@@ -123,7 +123,7 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     return delivery;
   }
 
-  /** The application gets this record next. */
+  /** Called just before the application receives this record. */
   protected delivered({ reader, batch }: Taken, { offset }: LogRecord<V, K>): void {
     this.#at++;
     // Only the next part says whether there is another record for the application.

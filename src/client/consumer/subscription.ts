@@ -9,20 +9,20 @@ import type { LogRecord } from '../records/record.ts';
 import type { EndAt } from './partition-reader.ts';
 
 export interface SubscribeOptions {
-  /** Default 'earliest', also for partitions that are not in a saved position. */
+  /** Where to start. The default is 'earliest', also for partitions that a saved position omits. */
   readonly from?: StartAt | SavedPosition;
   /** Ends the iteration there. 'tail' is the leader's tail when the subscription starts. */
   readonly to?: 'tail' | EndAt;
   /**
-   * Applies to the start. Default 'any', or 'atLeast' with tokens. Later records are those that the replica knows to be
-   * committed.
+   * The read level of the start position. The default is 'any', or 'atLeast' with tokens. Later records are those that
+   * the replica knows to be committed.
    */
   readonly level?: ReadLevel;
-  /** For level atLeast, one for each partition; a partition without one is read at 'any'. */
+  /** The read tokens for the level 'atLeast', one for each partition. A partition without one is read at 'any'. */
   readonly tokens?: readonly string[];
-  /** Default: all. */
+  /** The partitions to read. The default is all. */
   readonly partitions?: readonly number[];
-  /** Bytes received but not delivered to the application, in all partitions. */
+  /** The limit of bytes that are received but not yet delivered to the application, over all partitions. */
   readonly maxBufferedBytes?: number;
   /** What to do if retention removed the next record before it was read. */
   readonly onTrimmed?: 'error' | 'earliest';
@@ -52,25 +52,30 @@ export interface GroupSubscribeOptions extends Pick<SubscribeOptions, 'maxBuffer
   /** The consumers of a group divide the partitions of the topic, and share its saved positions. */
   readonly group: string;
   /**
-   * Names this consumer over restarts: a new process with the same name gets its partitions at once, and no other
-   * consumer gets them while it restarts within the session.
+   * Static membership: a name that identifies this consumer across restarts. A new process with the same name gets its
+   * partitions at once, and no other consumer gets them if it restarts within the session timeout.
    */
   readonly instance?: string;
   /** Where to start in partitions without a saved position. Default 'earliest'. */
   readonly from?: StartAt;
-  /** Silence after which other consumers get the partitions, ms. */
+  /** The session timeout in ms: after this long without a heartbeat, other consumers get the partitions. */
   readonly sessionMs?: number;
-  /** How long the work in hand may take when a partition moves to another consumer, ms. */
+  /** How long the work in flight may take when a partition moves to another consumer, in ms. */
   readonly revokeMs?: number;
-  /** Interval in which positions are saved, ms. false: only save() saves them. */
+  /** The interval at which positions are saved, in ms. With false, only save() saves them. */
   readonly saveMs?: number | false;
-  /** The group is deleted with its positions when it had no consumer for so long, ms. Default: as it was, or never. */
+  /**
+   * Deletes the group and its positions after this many ms without a consumer. By default the group keeps its setting,
+   * and a new group never expires.
+   */
   readonly expiresAfterMs?: number;
-  /** Called with new partitions, where it may seek(). Their first record comes when the result has resolved. */
+  /**
+   * Called with newly assigned partitions; it may call seek(). Their records are delivered once its result resolves.
+   */
   readonly onGained?: (partitions: readonly number[]) => void | Promise<void>;
   /**
-   * Called when partitions move to another consumer: the work in hand is done, and they move when the result has
-   * resolved. When the session was lost they have moved already, and signalOf() of each is aborted.
+   * Called when partitions move to another consumer. The work in flight is done by then, and they move once the result
+   * resolves. If the session has expired, they have moved already, and signalOf() of each is aborted.
    */
   readonly onLost?: (partitions: readonly number[]) => void | Promise<void>;
   /** Aborting it ends the iteration, as drain() does. */
@@ -100,13 +105,13 @@ export const GROUP_SUBSCRIBE_OPTIONS: OptionNames<GroupSubscribeOptions> = {
   signal: true,
 };
 
-/** Offsets by partition. JSON makes an object of it, which `from` takes. */
+/** Offsets by partition. JSON.stringify() turns it into an object, which `from` accepts. */
 export type Position = ReadonlyMap<number, number>;
 
 export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord<V, K>>, AsyncDisposable {
   /** Whole batches: the fastest way to read. Leaving the loop closes the subscription. */
   batches(): AsyncIterable<RecordBatch<V, K>>;
-  /** Records as a web stream; cancelling it closes the subscription. */
+  /** The records as a web stream. Canceling it closes the subscription. */
   readonly readable: ReadableStream<LogRecord<V, K>>;
   /**
    * Resolves with the start offset of each partition when all are known. Records appended after that are delivered,
@@ -123,7 +128,7 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   readonly tail: Position;
   /** Number of records from position to tail, in all partitions. */
   readonly lag: number;
-  /** Continues at another position, in one partition or all; also after the iteration threw. */
+  /** Continues at another position, in one partition or all. It also works after the iteration has thrown. */
   seek(at: StartAt, partition?: number): void;
   /** Delivers nothing until resume(). The buffer fills, then the nodes stop sending. */
   pause(): void;
@@ -132,13 +137,13 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
 }
 
 /**
- * A consumer in a group. A record counts as handled when the loop asks for the next one; the positions of handled
- * records are saved by themselves, and before the iteration ends.
+ * A consumer in a group. A record counts as handled when the loop asks for the next one. The positions of handled
+ * records are saved automatically: periodically, and before the iteration ends.
  */
 export interface GroupSubscription<V, K = Uint8Array> extends Subscription<V, K> {
   /** The name of this consumer in the group. */
   readonly consumer: string;
-  /** The partitions that it has now. */
+  /** The partitions that the consumer owns now. */
   readonly partitions: readonly number[];
   /** Aborted when the partition was lost, and another consumer may work on its records. */
   signalOf(partition: number): AbortSignal;
@@ -148,8 +153,8 @@ export interface GroupSubscription<V, K = Uint8Array> extends Subscription<V, K>
    */
   save(position?: SavedPosition): Promise<void>;
   /**
-   * Delivers nothing more, waits until the records in hand are handled, saves the positions and leaves the group. Do
-   * not wait for it inside the loop, which has to ask for the next record first.
+   * Stops delivering, waits until the records in flight are handled, saves the positions and leaves the group. Do not
+   * await it inside the loop, which has to ask for the next record first.
    */
   drain(): Promise<void>;
 }

@@ -33,7 +33,7 @@ export interface SubscriptionHost extends ReaderHost {
 export interface OpenSubscription {
   /** Called when the client closes. */
   endWithClient(cause?: unknown): void;
-  /** Of workers and consumers in groups: called when the client drains, while it is still open. */
+  /** Called when the client drains, while it is still open. Only workers and consumers in groups have it. */
   drain?(ending: Ending): Promise<void>;
 }
 
@@ -53,16 +53,16 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   /** Timer of the next attempt to open. */
   #retryTimer: TimerHandle | undefined;
   #from: StartAt;
-  /** The end of all partitions; undefined: none. */
+  /** Where reading ends in every partition. Undefined if it never ends. */
   readonly #end: ReadEnd | 'tail' | undefined;
-  /** Saved position by partition; undefined: all start at #from. */
+  /** The saved position of each partition. Undefined if all start at #from. */
   #saved: Position | undefined;
   /** Start positions from calls of seek() for single partitions before the metadata of the topic was known. */
   readonly #starts = new Map<number, StartAt>();
-  /** Monotonic: since when the metadata of the topic is not available. */
+  /** The monotonic time since which the topic's metadata has been unavailable. */
   #waitingSinceMs: number | undefined;
 
-  /** @param stream Only its records, from its partition. */
+  /** Starts the subscription. @param stream Limits it to the records of this stream, and to the stream's partition. */
   constructor(
     host: SubscriptionHost,
     topicName: string,
@@ -150,7 +150,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     this.onChange();
   }
 
-  /** The iteration throws `error` until seek() is called. */
+  /** Makes the iteration throw `error` until seek() is called. */
   fail(error: LogError): void {
     if (this.isClosed || this.failure !== undefined) return;
     this.failure = error;
@@ -169,7 +169,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     this.#unregister();
   }
 
-  /** Registers it with the client and the signal, which may end it. */
+  /** Registers the subscription with the client and the signal, either of which may end it. */
   #register(): void {
     if (this.isClosed) return;
     this.#host.onSubscriptionOpened(this);
@@ -193,7 +193,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     return this.#isOpen && this.readers.every((reader) => reader.isFinished);
   }
 
-  /** The application must not take the records that it has for all records. */
+  /** The error for a subscription that was closed before its end, so that a partial read does not look complete. */
   #closedEarly(cause: unknown): LogError {
     const places = this.readers
       .filter((reader) => !reader.isFinished)
@@ -214,7 +214,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     return new LogError('PARTITION_NOT_FOUND', what, { details });
   }
 
-  /** @param mayBeOld Use cached metadata. */
+  /** Opens the readers. @param mayBeOld Whether cached metadata may be used. */
   async #open(mayBeOld = false): Promise<void> {
     const { directory, hub, platform, settings } = this.#host;
     try {
@@ -294,7 +294,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     }
   }
 
-  /** The cached metadata was that of a deleted topic. */
+  /** Opens the subscription again, because the cached metadata belonged to a deleted topic. */
   #reopen(): void {
     for (const reader of this.readers) reader.stop();
     this.readers = [];

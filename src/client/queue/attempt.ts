@@ -36,7 +36,7 @@ export class Attempt {
   readonly #stepErrors: unknown[] = [];
   /** The first step that failed during or after a waitFor() that missed. The handler may never see its error. */
   #hiddenFailure: HandlerEnd | undefined;
-  /** Set once no call may begin. */
+  /** The error for new calls, once the attempt accepts none. */
   #closed: LogError | undefined;
 
   get isIdle(): boolean {
@@ -81,8 +81,8 @@ export class Attempt {
   }
 
   /**
-   * To be called in the moment when the handler ends.
-   * @returns a function that gives the outcome once the calls that still run have ended.
+   * Must be called as soon as the handler ends.
+   * @returns a function that gives the outcome once the running calls have ended.
    */
   outcomeAfter(end: HandlerEnd): () => Outcome {
     const thrown = end.kind === 'failed' ? causesOf(end.error) : [];

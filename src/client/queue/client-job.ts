@@ -1,4 +1,4 @@
-/** A job as the application has it. Thousands are made in a second, so what few of them need is made on demand. */
+/** A job as the application sees it. Thousands are created per second, so rarely needed parts are created lazily. */
 import {
   type DecodedRecord,
   eventIdOf,
@@ -23,27 +23,30 @@ import { type JobSteps, stepsOf } from './steps.ts';
 
 export type HowSettled = Omit<JobSettlement, keyof JobRange>;
 
-/** Not an attempt, unless the queue permits only one delivery: with a reason, the job has begun. */
+/**
+ * The settlement of an interrupted job. It counts as no attempt, unless the queue permits only one delivery: the reason
+ * tells the cluster that the job had started.
+ */
 export const INTERRUPTED: HowSettled = { how: 'return', reason: 'interrupted by the end of its worker' };
 
-/** A job as it came from the cluster. */
+/** A leased job, as it was received from the cluster. */
 export class HeldJob {
   readonly record: DecodedRecord;
   readonly grant: number;
   readonly deliveries: number;
   /** The timelines come with the job, because cached metadata may predate a promotion. */
   readonly source: JobSource;
-  /** Monotonic. */
+  /** The monotonic time at which the job was received. */
   receivedMs: number;
   /** Why the record cannot be read. */
   readonly problem: string | undefined;
-  /** What became of its settlement; undefined: the application has not decided yet. */
+  /** The result of the settlement. Undefined until the application has settled the job. */
   settled: Promise<void> | undefined;
-  /** Another worker has it, or gets it soon. */
+  /** Whether the lease is lost: another worker has the job, or will get it soon. */
   isLost = false;
-  /** The application has got it. */
+  /** Whether the application has received the job. */
   isBegun = false;
-  /** Why the work on it is to end. */
+  /** Why the work on the job was aborted. */
   #abortedFor: LogError | undefined;
   #controller: AbortController | undefined;
 
@@ -71,23 +74,21 @@ export class HeldJob {
   }
 }
 
-/** The jobs that this worker has of a partition. */
+/** The jobs that this worker has leased from one partition. */
 export interface JobHolder {
   settle(job: HeldJob, how: HowSettled): Promise<void>;
-  /** Monotonic: until then no other worker can have it, as far as is known now. */
+  /** The monotonic time until which the lease is known to be valid. */
   heldUntilMs(job: HeldJob): number;
   lose(job: HeldJob): void;
 }
 
-/** Where a job is from. */
+/** The origin of a job. */
 export interface JobPlace {
   readonly host: StreamHost;
   readonly queue: string;
 }
 
-/**
- * Where the cluster does not guarantee the wake-up, a waiting job runs again after this time to look for its answer.
- */
+/** If the cluster does not guarantee the wake-up, a waiting job runs again after this time to check for its answer. */
 const LOOK_AGAIN_MS = 3_600_000;
 /** How long a job of a loop stays in flight for its running steps. A worker has its own `timeoutMs`. */
 const LOOP_STEPS_MS = 600_000;
@@ -108,9 +109,9 @@ export class ClientJob<V, K> implements Job<V, K> {
   readonly #holder: JobHolder;
   #steps: JobSteps | undefined;
   #attempt: Attempt | undefined;
-  /** The settlement is decided, and waits for the steps that still run. */
+  /** Whether the settlement is decided, but waits for running steps. */
   #isDeferred = false;
-  /** A worker ends the attempt when the handler has ended. In a loop over jobs(), nothing marks that moment. */
+  /** Whether a worker ends the attempt when the handler ends. In a loop over jobs(), nothing marks that moment. */
   hasHandler = false;
 
   constructor(record: LogRecord<V, K>, held: HeldJob, place: JobPlace, holder: JobHolder) {
@@ -176,7 +177,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.end({ kind: 'failed', error });
   }
 
-  /** Undefined: the job has used neither steps nor answers. */
+  /** The current attempt. Undefined if the job has used neither steps nor answers. */
   get attempt(): Attempt | undefined {
     return this.#attempt;
   }
@@ -239,7 +240,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.#held.receivedMs;
   }
 
-  /** Its settlement is on its way to the cluster, or has arrived. */
+  /** Whether the settlement is in flight or acknowledged. */
   get isSettled(): boolean {
     return this.#held.settled !== undefined;
   }
@@ -248,7 +249,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.isSettled || this.#isDeferred;
   }
 
-  /** Why the application cannot settle the job. One that catches the error of waitFor() does not end the wait. */
+  /** Refuses a settlement that the application may not make. Catching the error of waitFor() does not end the wait. */
   #refusal(): Promise<never> | undefined {
     if (!this.#isDecided && this.#attempt?.isBlocked !== true) return undefined;
     return Promise.reject(new LogError('INVALID', 'A job is settled once.'));
@@ -289,11 +290,11 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.#holder.heldUntilMs(this.#held);
   }
 
-  /** @throws LogError NOT_HELD when another worker may have it. */
+  /** Checks the lease. @throws LogError NOT_HELD if another worker may have the job. */
   expectHeld(): void {
     const nowMs = this.#place.host.platform.clock.monotonicMs();
     if (!this.isSettled && this.heldUntilMs > nowMs) return;
-    // Its handler has not failed.
+    // The job is marked as lost, so that the error does not count as a failure of its handler.
     this.lose();
     throw new LogError('NOT_HELD');
   }
@@ -306,17 +307,17 @@ export class ClientJob<V, K> implements Job<V, K> {
     this.#held.isBegun = true;
   }
 
-  /** The worker ends before the work on it is done. */
+  /** Returns the job, because the worker shuts down before the work is done. */
   interrupt(): Promise<void> | undefined {
     return this.#isDecided || this.isLost ? undefined : this.#holder.settle(this.#held, INTERRUPTED);
   }
 
-  /** The application has taken too long. */
+  /** Aborts the job's signal, because the application has taken too long. */
   abort(why: LogError): void {
     this.#held.abort(why);
   }
 
-  /** Not async: the application gets the promise of the settlement itself, for which it need not wait. */
+  /** Settles the job. It is not async, so the application gets the settlement's own promise and need not await it. */
   #settleFor(afterMs: number, how: HowSettled): Promise<void> {
     try {
       return this.#release({ ...how, delayMs: delayOf(afterMs) });

@@ -1,10 +1,10 @@
-/** A record that a worker has in hand. */
+/** A job: a record that is leased to a worker. */
 import type { LogRecord } from '../records/record.ts';
 
 export interface RetryOptions {
-  /** Default: the next step of the queue's backoffMs. */
+  /** The delay before the retry, in ms. The default is the next step of the queue's backoffMs. */
   readonly afterMs?: number;
-  /** Goes with the record to the dead letters if this was its last delivery. */
+  /** The reason, which is stored with the dead letter if this was the last delivery. */
   readonly reason?: string;
 }
 
@@ -14,22 +14,22 @@ export interface PostponeOptions {
 
 export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   /**
-   * The same for every delivery of the record, also after a restore or a promotion: to handle it once, store the id
-   * with the effect.
+   * The job's id. It is the same for every delivery, even after a restore or a promotion. To handle a job once, store
+   * the id together with the effect.
    */
   readonly id: string;
-  /** As `id`, and no other job of any cluster has it: for systems that several clusters send to. */
+  /** Like `id`, but unique across clusters, for systems that receive jobs from several of them. */
   readonly eventId: string;
-  /** Grows with each delivery: a storage that compares them can refuse the writes of workers that lost the job. */
+  /** A fencing token that increases with each delivery. A store can use it to refuse workers that have lost the job. */
   readonly grant: number;
-  /** Which delivery it is, from 1. */
+  /** The number of this delivery, starting at 1. */
   readonly deliveries: number;
-  /** Aborted when the job is lost: another worker gets it soon. */
+  /** Aborted when the lease is lost. Another worker then gets the job soon. */
   readonly signal: AbortSignal;
   /**
-   * Runs a part of the work, and remembers its result: a later attempt, on any worker, gets that result without running
-   * it again. If a worker dies before the result is safe, the step runs again with the same `key`, for systems that
-   * make a call with one key only once. Needs a queue that was created with `steps`.
+   * Runs a part of the work and stores its result. A later attempt, on any worker, gets that result without running the
+   * step again. If a worker dies before the result is durable, the step runs again with the same `key`, which serves as
+   * an idempotency key. The queue must have been created with `steps`.
    */
   step<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T>;
   /**
@@ -38,15 +38,15 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
    * comes.
    */
   waitFor<T = unknown>(name: string): Promise<T>;
-  /** It is done. Resolves when no worker gets it again. @throws LogError NOT_HELD when another worker has it. */
+  /** Completes the job. Resolves once it cannot be redelivered. @throws LogError NOT_HELD if another worker has it. */
   ack(): Promise<void>;
-  /** It is to be given out again. */
+  /** Fails this attempt, so that the job is delivered again. */
   retry(options?: RetryOptions): Promise<void>;
-  /** Not now: it is given out again after that time, and this delivery does not count. */
+  /** Delivers the job again after a delay. This delivery does not count as an attempt. */
   postpone(options: PostponeOptions): Promise<void>;
-  /** It cannot be handled, and goes to the dead letters. */
+  /** Moves the job to the dead letters, without another attempt. */
   reject(reason: string): Promise<void>;
-  /** It was not begun: a worker gets it at once, and this delivery does not count. */
+  /** Returns a job that was not started. It is redelivered at once, and this delivery does not count. */
   handBack(): Promise<void>;
 }
 

@@ -1,15 +1,15 @@
 /**
- * How many jobs a worker takes ahead of its free places. Only while its handlers are short: then the next job is here
- * when one ends. Otherwise that job would wait here beside idle workers.
+ * Decides how many jobs a worker prefetches beyond its free slots. It prefetches only while its handlers are fast, so
+ * that the next job is ready when one ends. With slow handlers, that job would wait here while other workers are idle.
  */
 
-/** Jobs that are begun within about this time may wait for it here. */
+/** A job is prefetched only if it can start within about this time. */
 const AHEAD_MS = 10;
 /** The weight of the last duration in the mean. */
 const WEIGHT = 1 / 8;
 
 export class Pace {
-  /** Undefined until the first job has ended. */
+  /** The mean duration of a job. Undefined until the first job has ended. */
   #meanMs: number | undefined;
   #isPaused = false;
 
@@ -18,7 +18,7 @@ export class Pace {
     this.#meanMs = this.#meanMs === undefined ? durationMs : this.#meanMs + (durationMs - this.#meanMs) * WEIGHT;
   }
 
-  /** None are taken ahead until the next job has ended. */
+  /** Stops prefetching until the next job has ended. */
   pause(): void {
     this.#isPaused = true;
   }

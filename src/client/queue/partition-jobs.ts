@@ -1,7 +1,7 @@
 /**
- * The jobs that a worker has of one partition. One request takes new ones, settles those that are done, and names all
- * that are in hand, so that the cluster sends again what was lost on the way. A settlement does not wait for a request
- * that waits for work: the next request ends that wait.
+ * The jobs that a worker has leased from one partition. One request takes new jobs, settles finished ones, and lists
+ * all that are in flight, so that the cluster resends those that were lost in transit. A settlement never waits behind
+ * a long poll, because the next request ends that poll.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import {
@@ -23,18 +23,18 @@ import { HeldJob, type HowSettled, INTERRUPTED, type JobHolder } from './client-
 export interface PartitionEvents {
   onAnswer(): void;
   onJobs(jobs: readonly HeldJob[]): void;
-  /** Something was answered, lost or settled: it may be time for the next request. */
+  /** Called after a response, a lost job or a settlement, when the next request may be due. */
   onChange(): void;
-  /** The queue or the topic is gone, or another failure that lasts. */
+  /** Called after a permanent failure, such as a deleted queue or topic. */
   onFailure(error: LogError): void;
 }
 
 export interface Ask {
-  /** Jobs that are wanted. */
+  /** How many jobs to take. */
   readonly places: number;
-  /** So many of them have no free handler yet. */
+  /** How many of those jobs are prefetched, without a free handler. */
   readonly ahead: number;
-  /** Until there are some, unless the request settles any. */
+  /** Whether to long-poll for jobs. A request that settles jobs never does. */
   readonly waits: boolean;
 }
 
@@ -45,20 +45,20 @@ interface Pending {
   readonly reject: (error: LogError) => void;
 }
 
-/** A request without an answer. */
+/** A request in flight. */
 interface Asked {
-  /** Places that its jobs will need. */
+  /** The slots that its jobs will need. */
   readonly places: number;
   readonly sentMs: number;
-  /** It waits until there are jobs, and reserves no place for them. */
+  /** Whether the request is a long poll, which reserves no slots. */
   readonly isWaiting: boolean;
 }
 
 const WAIT_MS = 10_000;
 const BYTES_MAX = 1024 * 1024;
-/** For the last request of a worker that has no jobs. */
+/** Time limit of the last request of a worker that has no jobs. */
 const LEAVE_MS = 1_000;
-/** Until the first answer. */
+/** The lease duration that is assumed until the first response. */
 const HOLD_MS_MIN = 1_000;
 
 export class PartitionJobs implements JobHolder {
@@ -69,25 +69,25 @@ export class PartitionJobs implements JobHolder {
   readonly #events: PartitionEvents;
   readonly #backoff: Backoff;
   readonly #session: Session;
-  /** By offset. */
+  /** The leased jobs, by offset. */
   readonly #held = new Map<number, HeldJob>();
   #pending: Pending[] = [];
-  /** Those of the request that is under way: there is one at a time. */
+  /** The settlements in flight. Only one request carries settlements at a time. */
   #settling: readonly Pending[] = [];
-  /** By number. */
+  /** The requests in flight, by number. */
   readonly #inFlight = new Map<number, Asked>();
   #lastRequest = 0;
-  /** Settled jobs, by offset, which the answer to an older request may bring once more. */
+  /** Settled jobs, by offset, which the response to an older request may deliver again. */
   readonly #settledJobs = new Map<number, { readonly grant: number; readonly lastRequest: number }>();
-  /** Why nothing is sent any more. */
+  /** Why no more requests are sent. */
   #end: LogError | undefined;
-  /** A request that fails is not repeated. */
+  /** Whether the worker is shutting down, so that a failed request is not retried. */
   #isHurried = false;
   #holdMs = HOLD_MS_MIN;
-  /** The last request that was answered had jobs; at first it may be so. */
+  /** Whether the last response had jobs. That is assumed before the first one. */
   #hadJobs = true;
   #askedMs = Number.NEGATIVE_INFINITY;
-  /** Monotonic: of the first failure since the last answer. */
+  /** The monotonic time of the first failure since the last response. */
   #silentSinceMs: number | undefined;
   #isRenewalDue = false;
   #renewal: TimerHandle | undefined;
@@ -109,7 +109,7 @@ export class PartitionJobs implements JobHolder {
     return this.#holdMs;
   }
 
-  /** The next request goes out even if there is no place for jobs. */
+  /** Whether a request must be sent even without a free slot, to settle jobs or renew the lease. */
   get mustSend(): boolean {
     if (this.#end !== undefined || this.#retry !== undefined) return false;
     return (
@@ -125,7 +125,7 @@ export class PartitionJobs implements JobHolder {
     return this.#hadJobs;
   }
 
-  /** Monotonic: when it was last asked for jobs. */
+  /** The monotonic time of the last request for jobs. */
   get askedMs(): number {
     return this.#askedMs;
   }
@@ -135,7 +135,7 @@ export class PartitionJobs implements JobHolder {
     return false;
   }
 
-  /** Places for jobs that were asked for since then and have not come. */
+  /** The slots that are reserved by requests in flight that were sent since `sinceMs`. */
   reservedSince(sinceMs: number): number {
     let reserved = 0;
     for (const { places, sentMs, isWaiting } of this.#inFlight.values()) {
@@ -144,20 +144,20 @@ export class PartitionJobs implements JobHolder {
     return reserved;
   }
 
-  /** Resolves when the cluster has it. @throws LogError NOT_HELD */
+  /** Settles a job. Resolves when the cluster has acknowledged that. @throws LogError NOT_HELD */
   settle(job: HeldJob, { reason, ...how }: HowSettled): Promise<void> {
     const settlement = reason === undefined ? how : { ...how, reason: sendable(reason) };
     job.settled = new Promise((resolve, reject) => {
       if (this.#end !== undefined) reject(job.isLost ? new LogError('NOT_HELD') : this.#end);
       else this.#pending.push({ job, settlement, resolve, reject });
     });
-    // The application need not wait for it: a job that could not be settled comes again.
+    // The application need not await this, because a job that could not be settled is redelivered.
     job.settled.catch(() => undefined);
     this.#events.onChange();
     return job.settled;
   }
 
-  /** The last request: returns what is not settled. */
+  /** Sends the last request, which returns the unsettled jobs. */
   async leave(): Promise<void> {
     // The application need not wait for its settlements.
     while (this.#settling.length + this.#pending.length > 0) {
@@ -171,24 +171,24 @@ export class PartitionJobs implements JobHolder {
     const leaving = { held, settle, recordsMax: 0, ahead: 0, waitMs: 0, isLeaving: true };
     if (jobs.length > 0) await this.#take(leaving);
     else if (this.#inFlight.size > 0) {
-      // A request without an answer may bring jobs. If the partition has no leader, they come again by themselves.
+      // A request in flight may still lease jobs. If the partition has no leader, they are redelivered anyway.
       await this.#take(leaving, LEAVE_MS).catch((error: unknown) => {
         if (!asLogError(error).retriable) throw error;
       });
     }
   }
 
-  /** The application waits for the end: when no node answers for the time of a request, the jobs come again. */
+  /** Stops retrying, because the application awaits the shutdown. If a request times out, its jobs are redelivered. */
   hurry(): void {
     this.#isHurried = true;
   }
 
-  /** The work on all jobs in hand is to end. They can still be settled. */
+  /** Aborts the work on all jobs in flight. They can still be settled. */
   abort(why: LogError): void {
     for (const job of this.#held.values()) if (job.settled === undefined) job.abort(why);
   }
 
-  /** @param why The reason that settlements fail from now on, and that the jobs in hand are lost. */
+  /** Stops all requests. @param why The error for later settlements, and for the jobs in flight, which are lost. */
   stop(why: LogError): void {
     if (this.#end !== undefined) return;
     this.#end = why;
@@ -198,7 +198,7 @@ export class PartitionJobs implements JobHolder {
     for (const job of [...this.#held.values()]) if (job.settled === undefined) this.lose(job, why);
   }
 
-  /** Sends what there is to settle, and takes new jobs. */
+  /** Sends the pending settlements, and takes new jobs. */
   async ask({ places, ahead, waits }: Ask): Promise<void> {
     const pending = this.#settling.length > 0 ? [] : this.#pending.splice(0);
     if (pending.length > 0) this.#settling = pending;
@@ -217,7 +217,7 @@ export class PartitionJobs implements JobHolder {
       const isInTime = this.#answered(sentMs, answer.holdMs);
       if (places > 0 && request === this.#lastRequest) this.#hadJobs = answer.jobs.length > 0;
       this.#settled(pending, answer.notHeld);
-      // Another worker may have what a late answer brings. What is still this one's comes again.
+      // The jobs in a late response may belong to another worker by now. Those that are still leased here are resent.
       if (isInTime) this.#received(answer.jobs);
     } catch (caught) {
       this.#failed(asLogError(caught), pending);
@@ -236,7 +236,7 @@ export class PartitionJobs implements JobHolder {
       for (const { reject } of pending) reject(error);
       if (this.#end !== undefined) return;
       this.stop(error);
-      // An application that ends gets the failures of its settlements.
+      // During a shutdown, the application receives the failures through its settlements.
       if (!this.#isHurried || !error.retriable) this.#events.onFailure(error);
       return;
     }
@@ -254,7 +254,7 @@ export class PartitionJobs implements JobHolder {
     hub.emit({ kind: 'waiting', topic, partition, waitedMs, error });
   }
 
-  /** All that the worker has, except for what it settles. */
+  /** All leased jobs, except those that are being settled. */
   #heldRanges(settling: readonly Pending[]): readonly JobRange[] {
     const grants = new Map(settling.map(({ job }) => [job.record.offset, job.grant]));
     return rangesOf([...this.#held.values()].filter(({ record, grant }) => grants.get(record.offset) !== grant));
@@ -301,7 +301,7 @@ export class PartitionJobs implements JobHolder {
   }
 
   #received(jobs: readonly HeldJob[]): void {
-    // One that was sent again, because its first answer was still on the way.
+    // A job is resent if its first response was still in flight.
     const isKnown = ({ record: { offset }, grant }: HeldJob): boolean =>
       this.#held.get(offset)?.grant === grant || this.#settledJobs.get(offset)?.grant === grant;
     const fresh = jobs.filter((job) => !isKnown(job));
@@ -317,7 +317,7 @@ export class PartitionJobs implements JobHolder {
     const isLost = (job: HeldJob): boolean => notHeld.some((range) => isIn(job, range));
     for (const { job, resolve, reject } of pending) {
       const { record, grant } = job;
-      // It may have come again while it was taken for lost.
+      // The job may have been redelivered while it was considered lost.
       const held = this.#held.get(record.offset);
       if (held?.grant === grant) this.#held.delete(record.offset);
       if (held?.grant === grant && held !== job) this.lose(held);
@@ -346,14 +346,14 @@ export class PartitionJobs implements JobHolder {
     this.#events.onChange();
   }
 
-  /** @returns whether the worker surely has what the answer says. */
+  /** Renews the lease after a response. @returns whether the leases in the response are certainly still valid. */
   #answered(sentMs: number, holdMs: number): boolean {
     this.#backoff.reset();
     this.#silentSinceMs = undefined;
     this.#holdMs = holdMs;
     this.#events.onAnswer();
     if (this.#end !== undefined) return false;
-    // Also a worker without jobs sends: an answer that was lost may have had some.
+    // A worker without jobs renews too, because a lost response may have carried some.
     this.#renewal ??= this.#host.platform.timers.after(Math.floor(holdMs / REQUESTS_PER_SESSION), () => {
       this.#renewal = undefined;
       this.#isRenewalDue = true;
@@ -363,7 +363,7 @@ export class PartitionJobs implements JobHolder {
   }
 }
 
-/** Errors quote texts that were cut by their length, perhaps in the middle of a character. */
+/** Makes a reason safe to send. Errors quote truncated strings, which may end in the middle of a character. */
 function sendable(reason: string): string {
   return String(reason)
     .slice(0, REASON_CHARS_MAX)
@@ -384,7 +384,7 @@ function rangesOf(jobs: readonly HeldJob[]): JobRange[] {
   });
 }
 
-/** Neighbours with the same fate as one range. */
+/** Merges adjacent jobs with the same settlement into one range. */
 function merged(settlements: readonly JobSettlement[]): JobSettlement[] {
   const ranges: { -readonly [Key in keyof JobSettlement]: JobSettlement[Key] }[] = [];
   for (const settlement of [...settlements].sort((a, b) => a.first - b.first)) {

@@ -1,13 +1,13 @@
 /**
- * The remembered steps of a job: a stream of TOPIC.steps, with a claim for each attempt and the result of each step.
+ * The durable steps of a job: a stream of TOPIC.steps, with a claim for each attempt and the result of each step.
  *
  * Why no step runs again once its result was acknowledged, whatever is killed, paused or cut off:
  *
- * 1. An append demands the version that this attempt has read or made. So an attempt has read every result that was
- *    acknowledged before its claim, and behind the claim no earlier attempt can add one.
- * 2. step() returns a result once it is acknowledged: what follows from it comes later.
- * 3. A step begins only while this worker surely has the job: one that was paused does not begin what another worker
- *    has done since.
+ * 1. An append is conditional on the version that this attempt has read or written. So an attempt has read every result
+ *    that was acknowledged before its claim, and after the claim no earlier attempt can add one.
+ * 2. step() returns a result only once it is acknowledged, so everything that depends on it happens later.
+ * 3. A step begins only while the lease is certainly valid, so a worker that was paused does not repeat what another
+ *    worker has done since.
  *
  * When a worker dies between a call and the acknowledgement of its result, nobody knows of that call. The next attempt
  * makes it again, with the same key.
@@ -20,18 +20,18 @@ import { ClientStream, type Stream, type StreamHost, type StreamVersion } from '
 import { Reject } from './job.ts';
 import { decodeStored, encodeStored } from './stored-value.ts';
 
-/** A job, for one attempt. */
+/** A job, as one attempt sees it. */
 export interface SteppedJob {
   readonly topic: string;
   readonly queue: string;
   readonly id: string;
   readonly eventId: string;
   readonly deliveries: number;
-  /** Monotonic: until then no other worker can have it, as far as is known now. */
+  /** The monotonic time until which the lease is known to be valid. */
   readonly heldUntilMs: number;
-  /** @throws LogError NOT_HELD unless this worker surely has it. */
+  /** Checks the lease. @throws LogError NOT_HELD unless it is certainly valid. */
   expectHeld(): void;
-  /** Another worker has it. */
+  /** Marks the job as lost to another worker. */
   lose(): void;
 }
 
@@ -60,18 +60,18 @@ export class JobSteps {
   readonly #job: SteppedJob;
   readonly #open: (name: string) => StepsStream;
   readonly #stream: StepsStream;
-  /** By the name for which the job has waited. */
+  /** The answer streams, by the name that the job has waited for. */
   readonly #answers = new Map<string, StepsStream>();
   readonly #backoff: Backoff;
   readonly #done = new Map<string, unknown>();
   /** Steps that this attempt has begun, and that have not failed. */
   readonly #begun = new Set<string>();
-  /** Of the stream, behind the claim. Undefined: there is none yet, or the outcome of the last append is unknown. */
+  /** The stream's version after the claim. Undefined before the claim, and after an append with an unknown outcome. */
   #version: StreamVersion | undefined;
-  /** What uses the version, one after the other. */
+  /** The latest operation that uses the version. These run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
 
-  /** @param open A stream of the topic for steps. */
+  /** @param open Opens a stream of the steps topic. */
   constructor(host: StepsHost, job: SteppedJob, open: (name: string) => StepsStream) {
     this.#host = host;
     this.#job = job;
@@ -101,7 +101,7 @@ export class JobSteps {
     return this.#done.get(name) as T;
   }
 
-  /** Undefined: there is none yet. */
+  /** Reads the answer with this name. Returns undefined if there is none yet. */
   async answerTo(name: string): Promise<{ readonly value: unknown } | undefined> {
     checkName(name);
     const stream = this.#open(answerStreamOf(this.#job.queue, this.#job.id, name));
@@ -114,20 +114,20 @@ export class JobSteps {
     return first && { value: JSON.parse(new TextDecoder().decode(first)) };
   }
 
-  /** Once the job is done. What cannot be deleted then is deleted by the retention of the topic. */
+  /** Deletes the job's streams once it is done. The topic's retention removes those that cannot be deleted then. */
   forgetAfter(done: Promise<void>): void {
     const { heldUntilMs } = this.#job;
     const forget = async (): Promise<void> => {
       await done;
-      // What was confirmed later may be a dead letter, which goes on at its last step when it is sent back.
+      // A job that was confirmed after its lease may be a dead letter, which resumes at its last step when redriven.
       if (this.#host.platform.clock.monotonicMs() >= heldUntilMs) return;
       await Promise.allSettled([this.#stream, ...this.#answers.values()].map((stream) => stream.delete()));
     };
-    // So that drain() waits for it.
+    // The deletion is registered so that drain() waits for it.
     this.#host.oneShots.run(stepsTopicOf(this.#job.topic), forget).catch(() => undefined);
   }
 
-  /** The step has had its effect by now. So a result that fits only without its exact types is stored without them. */
+  /** Stores a result. The step has had its effect, so a result that fits only without its exact types loses them. */
   async #keep(name: string, value: unknown): Promise<void> {
     if ((await this.#store(name, value, true)) === undefined) return;
     const refusal = await this.#store(name, value, false);
@@ -156,7 +156,7 @@ export class JobSteps {
     }
   }
 
-  /** Begins the attempt, or goes on with it when the version is unknown. */
+  /** Claims the stream for this attempt, or reads it again if the version is unknown. */
   async #claim(): Promise<void> {
     const entry = encodeStored({ attempt: this.#job.deliveries } satisfies Entry);
     // Most jobs need one attempt, and have no stream before.
@@ -168,7 +168,7 @@ export class JobSteps {
         await this.#append(entry);
       } catch (error) {
         this.#version = undefined;
-        // An attempt before this one was faster: its result counts.
+        // An earlier attempt appended first, and its result counts.
         if (!LogError.is(error) || error.code !== 'VERSION_CONFLICT') throw error;
       }
     }
@@ -196,8 +196,8 @@ export class JobSteps {
   }
 
   /**
-   * Uses the version, one caller after the other. An outage must not lose the work of a step: this tries again as long
-   * as the worker has the job.
+   * Serializes the operations that use the version. An outage must not lose the work of a step, so this retries as long
+   * as the worker has the lease.
    */
   async #inTurn(work: () => Promise<void>): Promise<void> {
     const done = this.#last.then(() => this.#tryOn(work));

@@ -39,9 +39,9 @@ if (OPTIONAL.Float16Array !== undefined) VIEWS.set('Float16Array', OPTIONAL.Floa
 type Collections = Record<number, object>;
 
 interface Walk {
-  /** Plain objects so far. */
+  /** The number of plain objects so far. */
   objects: number;
-  /** Undefined: exact types are left out. */
+  /** The Maps and Sets so far. Undefined if exact types are omitted. */
   readonly collections: Collections | undefined;
 }
 
@@ -72,7 +72,7 @@ function plain(value: unknown, walk: Walk): unknown {
   if (typeof value === 'function' || typeof value === 'symbol')
     throw new TypeError(`there is no JSON for a ${typeof value}`);
   if (typeof value !== 'object' || value === null) return value;
-  // Not instanceof: tests run in a realm of their own.
+  // instanceof would fail for values from another realm, such as that of a test runner.
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (kind === 'Date') return { $date: (value as Date).getTime() };
   if (kind === 'ArrayBuffer') return { $bytes: base64(new Uint8Array(value as ArrayBuffer)) };

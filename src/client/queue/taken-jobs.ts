@@ -1,8 +1,8 @@
 /**
- * The jobs that a worker takes from all partitions of a topic. The worker has one number of free places; partitions
- * that have jobs share them. If none has any, each gets a request that waits and reserves nothing.
+ * The jobs that a worker takes from all partitions of a topic. The partitions that have jobs share the worker's free
+ * slots. If none has any, each gets a long poll, which reserves no slot.
  *
- * A job waits here for a moment at most: what has not begun by then is handed back, so that an idle worker gets it.
+ * A job is buffered here only briefly. If it has not started by then, it is returned, so that an idle worker gets it.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { isForQueue, jobIdOf, LogError, type TopicInfo } from '../../protocol/index.ts';
@@ -20,11 +20,11 @@ import { ClientJob, type HeldJob } from './client-job.ts';
 import { PartitionJobs } from './partition-jobs.ts';
 
 export interface Taker {
-  /** Jobs that the application can begin now. */
+  /** The free slots: how many jobs the application can start now. */
   places(): number;
-  /** Jobs that may wait here for the places that become free during a request. */
+  /** How many jobs may be prefetched for the slots that become free during a request. */
   ahead(): number;
-  /** Jobs have waited too long. */
+  /** Called when prefetched jobs have waited too long. */
   onLate(): void;
 }
 
@@ -34,18 +34,20 @@ export interface QueueRef<V, K> {
   readonly codec: Decoder<V, K>;
 }
 
-/** Jobs have no append time. */
+/** A placeholder batch, because jobs have no append time. */
 const NO_BATCH = { appendTime: undefined } as ReceivedBatch;
-/** What has not begun by then is handed back. */
+/** A job that has not started within this time is returned. */
 const BEGIN_MS = 50;
 const TICK_MS = 250;
-/** A request that takes longer, for example because its partition has no leader, does not reserve places any more. */
+/** A request reserves slots for at most this long. It may take longer, for example if its partition has no leader. */
 const RESERVED_MS = 250;
-/** Requests that wait end when the worker has been busy for so long: others get the next jobs without a detour. */
+/** Long polls end once the worker has been busy for this long, so that the next jobs go directly to other workers. */
 const BUSY_MS = 1_000;
-/** While some partitions have jobs, each of the others is asked once in this time for each partition. */
+/**
+ * While some partitions have jobs, each of the others is polled once per this time multiplied by the partition count.
+ */
 const TURN_MS = 250;
-/** A queue or topic that is gone may be made anew: so long the worker waits for it. */
+/** How long the worker waits for a deleted queue or topic to be created again. */
 const GONE_MS = 20_000;
 const GONE_DELAY_MS = 500;
 const GONE_CODES: ReadonlySet<string> = new Set(['QUEUE_NOT_FOUND', 'TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND']);
@@ -60,18 +62,18 @@ export class TakenJobs<V, K> {
   readonly #stopWatching: () => void;
   readonly #ticks: TimerHandle;
   #topicId: number | undefined;
-  /** The queue was there. */
+  /** Whether the queue has existed since the worker started. */
   #hasWorked = false;
   #partitions: PartitionJobs[] = [];
-  /** Taken, and not begun: the oldest first. */
+  /** Jobs that were taken but have not started, oldest first. */
   readonly #waiting: ClientJob<V, K>[] = [];
-  /** Jobs whose value the codec still converts. They have a place. */
+  /** The number of jobs whose value the codec is still converting. Each occupies a slot. */
   #converting = 0;
   #hasNew = false;
   #isScheduled = false;
   #lateTimer: TimerHandle | undefined;
   #openTimer: TimerHandle | undefined;
-  /** Monotonic: since when there is no place. */
+  /** The monotonic time since which no slot has been free. */
   #busySinceMs: number | undefined;
   #troubleSinceMs: number | undefined;
   #failure: LogError | undefined;
@@ -91,12 +93,12 @@ export class TakenJobs<V, K> {
     void this.#open();
   }
 
-  /** Until a silent worker loses its jobs. */
+  /** The lease duration: a worker that is silent for this long loses its jobs. */
   get holdMs(): number {
     return Math.max(0, ...this.#partitions.map(({ holdMs }) => holdMs));
   }
 
-  /** The next job, when there is a place for it. @returns undefined at the end. @throws LogError why it has failed. */
+  /** Returns the next job once a slot is free, or undefined at the end. @throws LogError if the worker has failed. */
   async next(): Promise<ClientJob<V, K> | undefined> {
     const isReady = (): boolean => this.#isOver || (this.#waiting.length > 0 && this.#taker.places() > 0);
     for (;;) {
@@ -109,7 +111,7 @@ export class TakenJobs<V, K> {
         continue;
       }
       const job = this.#waiting.shift();
-      // A lost one is another worker's.
+      // A lost job belongs to another worker.
       if (job === undefined || job.isLost) continue;
       job.begin();
       return job;
@@ -120,13 +122,13 @@ export class TakenJobs<V, K> {
     return this.#changes.until(isReached);
   }
 
-  /** The places have changed. */
+  /** Reports that the number of free slots has changed. */
   changed(): void {
     this.#changes.notify();
     this.#schedule();
   }
 
-  /** Takes nothing more, and hands back at once what has not begun. */
+  /** Stops taking jobs, and returns those that have not started. */
   end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -137,7 +139,7 @@ export class TakenJobs<V, K> {
     this.#changes.notify();
   }
 
-  /** Work that runs longer than that is interrupted. */
+  /** Applies the time limits of a shutdown. Work that exceeds them is interrupted. */
   limit(ending: Ending): void {
     this.#ending = ending;
     const stop = (): void => {
@@ -148,17 +150,17 @@ export class TakenJobs<V, K> {
     this.#offEnding.push(onAbort(ending.over, () => this.#changes.notify()));
   }
 
-  /** The work in hand was interrupted. */
+  /** Whether the work in flight was interrupted. */
   get isStopped(): boolean {
     return this.#ending?.stop.aborted === true;
   }
 
-  /** What has not stopped goes to others. */
+  /** Whether the shutdown has run out of time, so that jobs that are still running go to other workers. */
   get isTimeOver(): boolean {
     return this.#ending?.over.aborted === true;
   }
 
-  /** After end(): also hands back what the application has not settled. */
+  /** Like end(), and also returns the jobs that the application has not settled. */
   async leave(): Promise<void> {
     this.end();
     try {
@@ -169,14 +171,14 @@ export class TakenJobs<V, K> {
     }
   }
 
-  /** next() throws, unless the end has begun. */
+  /** Makes next() throw, unless the shutdown has begun. */
   fail(error: LogError): void {
     if (this.#isOver) return;
     this.#failure = error;
     this.end();
   }
 
-  /** Without a word to the cluster. */
+  /** Stops without notifying the cluster. */
   stop(why: LogError): void {
     this.end();
     this.#ticks.cancel();
@@ -217,12 +219,12 @@ export class TakenJobs<V, K> {
     this.#schedule();
   }
 
-  /** Of a topic or queue that is gone. */
+  /** Closes the partitions of a deleted topic or queue. */
   #close(why: LogError): void {
     for (const partition of this.#partitions.splice(0)) partition.stop(why);
   }
 
-  /** Tries again after an outage, and when the queue may be made anew. */
+  /** Retries after an outage, and while the queue may still be created again. */
   #failed(error: LogError): void {
     if (this.#isOver) return;
     const { platform, settings, hub } = this.#host;
@@ -244,9 +246,9 @@ export class TakenJobs<V, K> {
     });
   }
 
-  // Places.
+  // Slots.
 
-  /** Once the application has done the work of this turn. */
+  /** Schedules the next requests for after the application's work in this event-loop tick. */
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -262,7 +264,7 @@ export class TakenJobs<V, K> {
     const nowMs = this.#host.platform.clock.monotonicMs();
     const places = this.#isOver ? 0 : this.#taker.places();
     const room = this.#isOver ? 0 : places + this.#taker.ahead();
-    // What came by a request that had waited, without a place.
+    // A long poll reserves no slots, so it may have brought more jobs than fit.
     if (this.#hasNew) this.#handBack(this.#waiting.splice(Math.max(0, room)));
     this.#hasNew = false;
     this.#watchWaiting(nowMs);
@@ -280,7 +282,7 @@ export class TakenJobs<V, K> {
       if (free > 0) for (const partition of able) void partition.ask({ places: free, ahead, waits: true });
       return;
     }
-    // First those whose turn it is, then those that have something to send anyway.
+    // Partitions that are due for a poll come first, then those that must send a request anyway.
     const rank = (each: PartitionJobs): number => (isDue(each) ? 0 : each.mustSend ? 1 : 2);
     const chosen = free === 0 ? settling : able.filter((each) => each.mustSend || each.hadJobs || isDue(each));
     chosen.sort((a, b) => rank(a) - rank(b) || a.askedMs - b.askedMs);
@@ -297,7 +299,7 @@ export class TakenJobs<V, K> {
     const waiting = this.#partitions.filter(({ isWaiting }) => isWaiting);
     const busyMs = this.#host.platform.clock.monotonicMs() - (this.#busySinceMs ?? Number.POSITIVE_INFINITY);
     if (busyMs >= BUSY_MS) for (const partition of waiting) void partition.ask({ places: 0, ahead: 0, waits: false });
-    // An idle worker, whose partitions all wait, has nothing to do.
+    // An idle worker, with a long poll on every partition, has nothing to do.
     else if (waiting.length < this.#partitions.length) this.#schedule();
   }
 
@@ -306,7 +308,7 @@ export class TakenJobs<V, K> {
   async #receive(partition: PartitionJobs, held: HeldJob): Promise<void> {
     const { partition: number } = partition.ref;
     if (!isForQueue(held.record, this.#ref.queue)) {
-      // If the settlement fails, the next worker makes it.
+      // If the settlement fails, the next worker repeats it.
       partition.settle(held, { how: 'ack' }).catch(() => undefined);
       return;
     }
@@ -318,7 +320,7 @@ export class TakenJobs<V, K> {
       this.#hasNew = true;
       this.#changes.notify();
     } catch (error) {
-      // No other attempt can end better. If the settlement fails, the next worker makes it.
+      // Another attempt would fail in the same way. If the settlement fails, the next worker repeats it.
       partition.settle(held, { how: 'reject', reason: (error as Error).message }).catch(() => undefined);
       this.#host.failures.report({
         ...{ kind: 'job-failed', topic: this.#ref.topic, queue: this.#ref.queue, partition: number },
@@ -334,7 +336,7 @@ export class TakenJobs<V, K> {
       return await value;
     } finally {
       this.#converting -= 1;
-      // Until now it could not begin.
+      // The job's wait starts now, because it could not run before the conversion.
       held.receivedMs = this.#host.platform.clock.monotonicMs();
     }
   }
@@ -355,7 +357,7 @@ export class TakenJobs<V, K> {
   }
 
   #handBack(jobs: readonly ClientJob<V, K>[]): void {
-    // If it fails, the job comes again when the worker has been silent for long enough.
+    // If that fails, the job is redelivered when the worker's lease expires.
     for (const job of jobs) if (!job.isLost) job.handBack().catch(() => undefined);
   }
 }

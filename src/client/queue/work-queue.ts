@@ -9,28 +9,28 @@ import type { QueueRef } from './taken-jobs.ts';
 import { HandlerWorker, JobLoop, type Worker } from './worker.ts';
 
 export interface WorkOptions<V = unknown, K = unknown> {
-  /** Handlers that run at a time. */
+  /** How many handlers run at a time. */
   readonly concurrency?: number;
-  /** How long a handler may take, ms; then the job is tried again, and its signal aborts. */
+  /** Time limit of a handler, in ms. After it, the job's signal aborts and the job is retried. */
   readonly timeoutMs?: number;
   /** Aborting it ends the worker, as drain() does. */
   readonly signal?: AbortSignal | undefined;
-  /** Called when a handler has failed, before the job is tried again or is a dead letter. */
+  /** Called when a handler has failed, before the job is retried or dead-lettered. */
   readonly onFailed?: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
 }
 
 export interface JobsOptions {
-  /** Jobs that are taken and not settled. */
+  /** How many jobs may be in flight: taken, but not settled. */
   readonly inHand?: number;
-  /** Aborting it ends the iteration. Jobs in hand can still be settled. */
+  /** Aborting it ends the iteration. Jobs in flight can still be settled. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface WorkQueue<V, K = Uint8Array> {
   readonly name: string;
   /**
-   * Runs `handler` for each record: when it returns the job is done, when it throws it is tried again later. A handler
-   * that has settled the job itself has the last word.
+   * Runs `handler` for each record. The job is completed when the handler returns, and retried later when it throws. If
+   * the handler settles the job itself, that settlement stands.
    */
   work(handler: (job: Job<V, K>) => unknown, options?: WorkOptions<V, K>): Worker;
   /**
@@ -38,7 +38,7 @@ export interface WorkQueue<V, K = Uint8Array> {
    * @throws LogError VERSION_CONFLICT for a second one, NOT_FOUND when the job is done
    */
   answer(job: string, name: string, value: unknown, options?: Pick<JobsOptions, 'signal'>): Promise<void>;
-  /** Jobs that the application settles itself. */
+  /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
 }
 

@@ -22,7 +22,7 @@ import { Pace } from './pace.ts';
 import { type QueueRef, TakenJobs } from './taken-jobs.ts';
 
 export interface Worker extends AsyncDisposable {
-  /** Takes nothing more, waits until the handlers that run have ended, and returns what was not begun. */
+  /** Stops taking jobs, waits until the running handlers have ended, and returns the jobs that have not started. */
   drain(): Promise<void>;
   /** Settles when the worker has ended. Rejects when it failed, for example because the queue was deleted. */
   readonly closed: Promise<void>;
@@ -41,21 +41,21 @@ export interface HandlerOptions<V, K> {
   readonly onFailed: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
 }
 
-/** Jobs that are in hand when their loop has ended are handed back after so many times of `holdMs`. */
+/** Jobs that are still in flight when their loop ends are returned after this many lease periods. */
 const HOLDS_AFTER_LOOP = 3;
 /** How long a drain() of the client without `timeoutMs` waits for an abandoned job. Docker allows 10 s for a stop. */
 const ABANDONED_DRAIN_MS = 8_000;
 
 const DONE: HandlerEnd = { kind: 'done' };
 
-/** Jobs that the application settles itself. */
+/** A loop over jobs that the application settles itself. */
 export class JobLoop<V, K> implements OpenSubscription {
   readonly #host: StreamHost;
   readonly #jobs: TakenJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
   readonly #pace = new Pace();
   readonly #inHand = new Set<ClientJob<V, K>>();
-  /** The application waits for the next job. */
+  /** Whether the application is waiting for the next job. */
   #isWaiting = false;
   #givenMs: number | undefined;
   #ended: Promise<void> | undefined;
@@ -72,7 +72,7 @@ export class JobLoop<V, K> implements OpenSubscription {
 
   constructor(host: StreamHost, ref: QueueRef<V, K>, { inHand, signal }: LoopOptions) {
     this.#host = host;
-    // They are counted anew only when there seems to be no place: this is asked for each job.
+    // This runs for each job, so the jobs in flight are recounted only when no slot seems to be free.
     const hasPlace = (): boolean => this.#inHand.size < inHand || this.#countInHand() < inHand;
     const places = (): number => (this.#isWaiting && hasPlace() ? 1 : 0);
     this.#jobs = new TakenJobs(host, ref, {
@@ -100,7 +100,7 @@ export class JobLoop<V, K> implements OpenSubscription {
     return job;
   }
 
-  /** The loop is over. What the application still has in hand stays its own for a while. */
+  /** Ends the loop. The jobs that the application has in flight stay leased for a grace period. */
   async leave(): Promise<void> {
     this.#isLeft = true;
     const ended = this.drain();
@@ -119,7 +119,7 @@ export class JobLoop<V, K> implements OpenSubscription {
     }
     if (this.#ended === undefined) {
       this.#ended = this.#end();
-      // After an error in the loop nobody waits for it.
+      // After an error in the loop, nobody awaits this promise.
       this.#ended.catch(() => undefined);
     }
     if (ending === undefined || ending.hasLimit() || this.#isLeft) return this.#ended;
@@ -190,7 +190,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     });
     host.onSubscriptionOpened(this);
     this.closed = this.#run();
-    // The application may wait for it later, or never.
+    // The application may await this promise later, or never.
     this.closed.catch(() => undefined);
     if (signal?.aborted === true) this.#end();
     else if (signal) this.#offSignal = onAbort(signal, () => this.#end());
@@ -311,7 +311,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   }
 
   #unsettled(error: LogError): void {
-    // The job comes again: it was lost, or the application has closed the client.
+    // The job is redelivered if it was lost, or if the application has closed the client.
     if (this.#isDraining && error.code !== 'NOT_HELD' && error.code !== 'CLOSED') this.#failure ??= error;
   }
 }
