@@ -101,12 +101,8 @@ function rulesOf(context: ApiContext): Rules {
     redriveQueue: { hiddenTopic },
     importJobs: {
       hiddenTopic,
-      // A job can name any letter of the dead-letter topic, which other topics may share, and its worker gets that.
       handle: (fields, _signal, caller) => {
-        const { deadLetters = false } = queues.find(fields.topic, fields.queue) ?? {};
-        if (deadLetters !== false && !mayManage(caller.principal.rights, deadLetters)) {
-          throw caller.deny('manage', `the dead-letter topic of queue "${fields.queue}"`);
-        }
+        expectMayImport(fields, queues.find(fields.topic, fields.queue)?.deadLetters ?? false, caller);
         return queues.operations.importJobs!(fields);
       },
     },
@@ -169,6 +165,22 @@ function someStreams(fields: NamingFields): Resources {
 function withDeadLetterTopic(fields: Pick<FieldsOf<'createQueue'>, 'topic' | 'deadLetters'>): Resources {
   const deadLetters = deadLettersOf(fields.topic, fields.deadLetters);
   return { ...namedResources(fields), newTopics: deadLetters === false ? [] : [deadLetters] };
+}
+
+/**
+ * Imported jobs move records: a rejected job sends its record to the dead-letter topic, and a job can name any letter
+ * of that topic, which other topics may share, for its worker to get. So the caller must be allowed to read them.
+ */
+function expectMayImport(fields: FieldsOf<'importJobs'>, deadLetters: string | false, caller: Permissions): void {
+  const jobs: readonly { readonly letter?: unknown }[] = fields.jobs ?? [];
+  if (jobs.length > 0) caller.expect('read', namedResources(fields));
+  const { rights } = caller.principal;
+  if (deadLetters === false || rights.admin === true) return;
+  // The errors name no topic, because the caller may not know it.
+  const topic = `the dead-letter topic of queue "${fields.queue}"`;
+  if (!isCovered(rights.manage, deadLetters)) throw caller.deny('manage', topic);
+  const namesLetter = jobs.some(({ letter }) => letter !== undefined && letter !== null);
+  if (namesLetter && !isCovered(rights.read, deadLetters)) throw caller.deny('read', topic);
 }
 
 function base64BytesIn(rows: readonly { readonly batch?: unknown }[]): number {

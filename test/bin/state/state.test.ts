@@ -13,7 +13,7 @@ import {
   scheduleItem,
 } from '../../../bin/state/index.ts';
 import { type Client, utf8 } from '../../../src/client/index.ts';
-import { type ErrorCode, historyOf, LogError, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
+import { type ErrorCode, historyOf, LogError, type Rights, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
 import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from '../backup/support/scene.ts';
 
 const MARK = { source: 'eu', topicId: 1, epoch: 1 };
@@ -226,4 +226,43 @@ test('the operations that import refuse bad input and callers without the permis
   const { admin } = scene.eu.client({ auth: { token: (await source.admin.createToken('manager')).token } });
   await expect(admin.run('importLater', later)).rejects.toThrow('needs the right `append`');
   await expect(admin.run('importJobs', { ...jobs, queue: 'new' })).rejects.toThrow('the dead-letter topic of queue');
+});
+
+describe('importJobs shows no record to a caller that may not read it', () => {
+  const QUEUE = { topic: 'orders', queue: 'new' };
+  const JOB = { offset: 0, timeMs: 0, deliveries: 0, losses: 0 };
+
+  async function clientWith({ eu, source }: Scene, rights: Rights): Promise<Client> {
+    await source.admin.setUser({ name: 'manager', ...rights });
+    return eu.client({ auth: { token: (await source.admin.createToken('manager')).token } });
+  }
+
+  test('as the dead letter of a rejected job', async () => {
+    await using scene = await Scene.start();
+    await createJobs(scene.source, ['secret']);
+    const client = await clientWith(scene, { manage: ['orders', 'mine'], read: ['mine'] });
+    await client.admin.run('createQueue', { ...QUEUE, deadLetters: 'mine', paused: true, originalPartitions: 1 });
+    const imported = client.admin.run('importJobs', { ...QUEUE, partition: 0, jobs: [{ ...JOB, state: 'rejected' }] });
+    await expect(imported).rejects.toThrow('needs the right `read` on topic "orders"');
+  });
+
+  test('as a job that names the dead letter of another topic', async () => {
+    await using scene = await Scene.start();
+    const { source } = scene;
+    await createJobs(source, ['secret']);
+    await work(source, 1, (job) => job.reject('down'));
+    await source.admin.createTopic({ name: 'mine', firstOffsets: [1] });
+    const client = await clientWith(scene, { manage: ['mine', 'orders.dead'], read: ['mine'], work: ['mine'] });
+    const queue = { ...QUEUE, topic: 'mine' };
+    await client.admin.run('createQueue', {
+      ...queue,
+      deadLetters: 'orders.dead',
+      paused: true,
+      originalPartitions: 1,
+    });
+    const importJob = (job: object) => client.admin.run('importJobs', { ...queue, partition: 0, jobs: [job] });
+    const imported = importJob({ ...JOB, state: 'open', letter: { partition: 0, offset: 0 } });
+    await expect(imported).rejects.toThrow('needs the right `read` on the dead-letter topic');
+    await importJob({ ...JOB, state: 'open', letter: null });
+  });
 });
