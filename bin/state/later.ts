@@ -2,13 +2,14 @@
 import type { Client, LaterInfo, TopicInfo } from '../../src/client/index.ts';
 import {
   decodeRecords,
+  type FieldsOf,
   LATER_PER_PAGE_MAX,
   type LaterList,
   LogError,
   REQUEST_HEADER_BYTES_MAX,
   readBatchHeader,
 } from '../../src/protocol/index.ts';
-import { ignoring, isUnknownField } from '../backup/refusal.ts';
+import { ignoring, isRefusal, isUnknownField } from '../backup/refusal.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from './concurrently.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
@@ -22,6 +23,12 @@ interface DelayedValue extends Pick<LaterInfo, 'partition' | 'dueMs' | 'isByKey'
 }
 
 type DelayedItem = StateItem<DelayedValue>;
+
+interface PageFields {
+  readonly topic: string;
+  readonly after: string | undefined;
+  readonly batches: boolean;
+}
 
 /** A request is closed when its batches reach this length. */
 const REQUEST_CHARS = 1024 * 1024;
@@ -94,16 +101,44 @@ async function exportTopic(context: ExportContext, topic: string): Promise<void>
   throw new LogError('NO_LEADER', `Partition ${first.partition} of ".later" did not answer: ${first.reason}`);
 }
 
-async function listPage(
-  { lookups }: ExportContext,
-  fields: { readonly topic: string; readonly after: string | undefined; readonly batches: boolean },
-): Promise<LaterList> {
-  const page = { ...fields, max: LATER_PER_PAGE_MAX };
+/** A page that exceeds a response is requested again with fewer rows, and a single such batch in chunks. */
+async function listPage(context: ExportContext, fields: PageFields, max = LATER_PER_PAGE_MAX): Promise<LaterList> {
   try {
-    return await lookups.run('listLater', { ...page, partial: true });
+    return await list(context, { ...fields, max });
+  } catch (error) {
+    if (!isRefusal(error, 'TOO_LARGE')) throw error;
+    if (max > 1) return await listPage(context, fields, Math.ceil(max / 10));
+    if (!fields.batches) throw error;
+    try {
+      return (await listInChunks(context, fields)) ?? (await listPage(context, fields));
+    } catch (cause) {
+      // Nodes of 0.3.0 cannot send such a batch.
+      throw isUnknownField(cause, 'batchFrom') ? error : cause;
+    }
+  }
+}
+
+/** A page of one row. @returns undefined if that row has changed between two chunks. */
+async function listInChunks(context: ExportContext, fields: PageFields): Promise<LaterList | undefined> {
+  const page = await list(context, { ...fields, max: 1, batchFrom: 0 });
+  const [row] = page.later;
+  if (row === undefined) return page;
+  let batch = Buffer.from(row.batch!, 'base64');
+  while (batch.length < readBatchHeader(batch).batchBytes) {
+    const [next] = (await list(context, { ...fields, max: 1, batchFrom: batch.length })).later;
+    // A batch that is due keeps its id when records are dropped from it or moved.
+    if (next?.id !== row.id || next.records !== row.records) return undefined;
+    batch = Buffer.concat([batch, Buffer.from(next.batch!, 'base64')]);
+  }
+  return { ...page, later: [{ ...row, batch: batch.toString('base64') }] };
+}
+
+async function list({ lookups }: ExportContext, fields: FieldsOf<'listLater'>): Promise<LaterList> {
+  try {
+    return await lookups.run('listLater', { ...fields, partial: true });
   } catch (error) {
     if (!isUnknownField(error, 'partial')) throw error;
-    return await lookups.run('listLater', page);
+    return await lookups.run('listLater', fields);
   }
 }
 

@@ -1,20 +1,31 @@
-/** Today's command line saves from, and restores into, a node of every release. */
+/** Today's command line saves from, and restores into, a node of every release, and restores their own files. */
 // @module-tag slow
+import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
-import { DAY_MS, listOf, Scene } from '../bin/backup/support/scene.ts';
+import { DAY_MS, delayInEachPartition, listOf, Scene } from '../bin/backup/support/scene.ts';
 import { hasReleased, Released, VERSIONS, type Version } from '../support/released.ts';
 
-async function clientOfNode(version: Version): Promise<Client> {
+async function startNode(version: Version): Promise<{ readonly client: Client; readonly address: string }> {
   const { createBroker } = await (await Released.build(version)).module('logdrive');
   const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', log: { level: 'silent' } });
   await broker.ready();
-  const client = await connect(new URL(broker.url!).host);
+  const address = new URL(broker.url!).host;
+  const client = await connect(address);
   onTestFinished(async () => {
     await client.close();
     await broker.stop();
   });
-  return client;
+  return { client, address };
+}
+
+/** Saves a node with the command line of a release. @returns the format version of the file. */
+async function saveAsReleased(version: Version, address: string, path: string): Promise<number> {
+  const { executable } = await Released.build(version);
+  await promisify(execFile)(process.execPath, [executable, 'snapshot', 'save', path, '-s', address]);
+  return (await readFile(path)).readUInt32LE(8);
 }
 
 /** Gives a topic what a version can hold. */
@@ -43,7 +54,7 @@ async function expectFilled(client: Client, version: Version): Promise<void> {
 
 test.runIf(hasReleased).each(VERSIONS)('a backup of a node of %s restores', async (version) => {
   await using scene = await Scene.start();
-  const client = await clientOfNode(version);
+  const { client } = await startNode(version);
   await fill(client, version);
   await scene.save('backup', { client });
   await scene.restore();
@@ -54,10 +65,47 @@ test.runIf(hasReleased).each(VERSIONS)('a node of %s gets what it can hold of a 
   await using scene = await Scene.start();
   await fill(scene.source, '0.3.0');
   await scene.save();
-  const client = await clientOfNode(version);
+  const { client } = await startNode(version);
   await scene.restore('backup', { client });
   await expectFilled(client, version);
   const said = scene.lines.join('\n');
   expect(said).toContain(version === '0.3.0' ? 'delayed records got new ids' : 'delayed records were not restored');
   if (version !== '0.3.0') expect(said).toContain('Schedule report was not restored');
+});
+
+test.runIf(hasReleased)(
+  'a node of 0.3.0 is saved although its pages of delayed records exceed a response',
+  async () => {
+    await using scene = await Scene.start();
+    const { client } = await startNode('0.3.0');
+    const ids = await delayInEachPartition(client);
+    await expect(listOf(client.admin.listLater('reminders', { batches: true }))).rejects.toMatchObject({
+      code: 'TOO_LARGE',
+    });
+    await scene.save('backup', { client });
+    await scene.restore();
+    expect((await listOf(scene.target.admin.listLater('reminders'))).map(({ id }) => id)).toEqual(ids);
+  },
+);
+
+test.runIf(hasReleased).each([
+  { format: 2, version: '0.2.0', settings: { compaction: {} } },
+  { format: 3, version: '0.3.0', settings: { streams: true } },
+] as const)('a file of format $format that $version wrote restores', async ({ format, version, settings }) => {
+  await using scene = await Scene.start();
+  const { client, address } = await startNode(version);
+  // Delayed records would raise the format to 4.
+  await fill(client, '0.2.0');
+  await client.admin.createTopic({ name: 'prices', ...settings });
+  const records = ['tea', 'milk', 'tea'].map((key, at) => ({ key, value: String(at) }));
+  for (const record of records) await client.topic('prices', utf8).append(record);
+  expect(await saveAsReleased(version, address, scene.pathOf('backup'))).toBe(format);
+  await scene.restore();
+  await expectFilled(scene.target, '0.2.0');
+  const prices = scene.target.topic('prices', utf8);
+  expect(await scene.target.admin.describeTopic('prices')).toMatchObject(settings);
+  expect((await prices.read()).records).toMatchObject(records);
+  if (format === 3)
+    expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
+  expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
 });

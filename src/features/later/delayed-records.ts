@@ -40,8 +40,12 @@ import { Outboxes } from './outbox/outboxes.ts';
 import { isChosenByKey } from './routing.ts';
 
 const PAGE = 100;
-/** The size limit of the batches in one page. */
+/** The size limit of the batches that one partition of `.later` contributes to a page. */
 const LISTED_BYTES_MAX = 1024 * 1024;
+/** A page has at most this many characters of batches, or a single batch, so that it fits into a response. */
+const PAGE_CHARS_MAX = 3 * 1024 * 1024;
+/** With `batchFrom`, a row has at most this much of its batch. In base64, the largest batch exceeds a response. */
+const CHUNK_BYTES = BATCH_BYTES_MAX / 2;
 const CURSOR = /^(\d+)-(\d+)-(\d+)$/;
 /** The id of a committed batch in a list, and with its due time in an export. */
 const COMMITTED_ID = /^\d{1,16}@\d{1,3}(@\d{1,16})?$/;
@@ -170,7 +174,8 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   }
 
   async listLater(fields: FieldsOf<'listLater'>): Promise<LaterList> {
-    const { topic: name, max = PAGE, after, batches: hasBatches = false, partial = false } = fields;
+    const { topic: name, max = PAGE, after, batches: hasBatches = false, batchFrom, partial = false } = fields;
+    if (batchFrom !== undefined && !hasBatches) throw new LogError('INVALID', 'batchFrom needs batches.');
     if (max > LATER_PER_PAGE_MAX) throw new LogError('INVALID', `max is at most ${LATER_PER_PAGE_MAX}, not ${max}.`);
     const from = after === undefined ? undefined : parseCursor(after);
     const { routes, env } = this.#context;
@@ -191,7 +196,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
         let at = 0;
         const rows = listed.map(({ target, bytes: length = 0, ...row }) => {
           at += length;
-          const batch = hasBatches ? Buffer.from(bytes.subarray(at - length, at)).toString('base64') : undefined;
+          const batch = hasBatches ? base64Of(bytes.subarray(at - length, at), batchFrom) : undefined;
           const index = targets.indexOf(target);
           const isLate = row.dueMs <= nowMs && stallReasons[index] !== '';
           const { partition } = topic.partitions[index]!;
@@ -203,9 +208,10 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     // A source with more rows may have some that precede the later rows of other sources.
     const end = pages.flatMap(({ until }) => until ?? []).sort(byCursor)[0];
     const found = pages.flatMap(({ rows }) => rows).sort(byCursor);
-    const shown = found.filter((row) => end === undefined || byCursor(row, end) <= 0).slice(0, max);
+    const ordered = found.filter((row) => end === undefined || byCursor(row, end) <= 0);
+    const shown = fitting(ordered.slice(0, max));
     const isAll = end === undefined && shown.length === found.length;
-    const last = shown.length === max ? shown.at(-1)! : end;
+    const last = shown.length < ordered.length ? shown.at(-1) : end;
     return {
       later: shown.map(({ source, isCommitted, isByKey, timeline, importedId, ...row }): LaterInfo => {
         // A committed batch gets an id that cancelLater() does not accept.
@@ -273,6 +279,19 @@ async function listPage(
     return { ...delayed, ...summaryOf(batch), bytes: batch.length };
   });
   return new WithBytes({ listed: rows, until, trouble }, hasBatches ? listed.map(({ batch }) => batch) : []);
+}
+
+function base64Of(batch: Uint8Array, from: number | undefined): string {
+  return Buffer.from(from === undefined ? batch : batch.subarray(from, from + CHUNK_BYTES)).toString('base64');
+}
+
+/** The first rows whose batches fit into a page, and at least one. */
+function fitting<Row extends Pick<LaterInfo, 'batch'>>(rows: readonly Row[]): readonly Row[] {
+  let chars = 0;
+  return rows.filter(({ batch = '' }, at) => {
+    chars += batch.length;
+    return at === 0 || chars <= PAGE_CHARS_MAX;
+  });
 }
 
 async function importBatches(

@@ -7,7 +7,7 @@ import { type Client, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { createJobs, DAY_MS, jobsIn, listOf, Scene, work } from './support/scene.ts';
+import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
 describe('work queues', () => {
   test('keep the id and the state of each job, and run no finished job again', async () => {
@@ -157,6 +157,33 @@ describe('delayed records', () => {
     expect(await waiting(source)).toMatchObject([{ key: 'f', id: fresh[3]!.id }]);
     await scene.us.advance(DAY_MS + 60_000);
     expect((await target.topic('reminders', utf8).read()).records.map(({ key }) => key)).toEqual(['bob', 'c', 'f']);
+  });
+
+  test('are saved whatever their size, and those that exceed a request get new ids', async () => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    const at = Date.now() + DAY_MS;
+    await source.admin.createTopic({ name: 'reminders' });
+    const large = [...'abcd'].map((letter) => ({ key: letter, value: letter.repeat(1_040_000) }));
+    const before = await remind(source, 'before', at);
+    const { id } = await source.topic('reminders', utf8).appendLater(large, { at: at + 1 });
+    const after = await remind(source, 'after', at + 2);
+    await scene.save();
+    await scene.restore();
+    expect(await waiting(target)).toMatchObject([{ id: before.id }, { records: 4 }, { id: after.id }]);
+    expect(scene.lines).toContainEqual(expect.stringContaining(`such as ${id}.`));
+    await scene.us.advance(DAY_MS + 60_000);
+    const reminders = target.topic('reminders', utf8);
+    await eventually(async () => (await reminders.tail()).offset === 6, { what: 'the records' });
+    const { records } = await reminders.read({ from: { offset: 1 }, maxRecords: 4 });
+    expect(records.map(({ value }, index) => value === large[index]!.value)).toEqual([true, true, true, true]);
+  });
+
+  test('of several partitions are listed in pages that fit into a response', async () => {
+    await using scene = await Scene.start();
+    const ids = await delayInEachPartition(scene.source);
+    const rows = await listOf(scene.source.admin.listLater('reminders', { batches: true }));
+    expect(rows.map(({ id }) => id)).toEqual(ids);
   });
 
   test('that are overdue at the restore come at once, in their order', async () => {

@@ -144,6 +144,16 @@ test('keeps a delayed batch that is larger than a row, and removes a group that 
   await until('the record', async () => (await us.values('orders'))[0] === value);
 });
 
+test('copies a delayed batch that is larger than a response, and those that are due after it', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  const large = Array.from({ length: 4 }, () => ({ value: new Uint8Array(1_000_000) }));
+  await eu.client.topic('orders').appendLater(large, { afterMs: HOUR_MS });
+  const id = await eu.appendLater('orders', 'small');
+  await copy(eu, us, ['orders']);
+  expect(await us.promote()).toMatchObject([{ waiting: 5 }]);
+  expect(await us.delayedIds('orders')).toContain(id);
+});
+
 test('warns of state that was never copied, and of dead letters that stay a copy', async () => {
   await eu.admin.createTopic({ name: 'orders' });
   await eu.admin.ensureQueue({ topic: 'orders', name: 'mails' });

@@ -101,3 +101,15 @@ export async function lettersWritten({ admin }: Client): Promise<void> {
     (await admin.describeQueue('orders', 'mails')).partitions.every(({ leaving }) => leaving === 0);
   await eventually(isDone, { what: 'the dead letters' });
 }
+
+/** Creates `reminders` with delayed records that together exceed a response. @returns their ids by due time. */
+export async function delayInEachPartition(client: Client): Promise<string[]> {
+  await client.admin.createTopic({ name: 'reminders', partitions: 4 });
+  const ids: string[] = [];
+  const firstMs = Date.now() + DAY_MS;
+  for (let index = 0; index < 16; index++) {
+    const record = { value: new Uint8Array(240_000), partition: index % 4 };
+    ids.push((await client.topic('reminders').appendLater(record, { at: firstMs + index })).id);
+  }
+  return ids;
+}
