@@ -12,7 +12,7 @@ import type { Client } from '../../src/client/index.ts';
 import { isCovered, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { isRefusal } from '../backup/refusal.ts';
 import { concurrently } from '../state/concurrently.ts';
-import { DELAYED, dependenciesOf, importState, type StateItem } from '../state/index.ts';
+import { DELAYED, dependenciesOf, dueMsOf, type ItemId, importState, type StateItem } from '../state/index.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
 import type { Rows } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
@@ -89,6 +89,13 @@ async function isStillCopy({ admin }: Client, { name, mirror }: Marked): Promise
 
 function stateOf(rows: Rows, { mirror }: Marked): MirrorState {
   return new MirrorState(rows, mirror.clusterId);
+}
+
+/** Between equal due times, the order in which the records were stored decides. */
+function delayedByDueTime(state: MirrorState, topic: string): readonly ItemId[] {
+  const stored = state.load(state.itemsOf(topic).filter(({ feature }) => feature === DELAYED));
+  const timed = Array.from(stored, (item) => ({ feature: DELAYED, topic, key: item.key, dueMs: dueMsOf(item) }));
+  return timed.sort((a, b) => a.dueMs - b.dueMs);
 }
 
 class Promotion {
@@ -189,7 +196,7 @@ class Promotion {
   /** @returns the number of delayed records. */
   async #activate(topic: Marked): Promise<number> {
     const state = stateOf(this.#rows, topic);
-    const delayed = state.itemsOf(topic.name).filter(({ feature }) => feature === DELAYED);
+    const delayed = delayedByDueTime(state, topic.name);
     let records = 0;
     for (let at = 0; at < delayed.length; at += SLICE_ITEMS) {
       const slice = delayed.slice(at, at + SLICE_ITEMS);

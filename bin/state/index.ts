@@ -29,7 +29,7 @@ import { SCHEDULES, schedulesState } from './schedules.ts';
 
 export type { Gap, Imported, Stage } from './feature-state.ts';
 export type { ItemId, StateItem } from './items.ts';
-export { DELAYED, delayedItem } from './later.ts';
+export { DELAYED, delayedItem, dueMsOf } from './later.ts';
 export { scheduleItem } from './schedules.ts';
 
 /**

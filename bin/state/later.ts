@@ -1,11 +1,13 @@
 /** The state of delayed records: one immutable item for each batch, with its public id as the key. */
 import type { Client, LaterInfo, TopicInfo } from '../../src/client/index.ts';
 import {
+  type DecodedRecord,
   decodeRecords,
   type FieldsOf,
   LATER_PER_PAGE_MAX,
   type LaterList,
   LogError,
+  partitionOfKey,
   REQUEST_HEADER_BYTES_MAX,
   readBatchHeader,
 } from '../../src/protocol/index.ts';
@@ -68,6 +70,11 @@ export function delayedItem(
 ): DelayedItem {
   const { partition, dueMs, isByKey, batch } = row;
   return { ...idOf(topic, row), value: { partition, dueMs, isByKey, batch: batch! } };
+}
+
+/** When a delayed batch is due. Batches must be imported in this order, because some may be overdue. */
+export function dueMsOf({ value }: StateItem): number {
+  return (value as DelayedValue).dueMs;
 }
 
 /** The id of a committed batch is unique only in its cluster, so its key also has the due time at its first export. */
@@ -149,28 +156,42 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
     warn(`${name}: delayed records were not restored, because the cluster is older than 0.3.0.`);
     return;
   }
-  const keepsId = ({ value }: DelayedItem): boolean =>
-    timelines !== undefined && value.partition < partitions.length && value.batch.length <= BATCH_CHARS_MAX;
-  for (const [partition, ofPartition] of groupedBy(items.filter(keepsId), ({ value }) => value.partition)) {
+  const renamed: DelayedItem[] = [];
+  for (const [partition, ofPartition] of groupedBy(items, ({ value }) => value.partition)) {
+    const canKeepIds = timelines !== undefined && partition < partitions.length;
+    // Overdue batches are delivered in the order of their import, so the requests do not overlap.
     for (const request of requestsOf(ofPartition)) {
-      const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => ({ id, dueMs, isByKey, batch }));
-      await client.admin.run('importLater', { topic: name, partition, later });
+      if (canKeepIds && request.every(({ value }) => value.batch.length <= BATCH_CHARS_MAX)) {
+        const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => ({ id, dueMs, isByKey, batch }));
+        await client.admin.run('importLater', { topic: name, partition, later });
+      } else {
+        await concurrently(request, ({ value }) => appendWithNewId(client, topic, value));
+        renamed.push(...request);
+      }
     }
   }
-  const renamed = items.filter((item) => !keepsId(item));
-  await concurrently(renamed, async ({ value: { partition, dueMs, isByKey, batch } }) => {
-    const placed = isByKey === true ? {} : { partition: partition % partitions.length };
-    const records = decodeRecords(Buffer.from(batch, 'base64')).map(({ key, value, headers, timestampMs }) => {
-      return { key, value, headers, timestamp: timestampMs, ...placed };
-    });
-    await client.topic(name).appendLater(records, { at: dueMs });
-  });
   if (renamed.length > 0) {
     const ids = countOf(renamed.length, 'saved id');
     warn(`${name}: delayed records got new ids. Do not cancel with their ${ids}, such as ${renamed[0]!.key}.`);
   }
   const counts = items.map(({ value }) => readBatchHeader(Buffer.from(value.batch, 'base64')).recordCount);
   context.importedIn(name).delayed += counts.reduce((sum, count) => sum + count, 0);
+}
+
+/** Partitions may have been added since the batch was accepted, so its keys may belong to several by now. */
+async function appendWithNewId(client: Client, topic: TopicInfo, delayed: DelayedValue): Promise<void> {
+  const count = topic.partitions.length;
+  const followsKey = (record: DecodedRecord): boolean => delayed.isByKey === true && record.key !== undefined;
+  const parts = groupedBy(decodeRecords(Buffer.from(delayed.batch, 'base64')), (record) =>
+    followsKey(record) ? partitionOfKey(record.key!, count) : delayed.partition % count,
+  );
+  for (const [partition, part] of parts) {
+    const placed = part.some(followsKey) ? {} : { partition };
+    const records = part.map(({ key, value, headers, timestampMs }) => {
+      return { key, value, headers, timestamp: timestampMs, ...placed };
+    });
+    await client.topic(topic.name).appendLater(records, { at: delayed.dueMs });
+  }
 }
 
 async function supportsDelays({ admin }: Client, topic: string): Promise<boolean> {

@@ -109,3 +109,18 @@ test.runIf(hasReleased).each([
     expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
   expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
 });
+
+test.runIf(hasReleased)('a node of 0.3.0 gets a delayed batch whose keys belong to two partitions by now', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await source.admin.createTopic({ name: 'orders' });
+  const records = [...'abcdefgh'].map((key) => ({ key, value: 'pay' }));
+  await source.topic('orders', utf8).appendLater(records, { afterMs: DAY_MS });
+  await source.admin.setPartitions('orders', 2);
+  await scene.save();
+  const { client } = await startNode('0.3.0');
+  await scene.restore('backup', { client });
+  const rows = await listOf(client.admin.listLater('orders'));
+  expect(rows.map(({ partition }) => partition).sort()).toEqual([0, 1]);
+  expect(rows[0]!.records + rows[1]!.records).toBe(records.length);
+});

@@ -167,3 +167,15 @@ test('warns of state that was never copied, and of dead letters that stay a copy
   await us.promote(['orders.dead']);
   expect(us.warnings).toEqual([expect.stringContaining('never copied in full')]);
 });
+
+test('delivers overdue records in the order of their times, whichever round copied them', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  for (const hours of [3, 1, 2]) {
+    await eu.client.topic('orders', utf8).appendLater({ value: `hour ${hours}` }, { afterMs: hours * HOUR_MS });
+    await copy(eu, us, ['orders']);
+  }
+  await us.broker.advance(5 * HOUR_MS);
+  await us.promote();
+  await until('the records', async () => (await us.values('orders')).length === 3);
+  expect(await us.values('orders')).toEqual(['hour 1', 'hour 2', 'hour 3']);
+});
