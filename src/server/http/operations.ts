@@ -113,13 +113,14 @@ function clusterAnswer({ clusterId, nodeId, nodes, catalogLeader, featureLevel }
   return {
     clusterId,
     node: nodeId,
-    nodes: nodes.map(({ id, url, peerAddress, diskUuid, version, isUp, ...others }) => ({
+    nodes: nodes.map(({ id, url, peerAddress, diskUuid, version, isUp, partitionsLed, ...others }) => ({
       id,
       diskUuid,
       url,
       peerAddress,
       up: isUp,
       version,
+      partitionsLed,
       ...others,
     })),
     catalogLeader,
