@@ -158,7 +158,7 @@ export class Adoption {
       ...(unreceived.length === 0 ? [] : [delayedReason(unreceived)]),
     ];
     const what = reasons.map((reason, at) => `${at === 0 ? `Topic "${name}"` : 'It'} ${reason}.`).join(' ');
-    const how = isReplaced ? 'delete the topic there and copy it anew' : 'make it a copy';
+    const how = isReplaced ? 'delete the topic there and copy it again' : 'make it a copy';
     throw new Undecided(`${what} To ${how}, add --discard-from ${flags.join(',')}`, undoesPromotion);
   }
 

@@ -106,7 +106,7 @@ export class PartitionCopy {
     const { offset: sourceTail } = await source.topic(topic).tail(partition);
     if (offset > sourceTail || (offset > earliest && (await differsAt(this.#parts, offset - 1)))) {
       const what = `Partition ${partition} of topic "${topic}" has records that its source does not have`;
-      throw new LogError('INVALID', `${what}: delete the copy, and it is made anew.`, {
+      throw new LogError('INVALID', `${what}: delete the copy, and it is copied again.`, {
         details: { topic, partition },
       });
     }

@@ -97,7 +97,7 @@ export class Session {
     this.#failed.signal.throwIfAborted();
   }
 
-  /** For each topic: the time in seconds since the copy had all that its source has. */
+  /** The lag of each topic: seconds since the copy last had everything that its source has. */
   lag(): ReadonlyMap<string, number> {
     const nowMs = this.#parts.env.clock.nowMs();
     const lags = this.#active().map(({ name, partitions }) => {

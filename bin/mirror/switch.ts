@@ -46,9 +46,9 @@ export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[
 interface Selection {
   /** All topics of the switch. */
   readonly names: readonly string[];
-  /** Those that are not promoted yet, as the source has them. */
+  /** The copies that are not promoted yet, as the source describes them. */
   readonly open: readonly TopicInfo[];
-  /** Those whose promotion has finished. */
+  /** The copies whose promotion has finished. */
   readonly done: readonly { readonly original: TopicInfo; readonly promoted: TopicInfo }[];
 }
 

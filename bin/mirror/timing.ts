@@ -9,7 +9,7 @@ export interface Intervals {
   readonly pollMs: number;
   /** The pause before a round of state for topics that have had none, and between two checks for new problems. */
   readonly firstStateMs: number;
-  /** From the start of one round of state to the start of the next. A round also searches for new topics. */
+  /** Time between the starts of two rounds of state. A round also searches for new topics. */
   readonly stateMs: number;
   /** Before a partition that failed is copied again. */
   readonly partitionRetryMs: number;
