@@ -36,7 +36,7 @@ interface Bench {
   snapshot: Snapshot | undefined;
 }
 
-function bench(cached: readonly LogEntry[], pace?: Pick<SnapshotPace, 'delayMs'>): Bench {
+function bench(cached: readonly LogEntry[], pace?: Pick<SnapshotPace, 'reserve'>): Bench {
   const cache = new TailCache(new CacheBudget(1_000_000));
   cache.append(cached);
   const time = new HandTimers();
@@ -133,7 +133,7 @@ describe('entries for a follower', () => {
   test('wait for the rate limit only as long as it is a learner', async () => {
     const made = bench(
       entries({ values: ['x'.repeat(10_000)] }, { kind: 'no-op' }, { kind: 'no-op' }, { kind: 'no-op' }),
-      { delayMs: () => 60_000 },
+      { reserve: () => () => 100 },
     );
     const sentAfter = async (ms: number): Promise<number> => {
       await settled();

@@ -3,7 +3,7 @@
  * meanwhile are free, or a partition that is written faster than the limit could never move.
  */
 import type { Log } from '../../../storage/index.ts';
-import type { SnapshotPace } from '../snapshots/snapshot-pace.ts';
+import type { Reservation, SnapshotPace } from '../snapshots/snapshot-pace.ts';
 
 /** So few bytes are counted and sent at once: a learner that has caught up must not queue behind other backlogs. */
 const UNDELAYED_BYTES = 4096;
@@ -21,15 +21,15 @@ export class LearnerPace {
     this.#log = log;
   }
 
-  /** How long `bytes` for a learner have to wait. From then on they count as sent. */
-  delayMs(learner: string, bytes: number): number {
+  /** Counts `bytes` for a learner as sent. Undefined: they need not wait. */
+  reserve(learner: string, bytes: number): Reservation | undefined {
     const logBytes = this.#log.bytes;
     const account = this.#accounts.get(learner) ?? { logBytes, freeBytes: 0 };
     const freeBytes = account.freeBytes + Math.max(0, logBytes - account.logBytes);
     this.#accounts.set(learner, { logBytes, freeBytes: Math.min(FREE_BYTES_MAX, Math.max(0, freeBytes - bytes)) });
     const backlogBytes = bytes - freeBytes;
-    if (backlogBytes <= 0) return 0;
-    const delayMs = this.#pace.delayMs(backlogBytes);
-    return backlogBytes <= UNDELAYED_BYTES ? 0 : delayMs;
+    if (backlogBytes <= 0) return undefined;
+    const reservation = this.#pace.reserve(backlogBytes);
+    return backlogBytes <= UNDELAYED_BYTES ? undefined : reservation;
   }
 }

@@ -57,9 +57,6 @@ const LANES: Readonly<Record<Message['kind'], Lane>> = {
   'timeout-now': 'control',
 };
 
-/** How often entries that wait for the rate limit check whether their peer is still a learner. */
-const PACE_CHECK_MS = 100;
-
 export class Replicator {
   readonly #parts: ReplicatorParts;
 
@@ -124,9 +121,10 @@ export class Replicator {
     // The await also keeps the drive loop from being entered from within itself.
     const chain = await (this.#chainBefore(from) ?? log.chainBefore(from));
     const entries = cached ?? (await log.read(from, chunkBytes));
+    const reservation = pace.reserve(peer, bytesOf(entries));
     // The peer may become a voter meanwhile, and commits must not wait for the backlogs of other partitions.
-    for (let leftMs = pace.delayMs(peer, bytesOf(entries)); leftMs >= 1; leftMs -= PACE_CHECK_MS) {
-      await new Promise<void>((resolve) => timers.after(Math.min(leftMs, PACE_CHECK_MS), resolve));
+    for (let sleepMs = reservation?.(); sleepMs; sleepMs = reservation?.()) {
+      await new Promise<void>((resolve) => timers.after(sleepMs, resolve));
       if (isClosed() || !raft.membership.learners.includes(peer)) break;
     }
     if (isClosed() || raft.term !== term) return;

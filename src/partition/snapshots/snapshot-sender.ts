@@ -71,20 +71,18 @@ export class SnapshotSender {
     if (transfer.isWaiting) return;
     const bytes = transfer.snapshot.state.subarray(position, position + this.chunkBytes);
     const { pace, timers } = this.#parts;
-    const delayMs = pace?.delayMs(bytes.length) ?? 0;
-    const leave = (): void => {
+    const reservation = pace?.reserve(bytes.length);
+    const sendWhenDue = (): void => {
       transfer.isWaiting = false;
       if (this.#transfers.get(from) !== transfer || !this.#isCurrent(from, transfer)) return;
+      const sleepMs = reservation?.() ?? 0;
+      transfer.isWaiting = sleepMs > 0;
+      if (transfer.isWaiting) timers.after(sleepMs, sendWhenDue);
       // Each chunk shows the core that the transfer continues, so that it does not request the snapshot again.
-      if (this.#send(from, { kind: 'chunk', term, key, position, bytes })) this.#parts.raft.snapshotSent(from);
+      if (transfer.isWaiting || this.#send(from, { kind: 'chunk', term, key, position, bytes }))
+        this.#parts.raft.snapshotSent(from);
     };
-    if (delayMs < 1) {
-      leave();
-      return;
-    }
-    transfer.isWaiting = true;
-    this.#parts.raft.snapshotSent(from);
-    timers.after(delayMs, leave);
+    sendWhenDue();
   }
 
   /** The term changed, or the partition is closed. */
