@@ -19,23 +19,23 @@ const GROWTH = 1.014;
 
 export class CopyRate {
   readonly #env: Pick<Env, 'clock' | 'timers'>;
-  readonly #limit: number;
+  readonly #limit: () => number;
   #share = SHARE_MIN;
   /** When the share was last used, by the monotonic clock. Undefined while no probe is pending. */
   #usedAtMs: number | undefined;
 
-  constructor(env: Pick<Env, 'clock' | 'timers'>, limitBytesPerSecond: number) {
+  constructor(env: Pick<Env, 'clock' | 'timers'>, limitBytesPerSecond: () => number) {
     this.#env = env;
     this.#limit = limitBytesPerSecond;
   }
 
   bytesPerSecond({ balance: run, nodes }: Pick<Catalog, 'balance' | 'nodes'>): number {
-    if (run === undefined) return this.#limit;
+    if (run === undefined) return this.#limit();
     if (run.bytesPerSecond !== undefined) return run.bytesPerSecond;
-    if (nodes.some(({ state }) => state === 'leaving')) return this.#limit;
+    if (nodes.some(({ state }) => state === 'leaving')) return this.#limit();
     if (this.#usedAtMs === undefined) this.#probe();
     this.#usedAtMs = this.#env.clock.monotonicMs();
-    return this.#share * this.#limit;
+    return this.#share * this.#limit();
   }
 
   #probe(): void {

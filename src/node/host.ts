@@ -98,8 +98,8 @@ export class Host {
     this.diskHealth = diskHealth;
     this.#events = events;
     const { env, metrics, directory, peers: transport } = dependencies;
-    const { bytesPerSecond = Number.POSITIVE_INFINITY, chunkBytes } = options.snapshots ?? {};
-    const rate = new CopyRate(env, bytesPerSecond);
+    const rate = new CopyRate(env, () => options.snapshots?.bytesPerSecond ?? Number.POSITIVE_INFINITY);
+    const chunkBytes = options.snapshots?.chunkBytes;
     const snapshotPace = new SnapshotPace(() => rate.bytesPerSecond(this.catalog), env.clock, chunkBytes);
     const shared = { env, metrics, directory, transport, cacheBudget, snapshotPace };
     this.#partitionDependencies = { ...shared, diskSpace: diskHealth, fetchEntry };

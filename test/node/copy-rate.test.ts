@@ -11,7 +11,7 @@ function setUp() {
   const pending: { delayMs: number; run: () => void }[] = [];
   const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs };
   const timers = { after: (delayMs: number, run: () => void) => pending.push({ delayMs, run }) };
-  const rate = new CopyRate({ clock, timers } as never, LIMIT);
+  const rate = new CopyRate({ clock, timers } as never, () => LIMIT);
   const probe = (lateMs: number) => {
     const { delayMs, run } = pending.shift()!;
     nowMs += delayMs + lateMs;

@@ -436,6 +436,8 @@ class Simulation {
   }
 
   #healAll(): void {
+    // The limit of 'chunked-snapshots' is as low as 10 kB/s, at which one log alone can outlast the deadlines below.
+    this.#cluster.copySpeedup = 100;
     const ids = [...this.#cluster.nodes.keys()];
     for (const id of ids) this.#cluster.node(id).isKeptDown = false;
     this.#healNodes(ids);

@@ -98,6 +98,8 @@ export class SimCluster {
   mayLosePower: (node: SimNode) => boolean = () => true;
   /** Options that an operator has changed during the run. A node gets them at its next start. */
   reconfigured: Partial<BrokerOptions> = {};
+  /** Multiplies the limit for snapshots and for entries to learners, also on nodes that are running. */
+  copySpeedup = 1;
   readonly #random: Prng;
   readonly #events: ClusterEvents;
   readonly #settings: ClusterSettings;
@@ -425,7 +427,22 @@ export class SimCluster {
       // Short ranges, so that many of them move to files.
       streamSpan: 64,
       ...this.#settings.broker,
+      ...this.#snapshotOptions(),
       ...this.reconfigured,
+    };
+  }
+
+  #snapshotOptions(): Pick<BrokerOptions, 'snapshots'> {
+    const { snapshots } = this.#settings.broker;
+    if (snapshots === undefined) return {};
+    const limit = (): number => snapshots.bytesPerSecond * this.copySpeedup;
+    return {
+      snapshots: {
+        ...snapshots,
+        get bytesPerSecond() {
+          return limit();
+        },
+      },
     };
   }
 }
