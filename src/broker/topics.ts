@@ -244,10 +244,16 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   async setReplicas({ topic, replicas }: FieldsOf<'setReplicas'>): Promise<object> {
     const { host, routes } = this.#parts;
     const { partitions } = routes.topic({ name: topic });
+    const members = host.catalog.nodes.filter(({ state }) => state === 'member');
+    const emptied = members.filter(({ isEmptied }) => isEmptied).map(({ id }) => `"${id}"`);
+    if (replicas > members.length - emptied.length && replicas <= members.length) {
+      const remedy = `End the drain of ${emptied.join(' or ')}, or add a node.`;
+      throw invalid(`Topic "${topic}" would need an emptied node for ${replicas} replicas. ${remedy}`);
+    }
     const outcome = await this.change({ kind: 'set-replicas', name: topic, replicas }, this.#deadline());
     if (outcome === 'done') return { topic, replicas };
     if (outcome === 'not-found') throw topicNotFound(topic);
-    const most = host.catalog.nodes.filter(({ state }) => state === 'member').length;
+    const most = members.length;
     if (replicas > most) throw invalid(`The cluster has ${most} nodes: no topic can have ${replicas} replicas.`);
     const fewest = Math.max(...partitions.map((placed) => replicasAfterMove(placed).length));
     throw invalid(

@@ -292,7 +292,7 @@ export interface Admin {
   emptyNode(id: string, options?: AdminCallOptions): Promise<void>;
   /** What startBalance() would move. Changes nothing. @throws LogError NODE_DOWN, CHANGE_IN_FLIGHT */
   planBalance(options?: BalanceOptions): Promise<BalancePlan>;
-  /** Starts one run that evens out replicas and leaders. During a run it only sets the rate. */
+  /** Starts one run that evens out replicas and leaders. During a run it only sets the rate, if one is given. */
   startBalance(options?: BalanceOptions): Promise<void>;
   /** Ends the run and takes back the moves under way, except those off a node that is removed or emptied. */
   stopBalance(options?: AdminCallOptions): Promise<void>;

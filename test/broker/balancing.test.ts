@@ -73,6 +73,7 @@ describe('a run', () => {
     await cluster.add('n2');
     await expect(cluster.run('startBalance', { bytesPerSecond: 1 })).rejects.toMatchObject({ code: 'INVALID' });
     await cluster.run('startBalance', { bytesPerSecond: MIB });
+    expect(await cluster.run('startBalance', {})).toEqual({ isRunning: true, bytesPerSecond: MIB });
     const status = await cluster.status(({ moves }) => (moves[0]?.copiedBytes ?? 0) > MIB);
     expect(status).toMatchObject({ bytesPerSecond: MIB, movesLeft: 1, moves: [{ topic: 't', from: 'n1', to: 'n2' }] });
     expect(status.bytesLeft).toBeGreaterThan(2 * MIB);
@@ -230,6 +231,7 @@ test('an emptied node stays a member without replicas, until its drain ends and 
   await expect(cluster.run('emptyNode', { node: 'n3' })).rejects.toThrow('Add a node first');
   expect((await cluster.done()).nodes.map(({ replicas }) => replicas)).toEqual([4, 0, 4, 4]);
   expect(cluster.broker('n1').cluster().nodes[1]).toMatchObject({ state: 'drained', isEmptied: true });
+  await expect(cluster.run('setReplicas', { topic: 't', replicas: 4 })).rejects.toThrow('End the drain of "n2"');
   await cluster.run('drainNode', { node: 'n2', drained: false });
   await cluster.time.advance(2_000);
   expect(await cluster.logsOn('n2')).toEqual([]);

@@ -102,12 +102,13 @@ export class Balancing implements Feature {
     );
   }
 
-  /** During a run it only changes the rate. */
+  /** During a run it only changes the rate, if one is given. */
   async startBalance({ bytesPerSecond }: FieldsOf<'startBalance'>): Promise<object> {
-    this.#context.routes.expectMember();
+    const { routes, host, topics } = this.#context;
+    routes.expectMember();
     expectRate(bytesPerSecond);
-    await this.#context.topics.change({ kind: 'set-balance', run: { bytesPerSecond } });
-    return { isRunning: true, bytesPerSecond };
+    await topics.change({ kind: 'set-balance', run: { bytesPerSecond } });
+    return { isRunning: true, bytesPerSecond: bytesPerSecond ?? host.catalog.balance?.bytesPerSecond };
   }
 
   /** Also cancels moves that were requested individually. Moves off a leaving or emptied node continue. */

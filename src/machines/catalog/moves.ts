@@ -45,7 +45,7 @@ export type MoveCommand =
       readonly zone?: string | undefined;
       readonly machine?: string | undefined;
     }
-  /** Starts a run or changes its rate. Without `run`, ends it. */
+  /** Starts a run, or changes its rate if `run` has one. Without `run`, ends it. */
   | { readonly kind: 'set-balance'; readonly run?: BalanceRun | undefined };
 
 /** What a command needs beside the state. */
@@ -104,7 +104,9 @@ export function applyToMoves(catalog: CatalogMembers, command: MoveCommand, appl
       return 'done';
     }
     case 'set-balance':
-      catalog.balance = command.run && { bytesPerSecond: command.run.bytesPerSecond };
+      catalog.balance = command.run && {
+        bytesPerSecond: command.run.bytesPerSecond ?? catalog.balance?.bytesPerSecond,
+      };
       return 'done';
     default:
       return command satisfies never;
