@@ -200,7 +200,7 @@ export function eventIdOf(record: JobRecord, source: JobSource, clusterId: strin
 }
 
 function coveringTimeline({ timelines }: JobSource, offset: number): PartitionTimeline | undefined {
-  return timelines?.findLast(({ firstOffset }) => firstOffset <= offset) ?? timelines?.[0];
+  return timelines?.filter(({ firstOffset }) => firstOffset <= offset).at(-1) ?? timelines?.[0];
 }
 
 /** False for a dead letter that was sent back for another queue of the topic, which has handled the record before. */

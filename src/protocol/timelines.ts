@@ -45,7 +45,7 @@ export function timelinesIn(history: readonly Timeline[], partition: number): re
 
 /** The timeline in which the record at an offset was appended. */
 export function timelineAt(history: readonly Timeline[], partition: number, offset: number): Timeline {
-  return history.findLast(({ firstOffsets }) => (firstOffsets[partition] ?? 0) <= offset) ?? history[0]!;
+  return history.filter(({ firstOffsets }) => (firstOffsets[partition] ?? 0) <= offset).at(-1) ?? history[0]!;
 }
 
 export function isSameTimeline(a: Timeline, b: Timeline): boolean {
@@ -57,7 +57,7 @@ export function isSameTimeline(a: Timeline, b: Timeline): boolean {
  * @returns Infinity if both are on the same timeline, and undefined if they have none in common.
  */
 export function forkOf(a: readonly Timeline[], b: readonly Timeline[], partition: number): number | undefined {
-  const common = a.findLast((one) => b.some((other) => isSameTimeline(one, other)));
+  const common = a.filter((one) => b.some((other) => isSameTimeline(one, other))).at(-1);
   if (common === undefined) return undefined;
   const later = [a, b].flatMap((history) => history.slice(history.findIndex((one) => isSameTimeline(one, common)) + 1));
   return Math.min(...later.map(({ firstOffsets }) => firstOffsets[partition] ?? 0));
