@@ -272,9 +272,10 @@ test('can be promoted: with queues, groups and records for later, and without th
   for await (const job of copy.queue('mails').jobs()) {
     values.push(job.value);
     await job.ack();
-    if (job.value === 'x') break;
+    if (values.length === 6) break;
   }
-  expect(values).toEqual(['v5', 'v6', 'v7', 'v8', 'v9', 'x']);
+  // Jobs that the source's worker had prefetched and returned alternate with new ones.
+  expect(values.toSorted()).toEqual(['v5', 'v6', 'v7', 'v8', 'v9', 'x']);
   // The clock of the source is ahead.
   await us!.advance(5 * HOUR_MS);
   await eventually(async () => (await recordsOf(target!, 'orders')).some((record) => record.includes('"b"')), {
