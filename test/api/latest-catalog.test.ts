@@ -50,6 +50,10 @@ test('a topic, a partition, a queue and a user that another node has made are fo
   );
   let token: string | undefined;
   const credential = { address: '10.0.0.1', protocol: 'http', isForwarded: false } as const;
+  // A node that has never found its catalog current answers an unknown token with NO_LEADER during an election.
+  await cluster.ready();
+  const refusal = await failure(cluster.wait((async () => await n3.login({ ...credential, token: 'unknown' }))()));
+  expect(refusal.code).toBe('UNAUTHENTICATED');
   const rights = await behind(
     cluster,
     async () => {
