@@ -1,6 +1,6 @@
 /**
  * Requests whose answer depends on the catalog of the node that serves them. A node whose catalog lags would leave out
- * topics, partitions and queues without an error, so it is told to catch up first, or to fail.
+ * topics, partitions and queues without an error, so these requests make it catch up first, or fail.
  */
 import type { Client } from '../../src/client/index.ts';
 import type { FieldsOf, ResultOf } from '../../src/protocol/index.ts';

@@ -133,7 +133,7 @@ interface CommandTraits {
   readonly level?: number;
   /** It places the replicas of new partitions, on `replicas` nodes each, or moves or adds replicas of others. */
   readonly places?: 'partitions' | 'replicas';
-  /** It is accepted on a full disk: it frees space, gives the cluster more disks, or revokes permissions. */
+  /** The command is accepted on a full disk: it frees space, adds disks, or revokes permissions. */
   readonly makesRoom?: true;
 }
 

@@ -12,7 +12,7 @@ export type CopyCommand =
       readonly kind: 'set-mirror';
       readonly name: string;
       readonly mirror: MirrorMark;
-      /** It may be a copy again after it was promoted. */
+      /** Allows a promoted topic to become a copy again. */
       readonly again?: boolean | undefined;
       /** Replaces the history. Needs TIMELINES_LEVEL. */
       readonly timelines?: readonly Timeline[] | undefined;
