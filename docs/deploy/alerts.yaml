@@ -12,30 +12,30 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Prometheus reaches no node of the cluster, so no other alert can fire.
-          description: The targets page of Prometheus shows why. Start the nodes, or renew the token or CA file of Prometheus.
+          description: Check the Prometheus targets page. Start the nodes, or renew Prometheus's token or CA file.
 
       - alert: LogdriveScrapeFails
         expr: up == 0 and on (job) logdrive_build_info
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Prometheus does not reach one node, so its alerts cannot fire.
-          description: The targets page of Prometheus shows why. If the node has left the cluster, remove its target.
+          summary: Prometheus cannot reach a node, so its alerts cannot fire.
+          description: Check the Prometheus targets page. If the node has left the cluster, remove its target.
 
       - alert: LogdriveNotReady
         expr: logdrive_ready == 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: A node serves no clients.
-          description: '`/readyz?verbose` of the node shows the reason.'
+          summary: A node is not serving clients.
+          description: 'Its `/readyz?verbose` shows the reason.'
 
       - alert: LogdriveCheckFails
         expr: logdrive_check_ok == 0 and on (job, instance) logdrive_ready == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A node works, but one of its checks fails.
+          summary: A node is ready, but a health check fails.
           description: '`check` names it, and `/readyz?verbose` shows the reason.'
 
       - alert: LogdriveNodeUnreachable
@@ -44,7 +44,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No other node reaches this one.
-          description: Start it, or replace it if its machine does not return.
+          description: Start it, or replace it if its machine is lost.
 
       - alert: LogdriveDiskAlmostFull
         expr: logdrive_disk_space_level == 1
@@ -59,22 +59,22 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The disk is full, and the node refuses appends.
-          description: Free space; the node continues by itself.
+          description: Free space; appends resume automatically.
 
       - alert: LogdriveDiskFails
         expr: increase(logdrive_scrub_damage_total[7d]) > 0
         labels: { severity: warning }
         annotations:
           summary: Stored records were damaged.
-          description: Repaired records are not lost. If it happens again, replace the disk and the node.
+          description: Repaired records are safe. If the damage recurs, replace the disk and the node.
 
       - alert: LogdriveDamageRemains
         expr: increase(logdrive_wal_damage_total[1h]) > increase(logdrive_wal_repairs_total[1h])
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: Damaged records are not repaired.
-          description: Start the missing nodes. No other one has these records.
+          summary: Damaged records remain unrepaired.
+          description: Start the missing nodes; only they have these records.
 
       - alert: LogdrivePartitionStopped
         expr: logdrive_partitions_stopped > 0
@@ -82,7 +82,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A partition is stopped on a node.
-          description: Its log cannot be opened, or a record is damaged on every replica. The log of the node names it.
+          description: Its log cannot be opened, or a record is damaged on every replica. The node's log names it.
 
       - alert: LogdriveScrubLate
         expr: time() - (logdrive_scrub_last_round_time_seconds != 0 or logdrive_start_time_seconds) > 14 * 86400
@@ -90,7 +90,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A node has not verified its disk for two weeks.
-          description: Increase `scrub.ioBytesPerSecond`. With another `scrub.periodMs`, two periods are the limit.
+          description: Increase `scrub.ioBytesPerSecond`. If you changed `scrub.periodMs`, alert after two periods.
 
       - alert: LogdriveCertificateExpires
         expr: logdrive_certificate_expiry_time_seconds - time() < 30 * 86400
@@ -98,14 +98,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A certificate expires within 30 days.
-          description: Replace the files in `tls.dir`. The node loads them by itself.
+          description: Replace the files in `tls.dir`. The node reloads them automatically.
 
       - alert: LogdriveElections
         expr: increase(logdrive_raft_leader_changes_total[5m]) > 3
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: Partitions change their leaders again and again.
+          summary: Partition leaders keep changing.
           description: Run `logdrive doctor` on the nodes. It finds pauses, slow disks and short timeouts.
 
       # What is unread was there ten minutes ago: the lag is larger than what was appended since then.
@@ -118,22 +118,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A consumer group is more than ten minutes behind.
-          description: Start its consumers, or more of them. If nobody needs the group any more, delete it.
+          description: Start more consumers, or delete the group if it is obsolete.
 
       - alert: LogdriveJobsWait
         expr: max by (job, topic, queue) (logdrive_queue_oldest_seconds) > 3600
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A job of a queue has not been settled for an hour.
-          description: Start workers, or look for a job that fails. Raise the limit for queues with longer jobs.
+          summary: A job has been unsettled for an hour.
+          description: Start workers, or look for a failing job. Raise the threshold for long jobs.
 
       - alert: LogdriveDeadLetters
         expr: sum by (job, topic, queue) (logdrive_queue_dead) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: A queue has dead letters that nobody has handled.
+          summary: A queue has unhandled dead letters.
           description: '`logdrive queue jobs TOPIC QUEUE --state dead` shows why. Fix the cause, and redrive or drop them.'
 
       - alert: LogdriveSchedulesLate
@@ -142,15 +142,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Schedules and delayed records are late.
-          description: 'The log of the node says why, after `records that are due cannot be appended`.'
+          description: 'The node logs the reason, after `records that are due cannot be appended`.'
 
       - alert: LogdriveLaterUndecided
         expr: logdrive_later_undecided > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Delayed records were refused or may be in their topic already, and later ones wait.
-          description: 'The log of the node names the topic. Look into it, then run `logdrive later resolve TOPIC`.'
+          summary: Delayed records were refused or may already be delivered, and block later ones.
+          description: 'The node logs the topic. Inspect it, then run `logdrive later resolve TOPIC`.'
 
       - alert: LogdriveOutboxUnanswered
         expr: logdrive_outbox_unanswered > 0
@@ -166,14 +166,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Records such as dead letters do not reach their topic.
-          description: The log of the node names the topic, and what to do.
+          description: The node logs the topic and what to do.
 
       - alert: LogdriveMovesStalled
         expr: max by (job) (logdrive_move_stalled_seconds) > 60 or max by (job) (logdrive_moves_waiting) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: Replicas that should move to another node do not advance.
+          summary: Replica moves are making no progress.
           description: '`logdrive cluster info` says why. Start the node or free disk space, or run `logdrive cluster balance --stop`.'
 
       - alert: LogdriveLoginsFail
@@ -182,4 +182,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Many logins have failed.
-          description: A program has a wrong or expired token, or somebody tries tokens. `.audit` has the addresses.
+          description: A client has an invalid or expired token, or is guessing tokens. `.audit` lists the addresses.

@@ -18,127 +18,115 @@ const flag = (standard: boolean, description: string) => Type.Boolean({ default:
 const group = <T extends Record<string, TSchema>>(keys: T) => Type.Object(keys, { additionalProperties: false });
 
 const schema = group({
-  nodeId: text(
-    'n1',
-    'Unique id of this node in the cluster. A data directory belongs to one node id permanently.',
-    NODE_ID,
-  ),
+  nodeId: text('n1', 'Unique id of this node. A data directory belongs to one node id permanently.', NODE_ID),
   nodeIdRenew: flag(
     false,
-    'A node that lost its disk takes the next id, such as `n1.2`, and waits until it replaces its former one.',
+    'After losing its disk, the node takes a new id, such as `n1.2`, and waits to replace the old one.',
   ),
   zone: Type.Optional(
     Type.String({
       pattern: NODE_ID,
-      description: 'Availability zone of this node. The replicas of a partition are placed in different zones.',
+      description: "Availability zone of this node. A partition's replicas are spread across zones.",
     }),
   ),
   machine: Type.Optional(
     Type.String({
       pattern: NODE_ID,
-      description: 'Machine of this node. Replicas are placed on different machines. Default: the host name.',
+      description: 'Machine of this node. Replicas are spread across machines. Default: the host name.',
     }),
   ),
   dataDir: text('./data', 'Data directory of this node.', PATH),
   storage: Type.Enum(['disk', 'memory'] as const, {
     default: 'disk',
-    description: '`memory` keeps all data in the process and loses it at the end; only for tests.',
+    description: '`memory` loses all data when the process exits; use it only for tests.',
   }),
-  listen: text('127.0.0.1:4437', 'Address for clients (HTTP and WebSocket). Port 0 selects a free port.', ADDRESS),
-  peerListen: text(
-    '127.0.0.1:4438',
-    'Address for the other nodes of the cluster. Port 0 selects a free port.',
+  listen: text(
+    '127.0.0.1:4437',
+    'Listen address for clients (HTTP and WebSocket). Port 0 selects a free port.',
     ADDRESS,
   ),
+  peerListen: text('127.0.0.1:4438', 'Listen address for other nodes. Port 0 selects a free port.', ADDRESS),
   advertise: Type.Optional(
     Type.String({
       pattern: ADDRESS,
-      description: 'Address that clients receive for this node. Default: that of `listen`.',
+      description: 'Address advertised to clients. Default: `listen`.',
     }),
   ),
   peers: Type.Record(Type.String({ pattern: NODE_ID }), Type.String({ pattern: ADDRESS }), {
     default: {},
     additionalProperties: false,
     description:
-      'All nodes of the cluster, including this one, as id=host:port of their peer ports. This node connects to these ' +
-      'addresses. Empty: a cluster of one node, which also needs `bootstrap`.',
+      'Peer addresses of all nodes, including this one, as id=host:port. Empty: a single-node cluster, which ' +
+      'also needs `bootstrap`.',
   }),
-  bootstrap: flag(
-    false,
-    'Allows the first of `peers` to form the cluster. It has no effect on later starts, so it can stay on.',
-  ),
+  bootstrap: flag(false, 'Lets the first of `peers` form the cluster. It has no effect on later starts.'),
   insecure: flag(
     false,
-    'No client needs TLS or a token, and other machines may reach the node. With `tls.dir` both also work.',
+    'Accepts clients without TLS or a token, even from other machines. With `tls.dir`, TLS and tokens work too.',
   ),
   tls: group({
     dir: Type.Optional(
       Type.String({
         pattern: PATH,
         description:
-          'Folder with `tls.crt`, `tls.key` and `ca.crt`. Both ports then use TLS, and clients need a token. New files ' +
-          'are loaded without a restart.',
+          'Directory with `tls.crt`, `tls.key` and `ca.crt`. Enables TLS on both ports and requires tokens. Changed ' +
+          'files are reloaded automatically.',
       }),
     ),
     clientDir: Type.Optional(
       Type.String({
         pattern: PATH,
-        description: 'Folder with another certificate for the client port, such as a public one. Default: `tls.dir`.',
+        description:
+          'Directory with a separate certificate for the client port, such as a public one. Default: `tls.dir`.',
       }),
     ),
     plaintext: Type.Enum(['no', 'yes'] as const, {
       default: 'no',
-      description: '`yes`: connections without TLS are accepted too, for a proxy or a service mesh that ends TLS.',
+      description: '`yes` also accepts plaintext connections, for a proxy or service mesh that terminates TLS.',
     }),
   }),
   auth: group({
     anonymous: Type.Enum(['auto', 'yes', 'no'] as const, {
       default: 'auto',
       description:
-        'Rights of clients without a token. `yes`: all; `no`: none; `auto`: all while there is no `tls.dir` and only ' +
-        'this machine can reach the node.',
+        'Permissions of clients without a token. `yes`: all; `no`: none; `auto`: all if `tls.dir` is unset and ' +
+        'the node listens only on loopback.',
     }),
   }),
   raft: group({
-    tickMs: integer(10, 1, 1_000, 'Interval of the internal clock of Raft.'),
-    heartbeatMs: integer(40, 5, 10_000, 'Interval of heartbeats from a leader.'),
+    tickMs: integer(10, 1, 1_000, 'Interval of the Raft clock.'),
+    heartbeatMs: integer(40, 5, 10_000, 'Interval between leader heartbeats.'),
     electionMsMin: integer(
       200,
       50,
       60_000,
-      'Minimum election timeout: how long a follower waits for its leader before it starts an election.',
+      'Minimum time that a follower waits for its leader before starting an election.',
     ),
     electionMsMax: integer(400, 60, 120_000, 'Maximum election timeout.'),
     restMs: integer(
       1_000,
       0,
       3_600_000,
-      'Idle time after which a partition stops its timers and heartbeats (quiescence). 0: never; every partition then ' +
-        'sends its own heartbeats.',
+      'Idle time after which a partition stops its timers and heartbeats (quiescence). 0: never.',
     ),
     leaseReads: flag(
       false,
-      'Enables the read level `lease`, which needs no round trip to a majority but relies on clocks. A leader that is ' +
-        'killed is then replaced after an election timeout instead of immediately.',
+      'Enables `lease` reads, which rely on clocks instead of a quorum round trip. Replacing a killed leader ' +
+        'then takes an election timeout.',
     ),
-    leaseDriftPercent: integer(10, 1, 50, 'Maximum difference in speed between the clocks of two nodes, for leases.'),
+    leaseDriftPercent: integer(10, 1, 50, 'Maximum clock drift between two nodes that leases tolerate.'),
     appendBytesMax: integer(1 * MiB, 64 * KiB, 16 * MiB, 'Approximate size of entries in one message to a follower.'),
     inflightBytesMax: integer(8 * MiB, 1 * MiB, 64 * MiB, 'Maximum size of unacknowledged entries per follower.'),
     snapshotBytesPerSecond: integer(
       64 * MiB,
       1 * MiB,
       65_536 * MiB,
-      'Bandwidth for sending snapshots and filling new replicas, for the whole node.',
+      'Per-node bandwidth for sending snapshots and filling new replicas.',
     ),
     uncommittedBytesMax: integer(32 * MiB, 8 * MiB, 256 * MiB, 'Maximum size of uncommitted entries per partition.'),
   }),
   wal: group({
-    segmentBytes: integer(
-      64 * MiB,
-      64 * KiB,
-      1024 * MiB,
-      'Size at which a segment file is sealed and a new one is started.',
-    ),
+    segmentBytes: integer(64 * MiB, 64 * KiB, 1024 * MiB, 'Size at which a segment file is sealed.'),
     packAfterMs: Type.Optional(
       Type.Integer({
         minimum: 0,
@@ -150,41 +138,31 @@ const schema = group({
     ),
   }),
   disk: group({
-    warnBelowBytes: integer(4 * GiB, 0, 64 * 1024 * GiB, 'Below this free space the node logs a warning.'),
-    warnBelowPercent: integer(
-      15,
-      0,
-      90,
-      'The same as a percentage of the disk. The smaller of the two limits applies.',
-    ),
+    warnBelowBytes: integer(4 * GiB, 0, 64 * 1024 * GiB, 'Free space below which the node logs a warning.'),
+    warnBelowPercent: integer(15, 0, 90, 'The warning threshold as a percentage. The smaller threshold applies.'),
     rejectBelowBytes: integer(
       1 * GiB,
       0,
       64 * 1024 * GiB,
-      'Below this free space appends are refused. The rest is reserved for metadata and trims.',
+      'Free space below which appends are refused, reserving the rest for metadata and trims.',
     ),
-    rejectBelowPercent: integer(
-      5,
-      0,
-      80,
-      'The same as a percentage of the disk. The smaller of the two limits applies.',
-    ),
+    rejectBelowPercent: integer(5, 0, 80, 'The rejection threshold as a percentage. The smaller threshold applies.'),
   }),
   scrub: group({
     periodMs: integer(
       7 * 24 * 3_600_000,
       0,
       90 * 24 * 3_600_000,
-      'Interval in which all sealed segments are read and verified. 0: never.',
+      'How often all sealed segments are verified. 0: never.',
     ),
-    ioBytesPerSecond: integer(8 * MiB, 64 * KiB, 4096 * MiB, 'Bandwidth of the scrub, for the whole node.'),
+    ioBytesPerSecond: integer(8 * MiB, 64 * KiB, 4096 * MiB, 'Per-node bandwidth of the scrub.'),
   }),
   compaction: group({
     ioBytesPerSecond: integer(
       32 * MiB,
       64 * KiB,
       4096 * MiB,
-      'Bandwidth of key compaction (reads and writes), for the whole node. Packing reads at an eighth of it.',
+      'Per-node read and write bandwidth of compaction. Packing reads at an eighth of it.',
     ),
     mapBytes: integer(
       16 * MiB,
@@ -198,45 +176,40 @@ const schema = group({
       24 * 3_600_000,
       1_000,
       30 * 24 * 3_600_000,
-      'Time within which the records of deleted streams leave the disk.',
+      'Time within which deleted streams are erased from disk.',
     ),
     memoryBytes: integer(
       256 * MiB,
       1 * MiB,
       64 * GiB,
-      'Memory for the names of streams, 24 to 42 bytes a stream. Above it new streams are refused with STREAMS_FULL.',
+      'Memory for stream names, 24 to 42 bytes each. Beyond it, new streams fail with STREAMS_FULL.',
     ),
   }),
   limits: group({
     recordBytesMax: integer(1 * MiB, 1 * KiB, 4 * MiB, 'Maximum size of one record: key, value and headers.'),
     batchBytesMax: integer(4 * MiB, 4 * KiB, 4 * MiB, 'Maximum size of one encoded record batch.'),
-    delayedBytesMax: integer(
-      0,
-      0,
-      1024 * GiB,
-      'Maximum size of the delayed records that wait for one partition of a topic. 0: no limit.',
-    ),
+    delayedBytesMax: integer(0, 0, 1024 * GiB, 'Maximum size of pending delayed records per partition. 0: no limit.'),
     connectionsMax: integer(10_000, 1, 1_000_000, 'Maximum number of client connections, HTTP and WebSocket together.'),
     sendBytesMax: integer(
       8 * MiB,
       64 * KiB,
       256 * MiB,
-      'Maximum size of the send queue of one client. When it is full, the node stops serving that client.',
+      'Maximum send queue per client. While it is full, the node stops serving that client.',
     ),
-    cacheBytesMax: integer(8 * MiB, 1 * MiB, 4096 * MiB, 'Memory for recent entries, for all partitions together.'),
+    cacheBytesMax: integer(8 * MiB, 1 * MiB, 4096 * MiB, 'Cache for recent entries, shared by all partitions.'),
   }),
   ws: group({
     heartbeatMs: integer(
       15_000,
       100,
       600_000,
-      'Heartbeat interval for WebSocket clients. A client that sends nothing for three to four intervals is disconnected.',
+      'WebSocket heartbeat interval. A client that is silent for three to four intervals is disconnected.',
     ),
   }),
   http: group({
     origins: Type.Array(Type.String(), {
       default: [],
-      description: 'Allowed origins of web pages in addition to the own host, such as https://app.example.',
+      description: "Web origins allowed besides the node's own, such as https://app.example.",
     }),
     streamsTopic: text(
       'streams',
@@ -245,10 +218,10 @@ const schema = group({
     ),
   }),
   console: group({
-    enabled: flag(true, 'Serves the console, a web page, at `/console/`.'),
+    enabled: flag(true, 'Serves the web console at `/console/`.'),
   }),
   metrics: group({
-    topicsMax: integer(100, 0, 10_000, 'Maximum number of topics with separate metrics. The others are added up.'),
+    topicsMax: integer(100, 0, 10_000, 'Maximum number of topics with their own metrics. The rest are aggregated.'),
   }),
   log: group({
     level: Type.Enum(['debug', 'info', 'warn', 'error', 'silent'] as const, {
@@ -261,12 +234,17 @@ const schema = group({
     }),
   }),
   shutdown: group({
-    deadlineMs: integer(25_000, 100, 600_000, 'Maximum duration of a drain. After that the process exits immediately.'),
+    deadlineMs: integer(
+      25_000,
+      100,
+      600_000,
+      'Time limit of a graceful shutdown, after which the process exits immediately.',
+    ),
     lingerMs: integer(
       0,
       0,
       300_000,
-      'How long clients are served after the drain, so that load balancers can detect that the node is not ready.',
+      'How long the node keeps serving after draining, so that load balancers notice it is not ready.',
     ),
   }),
 });

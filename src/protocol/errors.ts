@@ -6,8 +6,10 @@
  * has one heading for each code, and a test compares the two.
  */
 
+/** Whether a failed operation had no effect (`none`) or may have had one (`unknown`). */
 export type Outcome = 'none' | 'unknown';
 
+/** The code of a `LogError`. */
 export type ErrorCode =
   | 'NOT_LEADER'
   | 'NO_LEADER'
@@ -56,8 +58,9 @@ export type ErrorCode =
   | 'ABORTED'
   | 'INTERNAL';
 
+/** The description of one error code. */
 export interface ErrorRow {
-  /** One sentence: what happened. */
+  /** What happened, in one sentence. */
   readonly sentence: string;
   /** What to do next. */
   readonly advice: string;
@@ -79,6 +82,7 @@ function row(
   return { sentence, advice, isRetriable, outcome, httpStatus, exitCode };
 }
 
+/** The description, advice, HTTP status and exit code of every error code. */
 // biome-ignore format: one line per error is easier to read.
 export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   NOT_LEADER: row('This node does not lead the partition.', 'Send the request to the leader that the error names.', true, 'none', 503, 4),
@@ -88,8 +92,8 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   CONNECTION: row('The connection failed or was lost.', 'Check the address, and that the node is up.', true, 'unknown', 503, 3),
   DRAINING: row('This node is shutting down.', 'Use another node.', true, 'none', 503, 4),
   OVERLOADED: row('Too many requests or bytes are waiting for a response.', 'Retry after retryAfterMs.', true, 'none', 429, 4),
-  CIRCUIT_OPEN: row('The last appends to the topic failed, so this one was not sent.', 'Retry after retryAfterMs; the error names what failed.', true, 'none', 503, 4),
-  STORAGE_FULL: row('The node cannot write: its disk is full or read-only.', 'Free disk space on the node, for example with a shorter retention of a topic; appends then resume by themselves.', true, 'none', 507, 4),
+  CIRCUIT_OPEN: row('Recent appends to the topic failed, so this one was not sent.', 'Retry after retryAfterMs; the error names what failed.', true, 'none', 503, 4),
+  STORAGE_FULL: row('The node cannot write: its disk is full or read-only.', "Free disk space on the node, for example by shortening a topic's retention; appends then resume automatically.", true, 'none', 507, 4),
   STORAGE_CORRUPT: row('Stored bytes failed their checksum, and no other replica could supply them.', 'Run `logdrive wal verify` on the node: it names the file and what to do.', false, 'none', 500, 4),
   TRIMMED: row('The offset is below the first stored record.', 'Start at earliest, which the error names.', false, 'none', 410, 7),
   STALE_TOKEN: row('This log does not contain the record that the token names.', 'Discard the token: read at another level, and take a new token from that response.', false, 'none', 412, 7),
@@ -100,63 +104,81 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   NODE_EXISTS: row('A node with that id is a member, or was one.', 'Start the new node with an id that was never used.', false, 'none', 409, 8),
   NODE_NOT_FOUND: row('No member of the cluster has that id.', 'Run `logdrive cluster info` to see the members.', false, 'none', 404, 7),
   NODE_DOWN: row('A node that this operation needs does not respond.', 'Start the node that the error names, or check its address.', false, 'none', 503, 5),
-  CHANGE_IN_FLIGHT: row('Another change of the cluster is still running.', 'Retry when `logdrive cluster info` shows no node that is joining or leaving.', false, 'none', 409, 8),
+  CHANGE_IN_FLIGHT: row('Another membership change is still in progress.', 'Retry when `logdrive cluster info` shows no node that is joining or leaving.', false, 'none', 409, 8),
   GROUP_NOT_FOUND: row('There is no consumer group with that name.', 'Check the name: `logdrive group ls` lists the groups.', false, 'none', 404, 7),
-  GROUP_IN_USE: row('The consumer group has consumers.', 'Stop them first, or wait until their sessions end.', false, 'none', 409, 8),
-  CONSUMER_FENCED: row('The partition or the lock belongs to another consumer.', 'Stop the work that belongs to it: another process does it now.', false, 'none', 409, 8),
-  POSITION_MOVED: row('The saved position is not the one that the request expects.', 'Read the position again, then decide.', false, 'none', 409, 8),
-  WRONG_KIND: row('The name belongs to a lock, not to a consumer group, or the other way round.', 'Use another name.', false, 'none', 409, 8),
+  GROUP_IN_USE: row('The consumer group has active consumers.', 'Stop them first, or wait until their sessions end.', false, 'none', 409, 8),
+  CONSUMER_FENCED: row('The partition or the lock belongs to another consumer.', 'Stop working on it: another process has taken over.', false, 'none', 409, 8),
+  POSITION_MOVED: row('The saved position differs from the expected one.', 'Read the position again, then decide.', false, 'none', 409, 8),
+  WRONG_KIND: row('The name of a lock was used for a consumer group, or vice versa.', 'Use another name.', false, 'none', 409, 8),
   QUEUE_NOT_FOUND: row('The topic has no such work queue.', 'Create it, or check the name.', false, 'none', 404, 7),
-  QUEUE_EXISTS: row('The topic has a work queue with that name and other settings.', 'Use it as it is, or change its settings.', false, 'none', 409, 8),
-  NOT_HELD: row('The job belongs to another worker.', 'Stop the work on it: another worker does it now.', false, 'none', 409, 8),
-  DECIDED: row('The prepared records have the other verdict already.', 'Look into the database: the first verdict counts. Raise `checkAfterMs` if the transaction takes longer.', false, 'none', 409, 8),
+  QUEUE_EXISTS: row('A work queue with that name exists with different settings.', 'Use it as it is, or change its settings.', false, 'none', 409, 8),
+  NOT_HELD: row('The job belongs to another worker.', 'Stop working on it: another worker has taken over.', false, 'none', 409, 8),
+  DECIDED: row('The prepared records already have the opposite verdict.', 'Check the database: the first verdict is final. Raise `checkAfterMs` if transactions take longer.', false, 'none', 409, 8),
   CLOSED_STREAM: row('The stream is closed.', 'Append to another stream, or delete this one first.', false, 'none', 409, 8),
-  VERSION_CONFLICT: row('A stream, user or issuer has another version than the request expects.', 'Read what is new, then decide again. For a stream, the error has the version.', false, 'none', 412, 8),
-  HAS_FORKS: row('The stream has forks, which are read through it.', 'Delete its forks first.', false, 'none', 409, 8),
-  STREAMS_FULL: row('The node has no memory for the names of more streams.', 'Raise `streams.memoryBytes`, or add nodes and run `logdrive cluster balance`.', false, 'none', 507, 4),
+  VERSION_CONFLICT: row('The stream, user or issuer does not have the expected version.', 'Read the changes, then decide again. For a stream, the error has the version.', false, 'none', 412, 8),
+  HAS_FORKS: row('The stream has forks that depend on its records.', 'Delete its forks first.', false, 'none', 409, 8),
+  STREAMS_FULL: row('The node has no memory left for new streams.', 'Raise `streams.memoryBytes`, or add nodes and run `logdrive cluster balance`.', false, 'none', 507, 4),
   PRODUCER_FENCED: row('A producer with this id and a newer epoch has taken over.', 'Stop this producer, or continue with a higher epoch.', false, 'unknown', 403, 8),
-  SEQUENCE_GAP: row('The sequence number does not follow the last one of this producer.', 'Send the expected sequence number, or raise the epoch and start at 0.', false, 'none', 409, 8),
+  SEQUENCE_GAP: row("The sequence number does not follow this producer's last one.", 'Send the expected sequence number, or raise the epoch and start at 0.', false, 'none', 409, 8),
   TOO_LARGE: row('The record, batch or message is over the size limit.', 'Send less at once; the error names the limit.', false, 'none', 413, 2),
   CRC: row('The bytes do not match their checksum.', 'Send or read the data again: it was damaged in transit.', true, 'none', 400, 4),
   INVALID: row('The request is malformed or breaks a rule.', 'Correct the request; the error names what is wrong.', false, 'none', 400, 2),
   UNSUPPORTED: row('This version or feature is not supported here.', 'Check the versions of the client and the nodes.', false, 'none', 400, 2),
   UNAUTHENTICATED: row('The credentials are missing, wrong or expired.', 'Give a valid token: LOGDRIVE_TOKEN, --token-file, or auth.token of connect().', false, 'none', 401, 9),
-  FORBIDDEN: row('The request is not allowed.', 'The error names what is missing: a right of the user (`logdrive user set`), or an origin or host in `http.origins`.', false, 'none', 403, 9),
-  NOT_FOUND: row('There is nothing of this name.', 'Check the name or the path.', false, 'none', 404, 7),
+  FORBIDDEN: row('The request is not allowed.', 'The error names what is missing: a permission (`logdrive user set`), or an origin or host in `http.origins`.', false, 'none', 403, 9),
+  NOT_FOUND: row('Nothing with that name exists.', 'Check the name or the path.', false, 'none', 404, 7),
   METHOD_NOT_ALLOWED: row('This path does not support that method.', 'Use a method that the Allow header lists.', false, 'none', 405, 2),
   CLOSED: row('The client, producer, subscription or broker was closed.', 'Open a new one.', false, 'none', 503, 1),
-  ABORTED: row('The caller cancelled the operation.', 'Check whether it happened: what was already sent may take effect.', false, 'unknown', 499, 130),
-  INTERNAL: row('An internal error in logdrive.', 'Please report it with the log of the node.', false, 'unknown', 500, 1),
+  ABORTED: row('The caller canceled the operation.', 'Check whether it happened: what was already sent may take effect.', false, 'unknown', 499, 130),
+  INTERNAL: row('An internal error occurred in logdrive.', "Please report it with the node's log.", false, 'unknown', 500, 1),
 };
 
-/** Facts about one failure, by their documented names. */
+/** Structured information about a failure. Each field is present only where it applies. */
 export interface ErrorDetails {
+  /** The topic name. */
   readonly topic?: string;
+  /** The requested partition. */
   readonly partition?: number;
+  /** The requested offset. */
   readonly offset?: number;
+  /** The first stored offset. */
   readonly earliest?: number;
+  /** The offset after the last committed record. */
   readonly tail?: number;
+  /** The first offset that the responding node has not applied. */
   readonly appliedOffset?: number;
+  /** The node id of the partition's leader. */
   readonly leader?: string;
+  /** The leader's client address. */
   readonly leaderUrl?: string;
+  /** How long to wait before retrying. */
   readonly retryAfterMs?: number;
+  /** The size limit. */
   readonly limitBytes?: number;
+  /** The size that exceeded the limit. */
   readonly actualBytes?: number;
+  /** The expected sequence number or checksum. */
   readonly expected?: number;
+  /** The received sequence number or checksum. */
   readonly received?: number;
+  /** The current producer epoch. */
   readonly epoch?: number;
+  /** The damaged file. */
   readonly file?: string;
+  /** The byte position of the damage. */
   readonly position?: number;
-  /** How many leading records of the request were appended before it failed. */
-  readonly appended?: number;
-  readonly line?: number;
+  /** The consumer group or lock. */
   readonly group?: string;
-  /** The offset of the last record of a stream; absent: there is no such stream. */
-  readonly version?: number;
-  /** Records of an append that were refused: their numbers from 0, separated by commas. */
-  readonly records?: string;
-  /** The consumer that has the partition, the lock or the instance name now. */
+  /** The current owner of the partition, lock or instance name. */
   readonly owner?: string;
+  /** How many leading records were appended before the request failed. */
+  readonly appended?: number;
+  /** The input line, counted from 1. */
+  readonly line?: number;
+  /** The offset of the stream's last record; absent if the stream does not exist. */
+  readonly version?: number;
+  /** The zero-based indexes of the refused records, such as `0,4`. */
+  readonly records?: string;
 }
 
 export interface LogErrorOptions {
@@ -168,7 +190,7 @@ export interface LogErrorOptions {
 
 const BRAND = Symbol.for('logdrive.LogError');
 
-/** The class of all errors that users get. Match on `code`; the text may change. */
+/** The error that every operation throws. Match on `code`, because the message may change. */
 export class LogError extends Error {
   readonly code: ErrorCode;
   readonly outcome: Outcome;
@@ -183,6 +205,7 @@ export class LogError extends Error {
     this.details = options.details ?? {};
   }
 
+  /** Whether the same call can succeed later. */
   get retriable(): boolean {
     return ERROR_TABLE[this.code].isRetriable;
   }
@@ -192,7 +215,7 @@ export class LogError extends Error {
     return { ...this, message: this.message };
   }
 
-  /** True for a LogError of any installed copy of logdrive. */
+  /** Tests for a LogError. Unlike `instanceof`, it works across installed copies of logdrive. */
   static is(error: unknown): error is LogError {
     return typeof error === 'object' && error !== null && (error as Record<symbol, unknown>)[BRAND] === true;
   }
@@ -201,6 +224,7 @@ export class LogError extends Error {
 // On the prototype, because a property on each instance would be the most expensive part of creating an error.
 Object.defineProperty(LogError.prototype, BRAND, { value: true });
 
+/** Tests whether a string is a known error code. */
 export function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(ERROR_TABLE, code);
 }

@@ -23,7 +23,7 @@ function cellsOf(section: string): string[][] {
 }
 
 describe('docs/errors.md', () => {
-  test('has one heading a code, in the order of the table, and no other codes', () => {
+  test('has one heading per code, in the order of the table, and no other codes', () => {
     const headings = [...sections.keys()].filter((heading) => /^[A-Z_]+$/.test(heading));
     expect(headings).toEqual(CODES.map(([code]) => code));
   });
@@ -33,8 +33,9 @@ describe('docs/errors.md', () => {
     expect(section.split('\n')[0]).toBe(row.sentence);
     expect(section).toMatch(/^\*\*What to do:\*\* .+$/m);
     expect(section).toContain(`**What to do:** ${row.advice}`);
-    expect(cellsOf(code)).toEqual([
-      [row.outcome, row.isRetriable ? 'yes' : 'no', String(row.httpStatus), String(row.exitCode)],
+    const kind = row.isRetriable ? 'retriable' : 'permanent';
+    expect(section.match(/^Outcome .*$/gm)).toEqual([
+      `Outcome \`${row.outcome}\`, ${kind}, HTTP ${row.httpStatus}, exit code ${row.exitCode}.`,
     ]);
   });
 
