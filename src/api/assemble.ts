@@ -307,7 +307,7 @@ export class Broker {
     const handlers = this.#featureList.map(({ operations }) => operations);
     this.api = new Guard(api, operationTable(api, handlers), this.#authenticator.owner());
     this.#invitations = new Invitations(node, this.#bootstrap);
-    this.#incomingCalls = new IncomingCalls([
+    const callServers = [
       this.#brokerCalls(produce, fetch, levels),
       this.#entryRequests.calls,
       this.#rejoins.calls,
@@ -315,7 +315,8 @@ export class Broker {
       topics.calls,
       overviews.calls,
       ...this.#featureList.map(({ calls }) => calls),
-    ]);
+    ];
+    this.#incomingCalls = new IncomingCalls(callServers, (handle) => api.latest.confirmed(handle));
     this.#ticker = new Ticker(options, dependencies, {
       onTick: () => this.#tick(),
       onStall: (ticks) => host.stalled(ticks),

@@ -2,6 +2,7 @@
  * Clients treat some errors as final that come from this node's replica of the catalog, such as TOPIC_NOT_FOUND. But
  * that replica may lag: the client may have created the topic or received a permission through another node. So before
  * it sends such an error, this node catches up with the catalog, and retries the request if anything has changed.
+ * The same holds for a request that another node forwards here.
  */
 import type { Context } from '../broker/feature.ts';
 import { withDeadline } from '../node/index.ts';

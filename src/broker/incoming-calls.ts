@@ -8,11 +8,16 @@ import { LogError } from '../protocol/index.ts';
 /** How long a drain waits for the answers to calls of other nodes. */
 const DRAIN_MS = 5_000;
 
+/** Runs a handler, and runs it again if it refused because of a stale catalog. */
+type Confirm = <T>(handle: () => Promise<T>) => Promise<T>;
+
 export class IncomingCalls {
+  readonly #confirm: Confirm;
   readonly #methods = new Map<PeerMethod, ServedMethod>();
   readonly #unanswered = new Set<Promise<unknown>>();
 
-  constructor(servers: readonly CallServer[]) {
+  constructor(servers: readonly CallServer[], confirm: Confirm) {
+    this.#confirm = confirm;
     for (const [method, served] of servers.flatMap((server) => Object.entries(server))) {
       assert(!this.#methods.has(method), `two parts of the node answer the call "${method}"`);
       this.#methods.set(method, served);
@@ -22,7 +27,7 @@ export class IncomingCalls {
   answer(from: string, method: PeerMethod, body: Uint8Array): Promise<readonly Uint8Array[]> {
     const served = this.#methods.get(method);
     if (served === undefined) return Promise.reject(new LogError('UNSUPPORTED', `This node has no call "${method}".`));
-    const answer = served.answer(from, body);
+    const answer = this.#confirm(() => served.answer(from, body));
     if (served.isAbandonedOnDrain !== true) {
       const forget = (): void => void this.#unanswered.delete(answer);
       this.#unanswered.add(answer);

@@ -103,3 +103,21 @@ test('what does not exist is refused at once, and soon without a majority', asyn
   expect(await refusal()).toMatchObject({ code: expect.stringMatching(/TOPIC_NOT_FOUND|NO_LEADER/) });
   expect(cluster.time.nowMs - sinceMs).toBeLessThan(3_000);
 });
+
+test("a partition's leader catches up with the catalog before it refuses a forwarded append", async () => {
+  const cluster = await started(THREE);
+  const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
+  const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
+  const run = (name: string, fields: object): Promise<object> => cluster.wait(cluster.broker(entry).run(name, fields));
+  const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+  const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+  await run('createTopic', { name: 'orders', mirror, timelines });
+  await run('transferLeader', { topic: 'orders', partition: 0, to: entry });
+  cluster.disconnect(lagging, catalogLeader);
+  await run('promoteTopic', { topic: 'orders' });
+  await run('transferLeader', { topic: 'orders', partition: 0, to: lagging });
+  const appended = append(cluster, 'orders', ['a'], { on: entry });
+  await cluster.time.advance(20);
+  cluster.connect(lagging, catalogLeader);
+  expect(await cluster.wait(appended)).toMatchObject({ baseOffset: 0 });
+});
