@@ -47,4 +47,49 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
       },
     ],
   },
+  {
+    id: 'forwarded-call-refused-by-stale-catalog',
+    mistake: "A partition's leader refuses a forwarded append because its own catalog lags.",
+    test: 'test/api/latest-catalog.test.ts',
+    edits: [
+      {
+        file: 'src/broker/incoming-calls.ts',
+        from: 'this.#confirm(() => served.answer(from, body))',
+        to: 'served.answer(from, body)',
+      },
+    ],
+  },
+  {
+    id: 'trim-by-stale-retention',
+    mistake: 'A leader trims by a retention that has been extended, because its catalog lags.',
+    test: 'test/broker/outdated-retention.test.ts',
+    edits: [{ file: 'src/node/maintenance.ts', from: 'await levels.catchUpWithCatalog();', to: '' }],
+  },
+  {
+    id: 'streams-deleted-by-stale-limit',
+    mistake: 'A leader deletes idle streams by a limit that has been raised, because its catalog lags.',
+    test: 'test/broker/outdated-retention.test.ts',
+    edits: [
+      { file: 'src/features/streams/idle-streams.ts', from: 'caughtUp ??= this.#levels.catchUpWithCatalog();', to: '' },
+    ],
+  },
+  {
+    id: 'queues-opened-by-stale-catalog',
+    mistake: 'A new leader opens and closes queues before its catalog has caught up.',
+    test: 'test/features/queues/lagging-catalog.test.ts',
+    edits: [
+      {
+        file: 'src/features/queues/catalog-check.ts',
+        from: 'await this.#context.levels.catchUpWithCatalog();',
+        to: '',
+      },
+    ],
+  },
+  {
+    // Only one in thousands of seeds changes the catalog while its snapshot is written, and restarts from that snapshot.
+    id: 'catalog-frozen-without-copy',
+    mistake: 'A snapshot of the catalog includes topics that were created after its index.',
+    test: 'test/broker/catalog-snapshot.test.ts',
+    edits: [{ file: 'src/machines/catalog/catalog.ts', from: 'topics: [...topics], members', to: 'topics, members' }],
+  },
 ];
