@@ -108,7 +108,8 @@ test("a partition's leader catches up with the catalog before it refuses a forwa
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
-  const run = (name: string, fields: object): Promise<object> => cluster.wait(cluster.broker(entry).run(name, fields));
+  const run = (name: string, fields: Record<string, unknown>): Promise<object> =>
+    cluster.wait(cluster.broker(entry).run(name, fields));
   const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
   const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
   await run('createTopic', { name: 'orders', mirror, timelines });
