@@ -90,7 +90,7 @@ const schema = group({
       default: 'auto',
       description:
         'Permissions of clients without a token. `yes`: all; `no`: none; `auto`: all if `tls.dir` is unset and ' +
-        'the node listens only on loopback.',
+        'only this machine can reach the node.',
     }),
   }),
   raft: group({

@@ -35,14 +35,14 @@ export const DISKS: readonly SurvivalRow[] = [
         sim: ['full-disk'],
       },
       'a majority': {
-        kept: 'kept; appends fail (NO_LEADER, STORAGE_FULL or TIMEOUT), reads go on',
+        kept: 'kept; appends fail (NO_LEADER, STORAGE_FULL or TIMEOUT), reads continue',
         tests: [
           ...held(FULL_DISK, 'on a majority acknowledges nothing, serves reads, and recovers without an operator'),
           ...outOfRoom,
         ],
       },
       all: {
-        kept: 'kept; appends fail (STORAGE_FULL), reads go on',
+        kept: 'kept; appends fail (STORAGE_FULL), reads continue',
         tests: [
           ...held(FULL_DISK, 'on every node refuses appends and nothing else, and ends by itself'),
           ...outOfRoom,
@@ -71,15 +71,15 @@ export const DISKS: readonly SurvivalRow[] = [
           ),
         ],
       },
-      'a majority': { kept: 'kept; appends fail (STORAGE_FULL or NO_LEADER), reads go on', tests: readOnly },
-      all: { kept: 'kept; appends fail (STORAGE_FULL or NO_LEADER), reads go on', tests: readOnly },
+      'a majority': { kept: 'kept; appends fail (STORAGE_FULL or NO_LEADER), reads continue', tests: readOnly },
+      all: { kept: 'kept; appends fail (STORAGE_FULL or NO_LEADER), reads continue', tests: readOnly },
     },
   },
   {
     fault: 'flush that fails',
     cells: {
       'one of three': {
-        kept: 'kept; the process ends, another leads',
+        kept: 'kept; the process exits; another leads',
         tests: [
           ...held(FAILING_DISK, 'ends the node with exit code 1 and a last log line with file and reason'),
           ...failingFlushes,
@@ -87,8 +87,8 @@ export const DISKS: readonly SurvivalRow[] = [
         lab: ['EIO on a flush of the leader', 'EIO on a flush of the follower'],
         sim: ['write-EIO'],
       },
-      'a majority': { kept: 'kept; the processes end; no appends until a majority is back', tests: failingFlushes },
-      all: { kept: 'kept; the processes end; no appends until a majority is back', tests: failingFlushes },
+      'a majority': { kept: 'kept; the processes exit; no appends without a majority', tests: failingFlushes },
+      all: { kept: 'kept; the processes exit; no appends without a majority', tests: failingFlushes },
     },
   },
   {

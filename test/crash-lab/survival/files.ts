@@ -95,14 +95,14 @@ export const FILES: readonly SurvivalRow[] = [
         ],
       },
       'a majority': {
-        kept: 'kept; repaired once the node with a good copy is up; appends go on',
+        kept: 'kept; repaired once the node with a good copy is up; appends continue',
         tests: held(
           LOST_ENTRY,
           'as far as is known is waited for while a replica is down, which is named, and not called lost',
         ),
       },
       all: {
-        kept: 'the partition stops and is reported; nothing is cut; one good copy put back repairs it',
+        kept: 'the partition stops and is reported; nothing is truncated; restoring one good copy repairs it',
         tests: held(
           LOST_ENTRY,
           'in a sealed segment stops the partition when it is read, and one good file heals all',
@@ -124,8 +124,8 @@ export const FILES: readonly SurvivalRow[] = [
         ),
         sim: ['damage-while-down'],
       },
-      'a majority': { kept: 'the partition waits, nothing is cut; other partitions go on', tests: waits },
-      all: { kept: 'the partition waits, nothing is cut; other partitions go on', tests: waits },
+      'a majority': { kept: 'the partition waits, untruncated; others continue', tests: waits },
+      all: { kept: 'the partition waits, untruncated; others continue', tests: waits },
     },
   },
   {

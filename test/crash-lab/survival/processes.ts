@@ -52,7 +52,7 @@ export const PROCESSES: readonly SurvivalRow[] = [
         sim: ['kill', 'crash-at-call', 'crash-loop'],
       },
       'a majority': {
-        kept: 'kept; no appends until a majority is back',
+        kept: 'kept; no appends without a majority',
         tests: [
           ...held(
             FAULTS,
@@ -85,8 +85,8 @@ export const PROCESSES: readonly SurvivalRow[] = [
         lab: ['SIGSTOP of the leader', 'SIGSTOP of a follower'],
         sim: ['pause', 'stall'],
       },
-      'a majority': { kept: 'kept; no appends until a majority is back', tests: paused },
-      all: { kept: 'kept; no appends until a majority is back', tests: paused },
+      'a majority': { kept: 'kept; no appends without a majority', tests: paused },
+      all: { kept: 'kept; no appends without a majority', tests: paused },
     },
   },
   {
@@ -99,7 +99,7 @@ export const PROCESSES: readonly SurvivalRow[] = [
         sim: ['power', 'crash-at-call', 'crash-at-change', 'kill-then-power'],
       },
       'a majority': {
-        kept: 'kept; no appends until a majority is back',
+        kept: 'kept; no appends without a majority',
         tests: withoutPower,
         lab: ['power cut of a majority'],
       },
@@ -140,8 +140,8 @@ export const PROCESSES: readonly SurvivalRow[] = [
           'flap',
         ],
       },
-      'a majority': { kept: 'kept; no appends until a majority is back', tests: cutOff },
-      all: { kept: 'kept; no appends until a majority is back', tests: cutOff },
+      'a majority': { kept: 'kept; no appends without a majority', tests: cutOff },
+      all: { kept: 'kept; no appends without a majority', tests: cutOff },
     },
   },
   {
