@@ -22,7 +22,7 @@ export type EntryKind = 'batch' | 'no-op' | 'membership' | 'control';
 export interface ProducerTuple {
   /** 16 bytes as 32 lower-case hex digits. */
   readonly id: string;
-  /** u32. A higher epoch excludes the lower ones. */
+  /** The producer's epoch, a u32. A higher epoch fences the lower ones. */
   readonly epoch: number;
   /** Sequence number of the batch's first record, 0 .. 2^53-1. */
   readonly sequence: number;
@@ -48,11 +48,11 @@ export interface EntryHeader {
   readonly baseOffset: Offset;
   /** Records in the payload; 0 unless kind is 'batch'. */
   readonly recordCount: number;
-  /** Set by the leader. Never lower than that of the previous entry. */
+  /** The append time, set by the leader. Never lower than that of the previous entry. */
   readonly appendTimeMs: Ms;
   readonly producer: ProducerTuple | undefined;
   readonly payloadBytes: ByteCount;
-  /** CRC-32C. For a batch: the batch's own checksum. */
+  /** CRC-32C of the payload. For a batch, it is the batch's own checksum. */
   readonly payloadChecksum: number;
   readonly chain: ChainSum;
   /** Set when compaction removed records from the payload. All other fields are as they were appended. */
@@ -62,7 +62,7 @@ export interface EntryHeader {
 /** The rest of a batch's payload after compaction; empty when none of its records is left. */
 export interface CompactedPayload {
   readonly payloadBytes: ByteCount;
-  /** CRC-32C of all of it. */
+  /** CRC-32C of the whole remaining payload. */
   readonly payloadChecksum: number;
 }
 
@@ -89,7 +89,7 @@ export interface EntryId {
 /** A run of entries of one term. */
 export interface TermRun {
   readonly term: Term;
-  /** Inclusive. */
+  /** The last index of the run, inclusive. */
   readonly lastIndex: LogIndex;
 }
 

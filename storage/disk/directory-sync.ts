@@ -27,7 +27,7 @@ export class DirectorySync {
       this.#hasFailed = false;
     });
     this.#next = next;
-    // The next flush waits until this one has ended, even if it failed. Those who share this one get the error.
+    // The next flush waits until this one has ended, even if it failed. The callers that share this one get the error.
     this.#last = next.catch(() => {
       this.#hasFailed = true;
     });

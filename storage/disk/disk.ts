@@ -25,9 +25,9 @@ export interface Disk {
   /** Opens a file. IO with cause ENOENT when it is missing, or EEXIST when 'create' finds one. Files get mode 0600. The
    *  hint only affects speed: 'durable-writes' is for files that mostly use writeDurable. */
   open(path: string, mode: OpenMode, hint?: 'durable-writes'): Promise<File>;
-  /** Kind and size, or undefined when nothing is there. */
+  /** Returns the kind and size, or undefined when the path does not exist. */
   stat(path: string): Promise<{ readonly kind: 'file' | 'directory'; readonly bytes: number } | undefined>;
-  /** Direct children in name order; IO when the directory is missing. */
+  /** Lists the direct children in name order. Fails with IO when the directory is missing. */
   list(path: string): Promise<DirectoryItem[]>;
   /** Creates a directory and its parents, mode 0700, if they do not exist. Durable after syncDirectory of the
    *  parents. */
@@ -60,20 +60,22 @@ export interface DiskLock {
 
 /**
  * An open file. Reads may run at any time. The caller issues writes to one file one after the other, except for zeros
- * behind a frame (preallocation.ts). All of them state their position.
+ * past the end of a frame (preallocation.ts). All of them state their position.
  */
 export interface File {
   bytes(): Promise<number>;
   /** Fills `into` from `position` on. Resolves with the number of bytes read, which is smaller only at the end of the
    *  file. */
   read(position: number, into: Uint8Array): Promise<number>;
-  /** Writes all chunks one behind the other, or fails. They must not change until it resolves. Not durable before
+  /** Writes all chunks back to back, or fails. They must not change until it resolves. Not durable before
    *  flush(). */
   write(position: number, chunks: readonly Uint8Array[]): Promise<void>;
-  /** As write, and durable when it resolves, with the file size that it needs. Earlier write() calls may still not be
-   *  durable. At most CHUNKS_MAX chunks, so that it is one system call and one flush. */
+  /**
+   * Like write(), but durable when it resolves, with the file size that it needs. Earlier write() calls may still not
+   * be durable. At most CHUNKS_MAX chunks, so that it is one system call and one flush.
+   */
   writeDurable(position: number, chunks: readonly Uint8Array[]): Promise<void>;
-  /** Cuts the file, or extends it with zeros. Not durable before flush(). */
+  /** Truncates the file, or extends it with zeros. Not durable before flush(). */
   setBytes(bytes: number): Promise<void>;
   /** Makes everything written so far durable, including the size. */
   flush(): Promise<void>;

@@ -2,7 +2,7 @@
  * A disk that changes nothing. Reads go to the real disk; writes stay in memory and are recorded as steps. So the
  * repair code itself shows what it would do, before anything changes.
  *
- * Not for growing logs, since each write is kept in memory. It takes no locks.
+ * It is unsuitable for growing logs, since each write is kept in memory. It takes no locks.
  */
 
 import type { ByteCount } from '../types.ts';
@@ -166,7 +166,7 @@ class DryRunFile implements File {
   async write(position: number, chunks: readonly Uint8Array[]): Promise<void> {
     const bytes = Buffer.concat(chunks);
     const there = Buffer.alloc(bytes.length);
-    // The same bytes written again for a flush are no change.
+    // Rewriting the same bytes for a flush does not count as a change.
     if ((await this.read(position, there)) === bytes.length && there.equals(bytes)) return;
     this.#overlay.patches.push({ position, bytes });
     this.#overlay.bytes = Math.max(this.#overlay.bytes, position + bytes.length);

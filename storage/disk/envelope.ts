@@ -59,7 +59,7 @@ export function sealEnvelope(start: Uint8Array, sum: number): void {
 
 /**
  * The body of the envelope at the start of `bytes` (more may follow), or undefined when it is missing or damaged.
- * Throws UNSUPPORTED for a sound envelope of an unknown version.
+ * Throws UNSUPPORTED for an intact envelope of an unknown version.
  */
 export function decodeEnvelope(kind: EnvelopeKind, bytes: Uint8Array, file: string): Uint8Array | undefined {
   const end = claimedEnd(kind, bytes);

@@ -18,13 +18,13 @@ export type StorageErrorCode =
   | 'LOCKED'
   /** A newer format version, or an unknown entry kind or flag. */
   | 'UNSUPPORTED'
-  /** The bytes are sound, but belong to another cluster, node, disk or group. */
+  /** The bytes are intact, but belong to another cluster, node, disk or group. */
   | 'FOREIGN'
   /** The log or the directory was closed. */
   | 'CLOSED'
-  /** Below the first stored entry. */
+  /** The request is below the first stored entry. */
   | 'TRIMMED'
-  /** Above the last stored entry, or a repair that does not fit its place. */
+  /** The request is above the last stored entry, or a repair does not fit the damaged region. */
   | 'OUT_OF_RANGE';
 
 export interface StorageErrorDetails {
@@ -82,7 +82,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   EROFS: 'the file system is read-only, perhaps after an error: see the kernel log',
 };
 
-/** Writes fail with these codes for a reason that may pass, and without damage. */
+/** Writes fail with these codes for a reason that may be temporary, and without damage. */
 const PASSING: readonly (string | undefined)[] = ['ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS'];
 
 /**
@@ -98,7 +98,7 @@ export function diskError(error: unknown, action: string, file: string): Storage
   return new StorageError(isFull ? 'FULL' : 'IO', what, { file, cause: error });
 }
 
-/** Too many files are open. This says nothing about the file, and passes. */
+/** Whether too many files are open. The condition is temporary, and says nothing about the file. */
 export function isOutOfHandles(error: unknown): boolean {
   const code = error instanceof StorageError ? codeOf(error.cause) : codeOf(error);
   return code === 'EMFILE' || code === 'ENFILE';

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 const TWO_32 = 0x1_0000_0000;
 
 export function putU64(view: DataView, at: number, value: number): void {
-  // Not assert(), which would build its text for each number of every entry.
+  // This avoids assert(), which would build its message for each number of every entry.
   if (!(Number.isSafeInteger(value) && value >= 0)) assert.fail(`not a safe non-negative integer: ${value}`);
   view.setUint32(at, value % TWO_32, true);
   view.setUint32(at + 4, Math.floor(value / TWO_32), true);
@@ -55,7 +55,7 @@ export class FieldReader {
     return this.#bytes.subarray(at, at + count);
   }
 
-  /** UTF-8 text behind a u8 length. */
+  /** Reads a UTF-8 string with a u8 length prefix. */
   text(): string {
     return new TextDecoder('utf-8', { fatal: true }).decode(this.bytes(this.u8()));
   }
@@ -74,11 +74,11 @@ export function isMalformed(error: unknown): boolean {
 }
 
 /**
- * Writes fields one after the other into a growing buffer. For files that are written seldom; entries have their own
+ * Writes fields one after the other into a growing buffer. It is meant for rarely written files; entries have their own
  * encoder.
  */
 export class FieldWriter {
-  /** From Node's pool. finish() copies only what was written, so no old memory leaks. */
+  /** The buffer comes from Node's pool. finish() copies only what was written, so no old memory leaks. */
   #bytes: Uint8Array = Buffer.allocUnsafe(256);
   #view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset, 256);
   #length = 0;

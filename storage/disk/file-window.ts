@@ -1,5 +1,5 @@
 /**
- * A sliding view of a file for sequential readers: it reads large pieces, and the caller examines them in place.
+ * A sliding view of a file for sequential readers: it reads large chunks, and the caller examines them in place.
  * Without `scratch`, entries are views of a buffer that is never overwritten.
  */
 
@@ -10,12 +10,12 @@ import { isUnreadable } from './errors.ts';
 export const WINDOW_BYTES: number = 1024 * 1024;
 
 export interface WindowOptions {
-  /** Bytes of one read, unless the caller needs more at once. */
+  /** Size of one read, unless the caller needs more at once. */
   readonly windowBytes?: ByteCount;
   /**
    * Whether everything up to `end` was flushed. Then pages that the disk cannot read are replaced by FILLER, which
-   * fails every check. So they count as damage, and the sound data around them can be read. Otherwise the error goes to
-   * the caller: an unreadable page must not count as a torn end, which would be cut.
+   * fails every check. So they count as damage, and the intact data around them can be read. Otherwise the error goes
+   * to the caller: an unreadable page must not count as a torn end, which would be cut.
    */
   readonly isProven: boolean;
   /**
@@ -28,7 +28,7 @@ export interface WindowOptions {
 /** A `scratch` that the first read replaces by one of the size that it needs. */
 export const LAZY_SCRATCH: Uint8Array = new Uint8Array(0);
 
-/** No valid magic, length or version begins with it. */
+/** No valid magic, length or version begins with this byte. */
 const FILLER = 0xee;
 
 /** The bytes at `position`; none when the disk cannot read them, so that they fail every check. */
@@ -48,7 +48,7 @@ export async function readOrNothing(
 
 export class FileWindow {
   readonly #file: Pick<File, 'read'>;
-  /** Exclusive end of the view. Nothing behind it is read. */
+  /** Exclusive end of the view. Nothing after it is read. */
   readonly end: ByteCount;
   #start = 0;
   bytes: Uint8Array = new Uint8Array(0);
@@ -82,7 +82,7 @@ export class FileWindow {
   async load(position: ByteCount, length: ByteCount): Promise<void> {
     if (this.has(position, length)) return;
     const wanted = Math.min(Math.max(length, this.#windowBytes), Math.max(0, this.end - position));
-    // Not from the pool, and limited to what was read, so that no old memory leaks.
+    // The buffer does not come from the pool, and is limited to what was read, so that no old memory leaks.
     if (this.#scratch !== undefined && this.#scratch.length < wanted) this.#scratch = Buffer.allocUnsafeSlow(wanted);
     const bytes = this.#scratch?.subarray(0, wanted) ?? Buffer.allocUnsafeSlow(wanted);
     const count = await this.#read(position, bytes);

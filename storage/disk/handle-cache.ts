@@ -15,14 +15,14 @@ interface Handle {
   readonly opening: Promise<ReadableFile>;
   /** Number of current readers. */
   users: number;
-  /** Dropped while in use: the last reader closes it. */
+  /** The file was dropped while in use, so the last reader closes it. */
   isDropped: boolean;
 }
 
 export class HandleCache {
   readonly #disk: Opener;
   readonly #openMax: number;
-  /** Least recently used first. */
+  /** The open files by path, least recently used first. */
   readonly #handles = new Map<string, Handle>();
   #isClosed = false;
 

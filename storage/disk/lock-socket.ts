@@ -13,7 +13,7 @@ import { diskError } from './errors.ts';
 import { ownStamp, type ProcessStamp } from './process-stamp.ts';
 
 const IS_LINUX = process.platform === 'linux';
-/** Socket addresses have at most 104 bytes on macOS and 108 on Linux, with the final zero. Longer ones are cut
+/** Socket addresses have at most 104 bytes on macOS and 108 on Linux, with the final zero. Longer ones are truncated
  *  silently. */
 const ADDRESS_BYTES_MAX = 103;
 /** Another container may have a process with the same pid and start time. */
@@ -54,8 +54,8 @@ export class LockSocket {
       try {
         await fs.promises.chmod(temporary, 0o600);
         if (owner !== undefined) await fs.promises.lchown(temporary, owner.uid, owner.gid);
-        // It gets its final name only when it is listening. Before, it refuses connections, like that of a dead
-        // process.
+        // The socket gets its final name only once it is listening. Until then it refuses connections, like that of a
+        // dead process.
         await fs.promises.link(temporary, path);
         await fs.promises.unlink(temporary);
         return socket;
@@ -71,7 +71,7 @@ export class LockSocket {
   async close(): Promise<void> {
     await fs.promises.rm(this.path, { force: true });
     await closeServer(this.#server);
-    // After the server, which removes its first name through this handle.
+    // The directory is closed after the server, which removes its first name through this handle.
     await this.#directory.close();
   }
 }
@@ -113,7 +113,9 @@ async function openDirectory(path: string): Promise<fs.promises.FileHandle> {
   }
 }
 
-/** Through an open handle the address is short, however long the path of the directory is. */
+/**
+ * The socket address of `path`. It goes through an open handle, so it is short however long the directory's path is.
+ */
 function addressOf(directory: fs.promises.FileHandle, path: string): string {
   return IS_LINUX ? `/proc/self/fd/${directory.fd}/${baseName(path)}` : path;
 }
@@ -126,7 +128,7 @@ function listenAt(address: string): Promise<net.Server | 'taken' | undefined> {
     server.once('error', (error: NodeJS.ErrnoException) => {
       resolve(error.code === 'EADDRINUSE' ? 'taken' : undefined);
     });
-    // Exclusive: otherwise the primary of node:cluster would listen for its worker, and outlive it.
+    // The socket is exclusive: otherwise the primary of node:cluster would listen for its worker, and outlive it.
     server.listen({ path: address, exclusive: true }, () => resolve(server.unref()));
   });
 }
@@ -145,9 +147,9 @@ function tryToConnect(address: string): Promise<FoundSocket['state'] | 'gone'> {
     connection.once('error', ({ code }: NodeJS.ErrnoException) => {
       if (code === 'ECONNREFUSED') resolve('dead');
       else if (code === 'ENOENT') resolve('gone');
-      // It was closed right after the connection: the next one is refused.
+      // The socket was closed right after the connection, so the next attempt is refused.
       else if (code === 'ECONNRESET') resolve(tryToConnect(address));
-      // EAGAIN: a process that stands still has not accepted earlier connections.
+      // EAGAIN: a stalled process has not accepted earlier connections.
       else resolve(code === 'EAGAIN' ? 'alive' : 'unknown');
     });
   });

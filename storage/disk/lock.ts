@@ -4,7 +4,8 @@
  *
  * - The holder listens on a socket beside the lock (lock-socket.ts). Each process first listens and then looks for
  *   others, so of two that start together, at least one finds the other.
- * - The lock file contains the holder's stamp. The holder reads it every second, and ends when it contains another one.
+ * - The lock file contains the holder's stamp. The holder reads it every second, and exits when it contains another
+ *   one.
  * - A process that finds traces of a holder, and no proof that it is dead, writes its own stamp. Then it waits for
  *   longer than that second before it writes anything else.
  */
@@ -16,7 +17,7 @@ import { decodeStamp, encodeStamp, isSeenAlive, ownStamp } from './process-stamp
 
 /** How often a holder checks that the lock is still its own. */
 const CHECK_MS = 1_000;
-/** How long a holder that may be alive gets to notice that it lost the lock, and to end. */
+/** How long a holder that may be alive gets to notice that it lost the lock, and to exit. */
 const TAKEOVER_MS = 3 * CHECK_MS;
 const ATTEMPTS_MAX = 100;
 
@@ -75,7 +76,7 @@ class HeldLock implements DiskLock {
     this.#owner = owner;
   }
 
-  /** On a full disk the socket is enough, since it needs no space. The stamp is written once there is some. */
+  /** Writes the stamp. On a full disk the socket is enough, since it needs no space, and the stamp is written later. */
   async stamp(): Promise<void> {
     try {
       const isCreated = await createExclusive(this.#path, this.#text, this.#owner);
@@ -100,7 +101,7 @@ class HeldLock implements DiskLock {
     this.#timer.unref();
   }
 
-  /** Undefined while this process holds the lock. */
+  /** Why the lock was lost; undefined while this process holds it. */
   async whyLost(): Promise<StorageError | undefined> {
     try {
       if (!this.#isStamped) {

@@ -17,7 +17,7 @@ import {
 } from './disk.ts';
 import { StorageError } from './errors.ts';
 
-/** Small, since a node creates a dozen files of a few hundred bytes before its first record. */
+/** Blocks are small, since a node creates a dozen files of a few hundred bytes before its first record. */
 const BLOCK_BYTES = 64 * 1024;
 
 export interface MemoryDiskOptions {
@@ -33,7 +33,7 @@ class Content {
   isNamed = true;
 }
 
-/** By name. */
+/** The children of a directory, by name. */
 type Directory = Map<string, Content | Directory>;
 
 export class MemoryDisk implements Disk {
@@ -120,14 +120,14 @@ export class MemoryDisk implements Disk {
     return { release: async () => void this.#locks.delete(path) };
   }
 
-  /** For MemoryFile: a new block of zeros, or FULL. */
+  /** Gives a MemoryFile a new block of zeros, or throws FULL. */
   allocate(): Uint8Array {
     if (this.#usedBytes + BLOCK_BYTES > this.#capacityBytes) throw failure('ENOSPC', 'write', 'memory');
     this.#usedBytes += BLOCK_BYTES;
     return new Uint8Array(BLOCK_BYTES);
   }
 
-  /** For MemoryFile: releases blocks. */
+  /** Releases blocks of a MemoryFile. */
   free(blocks: number): void {
     this.#usedBytes -= blocks * BLOCK_BYTES;
   }

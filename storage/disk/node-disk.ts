@@ -67,7 +67,7 @@ function afterBytes(chunks: readonly Uint8Array[], count: number): Uint8Array[] 
 class NodeFile implements File {
   readonly #path: string;
   readonly #fd: number;
-  /** Opened with O_DSYNC: every write is durable when it returns. */
+  /** The file was opened with O_DSYNC, so every write is durable when it returns. */
   readonly #isSynchronous: boolean;
 
   constructor(path: string, fd: number, isSynchronous: boolean) {
@@ -257,8 +257,10 @@ class SpareHandle {
     }
   }
 
-  /** Opens one file with the spare handle. The handle is released and used again within one turn, so no other code of
-   *  this thread can take it. */
+  /**
+   * Opens one file with the spare handle. The handle is released and used again within one event-loop tick, so no other
+   * code of this thread can take it.
+   */
   use(path: string, flags: number, use: (fd: number) => Promise<void>): Promise<void> {
     const using = this.#last.then(async () => {
       if (this.#fd !== undefined) fs.closeSync(this.#fd);

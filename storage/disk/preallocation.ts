@@ -3,11 +3,11 @@
  *
  * A flush into bytes without allocated blocks also waits for the journal of the file system, and for everything else in
  * it. It then takes up to 100 ms, where the same flush into written blocks takes 0.1 ms (docs/performance.md). So zeros
- * are written ahead of the frames, beside the flushes, and no ack waits for them. Small logs do not need this, nor do
- * large frames, for which the journal hardly matters: there the file just grows by ftruncate.
+ * are written ahead of the frames, concurrently with the flushes, and no ack waits for them. Small logs do not need
+ * this, nor do large frames, for which the journal hardly matters: there the file just grows by ftruncate.
  *
- * Recovery ignores zeros. Invariants: zeros are only written behind every frame, including one that is being written.
- * The file is never cut, sealed or closed meanwhile.
+ * Recovery ignores zeros. Invariants: zeros are only written past the end of all frames, including one that is being
+ * written. The file is never cut, sealed or closed meanwhile.
  */
 
 import type { ByteCount } from '../types.ts';
@@ -18,7 +18,7 @@ import { isStorageError } from './errors.ts';
 /** Files grow in steps, from this size and doubling, so that a flush seldom changes the size of the file. */
 const GROW_BYTES_MIN: ByteCount = 1024 * 1024;
 const GROW_BYTES_MAX: ByteCount = 64 * 1024 * 1024;
-/** Zeros written at once: as many bytes as there is data, within these limits. */
+/** Limits of one fill, which writes as many zeros as the segment has bytes of data. */
 const FILL_BYTES_MIN: ByteCount = 32 * 1024;
 const FILL_BYTES_MAX: ByteCount = 1024 * 1024;
 /** Above this frame size nothing is filled. */
@@ -26,13 +26,13 @@ const FRAME_BYTES_MAX: ByteCount = 128 * 1024;
 /** Space for frames that are written while the first zeros are. */
 const GAP_BYTES: ByteCount = 64 * 1024;
 
-/** Written as often as needed. It uses one page of physical memory, since nothing is stored in it. */
+/** The source of every fill. It uses one page of physical memory, since nothing is stored in it. */
 const ZEROS: Uint8Array = new Uint8Array(FILL_BYTES_MAX);
 
 interface Fill {
   readonly from: ByteCount;
   readonly to: ByteCount;
-  /** Resolves when the zeros are written; undefined while the fill waits for its turn and can be cancelled. */
+  /** Resolves when the zeros are written; undefined while the fill is queued and can be canceled. */
   done: Promise<void> | undefined;
 }
 
@@ -74,8 +74,8 @@ export class Preallocation {
   }
 
   /**
-   * Fills space behind `dataEnd` if needed. Called after each frame.
-   * @param run Runs the write beside the flushes, when there is a free place. Not awaited.
+   * Fills space beyond `dataEnd` if needed. Called after each frame.
+   * @param run Runs the write concurrently with the flushes, when there is a free slot. Not awaited.
    */
   fillAhead(
     at: { readonly dataEnd: ByteCount; readonly frameBytes: ByteCount; readonly endMax: ByteCount },
@@ -110,7 +110,7 @@ export class Preallocation {
     this.#fill = undefined;
   }
 
-  /** On a full disk, gives the space back to the frames. */
+  /** Handles a failed fill. On a full disk, it gives the space back to the frames. */
   async #failed(from: ByteCount, cause: unknown): Promise<void> {
     this.#isDisabled = true;
     if (!isStorageError(cause, 'FULL')) {
@@ -130,7 +130,7 @@ export class Preallocation {
   async settled(): Promise<void> {
     const fill = this.#fill;
     if (fill === undefined) return;
-    // Cancel a fill that still waits for its turn, since the caller may occupy the place that it waits for.
+    // Cancel a fill that is still queued, since the caller may occupy the slot that it waits for.
     if (fill.done === undefined) this.#fill = undefined;
     else await fill.done;
   }

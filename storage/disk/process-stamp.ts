@@ -7,9 +7,9 @@ import fs from 'node:fs';
 
 export interface ProcessStamp {
   readonly pid: number;
-  /** Empty if the system has none. */
+  /** The kernel's boot id; empty if the system has none. */
   readonly bootId: string;
-  /** In clock ticks since boot; empty if unknown. */
+  /** The start time in clock ticks since boot; empty if unknown. */
   readonly startTime: string;
 }
 
@@ -49,7 +49,7 @@ function readBootId(): string {
 /** Field 22 of /proc/<pid>/stat: start time in clock ticks since boot; undefined without such a process or /proc. */
 function readStartTime(pid: number): string | undefined {
   const stat = readProc(`/proc/${pid}/stat`);
-  // The command name in parentheses may contain spaces and parentheses: count fields behind the last one.
+  // The command name in parentheses may contain spaces and parentheses: count fields after the last one.
   return stat?.slice(stat.lastIndexOf(')') + 2).split(' ')[19];
 }
 

@@ -3,8 +3,8 @@
  * After a crash there is the old content or the new, and perhaps a leftover '<name>.new', which the next replacement
  * removes.
  *
- * A twin file contains its envelope twice, in different pages, so that one damaged byte or page does not lose it. The
- * copies are half the file apart, and a reader uses a sound one.
+ * A two-copy file contains its envelope twice, in different pages, so that one damaged byte or page does not lose it.
+ * The copies are half the file apart, and a reader uses an intact one.
  */
 import { type Disk, type File, joinPath, PAGE_BYTES } from './disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from './envelope.ts';
@@ -31,7 +31,7 @@ export function replaceFile(
 }
 
 /**
- * As replaceFile, for a file that is too large for one write.
+ * Like replaceFile(), for a file that is too large for one write.
  * @param write May write the file in any order, with any number of writes.
  * @param sync Flushes the directory, for example together with other changes.
  */
@@ -81,7 +81,7 @@ export function encodeTwin(kind: EnvelopeKind, body: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** The body of a twin file, and whether both copies are sound; undefined when neither is. */
+/** The body of a two-copy file, and whether both copies are intact; undefined when neither is. */
 export function decodeTwin(
   kind: EnvelopeKind,
   bytes: Uint8Array,

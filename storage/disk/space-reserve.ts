@@ -1,7 +1,7 @@
 /**
- * A file in the data directory that is removed when the disk has no free byte left. What frees space needs some first:
- * the entry of a trim behind the entries that were accepted before, a snapshot, a manifest. The file is filled with
- * bytes, since an empty file reserves nothing.
+ * A file in the data directory that is removed when the disk has no free byte left. Freeing space takes some space
+ * first: the entry of a trim after the entries that were accepted before, a snapshot, a manifest. The file is filled
+ * with bytes, since an empty file reserves nothing.
  *
  * Its content and size mean nothing, so a crash at any moment is harmless: the next start fills it again.
  */
@@ -11,11 +11,11 @@ import { type Disk, joinPath } from './disk.ts';
 import { isStorageError } from './errors.ts';
 
 export const RESERVE_NAME = 'reserve';
-/** Enough for the manifest of a trim. */
+/** The smallest reserve, which is enough for the manifest of a trim. */
 export const RESERVE_BYTES_MIN: ByteCount = 512 * 1024;
-/** Of a disk, the part that the reserve may take. */
+/** The largest fraction of a disk that the reserve may take. */
 const SHARE_MAX = 0.01;
-/** Written repeatedly, which saves a buffer of the full size at each start. */
+/** This buffer is written repeatedly, which avoids allocating the full size at each start. */
 const FILLING = new Uint8Array(32 * 1024).fill(0xff);
 const FILLINGS: readonly Uint8Array[] = Array.from({ length: RESERVE_BYTES_MIN / FILLING.length }, () => FILLING);
 
@@ -89,7 +89,7 @@ export class SpaceReserve {
     try {
       for (let at = 0; at < bytes; at += RESERVE_BYTES_MIN) {
         await file.write(at, FILLINGS);
-        // In small parts: on some file systems the flush of a log waits for all that other files have written.
+        // Flush in small chunks: on some file systems, the flush of a log waits for all that other files have written.
         await file.flush();
       }
       return true;

@@ -3,7 +3,7 @@
  * disk; group-commit.ts keeps the entries that are not flushed.
  *
  * Invariants: `dataEnd` and `last` move only after a flush returned. Nothing before `dataEnd` is rewritten, except by a
- * repair. At most one frame is in flight, and zeros are only written behind it (preallocation.ts).
+ * repair. At most one frame is in flight, and zeros are only written past its end (preallocation.ts).
  */
 import assert from 'node:assert/strict';
 import { CHUNKS_MAX, type File, totalBytes } from '../disk/disk.ts';
@@ -19,7 +19,7 @@ import { TermRuns } from './term-runs.ts';
 
 /** Entries up to this size are copied into one buffer; larger payloads are written directly. */
 const COPIED_ENTRY_BYTES_MAX: ByteCount = 4096;
-/** One shared buffer between two large entries, which have two chunks each. */
+/** A large entry takes two chunks, plus one for the shared buffer between it and the next large entry. */
 const CHUNKS_PER_LARGE_ENTRY = 3;
 
 export interface ActiveStart {
@@ -121,7 +121,7 @@ export class ActiveSegment {
 
   /**
    * Writes one frame with `entries` (without entries it only proves the previous one). Durable when it resolves. After
-   * an error, nothing behind dataEnd is valid.
+   * an error, nothing after dataEnd is valid.
    */
   async writeFrame(entries: readonly LogEntry[], commitHint: LogIndex): Promise<ByteCount> {
     const chunks = chunksOf(entries);
@@ -192,8 +192,10 @@ export class ActiveSegment {
     return end;
   }
 
-  /** After a write that failed on a full disk: cuts the file to its flushed end, durably, before anything else is
-   *  written. */
+  /**
+   * Truncates the file to its flushed end, durably. After a write failed on a full disk, this must precede any other
+   * write.
+   */
   async cutToFlushed(): Promise<void> {
     await this.cutUnused();
     await this.file.flush();
@@ -206,7 +208,7 @@ export class ActiveSegment {
     this.#preallocation.cutTo(this.#dataEnd);
   }
 
-  /** Preallocates space behind a frame of `frameBytes`, up to `endMax` (preallocation.ts). Runs in the background. */
+  /** Preallocates space after a frame of `frameBytes`, up to `endMax` (preallocation.ts). Runs in the background. */
   fillAhead(
     at: { readonly frameBytes: ByteCount; readonly endMax: ByteCount },
     run: (fill: () => Promise<void>) => Promise<void>,
@@ -244,7 +246,7 @@ function chunksOf(entries: readonly LogEntry[]): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   let copied = 0;
   for (const entry of entries) if (entryBytes(entry) <= COPIED_ENTRY_BYTES_MAX) copied += entryBytes(entry);
-  // Every byte of it is overwritten below, so no old memory leaks.
+  // Every byte of the buffer is overwritten below, so no old memory leaks.
   const staging = Buffer.allocUnsafeSlow(copied);
   let start = 0;
   let at = 0;

@@ -9,9 +9,9 @@ interface Cached {
 
 export class BlockCache {
   readonly #bytesMax: ByteCount;
-  /** Keyed by the open file, not by its path: another file may get the same name. */
+  /** The blocks of each file, keyed by the open file and not by its path, since another file may get the same name. */
   readonly #files = new WeakMap<object, Map<number, Cached>>();
-  /** Least recently used first. */
+  /** All cached blocks, least recently used first. */
   readonly #order = new Set<Cached>();
   #bytes: ByteCount = 0;
 

@@ -30,7 +30,7 @@ export function isCompactedAt(view: DataView, at: number): boolean {
   return view.getUint32(at + 4, true) === COMPACTED_MAGIC;
 }
 
-/** The prefix at `at`, checked together with the `headerBytes` behind it, all of which must be available. */
+/** The prefix at `at`, checked together with the `headerBytes` after it, all of which must be available. */
 export function parseCompactedPrefix(
   bytes: Uint8Array,
   view: DataView,

@@ -1,6 +1,6 @@
 /**
  * The known damage of one log, found at open or by a read: which bytes, which entries, and what is known around them.
- * This class changes no file. repair.ts does, and removes a fault from the list when its bytes are sound again.
+ * This class changes no file. repair.ts does, and removes a fault from the list when its bytes are intact again.
  */
 
 import type { Damage, LogIndex, Offset } from '../types.ts';
@@ -65,7 +65,7 @@ export class DamageList {
     return this.#found.filter((found) => found.segmentId === segmentId).length;
   }
 
-  /** Removes the faults of entries behind `last`, which were cut. */
+  /** Removes the faults of entries after `last`, which were truncated. */
   keepUpTo(last: LogPoint): void {
     this.#found = this.#found
       .filter(({ fault }) => fault.before.index < last.index)

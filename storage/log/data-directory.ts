@@ -95,7 +95,7 @@ export class DataDirectory {
   readonly #scheduler: FlushScheduler;
   readonly #handles: HandleCache;
   readonly #reserve: SpaceReserve;
-  /** From the start of opening until they are closed. */
+  /** The logs, from the moment they begin to open until they are closed. */
   readonly #logs = new Map<GroupId, Promise<Log>>();
   readonly #logsSync: DirectorySync;
   readonly #standingsSync: DirectorySync;
@@ -156,7 +156,7 @@ export class DataDirectory {
     return this.#identity.nodeId;
   }
 
-  /** 32 hex digits, set when the directory was created. An emptied disk gets another one. */
+  /** The disk's id: 32 hex digits, set when the directory was created. An emptied disk gets another one. */
   get diskUuid(): string {
     return this.#identity.diskUuid;
   }
@@ -170,7 +170,10 @@ export class DataDirectory {
     return this.#scheduler.oldest;
   }
 
-  /** Durable when it resolves. FOREIGN when the directory belongs to another cluster, which never changes. */
+  /**
+   * Stores the cluster id durably. Fails with FOREIGN when the directory belongs to another cluster: the id never
+   * changes.
+   */
   async setClusterId(id: string): Promise<void> {
     this.#assertOpen();
     if (this.#identity.clusterId === id) return;
@@ -245,7 +248,7 @@ export class DataDirectory {
     try {
       if (standing === undefined) await this.#addFirstStanding(log);
     } catch (error) {
-      // It would otherwise stay open, and write to its files beside the next log that is opened.
+      // The log would otherwise stay open, and write to its files at the same time as the next log that is opened.
       await log.close();
       throw error;
     }
@@ -292,7 +295,7 @@ export class DataDirectory {
     return (await this.#standing(groupId))?.marker;
   }
 
-  /** Durable when it resolves. From then on this replica takes no part, whatever happens to its files. */
+  /** Stores the rejoining marker durably. From then on this replica takes no part, whatever happens to its files. */
   async mark(groupId: GroupId, marker: Marker): Promise<void> {
     // The files of an earlier, removed log must not reappear after a power cut: the next open would drop the marker.
     await this.#logsSync.sync();
@@ -317,7 +320,7 @@ export class DataDirectory {
     const name = groupName(groupId);
     if ((await this.#disk.stat(joinPath(logs, name))) === undefined) return;
     if ((await this.#disk.stat(joinPath(logs, name + LOST_SUFFIX))) !== undefined) {
-      // Not '<group>.removed', which would tell the next open that the whole group was removed.
+      // The name must not be '<group>.removed', which would tell the next open that the whole group was removed.
       const removed = await this.#rename(name, name + LOST_SUFFIX + REMOVED_SUFFIX);
       await this.#logsSync.sync();
       await removeTree(this.#disk, removed);
@@ -370,7 +373,7 @@ export class DataDirectory {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // If it cannot be opened, the caller of openLog() has received the error.
+    // If a log cannot be opened, the caller of openLog() has received the error.
     for (const opening of [...this.#logs.values()]) await (await opening.catch(() => undefined))?.close();
     await this.#handles.closeAll();
     await this.#reserve.settled();
@@ -397,7 +400,7 @@ export class DataDirectory {
     }
     await this.#disk.makeDirectory(temporary);
     await createLogFiles({ ...context, directory: temporary }, firstOffset);
-    // Everything in it is durable. With this name it counts as a log.
+    // Everything in the directory is durable. The rename makes it count as a log.
     await this.#disk.rename(temporary, directory);
     await this.#logsSync.sync();
   }
@@ -407,7 +410,7 @@ export class DataDirectory {
   }
 }
 
-/** A full disk must not prevent a start: one sound copy is enough, and a later start repairs the other. */
+/** A full disk must not prevent a start: one intact copy is enough, and a later start repairs the other. */
 async function repairIdentity(disk: Disk, path: string, identity: Identity): Promise<void> {
   try {
     await storeIdentity(disk, path, identity);
@@ -423,8 +426,8 @@ async function createIdentity(disk: Disk, path: string, options: DataDirectoryOp
     });
   }
   await disk.makeDirectory(logsPath(path));
-  // Durable before the identity: once there is an identity, missing logs count as damage, and the parent is not flushed
-  // again.
+  // The directories must be durable before the identity: once there is an identity, missing logs count as damage, and
+  // the parent is not flushed again.
   await disk.syncDirectory(path);
   await disk.syncDirectory(parentPath(path));
   const identity = { nodeId: options.nodeId, diskUuid: toHex(options.randomBytes(16)), clusterId: undefined };
@@ -451,8 +454,8 @@ async function openStandings(disk: Disk, path: string): Promise<void> {
 /** Removes logs that were being created or removed when the process stopped. */
 export async function removeLeftovers(disk: Disk, path: string): Promise<void> {
   const logs = logsPath(path);
-  // First of all: if the standing were removed before the name '.removed' is durable, the log would seem to have lost
-  // it.
+  // This flush comes first: if the standing were removed before the name '.removed' is durable, the log would seem to
+  // have lost it.
   await disk.syncDirectory(logs);
   for (const { name } of await disk.list(logs)) {
     if (!isLeftover(name)) continue;

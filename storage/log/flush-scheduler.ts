@@ -3,7 +3,7 @@
  * the pool until the disk is done. With a limit below the size of the pool, some threads stay free for reads.
  *
  * Hard states go first: elections wait for them, and they are tiny. One hard state may always run, even if flushes that
- * hang occupy all other places, so that this node can vote if the disk allows it. The rest is first come, first served.
+ * hang occupy all other slots, so that this node can vote if the disk allows it. The rest is first come, first served.
  * Each log has at most one flush of entries waiting here, so no log can starve another.
  *
  * Storage reads no clock. The scheduler reports which flush has been running longest, and the caller measures the time.
@@ -54,7 +54,7 @@ export class FlushScheduler {
     return this.#running.find(({ kind }) => kind !== 'files')?.number;
   }
 
-  /** Runs `flush` when its turn comes; resolves or rejects as it does. */
+  /** Runs `flush` when it gets a slot; resolves or rejects as it does. */
   async run<T>(kind: FlushKind, flush: () => Promise<T>): Promise<T> {
     const running = await this.#turn(kind);
     try {
@@ -86,7 +86,7 @@ export class FlushScheduler {
     return this.#running.length < this.#inFlightMax || (kind === 'hard-state' && this.#hardStates === 0);
   }
 
-  /** Free places go to waiting flushes before new ones can take them, since a flush counts as soon as it starts. */
+  /** Free slots go to waiting flushes before new ones can take them, since a flush counts as soon as it starts. */
   #startNext(): void {
     for (const queue of [this.#waitingHardStates, this.#waiting]) {
       while (queue[0] !== undefined && this.#mayStart(queue[0].kind)) queue.shift()!.start();

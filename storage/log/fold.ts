@@ -74,7 +74,7 @@ class Folding {
   readonly #sequences = new Map<number, number>();
 
   constructor(plain: Uint8Array, target: Uint8Array, context: BlockContext) {
-    // Not a Buffer, whose subarray() is slower.
+    // The view is not a Buffer, whose subarray() is slower.
     this.#bytes = new Uint8Array(plain.buffer, plain.byteOffset, plain.length);
     this.#plain = new DataView(plain.buffer, plain.byteOffset, plain.length);
     this.#target = new DataView(target.buffer, target.byteOffset, target.length);

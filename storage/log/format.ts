@@ -52,7 +52,7 @@ export const BATCH_UNCHECKED_BYTES = 21;
 const BATCH_PROBE_BYTES = ENTRY_HEADER_BYTES + BATCH_UNCHECKED_BYTES;
 /** The most bytes that are needed to check an entry's header. */
 export const ENTRY_PROBE_BYTES: number = ENTRY_HEADER_BYTES + Math.max(BATCH_UNCHECKED_BYTES, COMPACTED_PREFIX_BYTES);
-/** Far above every limit of the broker; limits what a reader allocates for one entry. */
+/** The largest payload. It is far above every limit of the broker, and bounds what a reader allocates for one entry. */
 export const ENTRY_PAYLOAD_BYTES_MAX: number = 256 * 1024 * 1024;
 
 const ENTRY_VERSION = 1;
@@ -74,7 +74,7 @@ export interface NewEntry {
   readonly recordCount: number;
   readonly appendTimeMs: Ms;
   readonly producer: ProducerTuple | undefined;
-  /** Must not change any more: it is referred to, not copied. */
+  /** The payload must not change any more: it is referenced, not copied. */
   readonly payload: Uint8Array;
 }
 
@@ -166,7 +166,7 @@ export function parseEntryHeader(
   return header;
 }
 
-/** As parseEntryHeader, for a compacted entry: the CRC of its prefix covers the header too. */
+/** Like parseEntryHeader(), for a compacted entry: the CRC of its prefix covers the header too. */
 function parseCompactedHeader(bytes: Uint8Array, view: DataView, at: number, end: number): EntryHeader | HeaderFault {
   if (at + COMPACTED_PREFIX_BYTES + ENTRY_HEADER_BYTES > end) return 'short';
   const compacted = parseCompactedPrefix(bytes, view, at, ENTRY_HEADER_BYTES);
@@ -220,8 +220,8 @@ function headerFields(bytes: Uint8Array, view: DataView, at: number): EntryHeade
 }
 
 /**
- * A field of an entry that is not checked: it may be damaged. The whole header must be available.
- * @returns undefined for what is no number of a log.
+ * Reads a field of an unchecked entry, which may be damaged. The whole header must be available.
+ * @returns undefined when the value is too large to occur in a log.
  */
 export function fieldAt(
   view: DataView,
@@ -235,7 +235,7 @@ export function fieldAt(
   return baseOffset === undefined ? undefined : baseOffset + view.getUint32(header + 48, true);
 }
 
-/** The size of an entry by the same fields. */
+/** The stored size of an entry, read from unchecked fields as in fieldAt(). */
 export function storedBytesAt(view: DataView, at: number): number {
   const isCompacted = isCompactedAt(view, at);
   const payloadBytes = view.getUint32(at + (isCompacted ? 8 : 4), true);
@@ -253,7 +253,7 @@ export function isPayloadSound(header: EntryHeader, payload: Uint8Array): boolea
 
 /** Whether the header's chain follows from the chain before it. */
 export function isChained(headerBytes: Uint8Array, header: EntryHeader, previousChain: ChainSum): boolean {
-  // The header of a compacted entry is behind its prefix, unchanged, so its chain is that of the original entry.
+  // The header of a compacted entry follows its prefix, unchanged, so its chain is that of the original entry.
   const at = headerBytes.length - ENTRY_HEADER_BYTES;
   return sameChain(chainAfter(previousChain, headerBytes, at + CHAIN_START, at + CHAIN_END), header.chain);
 }

@@ -1,6 +1,6 @@
 /**
  * The flush frame: a local header before the entries of one flush. With it recovery distinguishes a torn end from
- * damage. Frame n+1 is written only after the flush of frame n returned, so a sound frame n+1 proves all bytes before
+ * damage. Frame n+1 is written only after the flush of frame n returned, so an intact frame n+1 proves all bytes before
  * it. An empty frame (no entries) proves the end of an idle log. 96 bytes, little-endian:
  *
  *   byte  0  u32  CRC-32C over bytes 4..95, seeded with disk UUID and segment id, so that a frame of another disk or
@@ -13,7 +13,7 @@
  *        40  u64  commit hint: a lower bound of the commit index, never above the last entry of this frame
  *        48  u32  body bytes: the entries that follow
  *        52  u32  entry count
- *        56  40B  log point before the first entry (log-point.ts), with which recovery continues behind damage
+ *        56  40B  log point before the first entry (log-point.ts), with which recovery continues after damage
  */
 import { crc32c } from '../disk/checksum.ts';
 import { fromHex, getU64, putU64 } from '../disk/fields.ts';

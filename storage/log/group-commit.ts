@@ -4,7 +4,7 @@
  * the next one, so that they share its cost.
  *
  * All other changes of files (cut, roll, trim, install) are steps in the same queue. They run between flushes, never
- * beside one. Each step waits until a given entry is flushed.
+ * during one. Each step waits until a given entry is flushed.
  *
  * When the disk is full or read-only (FULL), the queue stops without losing accepted entries: the file is cut back to
  * its flushed end, the cut is flushed, new entries are refused, and the same work is repeated later. Any other failure
@@ -43,7 +43,7 @@ export interface GroupCommitEvents {
   hardStatePending(): Promise<void> | undefined;
   /** A lower bound of the commit index, written with each frame. */
   commitHint(): LogIndex;
-  /** Finds where the segment ends after a cut behind `last`, which has flushed entries behind it. */
+  /** Finds where the segment ends once the flushed entries after `last` are cut. */
   locateCut(last: LogPoint): Promise<CutPosition>;
   /** The log ends at `last` on disk too. Files are shortened or removed after this call. */
   onCut(last: LogPoint): void;
@@ -60,9 +60,9 @@ export interface GroupCommitEvents {
 }
 
 interface Step {
-  /** Runs once everything up to this entry is flushed. */
+  /** The step runs once everything up to this entry is flushed. */
   after: LogIndex;
-  /** Frees space, and so runs before everything else. */
+  /** The step frees space, and so runs before everything else. */
   readonly isFreeing: boolean;
   run(): Promise<void>;
   reject(error: StorageError): void;
@@ -76,9 +76,9 @@ export class GroupCommit {
   #waiting: LogEntry[] = [];
   #waitingBytes: ByteCount = 0;
   #flushed: EntryId;
-  /** The lowest cut since the flush in flight began. Entries behind it do not count as flushed. */
+  /** The lowest cut since the flush in flight began. Entries after it do not count as flushed. */
   #cutDuringFlush: LogIndex | undefined;
-  /** The point behind which everything on disk must be removed, once the flush in flight is done. */
+  /** The point after which everything on disk must be removed, once the flush in flight is done. */
   #pendingCut: LogPoint | undefined;
   #steps: Step[] = [];
   #isPumping = false;
@@ -87,7 +87,7 @@ export class GroupCommit {
   /** The current or last run of #pump(). */
   #pumped: Promise<unknown> = Promise.resolve();
   #isFull = false;
-  /** The rest of a failed write behind the flushed end must be cut, durably, before anything else is written. */
+  /** The remains of a failed write after the flushed end must be cut, durably, before anything else is written. */
   #isEndDue = false;
   #failure: StorageError | undefined;
   #isProofDue = false;
@@ -140,7 +140,7 @@ export class GroupCommit {
     this.#schedule();
   }
 
-  /** Removes accepted entries behind `point`, and cuts the files there before anything later is written. */
+  /** Removes accepted entries after `point`, and cuts the files there before anything later is written. */
   cutBehind(point: LogPoint): void {
     this.#dropWaiting(point.index);
     for (const step of this.#steps) step.after = Math.min(step.after, point.index);
@@ -163,7 +163,7 @@ export class GroupCommit {
     return freed;
   }
 
-  /** There may be space again. Resolves when a full disk was tried. */
+  /** Retries at once, because there may be space again. Resolves when the attempt on a full disk has ended. */
   async retryNow(): Promise<void> {
     await this.#pumped;
     if (this.#isFull && this.#failure === undefined) await this.#tryAgain();
@@ -190,7 +190,7 @@ export class GroupCommit {
     if (!this.#segments.active.isProven) await this.#segments.writeFrame([], this.#events.commitHint());
   }
 
-  /** As prove, and also stores the latest commit hint. For a log that is being closed. */
+  /** Like prove(), but also stores the latest commit hint. Used when a log is closed. */
   async proveWithHint(): Promise<void> {
     const { active } = this.#segments;
     const hint = Math.min(this.#events.commitHint(), active.last.index);
@@ -219,7 +219,7 @@ export class GroupCommit {
   #schedule(): void {
     if (this.#isPumping || this.#isFull || !this.#hasWork()) return;
     this.#isPumping = true;
-    // After the caller's turn, so that all its appends share the first flush.
+    // The pump starts after the caller's synchronous code, so that all its appends share the first flush.
     this.#pumped = Promise.resolve().then(() => this.#pump());
   }
 
@@ -293,7 +293,7 @@ export class GroupCommit {
     this.#segments.fillAhead(bytes, this.#options.segmentBytes);
   }
 
-  /** Also ends with the next step that frees space, since the save may wait for that space. */
+  /** Waits for a hard state to be saved, or for the next step that frees space, since the save may need that space. */
   async #waitFor(pending: Promise<void>): Promise<void> {
     const freeing = new Promise<void>((resolve) => {
       this.#endWait = resolve;
@@ -409,7 +409,7 @@ export class GroupCommit {
   }
 
   /** Schedules the empty frame that proves the last one. It delays no append, but it is a flush. With a thousand logs
-   *  of ten appends a second each, every append would cost two flushes, so on a busy disk the frame is postponed
+   *  of ten appends per second each, every append would cost two flushes, so on a busy disk the frame is postponed
    *  once. */
   #armProof(): void {
     if (this.#failure !== undefined || this.#isFull || this.#segments.active.isProven) return;

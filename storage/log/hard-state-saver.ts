@@ -46,7 +46,7 @@ export class HardStateSaver {
     return this.#state;
   }
 
-  /** Durable in both slots when it resolves. Throws at once when the state would take back a term or vote. */
+  /** Saves the state, durably in both slots. Throws at once when it would revoke a term or vote. */
   save(state: HardState): Promise<void> {
     const { term, votedFor } = this.#state;
     if (state.term < term) assert.fail(`term ${state.term} after ${term}`);

@@ -58,7 +58,7 @@ export function decodeHardStateSlot(block: Uint8Array, owner: Owner, file: strin
 export class HardStateFile {
   readonly #file: File;
   readonly #owner: Owner;
-  /** In the order in which they are written. A slot that was damaged when the file was opened comes first. */
+  /** The slot positions in write order. A slot that was damaged when the file was opened comes first. */
   readonly #slots: readonly ByteCount[];
   #sequence: number;
   #state: HardState;
@@ -111,7 +111,7 @@ export class HardStateFile {
     return this.#state;
   }
 
-  /** Durable in both slots when it resolves. Calls must not overlap. */
+  /** Saves the state, durably in both slots. Calls must not overlap. */
   async save(state: HardState): Promise<void> {
     this.#sequence++;
     this.#state = state;

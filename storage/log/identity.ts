@@ -1,6 +1,6 @@
 /**
- * The identity of a data directory: node id, disk UUID, and the cluster that it joined. A twin file (small-file.ts),
- * body:
+ * The identity of a data directory: node id, disk UUID, and the cluster that it joined. A two-copy file
+ * (small-file.ts), body:
  *
  *   text node id, 16B disk UUID, u8 1 when a cluster id follows, text cluster id
  *
@@ -31,7 +31,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
   return encodeTwin(KIND, body.finish());
 }
 
-/** The identity, and whether both copies are sound; undefined when neither is. */
+/** The identity, and whether both copies are intact; undefined when neither is. */
 export function decodeIdentity(
   bytes: Uint8Array,
   file: string,

@@ -35,7 +35,7 @@ export function sameSnapshot(a: SnapshotKey, b: SnapshotKey): boolean {
 type Place = Pick<LogContext, 'disk' | 'directory' | 'own'>;
 type Owner = Pick<Place['own'], 'clusterId' | 'groupId'>;
 
-/** Calls must not overlap. */
+/** The snapshot that a log is receiving. Calls must not overlap. */
 export class IncomingSnapshot {
   readonly #place: Place;
   #key: SnapshotKey | undefined;
@@ -78,7 +78,7 @@ export class IncomingSnapshot {
     const { stateBytes, stateCrc } = this.#key!;
     const state = new Uint8Array(stateBytes);
     let sum = 0;
-    // One part per turn, so that a large state does not block the event loop.
+    // Each event-loop tick checks one part, so that a large state does not block the loop.
     for (let at = 0; at < stateBytes; at += READ_BYTES) {
       const part = state.subarray(at, at + READ_BYTES);
       await this.#file!.read(PAGE_BYTES + at, part);

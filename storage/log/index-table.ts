@@ -6,7 +6,7 @@
 import type { FieldReader, FieldWriter } from '../disk/fields.ts';
 import type { ByteCount, EntryHeader, LogIndex, Ms, Offset } from '../types.ts';
 
-/** Entries start at most this many bytes behind their mark. */
+/** Entries start at most this many bytes after their mark. */
 export const MARK_EVERY_BYTES: number = 64 * 1024;
 
 export interface Mark {
@@ -64,7 +64,7 @@ export class IndexTable {
     return this.#marks[this.#lastWhere((mark) => mark.baseOffset <= offset)];
   }
 
-  /** The last mark strictly before `timestampMs`; the first entry at or after that time lies behind it. Else the first
+  /** The last mark strictly before `timestampMs`; the first entry at or after that time comes later. Else the first
    *  mark. */
   byTime(timestampMs: Ms): Mark | undefined {
     return this.#marks[
@@ -80,7 +80,7 @@ export class IndexTable {
     this.#marks.length = this.#lastWhere((mark) => mark.index < index) + 1;
   }
 
-  /** Position of the last mark that fulfils a condition which is true for a prefix only; -1 when none does. */
+  /** Position of the last mark that satisfies a condition which is true for a prefix only; -1 when none does. */
   #lastWhere(isBefore: (mark: Mark) => boolean): number {
     let low = 0;
     let high = this.#marks.length;

@@ -45,7 +45,7 @@ export class LogBase {
     return this.#isInstalling;
   }
 
-  /** Durable and verified when it resolves. Waits until the covered entries are flushed. */
+  /** Stores and verifies a snapshot, durably. Waits until the covered entries are flushed. */
   async saveSnapshot(snapshot: Snapshot): Promise<void> {
     const { state, snapshots, commit, writing } = this.#parts;
     const { index } = snapshot;
@@ -57,7 +57,7 @@ export class LogBase {
     state.setCommitHint(index);
   }
 
-  /** Afterwards the log is empty and begins at snapshot.index + 1. */
+  /** Replaces the log with a snapshot. Afterwards the log is empty and begins at snapshot.index + 1. */
   async install(snapshot: Snapshot): Promise<void> {
     const { segments, snapshots, commit } = this.#parts;
     this.#isInstalling = true;

@@ -1,5 +1,5 @@
 /**
- * A log point: everything that a reader or writer needs to continue behind one entry. Segment headers, frames, footers,
+ * A log point: everything that a reader or writer needs to continue after one entry. Segment headers, frames, footers,
  * the manifest and snapshots contain log points, so each of them is enough to restart from.
  */
 

@@ -40,7 +40,7 @@ export interface ReaderState {
   repairFrameHeaders(segment: StoredSegment, fault: Fault): Promise<boolean>;
 }
 
-/** The entry that contains an offset is the first one that ends behind it. */
+/** The entry that contains an offset is the first one that ends after it. */
 function holding(offset: Offset): Sought {
   return { field: 'nextOffset', least: offset + 1 };
 }
@@ -77,7 +77,7 @@ export class LogReader {
     }
   }
 
-  /** As read(), from the entry that contains `offset` on. */
+  /** Like read(), but starts at the entry that contains `offset`. */
   async readFrom(offset: Offset, bytesMax: ByteCount): Promise<LogEntry[]> {
     for (;;) {
       this.#assertStored(offset);
@@ -107,7 +107,7 @@ export class LogReader {
     }
   }
 
-  /** Where the payload of the entry with `offset` is. Undefined: in no file yet, or the log changes at the moment. */
+  /** Locates the payload of the entry with `offset`. Undefined when it is in no file yet, or the log is changing. */
   async placeOf(offset: Offset): Promise<PayloadPlace | undefined> {
     this.#state.assertOpen();
     const segment = this.#segmentWith(offset);
@@ -118,7 +118,10 @@ export class LogReader {
     return { path: segment.path, position: found.position + payloadStart(found.header) };
   }
 
-  /** Fills `into` with bytes of a payload. They are not checked, and after a change of the log they may be others. */
+  /**
+   * Fills `into` with bytes of a payload. They are not checked, and after a change of the log they may belong to
+   * something else.
+   */
   async readUnchecked({ path, position }: PayloadPlace, start: ByteCount, into: Uint8Array): Promise<void> {
     this.#state.assertOpen();
     await this.#parts.files.readUnchecked(path, position + start, into);
@@ -247,7 +250,7 @@ export class LogReader {
 
   /** Scans a segment that the caller found damaged, and records or repairs the damage. */
   async checkSegment(segment: StoredSegment): Promise<void> {
-    // It was cut or trimmed meanwhile, so its bytes are no part of the log.
+    // The segment was cut or trimmed meanwhile, so its bytes are no part of the log.
     if (!this.#parts.segments.isListed(segment)) return;
     await this.#checkSegment(segment, this.#generation);
     // If the log changed meanwhile, the next check of this segment finds what is still there.

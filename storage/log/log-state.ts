@@ -86,11 +86,11 @@ export class LogState {
     if (header.index <= this.last.index) this.#tail.insert(pointAfter(header));
   }
 
-  /** A damaged entry was repaired. The log may be cut behind it again, and its term is known for certain. */
+  /** A damaged entry was repaired. The log may be cut after it again, and its term is known for certain. */
   repaired(header: EntryHeader): void {
     const point = pointAfter(header);
     const known = this.#tail.at(header.index);
-    // It may have been cut during the repair, and another entry may be there now.
+    // The entry may have been cut during the repair, and another entry may be there now.
     if (header.index > this.last.index || (known !== undefined && !samePoint(known, point))) return;
     this.#tail.insert(point);
     this.#termRuns.correct(header.term, header.index);
@@ -111,7 +111,7 @@ export class LogState {
     this.#tail.forgetBelow(hint);
   }
 
-  /** The log was trimmed and begins behind `base`. */
+  /** The log was trimmed and begins after `base`. */
   trimTo(base: LogPoint): void {
     this.#base = base;
     this.#termRuns.trimTo({ term: base.term, index: base.index });
@@ -119,7 +119,7 @@ export class LogState {
     this.#tail.forgetBelow(base.index);
   }
 
-  /** The log is empty and begins behind `point`. */
+  /** The log is empty and begins after `point`. */
   restartAt(point: LogPoint): void {
     this.#base = point;
     this.#tail = new TailPoints(point);

@@ -88,7 +88,7 @@ export class Log {
     this.#incoming = new IncomingSnapshot(context);
     this.#snapshots = new SnapshotFiles(context, recovered.latestSnapshot, recovered.snapshotIndexes);
     const files = new SegmentReader(context, (segment, marks) => {
-      // Derived data, written again between flushes. A failure is handled like that of any write.
+      // The footer is derived data, and is rewritten between flushes. A failure is handled like that of any write.
       void this.#commit.step(0, () => this.#segments.rewriteFooter(segment, marks)).catch(() => undefined);
     });
     this.#commit = this.#makeCommit(files);
@@ -126,7 +126,7 @@ export class Log {
     return this.#context.own.groupId;
   }
 
-  /** Its disk and directory, for files that are made from the log and go with it. */
+  /** The log's disk and directory, for files that are derived from the log and removed with it. */
   get home(): Pick<LogContext, 'disk' | 'directory'> {
     return this.#context;
   }
@@ -256,7 +256,7 @@ export class Log {
     this.#reader.layoutChanged();
   }
 
-  /** Durable when it resolves. Never waits for a flush of entries; entries that are appended later wait for it. */
+  /** Saves term and vote durably. Never waits for a flush of entries; entries that are appended later wait for it. */
   async saveHardState(state: HardState): Promise<void> {
     this.#assertNotClosed();
     const saving = this.#hardStateSaver.save(state);
@@ -268,7 +268,10 @@ export class Log {
     }
   }
 
-  /** Written with the next frame. Ignored when it is not higher than before; limited to the end of this log. */
+  /**
+   * Raises the commit hint, at most to the end of this log. It is written with the next frame. Lower values are
+   * ignored.
+   */
   setCommitHint(index: LogIndex): void {
     this.#state.setCommitHint(index);
   }
@@ -283,8 +286,8 @@ export class Log {
     return this.#noted(await this.#reader.readFrom(offset, bytesMax));
   }
 
-  /** Entries that damage had hidden when the log was opened are known now, so the log may be cut behind them. That
-   *  includes the last committed one: the lowest possible cut is right behind it. */
+  /** Entries that damage had hidden when the log was opened are known now, so the log may be cut after them. That
+   *  includes the last committed one: the lowest possible cut is right after it. */
   #noted(entries: LogEntry[]): LogEntry[] {
     for (const { header } of entries) if (header.index >= this.#state.commitHint) this.#state.pointFound(header);
     return entries;
@@ -315,7 +318,7 @@ export class Log {
 
   /**
    * Seals the active segment at the last accepted entry, once that is flushed.
-   * @throws StorageError CORRUPT while its tail is damaged, since a sealed segment counts as sound.
+   * @throws StorageError CORRUPT while its tail is damaged, since a sealed segment counts as intact.
    */
   async roll(): Promise<EntryId> {
     this.#assertNotClosed();
@@ -334,7 +337,7 @@ export class Log {
     throw new StorageError('CORRUPT', 'the active segment is damaged, so it is not sealed', { file: path });
   }
 
-  /** Durable and verified when it resolves. Waits until the covered entries are flushed. */
+  /** Stores and verifies a snapshot, durably. Waits until the covered entries are flushed. */
   async saveSnapshot(snapshot: Snapshot): Promise<void> {
     this.#assertNotClosed();
     await this.#base.saveSnapshot(snapshot);
@@ -373,8 +376,8 @@ export class Log {
   }
 
   /**
-   * Writes a damaged entry again at its place; the entries of a damaged region come in index order. OUT_OF_RANGE when
-   * it does not fit index, size or chain of its neighbours; IO when the disk cannot read that place or the segment is
+   * Writes a damaged entry again in place; the entries of a damaged region come in index order. OUT_OF_RANGE when
+   * it does not fit index, size or chain of its neighbours; IO when the disk cannot read that region or the segment is
    * packed, so that rewrite() has to store it elsewhere. Flushed and read back when it resolves.
    */
   async repair(entry: LogEntry): Promise<void> {
@@ -410,8 +413,8 @@ export class Log {
   }
 
   /**
-   * Gives the reserved space to a log without any, so that it writes what waits, and an entry can follow that frees
-   * more. Resolves when it has tried, for all callers in their order.
+   * Releases the reserve to a log whose disk is full, so that it writes its waiting entries, and an entry that frees
+   * more space can follow. Resolves after the attempt, for all callers in their order.
    */
   useReserve(): Promise<void> {
     this.#usingReserve ??= this.#useReserve().finally(() => {
@@ -451,7 +454,7 @@ export class Log {
       // The disk is full by now. Flushed entries are stored, and the others were not reported as flushed.
       if (!isStorageError(error, 'CLOSED')) throw error;
     } finally {
-      // Also after a failed write. The next start examines what is on disk.
+      // The files are closed after a failed write too. The next start examines what is on disk.
       await this.#release();
     }
   }

@@ -3,7 +3,7 @@
  * suffix truncation, prefix trim, snapshot install) takes effect when the new manifest is durable. The manifest is
  * replaced atomically and stored twice (small-file.ts).
  *
- *   twin file 'LDMANIF ', body:
+ *   two-copy file 'LDMANIF ', body:
  *     text  cluster id
  *     u32   group id
  *     16B   disk UUID
@@ -50,7 +50,7 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
   return encodeTwin(KIND, body.finish());
 }
 
-/** The manifest, and whether both copies are sound; undefined when neither is. */
+/** The manifest, and whether both copies are intact; undefined when neither is. */
 export function decodeManifest(
   bytes: Uint8Array,
   file: string,

@@ -12,9 +12,9 @@ import { decodePackedHeader, type PackedHeader, packedFileBytes, TRAILER_BYTES }
 import { encodeSegmentHeader, isHeaderOf, SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { segmentIdIn } from './stored-segment.ts';
 
-/** Unpacked blocks for all readers of a data directory. */
+/** Cache size for the unpacked blocks of all readers of a data directory. */
 const SHARED_CACHE_BYTES: ByteCount = 32 * 1024 * 1024;
-/** Unpacked blocks for one sequential pass, which must not evict those of readers. */
+/** Cache size for the unpacked blocks of one sequential pass, which must not evict those of readers. */
 const PASS_CACHE_BYTES: ByteCount = 256 * 1024;
 
 /** The open segments of a data directory. */
@@ -49,7 +49,7 @@ interface OpenedSegment {
   readonly mayBePacked: boolean;
 }
 
-/** As openSegment, with what recovery needs to know about the header. */
+/** Like openSegment(), but also returns what recovery needs to know about the header. */
 export async function openWithFirstPage(
   disk: Disk,
   path: string,

@@ -28,7 +28,7 @@ export interface LogOptions {
   /** Offset of the first record of a new log; 0. Ignored for a log that exists. */
   readonly firstOffset?: Offset;
   readonly timers: LogTimers;
-  /** Stored in every file of the log. Files of another cluster are refused. */
+  /** The cluster id, which is stored in every file of the log. Files of another cluster are refused. */
   readonly clusterId: string;
   /** Everything up to `at` is durable. Called after each flush. */
   onFlushed(at: EntryId): void;

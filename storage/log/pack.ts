@@ -1,5 +1,5 @@
 /**
- * Packs a sealed segment of an open log, beside appends and reads. docs/storage.md has the crash argument.
+ * Packs a sealed segment of an open log, concurrently with appends and reads. docs/storage.md has the crash argument.
  *
  *   1. '<name>.new' is written, flushed and read back (segment-copy.ts).
  *   2. As a step of the write queue: the manifest's commit hint is raised to the end of the segment, so that no cut
@@ -90,7 +90,8 @@ async function replace(
     const sizes = await copySegment({ disk, own, segment, source, form: 'packed', writing, throttle });
     // On a full disk the step would wait, and with it the rewrites that free space.
     parts.commit.assertOpen();
-    // An ordinary step, which waits for a pending cut: that may have been requested before the commit hint rose.
+    // The swap is an ordinary step, which waits for a pending cut: that may have been requested before the commit hint
+    // rose.
     const outcome = await parts.commit.step(0, () => swap(parts, segment, sizes));
     if (outcome instanceof Error) throw outcome;
     if (!outcome) return undefined;

@@ -93,7 +93,7 @@ export class PackedFile implements ReadableFile {
     return isIntact && diskBytes === packedFileBytes(header) ? undefined : trailerAt;
   }
 
-  /** Also drops the cached blocks, so that erased records do not stay in memory. */
+  /** Closes the file and drops its cached blocks, so that erased records do not stay in memory. */
   close(): Promise<void> {
     this.#cache.drop(this);
     return this.#source.file.close();

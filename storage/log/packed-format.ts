@@ -38,14 +38,14 @@ import {
   writeHeaderFields,
 } from './segment-header.ts';
 
-/** The distance of the marks of the sparse index, so that a lookup unpacks two blocks. */
+/** The block size equals the distance between marks of the sparse index, so that a lookup unpacks two blocks. */
 export const BLOCK_BYTES: ByteCount = 64 * 1024;
 /** The last block of entries takes up the remainder. */
 export const BLOCK_BYTES_MAX: ByteCount = 1.5 * BLOCK_BYTES;
 export const BLOCK_HEADER_BYTES: ByteCount = 17;
 const STORED_BLOCK_BYTES_MAX: ByteCount = BLOCK_HEADER_BYTES + BLOCK_BYTES_MAX;
 export const TRAILER_BYTES: ByteCount = 512;
-/** Blocks that are packed or unpacked in one turn of the event loop. The codec is synchronous, since flushes need the
+/** Blocks that are packed or unpacked in one event-loop tick. The codec is synchronous, since flushes need the
  *  thread pool. */
 export const BLOCKS_PER_TURN = 4;
 /** These limits bound what a reader allocates for the table and the footer. A node's segments have at most 1 GiB. */

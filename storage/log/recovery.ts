@@ -41,7 +41,7 @@ export interface Recovered {
   readonly tail: TailPoints;
   readonly commitHint: LogIndex;
   readonly damage: DamageList;
-  /** The newest sound snapshot. */
+  /** The newest intact snapshot. */
   readonly latestSnapshot: Snapshot | undefined;
   /** Indexes of all snapshots that fit the log, ascending. Older ones are checked when they are read. */
   readonly snapshotIndexes: readonly LogIndex[];
@@ -236,8 +236,8 @@ async function checkSealed(
     const { segmentId, before } = summary;
     const path = segmentPath(context.directory, segmentId);
     if ((await context.disk.stat(path)) === undefined) {
-      // Reported, but no reason to discard the replica: the manifest still contains all that its votes and acks depend
-      // on.
+      // The loss is reported, but is no reason to discard the replica: the manifest still contains all that its votes
+      // and acks depend on.
       missing.push({ path, segmentId, before });
       files.push({ summary, fileBytes: SEGMENT_HEADER_BYTES });
       damage.note({ segmentId, path, isSealed: true }, [allOf(summary)]);
@@ -293,7 +293,7 @@ async function openActive(context: LogContext, manifest: Manifest): Promise<Open
   const { segmentId, before } = manifest.active;
   const path = segmentPath(context.directory, segmentId);
   if ((await context.disk.stat(path)) === undefined) {
-    // It contained the end of the log, on which this replica's votes and acks depend.
+    // The segment contained the end of the log, on which this replica's votes and acks depend.
     throw new StorageError('CORRUPT', 'the active segment, which the manifest lists, is missing', { file: path });
   }
   const file = await context.disk.open(path, 'write', 'durable-writes');
@@ -355,7 +355,7 @@ function activeSegment(context: LogContext, active: OpenActive): ActiveSegment {
   });
 }
 
-/** Adds the terms of sound entries. A damaged region counts as the term at its end, which is known from the next
+/** Adds the terms of intact entries. A damaged region counts as the term at its end, which is known from the next
  *  frame. */
 function addRuns(runs: TermRuns, points: readonly LogPoint[], faults: readonly Fault[]): void {
   const ends: { term: Term; index: LogIndex }[] = [...points, ...faults.map((fault) => fault.after)];
@@ -396,9 +396,9 @@ async function collectTail(
 }
 
 /**
- * Finds the snapshots that fit the log. One above its end, or with another history, is the rest of an install that was
- * interrupted before the manifest. One below the base is not needed. Only the newest is read whole, since there is one
- * per segment.
+ * Finds the snapshots that fit the log. One above its end, or with another history, is left over from an install that
+ * was interrupted before the manifest. One below the base is not needed. Only the newest is read whole, since there is
+ * one per segment.
  */
 async function checkSnapshots(
   context: LogContext,

@@ -1,6 +1,6 @@
 /**
- * Writes a damaged entry again at its place, byte for byte. The entry comes from a peer; its place and size follow from
- * the sound data around it. Entries of a damaged region are repaired in index order, since the size of each determines
+ * Writes a damaged entry again in place, byte for byte. The entry comes from a peer; its position and size follow from
+ * the intact data around it. Entries of a damaged region are repaired in index order, since the size of each determines
  * where the next begins. Lost frame headers of the region are written first. Nothing outside the region changes.
  *
  * After a crash in between, the next open finds a shorter damaged region. Repairs run as steps of the write queue, so
@@ -48,13 +48,13 @@ export async function repairEntry(context: RepairContext, entry: LogEntry): Prom
   const file = await context.disk.open(found.path, 'write');
   try {
     if (!(await isReadable(file, fault.position, end))) {
-      // Not OUT_OF_RANGE, since it is unknown whether the entry fits.
+      // The code is not OUT_OF_RANGE, since it is unknown whether the entry fits.
       return new StorageError('IO', 'the disk cannot read the place of this entry', { index: header.index });
     }
     if (position !== fault.position) await writeLostFrames(context, file, found);
     await context.scheduler.run('entries', () => file.writeDurable(position, [entry.headerBytes, entry.payload]));
     await assertReadsBack(file, found.path, position, entry);
-    // It was cut meanwhile, so the damage is gone.
+    // The entry was cut meanwhile, so the damage is gone.
     if (!context.damage.all.includes(found)) return undefined;
     const left = restOf(fault, entry, end);
     // The region may end in lost frames without entries.
@@ -73,7 +73,7 @@ export async function repairEntry(context: RepairContext, entry: LogEntry): Prom
 
 /**
  * Writes lost frame headers again when nothing else in the region is damaged: all their fields follow from the entries
- * behind them and the next sound frame. Returns false when entries are damaged too.
+ * after them and the next intact frame. Returns false when entries are damaged too.
  */
 export async function repairFrameHeaders(
   context: LogContext,
@@ -105,7 +105,7 @@ async function isReadable(file: File, position: ByteCount, end: ByteCount): Prom
   }
 }
 
-/** Whether sound entries fill a region behind its first frame header, which is lost. The region may be most of a
+/** Whether intact entries fill a region after its first frame header, which is lost. The region may be most of a
  *  segment. */
 async function holdsEntries(file: File, fault: Fault): Promise<boolean> {
   const window = new FileWindow(file, entriesEndOf(fault), { isProven: true });
@@ -166,7 +166,7 @@ function whyUnfit(context: RepairContext, fault: Fault, entry: LogEntry): string
     : `it ends at byte ${end}, its place at ${entriesEnd}`;
 }
 
-/** Where the entries of the region end. Behind them are empty frames that replace lost headers. */
+/** Where the entries of the region end. After them are empty frames that replace lost headers. */
 function entriesEndOf(fault: Fault): ByteCount {
   return fault.end - FRAME_HEADER_BYTES * Math.max(0, (fault.missing?.count ?? 0) - 1);
 }
@@ -178,7 +178,7 @@ function hasOnlyEmptyFramesFrom(fault: Fault, position: ByteCount): boolean {
   );
 }
 
-/** Position of the next entry of the region: behind the first lost frame header, if that comes next. */
+/** Position of the next entry of the region: after the first lost frame header, if that comes next. */
 function placeOf(fault: Fault): ByteCount {
   return fault.position + (fault.position === fault.missing?.position ? FRAME_HEADER_BYTES : 0);
 }

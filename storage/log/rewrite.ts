@@ -4,9 +4,9 @@
  * and ends where the old ones did, and it is read back whole before the manifest lists it. Several adjacent segments
  * become one.
  *
- * A rewrite runs beside appends and reads; only reserving an id and replacing the segments are steps of the write
- * queue. Frames are flushed one by one, like any other flush, so that no large flush delays an ack. A crash before the
- * replacement leaves an unlisted file, and one after it the old files; recovery removes both.
+ * A rewrite runs concurrently with appends and reads; only reserving an id and replacing the segments are steps of the
+ * write queue. Frames are flushed one by one, like any other flush, so that no large flush delays an ack. A crash
+ * before the replacement leaves an unlisted file, and one after it the old files; recovery removes both.
  */
 import assert from 'node:assert/strict';
 import { isStorageError, StorageError } from '../disk/errors.ts';
@@ -25,10 +25,10 @@ import { scanProven } from './segment-scan.ts';
 import { createSegment, type SealedFile, type Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
 
-/** Entries may be appended while the active segment is rewritten. After so many attempts to catch up, the rewrite is
+/** Entries may be appended while the active segment is rewritten. After this many attempts to catch up, the rewrite is
  *  given up and tried again later. */
 const CATCH_UPS_MAX = 5;
-/** Bytes per read and per frame, which one turn of the event loop handles. */
+/** Bytes per read and per frame, which one event-loop tick handles. */
 const CHUNK_BYTES: ByteCount = 256 * 1024;
 
 export interface RewritePlan {
@@ -158,7 +158,7 @@ export class Rewriter {
 
   /**
    * Rewrites the active segment, to repair an entry that peers have in compacted form. Appends continue: new entries
-   * are copied behind the rest until both segments end at the same entry.
+   * are copied after the rest until both segments end at the same entry.
    */
   async #rewriteActive(plan: RewritePlan): Promise<Rewritten | undefined> {
     const { context, commit, segments, damage, reader } = this.#parts;
@@ -177,7 +177,7 @@ export class Rewriter {
     try {
       for (let tries = 0; tries < CATCH_UPS_MAX && !isSwapped && segments.active === old; tries += 1) {
         if (!(await this.#fill(made, old.last, plan, supplied))) return undefined;
-        // Proves the frames before it, so that damage by a crash cannot look like a torn end.
+        // The empty frame proves the frames before it, so that damage by a crash cannot look like a torn end.
         await writing(context.scheduler.run('entries', () => made.writeFrame([], commitHint())));
         await assertReadsBack(context, made);
         mayBeListed = true;
@@ -207,7 +207,7 @@ export class Rewriter {
     const { context, commit } = this.#parts;
     while (made.last.index < upTo.index) {
       this.#log.assertOpen();
-      // It was cut already, though not on disk yet: the entries up to that end cannot be read any more.
+      // The log was cut already, though not on disk yet: the entries up to that end cannot be read any more.
       if (commit.flushed.index < upTo.index) return false;
       const read = await this.#readNext(made.last, plan, supplied);
       const entries = read.filter(({ header }) => header.index <= upTo.index).map((entry) => compacted(entry, plan));
@@ -233,7 +233,7 @@ export class Rewriter {
     try {
       const read = await this.#parts.reader.read(last.index + 1, CHUNK_BYTES);
       if (supplied.at(-1)?.index === last.index) assertFollows(read[0]!, last);
-      // Sound entries inside a damaged region: until now their terms were unknown too.
+      // Intact entries inside a damaged region count as supplied, since their terms were unknown until now too.
       const hidden = read.filter(({ header }) => this.#parts.damage.covering(header.index) !== undefined);
       supplied.push(...hidden.map(({ header }) => header));
       return read;
@@ -247,7 +247,7 @@ export class Rewriter {
   }
 
   /**
-   * The damaged entries behind `last`, up to a chunk: one by one, each would take a flush. Empty when the plan lacks
+   * The damaged entries after `last`, up to a chunk: one by one, each would take a flush. Empty when the plan lacks
    * one of them, which ends the rewrite.
    */
   async #supplied(last: LogPoint, { supply }: RewritePlan): Promise<readonly LogEntry[]> {
@@ -280,7 +280,7 @@ function compacted(entry: LogEntry, plan: RewritePlan): LogEntry {
   return payload === entry.payload ? entry : compactEntry(entry, payload);
 }
 
-/** Reads the new segment as recovery would: every byte must be sound, and the end the same. */
+/** Reads the new segment as recovery would: every byte must be intact, and the end the same. */
 async function assertReadsBack({ disk, own }: LogContext, made: ActiveSegment): Promise<void> {
   const { path, last } = made;
   const file = await disk.open(path, 'read');

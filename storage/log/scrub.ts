@@ -3,8 +3,8 @@
  * can still repair it. The pass only reads. log-reader.ts records the damage that it finds; derived data (header,
  * footer) is written again between flushes.
  *
- * It runs beside everything else, outside the write queue. It skips segments that are trimmed, cut or compacted
- * meanwhile, and leaves those sealed after its start to the next pass, so that it ends.
+ * It runs concurrently with everything else, outside the write queue. It skips segments that are trimmed, cut or
+ * compacted meanwhile, and leaves those sealed after its start to the next pass, so that it ends.
  */
 
 import type { ReadableFile } from '../disk/disk.ts';
@@ -25,7 +25,7 @@ import { scanProven } from './segment-scan.ts';
 import type { Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
 
-/** Bytes of one read: checked in one turn of the event loop, and the unit of throttling. */
+/** Size of one read, which is checked in one event-loop tick and is the unit of throttling. */
 const PIECE_BYTES: ByteCount = 128 * 1024;
 
 /** Called after each read with its size. The pass continues when it resolves. */
@@ -57,7 +57,7 @@ export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): P
   const upTo = segments.sealed.at(-1)?.last.index ?? 0;
   let damages = 0;
   let failure: StorageError | undefined;
-  // Looked up by index each time, since the list may have changed.
+  // Each segment is looked up by index, since the list may have changed.
   for (let after = 0; after < upTo; ) {
     const segment = segments.sealed.find(({ last }) => last.index > after);
     if (segment === undefined) break;
@@ -76,7 +76,7 @@ export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): P
 
 async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSegment, pace: Throttle): Promise<number> {
   const { context, segments, commit, reader, damage } = parts;
-  // A separate handle, so that the pass does not evict the handles of readers from the cache.
+  // The pass opens its own handle, so that it does not evict the handles of readers from the cache.
   const file = await openSegment(context.disk, segment.path);
   try {
     const paced = throttledFile(file, async (bytes) => {
@@ -130,7 +130,7 @@ async function rewriteDerived(
   const { commit, segments } = parts;
   if (commit.isFull || commit.hasFailed) return;
   const isRewritten = await commit.step(0, async () => {
-    // It may have been packed since the pass opened it.
+    // The segment may have been packed since the pass opened it.
     if (!segments.isListed(segment) || segments.isPacked(segment.segmentId)) return false;
     await write();
     return true;

@@ -28,7 +28,7 @@ import {
 import { encodeSegmentHeader, hasOwnHeader, type LogIdentity, SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { scanProven } from './segment-scan.ts';
 
-/** Bytes of one read. */
+/** Size of one read. */
 const CHUNK_BYTES: ByteCount = BLOCK_BYTES;
 /** The copy is flushed whenever this much was written, so that no large flush delays those of appends. */
 const FLUSH_BYTES: ByteCount = 256 * 1024;
@@ -90,7 +90,7 @@ export async function needsRepacking(
   return !(await hasOwnHeader({ own }, file, segment)) || (await storedMarks(file, segment)) === undefined;
 }
 
-/** Writes everything behind the first page, and returns that page. */
+/** Writes everything after the first page, and returns that page. */
 async function writePlain(
   target: Appender,
   data: FileWindow,
@@ -104,7 +104,7 @@ async function writePlain(
   return encodeSegmentHeader({ ...copy.own, ...copy.segment });
 }
 
-/** As writePlain. */
+/** Like writePlain(), but packs the blocks. */
 async function writePacked(
   target: Appender,
   data: FileWindow,
@@ -157,7 +157,7 @@ async function marksOf(source: Readable, { own, segment }: SegmentCopy): Promise
   return table.marks;
 }
 
-/** As readFooter, but an unreadable footer counts as missing. */
+/** Like readFooter(), but an unreadable footer counts as missing. */
 export async function storedMarks(
   file: Readable,
   segment: SegmentCopy['segment'],

@@ -29,7 +29,10 @@ import { segmentIdIn } from './stored-segment.ts';
 export const SEGMENT_HEADER_BYTES: number = PAGE_BYTES;
 
 const KIND: EnvelopeKind = { magic: 'LDSEGMT ', version: 1, bodyBytesMax: 1024 };
-/** The same magic, so that releases without packing refuse the file. They would overwrite any other first page. */
+/**
+ * A packed header has the same magic, so that releases without packing refuse the file. They would overwrite any other
+ * first page.
+ */
 export const PACKED_HEADER_KIND: EnvelopeKind = { ...KIND, version: 2 };
 
 /** Identifies a log: cluster, group and disk. */
@@ -95,7 +98,7 @@ export function readHeaderFields(fields: FieldReader, file: string): SegmentHead
   return header;
 }
 
-/** Throws FOREIGN when a sound header belongs to another cluster, log or disk. */
+/** Throws FOREIGN when an intact header belongs to another cluster, log or disk. */
 export function assertOwn(header: SegmentHeader, own: LogIdentity, file: string): void {
   const differences = [
     header.clusterId === own.clusterId ? '' : `cluster ${header.clusterId} instead of ${own.clusterId}`,
@@ -107,7 +110,10 @@ export function assertOwn(header: SegmentHeader, own: LogIdentity, file: string)
   }
 }
 
-/** Whether the header belongs at this place. A write to a wrong position may have put another segment's header here. */
+/**
+ * Whether the header is the one that the manifest expects. A write to a wrong position may have put another segment's
+ * header here.
+ */
 export function isInPlace(header: SegmentHeader, segmentId: number, before: LogPoint): boolean {
   return header.segmentId === segmentId && samePoint(header.before, before);
 }
@@ -124,7 +130,7 @@ export interface KnownHeader {
   readonly before: LogPoint;
 }
 
-/** Whether the header is sound and belongs at this place. @throws StorageError FOREIGN for a segment of another log. */
+/** Whether the header is intact and is the expected one. @throws StorageError FOREIGN for a segment of another log. */
 export async function hasOwnHeader(
   context: Pick<HeaderContext, 'own'>,
   file: Pick<File, 'read'>,
@@ -133,7 +139,7 @@ export async function hasOwnHeader(
   return isOwnHeader(context.own, await readOrNothing(file, 0, SEGMENT_HEADER_BYTES), known);
 }
 
-/** As hasOwnHeader, for a first page that was read already. */
+/** Like hasOwnHeader(), for a first page that was read already. */
 export function isOwnHeader(own: LogIdentity, page: Uint8Array, { path, segmentId, before }: KnownHeader): boolean {
   const header = decodeSegmentHeader(page, path);
   if (header === undefined) return false;
@@ -141,7 +147,7 @@ export function isOwnHeader(own: LogIdentity, page: Uint8Array, { path, segmentI
   return isInPlace(header, segmentId, before);
 }
 
-/** Durable when it resolves. */
+/** Writes the header of a segment. Durable when it resolves. */
 export async function writeHeader(
   context: HeaderContext,
   { path, segmentId, before }: KnownHeader,

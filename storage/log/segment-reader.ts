@@ -36,10 +36,13 @@ import type { StoredSegment } from './stored-segment.ts';
 const INDEXES_MAX = 32;
 /** Ends of reads that are remembered per log. */
 const PLACES_MAX = 64;
-/** The header behind the last entry that is wanted, to know its size. */
+/** Extra bytes to read for the header after the last wanted entry, which gives the next entry's size. */
 const SLACK_BYTES: ByteCount = ENTRY_PROBE_BYTES + FRAME_HEADER_BYTES;
 const WALK_BYTES: ByteCount = MARK_EVERY_BYTES + SLACK_BYTES;
-/** Memory for lookups, which keep nothing of what they read: 64 KiB for each would keep the garbage collector busy. */
+/**
+ * Reusable buffers for lookups, which keep nothing that they read. Allocating 64 KiB per lookup would keep the garbage
+ * collector busy.
+ */
 const SCRATCH: Uint8Array[] = [];
 const SCRATCH_MAX = 8;
 const SKIMMED_BYTES: ByteCount = Math.max(ENTRY_PROBE_BYTES, FRAME_HEADER_BYTES);
@@ -48,7 +51,7 @@ const SKIMMED_BYTES: ByteCount = Math.max(ENTRY_PROBE_BYTES, FRAME_HEADER_BYTES)
  *  read. */
 const ENTRIES_MAX = 4_096;
 
-/** The first entry of which a field has at least this value: each of these rises within a log. */
+/** Selects the first entry whose `field` is at least `least`. Each of these fields is monotonic within a log. */
 export interface Sought {
   readonly field: 'index' | 'nextOffset' | 'appendTimeMs';
   readonly least: number;
@@ -65,7 +68,7 @@ export interface Found {
 interface Place {
   readonly segmentId: number;
   readonly position: ByteCount;
-  /** Of the entry before it. */
+  /** The header of the entry before this position. */
   readonly last: EntryHeader;
 }
 
@@ -78,7 +81,7 @@ interface Wanted {
 export class SegmentReader {
   readonly #context: LogContext;
   readonly #onRebuilt: (segment: StoredSegment, marks: readonly Mark[]) => void;
-  /** Least recently used first. */
+  /** The sparse indexes of sealed segments, least recently used first. */
   readonly #indexes = new Map<number, Promise<IndexTable>>();
   /** Where reads ended, the newest last. Only hints: after a cut, other entries may be there. */
   #places: readonly Place[] = [];
@@ -88,7 +91,7 @@ export class SegmentReader {
     this.#onRebuilt = onRebuilt;
   }
 
-  /** Entries from `from` on, none behind `upTo`: at least one if there is any, and no more than bytesMax allows.
+  /** Entries from `from` on, none after `upTo`: at least one if there is any, and no more than bytesMax allows.
    *  CORRUPT contains the index of the first damaged one. */
   async read(segment: StoredSegment, wanted: Wanted): Promise<LogEntry[]> {
     const place = this.#places.find((other) => leadsTo(other, segment, wanted.from));
@@ -146,8 +149,10 @@ export class SegmentReader {
     }
   }
 
-  /** Where a segment ends after a cut behind `last`, which is not its last entry. If damage hides the next entry or the
-   *  way to it, the whole segment is scanned. */
+  /**
+   * Where a segment ends once the entries after `last` are cut; there is at least one. If damage hides the next entry
+   * or the path to it, the whole segment is scanned.
+   */
   async locateCut(segment: StoredSegment, last: LogPoint): Promise<CutPosition> {
     try {
       return await this.find(segment, { field: 'index', least: last.index + 1 });
@@ -191,7 +196,7 @@ export class SegmentReader {
     return withSegment(disk, segment.path, scan);
   }
 
-  /** Adds marks behind damaged regions, so that readers reach the entries there. Returns whether any is new. */
+  /** Adds marks after damaged regions, so that readers reach the entries there. Returns whether any is new. */
   async addResumePoints(segment: StoredSegment, faults: readonly Fault[]): Promise<boolean> {
     const marks = await this.#marks(segment);
     let isNew = false;
@@ -204,7 +209,7 @@ export class SegmentReader {
     return isNew;
   }
 
-  /** A fault behind the first entry ends the read; the next read begins at the fault and reports it. */
+  /** A fault after the first entry ends the read; the next read begins at the fault and reports it. */
   async #stopAtFault<T>(step: Promise<T>, mayStop: boolean): Promise<T | undefined> {
     if (!mayStop) return step;
     try {
@@ -218,7 +223,7 @@ export class SegmentReader {
   async #markBefore(segment: StoredSegment, { field, least }: Sought): Promise<Mark> {
     const marks = await this.#marks(segment);
     const before = { index: marks.byIndex, nextOffset: marks.byOffset, appendTimeMs: marks.byTime }[field];
-    // The entry with an offset is the first one that ends behind it.
+    // The entry with an offset is the first one that ends after it.
     return before.call(marks, field === 'nextOffset' ? least - 1 : least) ?? startOf(segment);
   }
 
@@ -252,7 +257,7 @@ export class SegmentReader {
   }
 }
 
-/** Whether the entry behind the place is the one sought, as far as is known without reading it. */
+/** Whether the entry after the cursor is the one sought, as far as is known without reading it. */
 function leadsTo({ segmentId, last }: Place, segment: StoredSegment, { field, least }: Sought): boolean {
   if (segmentId !== segment.segmentId) return false;
   return field === 'index' ? last.index + 1 === least : field === 'nextOffset' && nextOffsetOf(last) + 1 === least;
@@ -267,7 +272,7 @@ export function isBefore(header: EntryHeader, { field, least }: Sought): boolean
 }
 
 /** The marks in a sealed segment's footer; undefined when they are missing, damaged or outdated. If the disk cannot
- *  read them, they are not written again at that place: a write of less than a page reads the page first. */
+ *  read them, they are not written again in place: a write of less than a page reads the page first. */
 async function readIndex(
   segment: StoredSegment,
   file: ReadableFile,
@@ -351,7 +356,7 @@ class Walk {
   }
 
   /**
-   * Moves over entries in memory by fields that are not checked, up to the last one before the entry sought. The caller
+   * Moves over entries in memory using unchecked fields, up to the last one before the entry sought. The caller
    * checks that one and the next.
    * @returns its index.
    */

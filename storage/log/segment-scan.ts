@@ -1,13 +1,13 @@
 /**
- * Reads a whole segment and classifies every byte: sound, torn end or damage. Writes nothing. Recovery uses it for the
+ * Reads a whole segment and classifies every byte: intact, torn end or damage. Writes nothing. Recovery uses it for the
  * active segment, a failed read for any segment, and `wal verify` for all.
  *
- * Bytes that fail are a torn end only in the active segment, and only when no sound frame follows them. The search for
- * that frame goes byte by byte, since the damaged field may be a length. A sound frame with a higher sequence was
+ * Bytes that fail are a torn end only in the active segment, and only when no intact frame follows them. The search for
+ * that frame goes byte by byte, since the damaged field may be a length. An intact frame with a higher sequence was
  * written after the flush of everything before it, so bytes that fail before it are damage. In a sealed segment,
  * everything up to the data end in the manifest was flushed.
  *
- * A torn frame is removed whole, even if some of its entries are sound: none of them was reported as flushed.
+ * A torn frame is removed whole, even if some of its entries are intact: none of them was reported as flushed.
  */
 import type { File } from '../disk/disk.ts';
 import { StorageError } from '../disk/errors.ts';
@@ -30,7 +30,7 @@ export interface ScanTarget {
   readonly end: ByteCount;
   /** Where a segment that was flushed whole must end. Undefined: the scan finds the end. */
   readonly proven: { readonly last: LogPoint; readonly frames: number } | undefined;
-  /** Bytes of one read. Absent: the default of FileWindow. */
+  /** Size of one read. Absent: the default of FileWindow. */
   readonly windowBytes?: ByteCount | undefined;
 }
 
@@ -45,7 +45,7 @@ export interface MissingFrames {
 /** A region of flushed bytes that fails its checks. */
 export interface Fault {
   readonly position: ByteCount;
-  /** Exclusive. */
+  /** Exclusive end of the region. */
   readonly end: ByteCount;
   /** The log points before the first and after the last entry of the region. */
   readonly before: LogPoint;
@@ -56,8 +56,8 @@ export interface Fault {
 }
 
 /**
- * The rest of a region after a cut behind `last`, inside it. It is unknown where that entry ends in the region. One
- * byte stays, as damage of the entries before the cut, until their segment is rewritten.
+ * What remains of a region when the log is cut after `last`, an entry inside it. It is unknown where that entry ends in
+ * the region. One byte stays, as damage of the entries before the cut, until their segment is rewritten.
  */
 export function cutFault(fault: Fault, last: LogPoint): Fault {
   if (fault.after.index <= last.index) return fault;
@@ -65,17 +65,17 @@ export function cutFault(fault: Fault, last: LogPoint): Fault {
 }
 
 export interface ScanResult {
-  /** The log point after the last sound frame. */
+  /** The log point after the last intact frame. */
   readonly last: LogPoint;
-  /** Exclusive end of the last sound frame. A torn end begins here. */
+  /** Exclusive end of the last intact frame. A torn end begins here. */
   readonly dataEnd: ByteCount;
-  /** Start of the last sound frame, which proves that everything before it was flushed. */
+  /** Start of the last intact frame, which proves that everything before it was flushed. */
   readonly provenEnd: ByteCount;
-  /** Sequence of the last sound frame; 0 when there is none. */
+  /** Sequence of the last intact frame; 0 when there is none. */
   readonly frames: number;
-  /** The highest commit hint of the sound frames. */
+  /** The highest commit hint of the intact frames. */
   readonly commitHint: LogIndex;
-  /** Whether the last sound frame is an empty one, which proves everything before it. */
+  /** Whether the last intact frame is an empty one, which proves everything before it. */
   readonly isProven: boolean;
   readonly faults: readonly Fault[];
   /** Bytes from dataEnd to the last nonzero one, which a cut would remove. 0 for an end that was only preallocated. */
@@ -87,13 +87,13 @@ export interface ScannedEntry {
   readonly position: ByteCount;
 }
 
-/** A sound frame with its sound entries. */
+/** An intact frame with its intact entries. */
 export interface ScannedFrame {
   readonly frame: FrameHeader;
   readonly entries: readonly ScannedEntry[];
 }
 
-/** Called for every sound entry; `frame` is the sequence of its frame. */
+/** Called for every intact entry; `frame` is the sequence of its frame. */
 export type EntryVisitor = (header: EntryHeader, position: ByteCount, frame: number) => void;
 
 export async function scanSegment(target: ScanTarget, onEntry: EntryVisitor): Promise<ScanResult> {
@@ -118,7 +118,7 @@ export function scanProven(
   return scanSegment(target, onEntry);
 }
 
-/** Yields the sound frames in order, and returns the result of the scan. */
+/** Yields the intact frames in order, and returns the result of the scan. */
 export function scanFrames(target: ScanTarget): AsyncGenerator<ScannedFrame, ScanResult, undefined> {
   return new Scan(target).frames();
 }
@@ -127,7 +127,7 @@ interface BodyFault {
   readonly position: ByteCount;
   readonly end: ByteCount;
   readonly before: LogPoint;
-  /** Known when only the payload is damaged. */
+  /** The log point after the entry; known when only the payload is damaged. */
   readonly after: LogPoint | undefined;
 }
 
@@ -143,7 +143,7 @@ class Scan {
   #provenEnd: ByteCount = SEGMENT_HEADER_BYTES;
   #commitHint: LogIndex = 0;
   #isProven = false;
-  /** The last sound frame, before it is yielded. */
+  /** The last intact frame, before it is yielded. */
   #scanned: ScannedFrame | undefined;
 
   constructor(target: ScanTarget) {
@@ -184,7 +184,7 @@ class Scan {
     return parseFrameHeader(bytes, view, this.#window.at(position), { seed: this.#seed, segmentId, position });
   }
 
-  /** No frame was found where one is expected. Continues at the next sound one; returns false when nothing proves that
+  /** No frame was found where one is expected. Continues at the next intact one; returns false when nothing proves that
    *  a frame was here. */
   async #lostFrames(): Promise<boolean> {
     const next = await this.#findFrame(this.#position + 1);
@@ -208,7 +208,7 @@ class Scan {
     return true;
   }
 
-  /** Checks the entries of a sound frame; returns false when they are a torn end. */
+  /** Checks the entries of an intact frame; returns false when they are a torn end. */
   async #body(frame: FrameHeader): Promise<boolean> {
     const { proven, end } = this.#target;
     const bodyStart = frame.position + FRAME_HEADER_BYTES;
@@ -227,7 +227,7 @@ class Scan {
       point = step.point;
     }
     const isWhole = frameEnd > bodyEnd || point.index === frame.before.index + frame.entryCount;
-    // The entries are sound but do not match the frame's count, so none of them is used.
+    // The entries are intact but do not match the frame's count, so none of them is used.
     if (!isWhole && faults.length === 0) {
       faults.push({ position: bodyStart, end: bodyEnd, before: frame.before, after: undefined });
     }
@@ -293,7 +293,7 @@ class Scan {
   }
 
   /**
-   * The first sound frame behind `from` that continues the sequence and proves that everything up to `from` was
+   * The first intact frame after `from` that continues the sequence and proves that everything up to `from` was
    * flushed.
    */
   async #findFrame(from: ByteCount, sequence: number = this.#sequence): Promise<FrameHeader | undefined> {

@@ -1,6 +1,6 @@
 /**
  * The segments of one log on disk, and the manifest that lists them. Every method runs as a step of the write queue
- * (group-commit.ts): one at a time, and never beside a flush of entries.
+ * (group-commit.ts): one at a time, and never during a flush of entries.
  *
  * Each change has the same form; docs/storage.md argues why a crash is harmless. First the new parts (a segment with
  * its header) are made durable while nothing refers to them. Then the manifest is replaced, which makes the change take
@@ -73,7 +73,7 @@ export class Segments {
     return this.#sealed;
   }
 
-  /** As all(), but without the runs of terms, whose copies would be expensive: retention calls this every second. */
+  /** Like all(), but without the term runs, which are expensive to copy: retention calls this every second. */
   infos(): SegmentInfo[] {
     const { before, last, marks, fileBytes, dataEnd } = this.#active;
     const infos = this.#sealed.map(infoOf);
@@ -86,7 +86,7 @@ export class Segments {
     return this.#sealed.reduce((sum, segment) => sum + segment.fileBytes, this.#active.dataEnd);
   }
 
-  /** As `bytes`, but packed segments count with the size of their files. */
+  /** Like `bytes`, but packed segments count with the size of their files. */
   get diskBytes(): ByteCount {
     return this.#sealed.reduce((sum, one) => sum + (one.packedBytes ?? one.fileBytes), this.#active.dataEnd);
   }
@@ -152,7 +152,7 @@ export class Segments {
   }
 
   /**
-   * Removes every entry behind `point`; the next one begins at `cutAt.position` in the segment that contains
+   * Removes every entry after `point`; the next one begins at `cutAt.position` in the segment that contains
    * point.index. The manifest is durable before anything else is written, so no crash brings the removed entries back.
    * Returns whether a segment was sealed. `onListed` as in trim().
    */
@@ -198,8 +198,10 @@ export class Segments {
     await this.#removeFiles(dropped);
   }
 
-  /** Reserves a segment id for a file that is written beside the log. The manifest stores it first, so that no other
-   *  segment gets this id, and recovery removes the file if it was never listed. */
+  /**
+   * Reserves a segment id for a file that is written while the log is in use. The manifest stores it first, so that no
+   * other segment gets this id, and recovery removes the file if it was never listed.
+   */
   async reserveSegmentId(commitHint: LogIndex): Promise<number> {
     const segmentId = this.#manifest.nextSegmentId;
     await this.#storeManifest({
@@ -268,12 +270,15 @@ export class Segments {
     await handles.drop(segment.path);
   }
 
-  /** The unfinished copy of a segment could not be removed. It goes with the segment, whose records it contains. */
+  /**
+   * The unfinished copy of a segment could not be removed. It will be removed with the segment, whose records it
+   * contains.
+   */
   removeCopyLater({ path }: StoredSegment): void {
     this.#withCopy.add(path);
   }
 
-  /** Replaces all segments by an empty one that begins behind `point`. */
+  /** Replaces all segments by an empty one that begins after `point`. */
   async restartAt(point: LogPoint, onListed: () => void): Promise<void> {
     const old = this.all();
     const oldActive = this.#active;
@@ -286,12 +291,12 @@ export class Segments {
     await this.#removeFiles(old);
   }
 
-  /** Writes the footer of a sealed segment again. It is derived data, and lies behind all entries. */
+  /** Writes the footer of a sealed segment again. It is derived data, and lies after all entries. */
   async rewriteFooter(segment: StoredSegment, marks: readonly Mark[]): Promise<void> {
     if (this.isListed(segment) && !this.isPacked(segment.segmentId)) await this.#writeEnd(segment, marks);
   }
 
-  /** Whether a segment is still listed and not shorter: it may have been cut or trimmed since the caller looked. */
+  /** Whether a segment is still listed and not shorter: it may have been cut or trimmed since the caller got it. */
   isListed({ segmentId, last }: StoredSegment): boolean {
     const isActive = segmentId === this.#active.segmentId;
     const found = isActive ? this.#active : this.#sealed.find((other) => other.segmentId === segmentId);
@@ -309,7 +314,7 @@ export class Segments {
     await this.#context.handles.dropIn(this.#context.directory);
   }
 
-  /** Cuts a sealed segment's file behind its entries and writes its footer. Without marks the next reader creates
+  /** Cuts a sealed segment's file after its entries and writes its footer. Without marks the next reader creates
    *  them. */
   async #writeEnd(segment: StoredSegment, marks: readonly Mark[] | undefined): Promise<void> {
     assert(!this.isPacked(segment.segmentId), 'a packed file is never written');
@@ -403,8 +408,8 @@ export class Segments {
         this.#withCopy.delete(path);
         await disk.remove(path);
         this.#unlisted.shift();
-        // Only after the removal: a read that began earlier may open the file until then, and its handle would keep the
-        // space.
+        // The handle is dropped only after the removal: a read that began earlier may open the file until then, and its
+        // handle would keep the space.
         await handles.drop(path);
       }
       await disk.syncDirectory(directory);
@@ -426,7 +431,7 @@ export async function createSegment(context: LogContext, segmentId: number, befo
   return made;
 }
 
-/** As createSegment, but the caller must flush the directory. */
+/** Like createSegment(), but the caller must flush the directory. */
 export async function makeSegment(context: LogContext, segmentId: number, before: LogPoint): Promise<ActiveSegment> {
   const { disk, directory, own } = context;
   const path = segmentPath(directory, segmentId);
@@ -449,7 +454,7 @@ async function discard({ disk }: LogContext, made: Pick<ActiveSegment, 'path' | 
   await disk.remove(made.path).catch(() => undefined);
 }
 
-/** The summary of a segment that is cut behind `last`. */
+/** The summary of a segment that is cut after `last`. */
 function endedAt(segment: SegmentSummary, last: LogPoint, cutAt: CutPosition | undefined): SegmentSummary {
   if (cutAt === undefined) assert.fail(`the entry behind ${last.index} was not located`);
   const termRuns = segment.termRuns

@@ -48,7 +48,7 @@ export class SnapshotFiles {
       const snapshot = await loadSnapshot(disk, directory, own, index);
       if (snapshot !== undefined) return snapshot;
     } catch (error) {
-      // It was removed before it was opened, because the log's start has passed it.
+      // The snapshot was removed before it was opened, because the log's start has passed it.
       if (!this.#indexes.includes(index)) return undefined;
       throw error;
     }
@@ -83,7 +83,7 @@ export class SnapshotFiles {
     await scheduler.run('files', () => storeSnapshot(disk, directory, snapshot, own));
   }
 
-  /** After an install: all other snapshots belong to the old log. */
+  /** Removes all other snapshots after an install, since they belong to the old log. */
   keepOnly(snapshot: Snapshot): Promise<void> {
     return this.#change(async () => {
       this.#latest = snapshot;
@@ -92,7 +92,7 @@ export class SnapshotFiles {
     });
   }
 
-  /** After a trim: snapshots below the log's start are not needed. */
+  /** Removes the snapshots below the log's start after a trim. */
   keepFrom(index: LogIndex): Promise<void> {
     return this.#change(async () => {
       const kept = this.#indexes.filter((other) => other >= index);

@@ -97,7 +97,8 @@ export async function storeSnapshot(
       await file.write(at, [part]);
       at += part.length;
     }
-    // Last, since it contains the checksum of everything. The file is not used before the flush and the rename anyway.
+    // The envelope is written last, since it contains the checksum of everything. The file is not used before the flush
+    // and the rename anyway.
     sealEnvelope(envelope, sum);
     await file.write(0, [envelope, fields]);
   });
@@ -180,7 +181,7 @@ async function readClaim(disk: Disk, path: string, own: LogIdentity): Promise<Lo
     const isOwn = fields.text() === own.clusterId && fields.u32() === own.groupId;
     return isOwn ? readPoint(fields) : undefined;
   } catch (error) {
-    // A damaged page: the whole file is then read, and its checksum decides.
+    // The page is damaged. The whole file is then read, and its checksum decides.
     if (error instanceof RangeError || error instanceof TypeError) return undefined;
     throw error;
   } finally {

@@ -1,13 +1,14 @@
 /**
- * The standing of a group on this disk: whether there was a replica here, and whether it takes part. A twin file
+ * The standing of a group on this disk: whether there was a replica here, and whether it takes part. A two-copy file
  * (small-file.ts) `standing/<group id, 10 digits>`. It is outside the log's directory, so that it survives the loss of
  * that directory. Body:
  *
  *   16B disk UUID, u32 group id, u8 1 when a marker follows: 16B marker id, text reason
  *
- * Without a marker: the log was created and took part. Its directory must exist, and is never replaced by an empty one.
- * With a marker: this replica may have lost votes or acks, and takes no part until it has rejoined. The marker is
- * durable before the first byte of the log is replaced, and is removed only when the log is complete and durable again.
+ * A standing without a marker means that the log was created and took part. Its directory must exist, and is never
+ * replaced by an empty one. A marker means that this replica may have lost votes or acks, and takes no part until it
+ * has rejoined. The marker is durable before the first byte of the log is replaced, and is removed only when the log is
+ * complete and durable again.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import type { EnvelopeKind } from '../disk/envelope.ts';
@@ -48,7 +49,7 @@ function cutText(text: string): string {
   return new TextDecoder().decode(bytes.subarray(0, REASON_BYTES_MAX)).replace(/\uFFFD.*$/u, '');
 }
 
-/** The standing, and whether both copies are sound; undefined when neither is. */
+/** The standing, and whether both copies are intact; undefined when neither is. */
 export function decodeStanding(
   bytes: Uint8Array,
   file: string,
@@ -63,8 +64,10 @@ export function decodeStanding(
   return { standing: { diskUuid, groupId, marker }, isWhole: twin.isWhole };
 }
 
-/** Undefined when there is none. CORRUPT when both copies are damaged; FOREIGN when it belongs to another disk or
- *  group. */
+/**
+ * Loads a standing; undefined when there is none. CORRUPT when both copies are damaged; FOREIGN when it belongs to
+ * another disk or group.
+ */
 export async function loadStanding(
   disk: Disk,
   directory: string,

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import type { LogIndex } from '../types.ts';
 import type { LogPoint } from './log-point.ts';
 
-/** Unused items at the front at which the array is copied. */
+/** The array is compacted once this many items at its front are unused. */
 const COMPACT_AT = 1024;
 
 export class TailPoints {
@@ -49,7 +49,7 @@ export class TailPoints {
     return this.#points.slice(this.#head).find((point) => point.index === index);
   }
 
-  /** Removes the points behind `index`, whose point must be known. */
+  /** Removes the points after `index`, whose point must be known. */
   cutAfter(index: LogIndex): LogPoint {
     const point = this.at(index);
     if (point === undefined)

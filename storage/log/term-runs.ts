@@ -1,6 +1,6 @@
 /**
  * The terms of a log as runs of (term, last index): a few numbers per election. Both rise from run to run. A run begins
- * behind the last index of the previous one, and the first run behind the base.
+ * after the last index of the previous one, and the first run after the base.
  */
 import assert from 'node:assert/strict';
 import type { EntryId, LogIndex, Term, TermRun } from '../types.ts';
@@ -47,7 +47,7 @@ export class TermRuns {
     for (const run of behind) this.add(run.term, run.lastIndex);
   }
 
-  /** Removes everything behind `lastIndex`. */
+  /** Removes everything after `lastIndex`. */
   cutAfter(lastIndex: LogIndex): void {
     if (lastIndex < this.#base.index) assert.fail(`cut at ${lastIndex}, below the base ${this.#base.index}`);
     let run = this.#runs.at(-1);

@@ -5,7 +5,7 @@
  * - Allowed: another start (one was trimmed further), another end, other segments, an uncommitted tail of an older
  *   leader.
  * - Not allowed: two different entries at an index that both sides know committed (State Machine Safety), two entries
- *   with the same index and term, equal entries behind different ones (Log Matching), and damage on either side.
+ *   with the same index and term, equal entries after different ones (Log Matching), and damage on either side.
  */
 
 import type { Disk } from '../disk/disk.ts';
@@ -13,7 +13,7 @@ import { sameChain } from '../log/chain.ts';
 import type { ChainSum, EntryHeader, GroupId, LogIndex, Term } from '../types.ts';
 import { inspectSegment, type LogReport } from './inspect.ts';
 
-/** Inclusive on both ends. */
+/** A range of log indexes, inclusive on both ends. */
 export interface IndexRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
@@ -80,7 +80,7 @@ export interface Source {
   readonly log: LogReport;
 }
 
-/** Reads the sound entries of one side. */
+/** Reads the intact entries of one side. */
 class Cursor {
   readonly #source: Source;
   readonly #entries: AsyncGenerator<EntryHeader, void, undefined>;

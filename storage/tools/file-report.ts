@@ -1,4 +1,4 @@
-/** The report of `logdrive wal verify` on one file: its types, and the texts that all kinds of files share. */
+/** The report of `logdrive wal verify` on one file: its types, and the messages that all kinds of files share. */
 import { isStorageError, type StorageError } from '../disk/errors.ts';
 import type { ByteCount, GroupId, LogIndex } from '../types.ts';
 
@@ -17,18 +17,18 @@ export type FileKind =
   | 'leftover'
   | 'unknown';
 
-/** From harmless to severe. A file has the state of its worst finding. */
+/** The states of a file, from harmless to severe. A file has the state of its worst finding. */
 export type FileState =
   | 'sound'
   /** A derived part (footer, sparse index) is missing or damaged. It is created again from the entries. */
   | 'derived'
-  /** The rest of an unfinished change, which was never reported as done. A start removes it. */
+  /** A remnant of an unfinished change, which was never reported as done. A start removes it. */
   | 'leftover'
   | 'torn end'
-  /** Damaged, but the same data exists elsewhere on this disk. */
+  /** The file is damaged, but the same data exists elsewhere on this disk. */
   | 'mendable'
   | 'damaged'
-  /** A newer format: not checked, not changed. */
+  /** The file has a newer format, and is neither checked nor changed. */
   | 'unsupported';
 
 const SEVERITY: readonly FileState[] = [
@@ -58,7 +58,7 @@ export interface FileReport {
   readonly kind: FileKind;
   readonly groupId: GroupId | undefined;
   readonly bytes: ByteCount;
-  /** Number of sound entries in a segment; 0 for other files. */
+  /** Number of intact entries in a segment; 0 for other files. */
   readonly entries: number;
   readonly state: FileState;
   readonly findings: readonly Finding[];
@@ -74,7 +74,7 @@ export interface Unmended {
   readonly indexes: { readonly first: LogIndex; readonly last: LogIndex } | undefined;
   readonly what: string;
   /** 'peer': a node fetches these entries from its peers. 'replica': a start refuses the whole log. 'version': the file
-   *  is sound, but of a newer format. */
+   *  is intact, but of a newer format. */
   readonly needs: 'peer' | 'replica' | 'version';
 }
 
@@ -134,7 +134,7 @@ export function findingOf(error: unknown, remedy: string): Finding {
   return { state: 'damaged', ...where, what, remedy };
 }
 
-/** Checks the two copies of a twin file. */
+/** Checks the two copies of a two-copy file. */
 export function checkTwin(
   bytes: Uint8Array,
   decode: (copies: Uint8Array) => { readonly isWhole: boolean } | undefined,

@@ -1,7 +1,7 @@
 /**
  * Reads a data directory without its lock and without writing: for `logdrive wal`, for tests, and for a copy of a disk.
- * Reports what is there and what is wrong. Throws only when the disk fails, never for damaged content. Beside a running
- * node the result may be outdated at once.
+ * Reports what is there and what is wrong. Throws only when the disk fails, never for damaged content. While a node is
+ * running, the result may be outdated at once.
  */
 
 import { type Disk, joinPath, type ReadableFile } from '../disk/disk.ts';
@@ -80,7 +80,7 @@ export type SegmentItem =
       readonly position: ByteCount;
       readonly last: LogPoint;
       readonly frames: number;
-      /** Bytes behind the end that a start would cut. */
+      /** Bytes after the end that a start would cut. */
       readonly tornBytes: ByteCount;
     };
 

@@ -63,7 +63,7 @@ export async function* verifyStandings(
   }
 }
 
-/** Checks the content of a sound standing. */
+/** Checks the content of an intact standing. */
 function checkContent(
   content: Uint8Array,
   file: string,

@@ -1,6 +1,6 @@
 /**
- * Checks every byte of a data directory for `logdrive wal verify`: what is sound, what is the torn end of an unfinished
- * write, what is damaged and where, and what a node does about it. Reads only.
+ * Checks every byte of a data directory for `logdrive wal verify`: what is intact, what is the torn end of an
+ * unfinished write, what is damaged and where, and what a node does about it. Reads only.
  *
  * It also reports whether a node would open each log. For this it runs recovery itself, on a disk that changes nothing.
  */
@@ -117,9 +117,9 @@ async function* verifyTop(disk: Disk, path: string): AsyncGenerator<FileReport> 
       const findings = checkTwin(await readWhole(disk, file), (copies) => decodeIdentity(copies, file), REFUSES_NODE);
       yield reportOn({ ...facts, kind: 'identity' }, findings);
     } else if (name === 'lock') yield reportOn({ ...facts, kind: 'lock' }, []);
-    // The next start replaces it.
+    // The next start replaces the admin file.
     else if (name === ADMIN_NAME) yield reportOn({ ...facts, kind: 'admin' }, []);
-    // Its content has no meaning: it only reserves space.
+    // The content of the reserve has no meaning: it only occupies space.
     else if (name === RESERVE_NAME) yield reportOn({ ...facts, kind: 'reserve' }, []);
     else yield uncountedFile(file, isTemporary(name) || name.startsWith('lock.'), undefined, bytes);
   }
