@@ -26,13 +26,13 @@ import type {
  *  do not all campaign at once. */
 const LINK_DOWN_HEARTBEATS = 2;
 /** A vote is durable before it is sent, so on a slow disk it takes longer than an election timeout. A candidate waits
- *  for this many of them. */
+ *  for this many timeouts. */
 const VOTE_TIMEOUTS = 16;
 
-/** Time passes for a node that does not lead. Returns true when the election timeout expired. */
+/** Advances the timer of a node that does not lead. Returns true when the election timeout expired. */
 export function tickElection(state: RaftState, ticks: number): boolean {
   // Wait until the vote is durable. On a disk slower than an election timeout (as when a new topic creates hundreds of
-  // groups at once), each campaign would otherwise be given up for the next one, for ever.
+  // groups at once), each campaign would otherwise be given up for the next one, forever.
   if (isVoteInFlight(state)) return false;
   state.electionElapsed += ticks;
   // A promise also holds after the link broke: the leader may be alive, with a lease that depends on it.
@@ -56,7 +56,7 @@ function isVoteInFlight(state: RaftState): boolean {
 }
 
 /**
- * Whether a candidate waits for more votes. While no voter refused, its votes may be on their way to slow disks. With a
+ * Whether a candidate waits for more votes. While no voter refused, its votes may be waiting for slow disks. With a
  * new campaign it would give them all up for votes of the next term, and with most disks slow no node would ever lead.
  * A refusal means a split vote, which only a new term can resolve (paper 5.2).
  */
@@ -78,7 +78,7 @@ function mayVote(state: RaftState): boolean {
   return state.mayVote && !state.isRejoining;
 }
 
-/** Restarts the election timer with a new random timeout (paper 5.2), against split votes. */
+/** Restarts the election timer with a new random timeout (paper 5.2), to avoid split votes. */
 function drawElectionTimeout(state: RaftState): void {
   const { electionTicksMin, electionTicksMax } = state.options;
   state.electionElapsed = 0;
@@ -258,7 +258,7 @@ export function onPreVote(state: RaftState, request: PreVoteRequest): void {
   const term = granted ? request.term : state.term;
   send(state, { kind: 'pre-vote-reply', from: state.options.id, to: request.from, term, granted });
   if (state.role === 'pre-candidate' && !isUpToDate(state, request.last)) {
-    // It ignored this node's request while it still had a leader. Now it has none, and cannot win itself.
+    // That candidate ignored this node's request while it still had a leader. Now it has none, and cannot win itself.
     requestPreVote(state, request.from);
   }
   if (!granted) return;
@@ -272,10 +272,10 @@ export function onPreVote(state: RaftState, request: PreVoteRequest): void {
   }
 }
 
-/** request.term is this node's term, or lower. */
+/** Handles a vote request whose term is this node's term, or lower. */
 export function onVote(state: RaftState, request: VoteRequest): void {
-  // A node without the right to vote does not reply. A refusal means a split vote, after which the candidate would give
-  // up votes that are on their way to slow disks.
+  // A node that may not vote does not reply. A refusal means a split vote, after which the candidate would give
+  // up votes that are waiting for slow disks.
   if (!mayVote(state) && request.term === state.term) return;
   const granted =
     mayBeVoter(state, request.last) &&
@@ -335,7 +335,7 @@ export function leaderLinkDown(state: RaftState): void {
   state.electionTimeout = Math.min(state.electionTimeout, state.electionElapsed + delay);
 }
 
-/** The right to vote or to campaign was withdrawn or restored. */
+/** Permission to vote or to campaign was withdrawn or restored. */
 export function eligibilityChanged(state: RaftState): void {
   const isCampaigning = state.campaign !== undefined;
   if ((isCampaigning && !mayLead(state)) || (state.role === 'leader' && !mayVote(state))) {
@@ -343,7 +343,7 @@ export function eligibilityChanged(state: RaftState): void {
   }
 }
 
-/** The process stood still for `ticks`. A follower's timer does not count them, since messages of its leader may still
+/** The process stalled for `ticks`. A follower's timer does not count them, since messages of its leader may still
  *  be unread. A leader must count them, because the timers of the others kept running. It sends a round at once, or
  *  steps down when it would not have waited for replies for so long. */
 export function stalled(state: RaftState, ticks: number): void {

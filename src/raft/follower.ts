@@ -1,6 +1,6 @@
 /**
- * The follower's side: accept entries that fit, cut those that conflict, refuse with a hint where the logs may agree,
- * ack what is durable. The term of each message was checked before, so its sender is the leader of this term.
+ * The follower's side: accept entries that fit, truncate those that conflict, refuse with a hint where the logs may
+ * agree, ack what is durable. The term of each message was checked before, so its sender is the leader of this term.
  */
 import { strict as assert } from 'node:assert';
 import { acceptQuiescence } from './quiescence.ts';
@@ -8,15 +8,15 @@ import { commitTo, type RaftState, rejoiningFlag, send, sendDurably } from './st
 import type { Append, EntryId, EntryMeta, Heartbeat, InstallSnapshot, LogIndex, SnapshotReply } from './types.ts';
 
 export function onHeartbeat(state: RaftState, message: Heartbeat): void {
-  // The leader limited this to what this node acked in its term. If the disk has lost entries since, it may hold others
-  // there: only what this process has matched is known to be equal.
+  // The leader limited the commit index to what this node acked in its term. If the disk has lost entries since, it may
+  // hold others there: only what this process has matched is known to be equal.
   commitTo(state, Math.min(message.commit, state.following.matched));
   // A flush may have ended while this node knew no leader.
   maybeAck(state);
   const isQuiescent = acceptQuiescence(state, message);
   if (message.isNotice === true) return;
   const { promiseMs, electionTicksMin } = state.options;
-  // In force before the leader can count on it.
+  // The promise takes effect before the leader can rely on it.
   if (promiseMs > 0) state.promisedTicks = electionTicksMin;
   sendDurably(state, {
     kind: 'heartbeat-reply',
@@ -24,7 +24,7 @@ export function onHeartbeat(state: RaftState, message: Heartbeat): void {
     to: message.from,
     term: state.term,
     round: message.round,
-    // It may have forgotten earlier promises, so it gives none until it has rejoined.
+    // A rejoining node may have forgotten earlier promises, so it gives none until it has rejoined.
     ...(promiseMs > 0 && !state.isRejoining ? { promiseMs } : {}),
     ...(isQuiescent ? { isQuiescent: true } : {}),
     ...rejoiningFlag(state),
@@ -46,13 +46,15 @@ export function onAppend(state: RaftState, message: Append): void {
   assertCommittedAgrees(state, previous);
   appendNew(state, entries);
   following.matched = Math.max(following.matched, lastNew);
-  // Limited to what this message matched: entries behind that may differ from the leader's.
+  // The commit index is limited to what this message matched: later entries may differ from the leader's.
   commitTo(state, Math.min(message.commit, lastNew));
   following.isAckPending = true;
   maybeAck(state);
 }
 
-/** Cuts only at an entry whose term differs. A short or old message removes nothing. */
+/**
+ * Appends the new entries. Truncates only at an entry whose term differs, so a short or old message removes nothing.
+ */
 function appendNew(state: RaftState, entries: readonly EntryMeta[]): void {
   const { log } = state;
   let position = 0;
@@ -71,7 +73,7 @@ function appendNew(state: RaftState, entries: readonly EntryMeta[]): void {
     log.append(term, entries[position]!.index);
     position += 1;
   }
-  // In force from now on, committed or not.
+  // A membership takes effect when it is appended, committed or not.
   for (const { index, membership } of entries) {
     if (index >= first && membership !== undefined) state.memberships.append(index, membership);
   }

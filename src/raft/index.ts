@@ -1,5 +1,5 @@
 /**
- * The interface of the Raft core. Everything behind it is synchronous and pure: no clock, disk, socket or payload, and
+ * The interface of the Raft core. The core is synchronous and pure: no clock, disk, socket or payload, and
  * no randomness except the function in its options.
  */
 export * from './describe.ts';

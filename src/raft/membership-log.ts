@@ -12,7 +12,7 @@ import { isVoter } from './membership.ts';
 import type { LogIndex, Membership, MembershipEntry, NodeId } from './types.ts';
 
 export class MembershipLog {
-  /** Never empty. The first one is committed; its index is 0 when it is no entry of this log. */
+  /** The memberships, never empty. The first one is committed; its index is 0 when it is not an entry of this log. */
   #entries: MembershipEntry[];
 
   /** @param first The membership at an index known to be committed. */
@@ -47,7 +47,7 @@ export class MembershipLog {
     this.#entries.push({ index, membership });
   }
 
-  /** The entries from `from` on were cut, and their memberships with them. */
+  /** The entries from `from` on were truncated, and their memberships with them. */
   truncateFrom(from: LogIndex): void {
     while (this.#entries.length > 1 && this.#last.index >= from) this.#entries.pop();
   }

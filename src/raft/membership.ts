@@ -10,17 +10,17 @@ export interface MembershipTarget {
   readonly learners: readonly NodeId[];
 }
 
-/** A voter of either set of a joint membership. */
+/** Whether the node is a voter, in either set of a joint membership. */
 export function isVoter(membership: Membership, node: NodeId): boolean {
   return membership.voters.includes(node) || membership.votersOutgoing.includes(node);
 }
 
-/** Voter or learner. */
+/** Whether the node is a voter or a learner. */
 export function isMember(membership: Membership, node: NodeId): boolean {
   return isVoter(membership, node) || membership.learners.includes(node);
 }
 
-/** Two sets of voters, during a change from one to the other. */
+/** Whether there are two sets of voters, during a change from one to the other. */
 export function isJoint(membership: Membership): boolean {
   return membership.votersOutgoing.length > 0;
 }
@@ -45,7 +45,7 @@ export function leaveJoint({ voters, learners }: Membership): Membership {
 }
 
 export function isSameMembership(a: Membership, b: Membership): boolean {
-  // By far the most common case: compared before every Ready.
+  // Identical objects are by far the most common case, since memberships are compared before every Ready.
   if (a === b) return true;
   return (
     isSameSet(a.voters, b.voters) && isSameSet(a.votersOutgoing, b.votersOutgoing) && isSameSet(a.learners, b.learners)

@@ -12,7 +12,7 @@
  * - snapshot: the follower needs entries that are no longer stored here. Nothing is appended.
  *
  * An append or its ack may get lost. When a follower answers a heartbeat round that began after the last sign of
- * progress, the leader sends a *check*: an append without entries, right behind the last one sent. The follower refuses
+ * progress, the leader sends a *check*: an append without entries, right after the last one sent. The follower refuses
  * it when something was lost. It accepts it, once flushed, when it was only slow. So no bytes are sent twice on a
  * guess. The same check follows a broken link, so that an idle leader detects a follower that lost acked entries
  * meanwhile.
@@ -42,18 +42,18 @@ export class Progress {
   #match: LogIndex = 0;
   /** First index to send next. Only sent() moves it forward, and a refusal moves it back. */
   #next: LogIndex;
-  /** In state probe: previous.index of the probe. A refusal of the probe has the same index. */
+  /** The previous.index of the probe, in state probe. A refusal of the probe has the same index. */
   #probePrevious: LogIndex;
   readonly #inflight = new ByteWindow();
   /** `from` of the outstanding SendRequest; 0 for an outstanding snapshot request; undefined when there is none. */
   #requestedFrom: LogIndex | undefined;
   /** The last send failed. Nothing is sent until the follower replies. */
   #isPaused = false;
-  /** Highest index acked while the follower was sound. Acks of a rejoining follower move `match` only. */
+  /** Highest index acked while the follower's standing was 'sound'. Acks of a rejoining follower move `match` only. */
   #counted: LogIndex = 0;
-  /** Its disk lost acked entries. Its acks do not count until it has rejoined. */
+  /** The follower's disk lost acked entries. Its acks do not count until it has rejoined. */
   #hasLostAcks = false;
-  /** Its replies say that it is rejoining and takes no part yet. */
+  /** The follower's replies say that it is rejoining and takes no part yet. */
   #isRejoining = false;
   /** A refusal indicates that acked entries may be gone. `match` does not count until a check has shown whether they
    *  are. */
@@ -64,9 +64,9 @@ export class Progress {
   #ticksSinceReply = 0;
   /** Heartbeat round of the last sign of progress. An answer to a later round without progress triggers a check. */
   #lastProgressRound = 0;
-  /** Newest heartbeat round of this term that it answered; 0 before the first. */
+  /** Newest heartbeat round of this term that the follower answered; 0 before the first. */
   #answeredRound = 0;
-  /** In state snapshot: ticks since the snapshot was sent. */
+  /** Ticks since the snapshot was sent, in state snapshot. */
   #snapshotTicks: number | undefined;
   /** Highest commit index that was sent to this follower, whether the message arrived or not. */
   #commitSent: LogIndex = 0;
@@ -111,7 +111,7 @@ export class Progress {
     return this.#isSuspect ? 0 : Math.min(this.#match, this.#counted);
   }
 
-  /** The index up to which it is known to store the log, whether that counts or not. */
+  /** The index up to which the follower is known to store the log, whether that counts or not. */
   get heldMatch(): LogIndex {
     return this.#isSuspect ? 0 : this.#match;
   }
@@ -132,7 +132,7 @@ export class Progress {
     if (this.#snapshotTicks !== undefined) this.#snapshotTicks += ticks;
   }
 
-  /** Whether it stores everything up to `lastIndex` durably, and nothing is in flight or uncertain. */
+  /** Whether the follower stores everything up to `lastIndex` durably, and nothing is in flight or uncertain. */
   isSettled(lastIndex: LogIndex): boolean {
     const isSure = !this.#isSuspect && !this.#isUnverified && !this.#isPaused && !this.isLost;
     const isQuiet = this.#requestedFrom === undefined && this.#inflight.isEmpty;
@@ -163,7 +163,7 @@ export class Progress {
     if (this.#state === 'replicate') this.#becomeProbe(this.#next);
   }
 
-  /** It answered this heartbeat round. Replies may arrive out of order, so the newest round is kept. */
+  /** The follower answered this heartbeat round. Replies may arrive out of order, so the newest round is kept. */
   roundAnswered(round: number): void {
     this.#answeredRound = Math.max(this.#answeredRound, round);
   }
@@ -217,7 +217,7 @@ export class Progress {
     this.#commitSent = Math.max(this.#commitSent, commit);
   }
 
-  /** Whether it was sent `commit`, as far as it stores the log, in a message that is not known to be lost. */
+  /** Whether the follower was sent `commit`, as far as it stores the log, in a message that is not known to be lost. */
   wasSentCommit(commit: LogIndex): boolean {
     return this.#commitSent >= Math.min(commit, this.#match);
   }
@@ -231,7 +231,7 @@ export class Progress {
   /** The follower acked: everything up to `index` matches and is durable there. Returns whether this is progress. */
   accepted(index: LogIndex, logStart: LogIndex, round: number): boolean {
     const isProgress = index > this.#match || (this.#isSuspect && index >= this.#match);
-    // Only as far as this ack goes, since an old one may arrive late.
+    // The counted index rises only as far as this ack goes, since an old one may arrive late.
     if (!this.isLost) this.#counted = Math.max(this.#counted, index);
     if (index > this.#match) {
       this.#match = index;
@@ -244,7 +244,7 @@ export class Progress {
     this.#inflight.releaseTo(index);
     if (this.#isSuspect) return false;
     if (isProgress) this.#lastProgressRound = round;
-    // An ack below the log start does not end state snapshot: the entries behind it are no longer stored here.
+    // An ack below the log start does not end state snapshot: the entries after it are no longer stored here.
     if (this.#state === 'probe' || (this.#state === 'snapshot' && this.#match >= logStart)) {
       this.#becomeReplicate();
     }
@@ -267,8 +267,8 @@ export class Progress {
     }
     if (this.#state === 'snapshot' || reply.index < this.#match) return 'stale';
     if (reply.lastIndex < this.#match || (reply.index === this.#match && this.#match > 0)) {
-      // Either an old reply that arrives late, or a log that became shorter. A check shows which. Until then nothing
-      // counts.
+      // This is either an old reply that arrives late, or a log that became shorter. A check shows which. Until then
+      // nothing counts.
       this.#isSuspect = true;
       this.#becomeProbe(this.#match + 1);
       return 'suspect';

@@ -1,6 +1,6 @@
 /**
  * Saves heartbeats and ticks in groups whose driver monitors the other nodes. A node hosts thousands of groups. A
- * heartbeat for each, 25 times a second to every follower, would cost more than all appends. Instead, each pair of
+ * heartbeat for each, 25 times per second to every follower, would cost more than all appends. Instead, each pair of
  * nodes exchanges heartbeats (src/cluster/node-heartbeats.ts), and the driver notifies the groups: peerSilent(),
  * leaderConfirmed(), unquiesce().
  *
@@ -45,7 +45,7 @@ export function replyTicksMax(state: RaftState): number {
 
 /**
  * A leader that relies on heartbeats between nodes has nothing to do between two of them, so it is ticked once per
- * heartbeat interval. Otherwise a thousand busy groups would each check their followers a hundred times a second. Its
+ * heartbeat interval. Otherwise a thousand busy groups would each check their followers a hundred times per second. Its
  * counts may be wrong by one interval. Promises, which must be counted exactly, do not exist in such groups.
  */
 export function tickRateOf(state: RaftState): TickRate {
@@ -212,7 +212,7 @@ export function onPeerSilent(state: RaftState, peer: NodeId, ticks: number): voi
     (state.isQuiescent || isJustAwake || usesNodeHeartbeats(state))
   ) {
     unquiesce(state);
-    // Its reply is not delayed: the whole node is gone.
+    // The member's reply is not merely delayed: the whole node is gone.
     progress.silentFor(ticks < state.options.electionTicksMax ? ticks : replyTicksMax(state));
     leading.mustSendRound = true;
   } else if (peer === state.leader) {

@@ -43,7 +43,7 @@ export interface PeerProgress {
   readonly match: LogIndex;
   readonly next: LogIndex;
   readonly state: ProgressState;
-  /** Replied within an election timeout, and has lost no acked entries. */
+  /** The follower replied within an election timeout, and has lost no acked entries. */
   readonly isActive: boolean;
   readonly standing: PeerStanding;
 }
@@ -89,12 +89,12 @@ export class Raft {
   get membership(): Membership {
     return this.#state.memberships.effective;
   }
-  /** While leader: index of the no-op at the start of its term. */
+  /** Index of the no-op at the start of this leader's term; undefined unless this node leads. */
   get firstIndexOfTerm(): LogIndex | undefined {
     return this.#state.leading?.firstIndex;
   }
 
-  /** For describe.ts, invariants.ts and tests. Not to be modified. */
+  /** Exposes the state to describe.ts, invariants.ts and tests, which must not modify it. */
   inspect(): Readonly<RaftState> {
     return this.#state;
   }
@@ -184,7 +184,7 @@ export class Raft {
 
   /**
    * A leader of an old term must learn of the newer one, so it gets a reply. Without one, a node that is in a higher
-   * term (say, a candidate that was cut off) would refuse this leader for ever, and could not be elected either, since
+   * term (say, a candidate that was cut off) would refuse this leader forever, and could not be elected either, since
    * the others still follow the leader.
    */
   #onOldTerm(message: Message): boolean {
@@ -388,7 +388,7 @@ export class Raft {
     quiescence.unquiesce(this.#state);
   }
 
-  /** Campaigns at once, with pre-vote. For the preferred leader of a new partition. */
+  /** Campaigns at once, with pre-vote. The preferred leader of a new partition calls this. */
   campaign(): void {
     election.campaignNow(this.#state);
   }
@@ -427,7 +427,7 @@ export class Raft {
     return replication.startRound(this.#state);
   }
 
-  /** The process stood still for `ticks`. Followers could not reach this node meanwhile, so a leader counts this time
+  /** The process stalled for `ticks`. Followers could not reach this node meanwhile, so a leader counts this time
    *  as silence. After an election timeout another leader may exist, and it steps down. */
   stalled(ticks: number): void {
     election.stalled(this.#state, ticks);
@@ -463,7 +463,7 @@ export class Raft {
     return takeReady(this.#state);
   }
 
-  /** Undefined unless this node leads and `peer` is another member. */
+  /** The progress of `peer`; undefined unless this node leads and `peer` is another member. */
   progressOf(peer: NodeId): PeerProgress | undefined {
     const progress = this.#state.leading?.progress.get(peer);
     if (progress === undefined) return undefined;
@@ -471,7 +471,7 @@ export class Raft {
     return { match, next, state, standing, isActive: replication.isActive(this.#state, peer) };
   }
 
-  /** Leader: whether a member replies, and lacks no more than the entries of a moment. */
+  /** Leader: whether a member replies, and lacks only the most recent entries. */
   isUpToDate(node: NodeId): boolean {
     const { leading, options } = this.#state;
     if (leading === undefined || node === options.id) return leading !== undefined;

@@ -7,7 +7,7 @@ import { takeSends } from './replication.ts';
 import type { RaftState } from './state.ts';
 import type { HardState, LogIndex, Membership, Message, OwnEntry, RaftStatus, Ready } from './types.ts';
 
-/** Shared by all Readies, since most lists are empty in most turns. */
+/** These empty lists are shared by all Readies, since most of their lists are empty. */
 const NO_MESSAGES: readonly Message[] = [];
 const NO_ENTRIES: readonly OwnEntry[] = [];
 

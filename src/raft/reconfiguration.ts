@@ -4,7 +4,7 @@
  *   C_old --propose--> C_old,new --committed by both majorities--> C_new appended --committed--> done
  *
  * The second step happens by itself: the leader that commits the joint entry appends C_new, whether it proposed the
- * change or found it in its log. A leader that is no voter of C_new leads until C_new is committed, without counting
+ * change or found it in its log. A leader that is not a voter of C_new leads until C_new is committed, without counting
  * itself, and then steps down.
  */
 import { strict as assert } from 'node:assert';
@@ -64,7 +64,7 @@ function refused(reason: Exclude<Refusal['reason'], 'learner-behind'>): Refusal 
 
 /**
  * Whether the node is up to date, except for entries in flight: as a voter it would delay commits for no longer than an
- * election timeout (thesis 4.2.1). It may lack the entries of a short time, which are thousands under steady load, or
+ * election timeout (thesis 4.2.1). It may lack the most recent entries, which are thousands under steady load, or
  * a few entries that fit into one message. Their number alone says little, because an entry may have megabytes.
  */
 export function isInStep({ options, commit }: RaftState, leading: Leading, node: NodeId): boolean {
@@ -81,7 +81,7 @@ function appendMembership(state: RaftState, membership: Membership, bytes: ByteC
   assert.ok(leading !== undefined, 'only a leader appends a membership');
   const index = log.lastIndex + 1;
   noteActivity(state);
-  // In force from now on, as on every node that appends this entry.
+  // The membership takes effect now, as on every node that appends this entry.
   memberships.append(index, membership);
   trackMembers(state);
   log.append(state.term, index);

@@ -170,7 +170,7 @@ function sendCommitNotice(state: RaftState, progress: Progress, round: number): 
   send(state, { kind: 'heartbeat', from: options.id, to: progress.peer, term, commit, round, isNotice: true });
 }
 
-/** The commit index for a message, limited to what the follower is known to hold, since its log may differ behind that.
+/** The commit index for a message, limited to what the follower is known to hold, since its log may differ after that.
  *  Recorded as sent. */
 function takeCommitToSend(state: RaftState, progress: Progress): LogIndex {
   const commit = Math.min(state.commit, progress.heldMatch);
@@ -190,7 +190,7 @@ export function onHeartbeatReply(state: RaftState, reply: HeartbeatReply): void 
   maybeTimeoutNow(state, reply.from);
 }
 
-/** Sends an append without entries right behind the last one sent; progress.ts explains why. It needs no bytes, so it
+/** Sends an append without entries right after the last one sent; progress.ts explains why. It needs no bytes, so it
  *  is a plain message. */
 function sendCheck(state: RaftState, progress: Progress): void {
   const index = progress.next - 1;
@@ -249,7 +249,7 @@ export function onSnapshotReply(state: RaftState, reply: SnapshotReply): void {
 /**
  * Moves the commit index to the highest index that a quorum stores durably, if that entry is of this term. An entry of
  * an earlier term can be on a majority and still be overwritten (Figure 8). It commits together with the first entry of
- * this term behind it.
+ * this term after it.
  */
 export function maybeCommit(state: RaftState): void {
   const { leading, log, options } = state;

@@ -27,7 +27,7 @@ import type {
   Term,
 } from './types.ts';
 
-/** Exists while the node is pre-candidate or candidate. */
+/** The state of a pre-candidate or candidate. */
 export interface Campaign {
   /** One vote per node. The node's own vote is added once it counts. */
   readonly votes: Map<NodeId, boolean>;
@@ -39,7 +39,7 @@ export interface Campaign {
 
 export interface Transfer {
   readonly to: NodeId;
-  /** Ticks since it began; the leader gives up at electionTicksMax. */
+  /** Ticks since the transfer began; the leader gives up at electionTicksMax. */
   ticks: number;
 }
 
@@ -49,13 +49,13 @@ export interface QuiescenceOffer {
   readonly accepted: Set<NodeId>;
 }
 
-/** Exists while the node is leader. */
+/** The state of a leader. */
 export interface Leading {
   /** One entry per other member of the membership in force. */
   readonly progress: Map<NodeId, Progress>;
   /** Index of this term's no-op. */
   readonly firstIndex: LogIndex;
-  /** Proposed in this term and not committed yet. */
+  /** The bytes proposed in this term and not committed yet. */
   readonly uncommitted: ByteWindow;
   heartbeatElapsed: number;
   /** Number of the last heartbeat round, from 1. */
@@ -85,7 +85,7 @@ export interface Following {
   isAckPending: boolean;
 }
 
-/** Collected for the next Ready. */
+/** The output that is collected for the next Ready. */
 export interface Outbox {
   messages: Message[];
   messagesAfterHardState: Message[];
@@ -96,7 +96,7 @@ export interface Outbox {
   install: InstallSnapshot | undefined;
   /** Last index that was passed on in Ready.append. Later entries follow with the next Ready. */
   handed: LogIndex;
-  /** This and the next fields: as last passed on. */
+  /** This field and the following ones hold the values that were last passed on in a Ready. */
   hardState: HardState;
   commit: LogIndex;
   membership: Membership;
@@ -109,23 +109,23 @@ export interface RaftState {
   readonly outbox: Outbox;
   readonly memberships: MembershipLog;
 
-  /** Invariant: never falls. */
+  /** The current term, which never decreases. */
   term: Term;
-  /** Invariant: within a term, set once and never cleared. */
+  /** The vote in the current term. Within a term, it is set once and never cleared. */
   votedFor: NodeId | undefined;
   /** The newest hard state known to be durable. Messages that depend on a newer one wait for it. */
   durable: HardState;
 
   role: Role;
   leader: NodeId | undefined;
-  /** Invariant: never falls; at most log.lastIndex. */
+  /** The commit index, which never decreases and is at most log.lastIndex. */
   commit: LogIndex;
   /** Highest index that is durable here and still part of the log. Falls only with a truncation. */
   flushed: LogIndex;
 
   /** Ticks since the last message of the leader, the last granted vote, or the start of the campaign. */
   electionElapsed: number;
-  /** Random, and new for every wait. */
+  /** The election timeout in ticks, drawn at random for every wait. */
   electionTimeout: number;
   /** The link to the leader broke, so this node may vote for another candidate before its timeout. */
   isLeaderGone: boolean;
@@ -143,7 +143,7 @@ export interface RaftState {
   /** False while the log accepts no entries: this node then starts no campaign, and as a leader neither begins nor
    *  continues a membership change. */
   mayAppend: boolean;
-  /** No vote and no campaign; acks carry a flag, so that no leader counts them. */
+  /** A rejoining node neither votes nor campaigns. Its acks carry a flag, so that no leader counts them. */
   isRejoining: boolean;
   campaign: Campaign | undefined;
   leading: Leading | undefined;
@@ -158,8 +158,8 @@ export interface Inspectable {
 }
 
 /**
- * Plain values only. An accessor in this literal would make V8 store the object as a dictionary, and each access many
- * times slower (state.test.ts).
+ * Creates the state from plain values only. An accessor in this literal would make V8 store the object as a dictionary,
+ * and each access many times slower (state.test.ts).
  */
 export function createState(options: RaftOptions, start: RaftStart): RaftState {
   validateOptions(options);
@@ -197,7 +197,7 @@ export function createState(options: RaftOptions, start: RaftStart): RaftState {
     electionTimeout: options.electionTicksMax,
     isLeaderGone: false,
     isQuiescent: false,
-    // Promises are not on disk, so those of the process before this one are kept from the start again.
+    // Promises are not stored on disk, so a restarted node assumes that it has just made one.
     promisedTicks: options.promiseMs > 0 && term > 0 ? options.electionTicksMin : 0,
     mayVote: true,
     mayCampaign: true,
@@ -214,17 +214,17 @@ export function isHardStateDurable(state: RaftState): boolean {
   return state.durable.term === state.term && state.durable.votedFor === state.votedFor;
 }
 
-/** Part of every reply that a leader might count. */
+/** The flag that is part of every reply that a leader might count. */
 export function rejoiningFlag(state: RaftState): { readonly isRejoining?: Rejoining } {
   return state.isRejoining ? { isRejoining: true } : {};
 }
 
-/** Sent at once. For messages that promise nothing about this node's disk. */
+/** Sends a message at once. It must promise nothing about this node's disk. */
 export function send(state: RaftState, message: Message): void {
   state.outbox.messages.push(message);
 }
 
-/** Sent once this node's term and vote are durable. A vote, or a reply in a term, must survive a crash. */
+/** Sends a message once this node's term and vote are durable. A vote, or a reply in a term, must survive a crash. */
 export function sendDurably(state: RaftState, message: Message): void {
   if (isHardStateDurable(state)) state.outbox.messages.push(message);
   else state.outbox.messagesAfterHardState.push(message);

@@ -30,7 +30,7 @@ export class TermIndex {
     return this.#base;
   }
 
-  /** base.index when no entry is stored. */
+  /** The last index; base.index when no entry is stored. */
   get lastIndex(): LogIndex {
     return this.#lastIndex;
   }
@@ -61,7 +61,7 @@ export class TermIndex {
     return { term, index };
   }
 
-  /** Entries lastIndex + 1 .. `last` (inclusive), all of `term`. */
+  /** Appends the entries lastIndex + 1 .. `last` (inclusive), all of `term`. */
   append(term: Term, last: LogIndex): void {
     if (last <= this.#lastIndex) assert.fail(`append up to ${last} does not extend the log past ${this.#lastIndex}`);
     if (term < this.#lastTerm) assert.fail(`append of term ${term} after term ${this.#lastTerm}`);
@@ -109,7 +109,7 @@ export class TermIndex {
   }
 
   /** The last entry at or before `index` with a term not above `term`; undefined when it lies below the base. Two logs
-   *  cannot agree behind this entry, so backtracking can skip a whole term at a time (end of paper 5.3). */
+   *  cannot agree after this entry, so backtracking can skip a whole term at a time (end of paper 5.3). */
   lastAtOrBelow(index: LogIndex, term: Term): EntryId | undefined {
     const top = Math.min(index, this.#lastIndex);
     if (top < this.#base.index) return undefined;

@@ -24,24 +24,28 @@ export interface EntryId {
 export interface EntryMeta extends EntryId {
   /** Encoded size of header and payload. */
   readonly bytes: ByteCount;
-  /** Only for an entry that changes the membership. appendFor() leaves it out, like the sizes: the receiver reads both
-   *  from the entries that are sent beside the message. */
+  /**
+   * Set only for an entry that changes the membership. appendFor() leaves it out, like the sizes: the receiver reads
+   * both from the entries that are sent beside the message.
+   */
   readonly membership?: Membership | undefined;
 }
 
 export interface TermRun {
   readonly term: Term;
-  /** Inclusive. */
+  /** The last index of the run, inclusive. */
   readonly lastIndex: LogIndex;
 }
 
-/** Must be durable before any message that depends on it is sent. */
+/** Term and vote, which must be durable before any message that depends on them is sent. */
 export interface HardState {
   readonly term: Term;
   readonly votedFor: NodeId | undefined;
 }
 
-/** Joint when `votersOutgoing` is not empty: decisions then need a majority of both sets (thesis 4.3). */
+/**
+ * A membership is joint when `votersOutgoing` is not empty: decisions then need a majority of both sets (thesis 4.3).
+ */
 export interface Membership {
   readonly voters: readonly NodeId[];
   readonly votersOutgoing: readonly NodeId[];
@@ -90,7 +94,9 @@ export interface VoteReply extends Envelope {
  *  field. */
 export type Rejoining = true;
 
-/** Never waits for a disk. Has no entries; `commit` is limited to what the follower is known to hold. */
+/**
+ * A heartbeat never waits for a disk and has no entries. Its `commit` is limited to what the follower is known to hold.
+ */
 export interface Heartbeat extends Envelope {
   readonly kind: 'heartbeat';
   readonly commit: LogIndex;
@@ -100,8 +106,10 @@ export interface Heartbeat extends Envelope {
   /** The leader has nothing to do in this group: a follower that holds the whole log may stop its election timer
    *  (quiescence.ts). */
   readonly mayQuiesce?: boolean;
-  /** Only announces a commit index between two rounds. The follower does not reply, so the leader counts nothing on
-   *  it. */
+  /**
+   * The heartbeat only announces a commit index between two rounds. The follower does not reply, so the leader does not
+   * rely on it.
+   */
   readonly isNotice?: boolean;
 }
 export interface HeartbeatReply extends Envelope {
@@ -118,7 +126,7 @@ export interface Append extends Envelope {
   readonly kind: 'append';
   readonly previous: EntryId;
   readonly commit: LogIndex;
-  /** Contiguous from previous.index + 1. Empty in a check. */
+  /** The entries, contiguous from previous.index + 1. Empty in a check. */
   readonly entries: readonly EntryMeta[];
 }
 export interface AppendReply extends Envelope {
@@ -181,13 +189,13 @@ export interface SendRequest {
  *  until it has rejoined. The driver reports this and notifies the follower; replication continues. */
 export interface LostAcks {
   readonly peer: NodeId;
-  /** Last index that it had acked. */
+  /** Last index that the follower had acked. */
   readonly acked: LogIndex;
-  /** Its last index now. */
+  /** The follower's last index now. */
   readonly lastIndex: LogIndex;
 }
 
-/** What the driver must do after a turn, in the order of these fields. */
+/** What the driver must do after an event, in the order of these fields. */
 export interface Ready {
   /** Changed term or vote. Must be durable before the entries below, and before `messagesAfterHardState` are sent. */
   readonly hardState: HardState | undefined;
@@ -200,19 +208,19 @@ export interface Ready {
   readonly own: readonly OwnEntry[];
   /** The log is to be replaced by this state, which came beside the snapshot message. */
   readonly install: InstallSnapshot | undefined;
-  /** Can be sent at once. */
+  /** Messages that can be sent at once. */
   readonly messages: readonly Message[];
-  /** To be sent once `hardState` is durable: the one of this Ready, or the last one before it. */
+  /** Messages to send once `hardState` is durable: the one of this Ready, or the last one before it. */
   readonly messagesAfterHardState: readonly Message[];
   readonly sends: readonly SendRequest[];
   /** Peers that need a snapshot, because entries that they lack are no longer stored here. At most one request per peer
    *  is open. */
   readonly snapshotsTo: readonly NodeId[];
-  /** Set when the commit index moved in this turn. */
+  /** The commit index, if it moved since the last Ready. */
   readonly commit: LogIndex | undefined;
-  /** Set when a different membership came into force. */
+  /** The membership, if a different one took effect. */
   readonly membership: Membership | undefined;
-  /** Set when role, term or known leader changed in this turn. */
+  /** The status, if the role, term or known leader changed since the last Ready. */
   readonly status: RaftStatus | undefined;
   /** Leader: followers that lost acked entries. Almost always empty. */
   readonly lostAcks: readonly LostAcks[];
@@ -221,7 +229,7 @@ export interface Ready {
 /** The no-op at the start of a term, or the second entry of a membership change. */
 export interface OwnEntry {
   readonly index: LogIndex;
-  /** Undefined for a no-op. */
+  /** The membership in the entry; undefined for a no-op. */
   readonly membership: Membership | undefined;
 }
 
