@@ -209,7 +209,7 @@ export class Bootstrap {
     });
   }
 
-  /** The caller has checked that no other write is in progress. */
+  /** Runs `write` as the only write in progress. The caller has checked that there is no other. */
   async #alone(write: () => Promise<void>): Promise<void> {
     if (this.#isStopped) throw new LogError('NOT_YET', `Node ${this.#parts.nodeId} is stopping.`);
     this.#writing = write();

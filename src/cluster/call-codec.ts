@@ -19,7 +19,7 @@ export function encodeCall(head: object, bytes: readonly Uint8Array[] = []): Uin
   return [length, text, ...bytes];
 }
 
-/** Does not check the fields. @throws MalformedBytes */
+/** Decodes the JSON head without checking its fields. @throws MalformedBytes */
 export function decodeHead(body: Uint8Array): Decoded<Readonly<Record<string, unknown>>> {
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   const end = body.length < LENGTH_BYTES ? Number.POSITIVE_INFINITY : LENGTH_BYTES + view.getUint32(0);

@@ -10,7 +10,7 @@ import type { PartlyKnown, ProducerTuple, ReadLevel, ReadToken, StartAt } from '
 
 /** Checks one field of the JSON; undefined when it is missing. */
 export type FieldCheck = (value: unknown) => boolean;
-/** Typed by the request, so that a new field does not compile without a check. */
+/** The checks of a request. They are typed by the request, so that a new field does not compile without a check. */
 export type FieldChecks<T> = { readonly [Name in keyof T]-?: FieldCheck };
 
 const EPOCH_MAX = 0xffff_ffff;
@@ -44,14 +44,14 @@ export function withFields<T extends object>(head: object, checks: FieldChecks<T
 
 function wrongField<T>(head: object, checks: FieldChecks<T>): string | undefined {
   const fields = head as Readonly<Record<keyof T, unknown>>;
-  // Creates no list of the entries, because every forwarded append passes here.
+  // This loop allocates no list of entries, because every forwarded append passes through it.
   for (const name in checks) if (!checks[name](fields[name])) return name;
   return undefined;
 }
 
 export interface NodeAddress {
   readonly id: string;
-  /** host:port. */
+  /** The peer address, as host:port. */
   readonly peerAddress: string;
 }
 
@@ -63,7 +63,7 @@ export interface CallTypes {
   readonly count: number;
   readonly number: number;
   readonly hexId: string;
-  /** The receiver checks it. */
+  /** A value that the handler checks itself. */
   readonly anything: unknown;
   readonly producer: ProducerTuple;
   readonly wantedVersion: WantedVersion;
@@ -83,7 +83,7 @@ export interface CallTypes {
     readonly isDamaged: boolean;
     /** The replica is compacted below this offset. */
     readonly cleanOffset: number;
-    /** An entry of its log began streams there. */
+    /** The offset from which stream markers count, if an entry of the replica's log enabled streams. */
     readonly streamsFrom?: number | undefined;
     /** Plain size of the replica, and its size on disk. Absent before 0.4.0. */
     readonly storedBytes?: number | undefined;

@@ -15,7 +15,7 @@ import { CALL_CHECKS, type CallTypes, type FieldCheck, listOf, optional, withFie
 export type PeerMethod = string;
 
 interface CallRow {
-  /** Defaults to the name of the row. Several rows with one method are its forms. */
+  /** The method, which defaults to the name of the row. Several rows with one method are its forms. */
   readonly method?: PeerMethod;
   /**
    * The field that selects this form when it is present and not false. The first matching row wins, and the row
@@ -39,7 +39,7 @@ export interface Call<Request extends object = object, Answer extends object = o
   readonly isAbandonedOnDrain: boolean;
   readonly requestChecks: Checks;
   readonly answerChecks: Checks;
-  /** Carries the types only, and is never set. */
+  /** This field only carries the types, and is never set. */
   readonly types?: { readonly request: Request; readonly answer: Answer };
 }
 

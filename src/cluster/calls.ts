@@ -12,7 +12,7 @@ import {
 } from './call-table.ts';
 
 const ROWS = {
-  // Bytes: the record batch.
+  // The bytes of the request are the record batch.
   append: {
     fields: {
       groupId: 'count',
@@ -28,11 +28,11 @@ const ROWS = {
       term: 'count',
       isDuplicate: 'flag',
       partly: 'partly?', // a leader of 0.1.0 appends a whole batch or nothing
-      nextSequence: 'count?', // of a duplicate: see Appended
+      nextSequence: 'count?', // set for a duplicate: see Appended
     },
     isRepeatable: false,
   },
-  // Bytes of the answer: record batches.
+  // The bytes of the answer are record batches.
   read: {
     fields: {
       topicId: 'count',
@@ -69,7 +69,7 @@ const ROWS = {
     answer: { index: 'count', term: 'count', level: 'level', earliest: 'count', tail: 'count' },
     isRepeatable: true,
   },
-  // The status of a node. The answer is the status of the other one.
+  // Sends the status of a node. The answer is the status of the receiver.
   status: {
     fields: {
       leads: 'leadership[]',
@@ -90,9 +90,9 @@ const ROWS = {
     },
     isRepeatable: true,
   },
-  // Bytes of the answer: the entry. Without bytes, the node cannot supply it.
+  // The bytes of the answer are the entry. An answer without bytes means that the node cannot supply it.
   'fetch-entry': {
-    fields: { groupId: 'count', index: 'count', witness: 'entryId' }, // of the requesting node's log: see WantedEntry
+    fields: { groupId: 'count', index: 'count', witness: 'entryId' }, // the witness is the caller's: see WantedEntry
     answer: {
       isCommitted: 'flag',
       isFinal: 'flag', // its log is open: an entry that it does not supply is not in it
@@ -102,15 +102,15 @@ const ROWS = {
     },
     isRepeatable: true,
   },
-  // From a replica that lost entries it may have acknowledged: the leader appends this marker to the log.
+  // A replica that lost entries it may have acknowledged asks the leader to append this marker to the log.
   rejoin: {
     fields: { groupId: 'count', marker: 'text' },
-    answer: { index: 'count' }, // of the entry that names the marker
+    answer: { index: 'count' }, // the index of the entry that names the marker
     isRepeatable: true,
   },
-  // From a leader to a follower whose log ends before an entry that it acknowledged.
+  // A leader tells a follower that its log ends before an entry that it acknowledged.
   'lost-acks': { fields: { groupId: 'count', term: 'count' }, answer: {}, isRepeatable: true },
-  // Entry 1 of the catalog, for a founding member without one.
+  // Sends the bootstrap entry, entry 1 of the catalog, to a founding member that lacks it.
   birth: { fields: { birth: 'birth', bornAtMs: 'count' }, answer: {}, isRepeatable: true },
   // Asks for consent to create a cluster of these nodes. A peer refuses with INVALID.
   consent: {
@@ -123,12 +123,13 @@ const ROWS = {
   // Notifies a node with an empty directory that it was added to the cluster of this id.
   join: { method: 'birth', form: 'join', fields: { join: 'hexId', diskUuid: 'hexId' }, answer: {}, isRepeatable: true },
   catalog: {
-    fields: { groupId: 'count', command: 'command', ifVersion: 'text?' }, // of the user or issuer that is replaced
-    answer: { outcome: 'outcome', index: 'count' }, // of the entry of the command
+    fields: { groupId: 'count', command: 'command', ifVersion: 'text?' }, // the version of the replaced user or issuer
+    answer: { outcome: 'outcome', index: 'count' }, // the index of the command's entry
     isRepeatable: false,
   },
   transfer: { fields: { groupId: 'count', to: 'text' }, answer: {}, isRepeatable: false },
-  // The tail of a copy, once its leader has applied the catalog up to the index that fences the mirror. From level 10.
+  // Requests the tail of a copy, once its leader has applied the catalog up to the index that fences the mirror. Needs
+  // feature level 10.
   'final-tail': {
     method: 'trim',
     form: 'catalogIndex',

@@ -1,12 +1,12 @@
 /**
  * The wall clock of a node, checked against the others. Append times, retention by age and the removal of tombstones
- * rest on it, and a clock that is days ahead for some seconds would remove days of records on every replica.
+ * depend on it, and a clock that is days ahead for some seconds would remove days of records on every replica.
  *
  * - Nodes send each other their time. A node whose clock is far from that of a majority uses theirs.
- * - A majority needs three clocks. With fewer, what is removed for its age is judged by the clock that is behind.
- * - A clock that jumps ahead while the node runs removes nothing for its age before it has held for an hour.
- * - Without a majority, a clock that leaps ahead by more than a year is not used at all before it has held for an hour.
- *   Append times never go back, so that later records would keep the wrong time for years. Shorter leaps are right: a
+ * - A majority needs three clocks. With fewer, removal by age uses the slower clock.
+ * - A clock that jumps ahead while the node runs is not used for removal by age until the jump has lasted an hour.
+ * - Without a majority, a clock that leaps ahead by more than a year is not used at all until the leap has lasted an
+ *   hour. Append times never go back, so later records would keep the wrong time for years. Shorter leaps are right: a
  *   machine was off or paused. Ignoring one would give records an old time, by which retention removes them too early.
  *
  * Other nodes' clocks are kept as differences to this node's monotonic clock, which does not jump.
@@ -14,21 +14,21 @@
 import type { Clock, Logger } from '../base/env.ts';
 import { HeldClock } from './held-clock.ts';
 
-/** Clocks this far apart count as equal. A reading is late by the time that it travelled, up to two seconds. */
+/** Clocks this far apart count as equal. A reading is late by the time that it traveled, up to two seconds. */
 export const CLOCK_TOLERANCE_MS = 10_000;
 /** A step ahead by more than this is a jump. */
 export const CLOCK_JUMP_MS = 60_000;
-/** A step ahead by more than this is no correction after a pause, but probably a mistake. */
+/** A step ahead by more than this is probably a mistake, not a correction after a pause. */
 const CLOCK_LEAP_MS = 365 * 24 * 3_600_000;
 /** Machines without a battery start with a time before this version existed. */
 const CLOCK_SET_MS = Date.UTC(2026, 0);
-/** How long a clock that jumped ahead has to hold before records are removed by it. */
+/** How long a forward jump must last before the new time is used to remove records. */
 export const CLOCK_HOLD_MS = 3_600_000;
-/** A reading of a node that is down serves for this long. */
+/** How long the last reading of a node that is down stays in use. */
 const READING_MS = 3_600_000;
 
 interface Reading {
-  /** Of its wall clock to this node's monotonic clock. */
+  /** The node's wall clock minus this node's monotonic clock. */
   readonly aheadMs: number;
   readonly takenMs: number;
 }
@@ -37,13 +37,13 @@ export class ClusterClock implements Clock {
   readonly #own: Clock;
   readonly #logger: Logger;
   readonly #readings = new Map<string, Reading>();
-  /** Of the other nodes, ascending. */
+  /** The `aheadMs` of the other nodes, ascending. */
   #others: readonly number[] = [];
   #isOutvoted = false;
-  /** Used while there is no majority. */
+  /** The clock that is used while there is no majority. */
   readonly #alone: HeldClock;
   readonly #removal: HeldClock;
-  /** The time by which stored records are too old. */
+  /** The clock that decides whether stored records are too old. */
   readonly forRemoval: Clock = { nowMs: () => this.#removalMs(), monotonicMs: () => this.monotonicMs() };
 
   constructor(own: Clock, logger: Logger, holdMs: number = CLOCK_HOLD_MS) {
@@ -108,7 +108,7 @@ export class ClusterClock implements Clock {
   }
 
   #report(): void {
-    // The clock goes on between the two readings.
+    // The clock advances between the two readings.
     const aheadMs = this.#own.nowMs() - this.nowMs();
     const isOutvoted = this.#others.length >= this.#majority && Math.abs(aheadMs) >= CLOCK_TOLERANCE_MS / 2;
     if (isOutvoted === this.#isOutvoted) return;

@@ -9,18 +9,21 @@
 const PAUSE_FACTOR = 3;
 /** The maximum timeout, as a multiple of ticksMin. Two seconds with the defaults. */
 const TIMEOUT_FACTOR_MAX = 10;
-/** How long a pause counts at most, as a multiple of ticksMin; at least half as long. 30 seconds with the defaults. */
+/**
+ * How long a pause is remembered, as a multiple of ticksMin: between half of this and all of it. 30 seconds with the
+ * defaults.
+ */
 const MEMORY_FACTOR = 150;
 
 interface PauseRecord {
-  /** Since its last message. */
+  /** Ticks since the peer's last message. */
   ticks: number;
-  /** The number of ticks after which it counts as silent. */
+  /** The number of ticks after which the peer counts as silent. */
   timeoutTicks: number;
   /** The longest pause of the present half of the period, and of the half before. `timeoutTicks` depends on both. */
   longest: number;
   longestBefore: number;
-  /** Since the present half began. */
+  /** Ticks since the current half of the period began. */
   halfTicks: number;
 }
 

@@ -55,7 +55,7 @@ export class Gossip {
     this.#parts = parts;
   }
 
-  /** This node leads a group now, or accepts leaderships or not. Sent at the next tick. */
+  /** Notes that this node now leads a group, or that its willingness to lead changed. The next tick sends the news. */
   hasNews(groupId?: number): void {
     this.#hasNews = true;
     if (groupId !== undefined) this.#newlyLed.add(groupId);
@@ -65,13 +65,13 @@ export class Gossip {
     return !this.#unwilling.has(peer);
   }
 
-  /** Undefined: it did not report that. */
+  /** Whether the peer has no space for appends; undefined when it has not reported that. */
   isFull(peer: string): boolean | undefined {
     return this.#full.get(peer);
   }
 
   peerDown(peer: string): void {
-    // It may have space again once it is back.
+    // The peer may have space again once it is back.
     if (this.#full.has(peer)) this.#full.set(peer, false);
     this.#unwilling.delete(peer);
     this.#incompatible.delete(peer);
@@ -147,7 +147,10 @@ export class Gossip {
     if (isNews !== true) this.#endUnlisted(peer, this.#parts.leaders.ledBy(peer), leads);
   }
 
-  /** A leader that steps down without a successor is replaced by no report. Only its whole status shows the end. */
+  /**
+   * Ends the known leaderships that the peer no longer lists. When a leader steps down without a successor, no report
+   * replaces it, so only its whole status shows the end.
+   */
   #endUnlisted(peer: string, known: Status['leads'], leads: Status['leads']): void {
     const { leaders, followedLeader } = this.#parts;
     const listed = new Set(leads.map(({ groupId }) => groupId));

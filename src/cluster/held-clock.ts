@@ -1,4 +1,4 @@
-/** The difference of a wall clock to the monotonic clock. Jumps ahead count only once they have held for a while. */
+/** The difference of a wall clock to the monotonic clock. Jumps ahead count only once they have lasted for a while. */
 import type { Clock } from '../base/env.ts';
 
 export interface HoldRules {
@@ -38,7 +38,7 @@ export class HeldClock {
     return this.#usedAheadMs;
   }
 
-  /** The difference is known to be right. */
+  /** Adopts a difference that is known to be right. */
   follow(aheadMs: number): void {
     this.#usedAheadMs = aheadMs;
     this.#jumpedAtMs = undefined;

@@ -6,27 +6,29 @@ import type { NodeId } from '../partition/index.ts';
 
 export interface Leadership {
   readonly term: number;
-  /** undefined: known to have none at the moment. */
+  /** The leader; undefined when the group is known to have none at the moment. */
   readonly leader: NodeId | undefined;
 }
 
 interface Waiting {
-  /** Woken by any leader but this one. */
+  /** The request is woken by any leader except this one. */
   readonly not: NodeId | undefined;
   readonly wake: () => void;
 }
 
 export class Leaders {
   readonly #known = new Map<number, Leadership>();
-  /** By group, so that a new leader wakes only the requests of its group. Admission bounds their number: each one
-   *  belongs to an append or another operation in progress. */
+  /**
+   * The waiting requests by group, so that a new leader wakes only the requests of its group. Admission bounds their
+   * number: each one belongs to an append or another operation in progress.
+   */
   readonly #waiting = new Map<number, Set<Waiting>>();
 
   get(groupId: number): Leadership | undefined {
     return this.#known.get(groupId);
   }
 
-  /** Groups `node` leads. */
+  /** The groups that `node` leads. */
   ledBy(node: NodeId): { readonly groupId: number; readonly term: number }[] {
     const led: { groupId: number; term: number }[] = [];
     for (const [groupId, { term, leader }] of this.#known) if (leader === node) led.push({ groupId, term });
@@ -56,7 +58,7 @@ export class Leaders {
     for (const groupId of this.#known.keys()) if (isGone(groupId)) this.#known.delete(groupId);
   }
 
-  /** Calls `wake` once a leader of the group is learnt that is not `not`; the returned function stops waiting. */
+  /** Calls `wake` once a leader of the group is learned that is not `not`; the returned function stops waiting. */
   whenLedByOther(groupId: number, not: NodeId | undefined, wake: () => void): () => void {
     const waiting: Waiting = { not, wake };
     const others = this.#waiting.get(groupId) ?? new Set();

@@ -37,11 +37,11 @@ export interface NodeHeartbeatsParts {
   readonly listTicks: number;
   /** The groups this node leads. */
   led(): Iterable<Led>;
-  /** Called again and again while the peer is silent. */
+  /** Called repeatedly while the peer is silent. */
   onSilent(peer: string, ticks: number): void;
   /** A silent peer has sent a message again. */
   onReceivedAgain(peer: string): void;
-  /** Everything `peer` leads: group to term. */
+  /** Reports all groups that `peer` leads, as a map from group id to term. */
   onList(peer: string, led: ReadonlyMap<number, number>): void;
 }
 
@@ -140,9 +140,10 @@ export class NodeHeartbeats {
     const { transport, listTicks } = this.#parts;
     const isListDue = this.#ticks >= this.#listDue;
     if (isListDue) this.#listDue = this.#ticks + listTicks;
-    // Encoded once: all peers get the same list.
+    // The list is encoded once, since all peers get the same one.
     const list = isListDue ? this.#encodeList() : undefined;
-    // All linked peers, also those that joined later: their replicas may be quiescent under this node.
+    // Heartbeats go to all linked peers, including those that joined later: their replicas may be quiescent under this
+    // node.
     for (const peer of this.#failureDetector.peers) {
       if (!transport.isUp(peer)) continue;
       const flags = (list === undefined ? 0 : HAS_LIST) + (this.#listMissing.has(peer) ? REQUESTS_LIST : 0);

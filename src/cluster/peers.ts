@@ -8,27 +8,29 @@ import type { CallSender, PeerMethod } from './call-table.ts';
 /** Where clients reach a node, `ws://host:port/v1/ws`. It may accept connections with TLS, without, or both. */
 export interface ClientUrls {
   readonly clientUrl: string | undefined;
-  /** With `wss://`. */
+  /** The URL for connections with TLS, which begins with `wss://`. */
   readonly clientTlsUrl?: string | undefined;
 }
 
 export interface PeerDescription extends ClientUrls {
   readonly id: string;
-  /** As the node itself reported it at the last handshake; before, and from nodes that report none, as configured. */
+  /**
+   * The address that the node reported at the last handshake. Before that, or if it reports none, the configured one.
+   */
   readonly peerAddress: string;
   readonly isUp: boolean;
-  /** As of the last handshake; undefined before the first. */
+  /** The disk UUID at the last handshake; undefined before the first. */
   readonly diskUuid: string | undefined;
   readonly clusterId: string | undefined;
   readonly version: string | undefined;
-  /** The feature level that it supports; undefined before the first handshake, 0 for the first release. */
+  /** The feature level that the peer supports; undefined before the first handshake, 0 for the first release. */
   readonly featureLevel: number | undefined;
   /** Why there is no link, when that is known. */
   readonly trouble?: string | undefined;
 }
 
 export interface Peers extends Transport, CallSender {
-  /** All configured and learnt peers, this node left out. */
+  /** All configured and discovered peers, without this node. */
   readonly list: readonly PeerDescription[];
   /** Connects to a node that is not configured, or that has a new address. */
   learn(id: string, peerAddress: string): void;
@@ -39,17 +41,17 @@ export interface Peers extends Transport, CallSender {
 }
 
 export interface PeerHandler {
-  /** A raft message of a group; `bytes` is given. */
+  /** Receives a Raft message of a group. The handler may keep `bytes`. */
   onMessage(from: string, groupId: number, bytes: Uint8Array): void;
   onCall(from: string, method: PeerMethod, body: Uint8Array): Promise<readonly Uint8Array[]>;
   /** A link is up after both sides agreed on cluster id, node id and disk UUID. */
   onUp(peer: string): void;
-  /** Its sockets closed: the process is gone or the network cut. */
+  /** The peer's sockets closed: its process is gone, or the network is partitioned. */
   onDown(peer: string): void;
-  /** Facts for the handshake, read anew at each. */
+  /** What this node reports in a handshake. It is read again for each one. */
   identity(): ClientUrls & {
     readonly nodeId: string;
-    /** Where it listens for other nodes, as it knows it itself. */
+    /** The address at which this node listens for other nodes, as it knows it. */
     readonly peerAddress: string;
     readonly diskUuid: string;
     readonly clusterId: string | undefined;
@@ -66,8 +68,8 @@ export interface PeerHandler {
 }
 
 /**
- * The URL that a client can use as it uses its present connection. A client with TLS must not lose it, and one without
- * may not know the authority.
+ * The URL of a node that matches the client's current connection. A client with TLS must not lose it, and one without
+ * may not trust the CA.
  */
 export function urlFor(client: { readonly isTls?: boolean }, urls: ClientUrls | undefined): string | undefined {
   return client.isTls === true ? urls?.clientTlsUrl : urls?.clientUrl;
