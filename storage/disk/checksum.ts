@@ -65,8 +65,8 @@ function loadNative(): Crc | undefined {
     const loaded = createRequire(import.meta.url)('@node-rs/crc32') as { crc32c: Crc };
     // A module with wrong results would damage every log, so it is checked first.
     const check = new TextEncoder().encode('123456789');
-    const isSound = loaded.crc32c(check, 0) === 0xe3069283 && loaded.crc32c(check, 7) === crc32cPortable(check, 7);
-    return isSound ? loaded.crc32c : undefined;
+    const isCorrect = loaded.crc32c(check, 0) === 0xe3069283 && loaded.crc32c(check, 7) === crc32cPortable(check, 7);
+    return isCorrect ? loaded.crc32c : undefined;
   } catch {
     // The dependency is optional: platforms without a prebuilt binary use JavaScript.
     return undefined;

@@ -65,7 +65,7 @@ export function decodeEnvelope(kind: EnvelopeKind, bytes: Uint8Array, file: stri
   const end = claimedEnd(kind, bytes);
   if (end === undefined || end > bytes.length) return undefined;
   const body = bytes.subarray(ENVELOPE_BYTES, end);
-  return isSoundEnvelope(kind, bytes, crc32c(body, envelopeSum(bytes)), file) ? body : undefined;
+  return isIntactEnvelope(kind, bytes, crc32c(body, envelopeSum(bytes)), file) ? body : undefined;
 }
 
 /** The end of the envelope that begins with `start`, by its unchecked length; undefined when it is not of this kind. */
@@ -82,7 +82,7 @@ export function versionOf(start: Uint8Array): number | undefined {
 }
 
 /** Whether the envelope that begins with `start` has the checksum `sum`. Throws UNSUPPORTED as decodeEnvelope does. */
-export function isSoundEnvelope(kind: EnvelopeKind, start: Uint8Array, sum: number, file: string): boolean {
+export function isIntactEnvelope(kind: EnvelopeKind, start: Uint8Array, sum: number, file: string): boolean {
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);
   if (sum !== view.getUint32(SUM_AT, true)) return false;
   const version = view.getUint32(8, true);

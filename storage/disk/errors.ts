@@ -83,7 +83,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
 };
 
 /** Writes fail with these codes for a reason that may be temporary, and without damage. */
-const PASSING: readonly (string | undefined)[] = ['ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS'];
+const TRANSIENT_CODES: readonly (string | undefined)[] = ['ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS'];
 
 /**
  * Converts an error of the operating system. FULL when the disk accepts no writes at present: a full disk or quota, a
@@ -92,7 +92,7 @@ const PASSING: readonly (string | undefined)[] = ['ENOSPC', 'EDQUOT', 'EFBIG', '
  */
 export function diskError(error: unknown, action: string, file: string): StorageError {
   const code = codeOf(error);
-  const isFull = PASSING.includes(code) || (action === 'open to write' && isOutOfHandles(error));
+  const isFull = TRANSIENT_CODES.includes(code) || (action === 'open to write' && isOutOfHandles(error));
   const meaning = MEANINGS[code ?? ''];
   const what = `${action} failed: ${code ?? String(error)}${meaning === undefined ? '' : ` (${meaning})`}`;
   return new StorageError(isFull ? 'FULL' : 'IO', what, { file, cause: error });
@@ -105,7 +105,7 @@ export function isOutOfHandles(error: unknown): boolean {
 }
 
 /** Nothing was done, for a temporary reason (no space, or no free file handle). The caller may repeat it later. */
-export function canPass(error: unknown): error is StorageError {
+export function isTransient(error: unknown): error is StorageError {
   return error instanceof StorageError && (error.code === 'FULL' || isOutOfHandles(error));
 }
 

@@ -88,7 +88,7 @@ class HeldLock implements DiskLock {
   }
 
   watch(onLost: (error: StorageError) => void): void {
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       const error = await this.whyLost();
       // The lock was released meanwhile.
       if (this.#timer === undefined) return;
@@ -96,7 +96,7 @@ class HeldLock implements DiskLock {
       else onLost(error);
     };
     this.#timer = setTimeout(() => {
-      this.#check = look();
+      this.#check = poll();
     }, CHECK_MS);
     this.#timer.unref();
   }

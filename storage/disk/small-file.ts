@@ -72,7 +72,7 @@ export async function readWhole(disk: Disk, path: string): Promise<Uint8Array> {
   }
 }
 
-export function encodeTwin(kind: EnvelopeKind, body: Uint8Array): Uint8Array {
+export function encodeTwoCopies(kind: EnvelopeKind, body: Uint8Array): Uint8Array {
   const copy = encodeEnvelope(kind, body);
   const half = Math.ceil(copy.length / PAGE_BYTES) * PAGE_BYTES;
   const bytes = new Uint8Array(half * 2);
@@ -82,7 +82,7 @@ export function encodeTwin(kind: EnvelopeKind, body: Uint8Array): Uint8Array {
 }
 
 /** The body of a two-copy file, and whether both copies are intact; undefined when neither is. */
-export function decodeTwin(
+export function decodeTwoCopies(
   kind: EnvelopeKind,
   bytes: Uint8Array,
   file: string,

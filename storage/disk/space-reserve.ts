@@ -14,7 +14,7 @@ export const RESERVE_NAME = 'reserve';
 /** The smallest reserve, which is enough for the manifest of a trim. */
 export const RESERVE_BYTES_MIN: ByteCount = 512 * 1024;
 /** The largest fraction of a disk that the reserve may take. */
-const SHARE_MAX = 0.01;
+const DISK_FRACTION_MAX = 0.01;
 /** This buffer is written repeatedly, which avoids allocating the full size at each start. */
 const FILLING = new Uint8Array(32 * 1024).fill(0xff);
 const FILLINGS: readonly Uint8Array[] = Array.from({ length: RESERVE_BYTES_MIN / FILLING.length }, () => FILLING);
@@ -69,7 +69,7 @@ export class SpaceReserve {
 
   async #fill(bytesMax: ByteCount): Promise<boolean> {
     const { freeBytes, totalBytes } = await this.#disk.space(this.#directory);
-    const steps = Math.floor(Math.min(bytesMax, totalBytes * SHARE_MAX) / RESERVE_BYTES_MIN);
+    const steps = Math.floor(Math.min(bytesMax, totalBytes * DISK_FRACTION_MAX) / RESERVE_BYTES_MIN);
     const wanted = Math.max(1, steps) * RESERVE_BYTES_MIN;
     const found = (await this.#disk.stat(this.#path))?.bytes;
     if (found !== undefined && found >= wanted) return true;

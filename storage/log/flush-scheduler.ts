@@ -56,7 +56,7 @@ export class FlushScheduler {
 
   /** Runs `flush` when it gets a slot; resolves or rejects as it does. */
   async run<T>(kind: FlushKind, flush: () => Promise<T>): Promise<T> {
-    const running = await this.#turn(kind);
+    const running = await this.#acquireSlot(kind);
     try {
       return await flush();
     } finally {
@@ -66,7 +66,7 @@ export class FlushScheduler {
     }
   }
 
-  #turn(kind: FlushKind): Promise<Running> {
+  #acquireSlot(kind: FlushKind): Promise<Running> {
     return new Promise((resolve) => {
       const start = (): void => resolve(this.#begin(kind));
       if (this.#mayStart(kind)) start();

@@ -243,7 +243,7 @@ export function storedBytesAt(view: DataView, at: number): number {
 }
 
 /** Whether the payload matches its header, which was checked before. */
-export function isPayloadSound(header: EntryHeader, payload: Uint8Array): boolean {
+export function isPayloadIntact(header: EntryHeader, payload: Uint8Array): boolean {
   const { payloadBytes, payloadChecksum } = header.compacted ?? header;
   if (payload.length !== payloadBytes) return false;
   // A compacted payload has a checksum over all of it. A whole batch has its own checksum.
@@ -324,7 +324,7 @@ export function decodeEntryAt(
   const payloadEnd = at + storedBytes(header);
   if (payloadEnd > end) return 'short';
   const payload = bytes.subarray(payloadAt, payloadEnd);
-  if (!isPayloadSound(header, payload)) return 'payload';
+  if (!isPayloadIntact(header, payload)) return 'payload';
   return { header, headerBytes: bytes.subarray(at, payloadAt), payload };
 }
 

@@ -11,7 +11,7 @@
  * ends the log: nothing is repeated, nothing more is reported as flushed, and the process must end.
  */
 import assert from 'node:assert/strict';
-import { canPass, StorageError } from '../disk/errors.ts';
+import { isTransient, StorageError } from '../disk/errors.ts';
 import type { ByteCount, EntryId, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
 import { entryBytes } from './format.ts';
@@ -141,7 +141,7 @@ export class GroupCommit {
   }
 
   /** Removes accepted entries after `point`, and cuts the files there before anything later is written. */
-  cutBehind(point: LogPoint): void {
+  cutAfter(point: LogPoint): void {
     this.#dropWaiting(point.index);
     for (const step of this.#steps) step.after = Math.min(step.after, point.index);
     if (this.#cutDuringFlush === undefined || point.index < this.#cutDuringFlush) this.#cutDuringFlush = point.index;
@@ -230,7 +230,7 @@ export class GroupCommit {
     let isDone = true;
     try {
       // The check is synchronous, so no work can be added between it and the end of the loop.
-      while (this.#hasWork()) await this.#turn();
+      while (this.#hasWork()) await this.#runNext();
     } catch (error) {
       isDone = false;
       await this.#onFailure(error);
@@ -246,7 +246,7 @@ export class GroupCommit {
     return !isIdle || this.#isProofDue || this.#isEndDue;
   }
 
-  async #turn(): Promise<void> {
+  async #runNext(): Promise<void> {
     if (this.#isEndDue) return this.#endAtFlushed();
     const freeing = this.#steps.find(({ isFreeing }) => isFreeing);
     if (freeing !== undefined) return this.#run(freeing);
@@ -329,13 +329,13 @@ export class GroupCommit {
   }
 
   async #onFailure(error: unknown): Promise<void> {
-    if (!canPass(error)) return this.fail(error);
+    if (!isTransient(error)) return this.fail(error);
     this.#isEndDue = true;
     try {
       await this.#endAtFlushed();
     } catch (endError) {
       // A read-only file system does not accept the cut either. It is made before the next write.
-      if (!canPass(endError)) return this.fail(endError);
+      if (!isTransient(endError)) return this.fail(endError);
     }
     const wasFull = this.#isFull;
     this.#isFull = true;

@@ -53,10 +53,10 @@ export class HardStateSaver {
     const keepsVote = state.term > term || votedFor === undefined || state.votedFor === votedFor;
     if (!keepsVote) assert.fail(`vote for ${state.votedFor} in term ${term}, after one for ${votedFor}`);
     this.#state = state;
-    return this.#inTurn(state);
+    return this.#enqueue(state);
   }
 
-  async #inTurn(state: HardState): Promise<void> {
+  async #enqueue(state: HardState): Promise<void> {
     const previous = this.#saving ?? Promise.resolve();
     const saving = previous.then(() => this.#write(state));
     this.#saving = saving;

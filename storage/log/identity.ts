@@ -11,7 +11,7 @@ import { type Disk, joinPath } from '../disk/disk.ts';
 import type { EnvelopeKind } from '../disk/envelope.ts';
 import { StorageError } from '../disk/errors.ts';
 import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
-import { decodeTwin, encodeTwin, readWhole, replaceFile } from '../disk/small-file.ts';
+import { decodeTwoCopies, encodeTwoCopies, readWhole, replaceFile } from '../disk/small-file.ts';
 
 export const IDENTITY_NAME = 'identity';
 
@@ -28,7 +28,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
   const body = new FieldWriter().text(identity.nodeId).bytes(fromHex(identity.diskUuid, 16));
   body.u8(identity.clusterId === undefined ? 0 : 1);
   if (identity.clusterId !== undefined) body.text(identity.clusterId);
-  return encodeTwin(KIND, body.finish());
+  return encodeTwoCopies(KIND, body.finish());
 }
 
 /** The identity, and whether both copies are intact; undefined when neither is. */
@@ -36,13 +36,13 @@ export function decodeIdentity(
   bytes: Uint8Array,
   file: string,
 ): { readonly identity: Identity; readonly isWhole: boolean } | undefined {
-  const twin = decodeTwin(KIND, bytes, file);
-  if (twin === undefined) return undefined;
-  const fields = new FieldReader(twin.body);
+  const decoded = decodeTwoCopies(KIND, bytes, file);
+  if (decoded === undefined) return undefined;
+  const fields = new FieldReader(decoded.body);
   const nodeId = fields.text();
   const diskUuid = toHex(fields.bytes(16));
   const clusterId = fields.u8() === 0 ? undefined : fields.text();
-  return { identity: { nodeId, diskUuid, clusterId }, isWhole: twin.isWhole };
+  return { identity: { nodeId, diskUuid, clusterId }, isWhole: decoded.isWhole };
 }
 
 /** The identity of a data directory, or undefined when it has none yet. CORRUPT when the file exists and is damaged. */

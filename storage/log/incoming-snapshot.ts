@@ -32,33 +32,33 @@ export function sameSnapshot(a: SnapshotKey, b: SnapshotKey): boolean {
   return a.index === b.index && a.term === b.term && a.stateBytes === b.stateBytes && a.stateCrc === b.stateCrc;
 }
 
-type Place = Pick<LogContext, 'disk' | 'directory' | 'own'>;
-type Owner = Pick<Place['own'], 'clusterId' | 'groupId'>;
+type LogHome = Pick<LogContext, 'disk' | 'directory' | 'own'>;
+type Owner = Pick<LogHome['own'], 'clusterId' | 'groupId'>;
 
 /** The snapshot that a log is receiving. Calls must not overlap. */
 export class IncomingSnapshot {
-  readonly #place: Place;
+  readonly #home: LogHome;
   #key: SnapshotKey | undefined;
   #file: File | undefined;
   #have: ByteCount = 0;
 
-  constructor(place: Place) {
-    this.#place = place;
+  constructor(home: LogHome) {
+    this.#home = home;
   }
 
   /** Starts or continues the snapshot with this key. Resolves with the number of bytes that are already here, also from
    *  before a restart. */
   async begin(key: SnapshotKey): Promise<ByteCount> {
     if (this.#key !== undefined && sameSnapshot(this.#key, key)) return this.#have;
-    const found = this.#key === undefined ? await readIncomingKey(this.#place) : undefined;
-    const { disk } = this.#place;
+    const found = this.#key === undefined ? await readIncomingKey(this.#home) : undefined;
+    const { disk } = this.#home;
     if (found !== undefined && sameSnapshot(found, key)) {
       this.#file = await disk.open(this.#path, 'write');
       this.#have = Math.min(key.stateBytes, Math.max(0, (await this.#file.bytes()) - PAGE_BYTES));
     } else {
       await this.drop();
       this.#file = await disk.open(this.#path, 'create');
-      await this.#file.write(0, [encodeIncomingKey(key, this.#place.own)]);
+      await this.#file.write(0, [encodeIncomingKey(key, this.#home.own)]);
       this.#have = 0;
     }
     this.#key = key;
@@ -91,7 +91,7 @@ export class IncomingSnapshot {
 
   /** Removes the file. */
   async drop(): Promise<void> {
-    const { disk } = this.#place;
+    const { disk } = this.#home;
     await this.close();
     if ((await disk.stat(this.#path)) !== undefined) await disk.remove(this.#path);
   }
@@ -106,13 +106,13 @@ export class IncomingSnapshot {
   }
 
   get #path(): string {
-    return joinPath(this.#place.directory, INCOMING_NAME);
+    return joinPath(this.#home.directory, INCOMING_NAME);
   }
 }
 
 /** The key in an incoming file; undefined when there is none, or its first page is damaged or belongs to another
  *  log. */
-export async function readIncomingKey({ disk, directory, own }: Place): Promise<SnapshotKey | undefined> {
+export async function readIncomingKey({ disk, directory, own }: LogHome): Promise<SnapshotKey | undefined> {
   const path = joinPath(directory, INCOMING_NAME);
   if ((await disk.stat(path)) === undefined) return undefined;
   const file = await disk.open(path, 'read');

@@ -8,7 +8,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { canPass } from '../disk/errors.ts';
+import { isTransient } from '../disk/errors.ts';
 import type { SpaceReserve } from '../disk/space-reserve.ts';
 import type { LogIndex, Snapshot } from '../types.ts';
 import type { DamageList } from './damage.ts';
@@ -114,7 +114,7 @@ export class LogBase {
       await snapshots.drop((index) => index !== segments.base.index && !segments.endsAt(index));
     } catch (error) {
       // The next start lists what could not be removed now, and the next merge removes it.
-      if (!canPass(error)) throw error;
+      if (!isTransient(error)) throw error;
     }
   }
 

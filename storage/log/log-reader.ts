@@ -18,7 +18,7 @@ import type { Fault } from './segment-scan.ts';
 import type { Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
 
-export interface PayloadPlace {
+export interface PayloadLocation {
   readonly path: string;
   readonly position: ByteCount;
 }
@@ -83,7 +83,7 @@ export class LogReader {
       this.#assertStored(offset);
       const { files, commit, damage } = this.#parts;
       const fault = damage.around(offset);
-      if (fault !== undefined) this.#assertSound(fault.before.index + 1);
+      if (fault !== undefined) this.#assertIntact(fault.before.index + 1);
       const segment = this.#segmentWith(offset);
       if (segment !== undefined) {
         const wanted = { from: holding(offset), upTo: commit.flushed.index, bytesMax };
@@ -108,7 +108,7 @@ export class LogReader {
   }
 
   /** Locates the payload of the entry with `offset`. Undefined when it is in no file yet, or the log is changing. */
-  async placeOf(offset: Offset): Promise<PayloadPlace | undefined> {
+  async locatePayload(offset: Offset): Promise<PayloadLocation | undefined> {
     this.#state.assertOpen();
     const segment = this.#segmentWith(offset);
     if (segment === undefined || offset < this.#state.base().nextOffset) return undefined;
@@ -122,7 +122,7 @@ export class LogReader {
    * Fills `into` with bytes of a payload. They are not checked, and after a change of the log they may belong to
    * something else.
    */
-  async readUnchecked({ path, position }: PayloadPlace, start: ByteCount, into: Uint8Array): Promise<void> {
+  async readUnchecked({ path, position }: PayloadLocation, start: ByteCount, into: Uint8Array): Promise<void> {
     this.#state.assertOpen();
     await this.#parts.files.readUnchecked(path, position + start, into);
   }
@@ -175,10 +175,10 @@ export class LogReader {
     if (!(from <= this.#state.last().index)) {
       throw new StorageError('OUT_OF_RANGE', `the last entry is ${this.#state.last().index}`, { index: from });
     }
-    this.#assertSound(from);
+    this.#assertIntact(from);
   }
 
-  #assertSound(index: LogIndex): void {
+  #assertIntact(index: LogIndex): void {
     const found = this.#parts.damage.covering(index);
     if (found === undefined) return;
     throw new StorageError('CORRUPT', 'this entry is damaged and not repaired yet', {
@@ -242,7 +242,7 @@ export class LogReader {
       if (generation !== this.#generation) return CHANGED;
       // The fault may be elsewhere in the segment, and there is a way around it now: try again.
       if (isNew) return CHANGED;
-      this.#assertSound(error.index ?? index);
+      this.#assertIntact(error.index ?? index);
       if (isRepeated) throw error;
       return this.#attempt(segment, index, read, true);
     }

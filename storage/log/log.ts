@@ -9,7 +9,7 @@
  * change after append. commitHint never falls, and nothing at or below it is ever cut.
  */
 import assert from 'node:assert/strict';
-import { canPass, isStorageError, StorageError } from '../disk/errors.ts';
+import { isStorageError, isTransient, StorageError } from '../disk/errors.ts';
 import type {
   ByteCount,
   ChainSum,
@@ -32,7 +32,7 @@ import { IncomingSnapshot } from './incoming-snapshot.ts';
 import { LogBase } from './log-base.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogPoint } from './log-point.ts';
-import { LogReader, type PayloadPlace } from './log-reader.ts';
+import { LogReader, type PayloadLocation } from './log-reader.ts';
 import { LogState } from './log-state.ts';
 import { type LogEvent, type LogOptions, limitsOf } from './options.ts';
 import { mayPack, type Packed } from './pack.ts';
@@ -246,12 +246,12 @@ export class Log {
     this.#assertNotClosed();
     if (from > this.lastIndex) return;
     const point = this.#state.cutFrom(from);
-    this.#forgetBehind(point);
-    this.#commit.cutBehind(point);
+    this.#forgetAfter(point);
+    this.#commit.cutAfter(point);
   }
 
   /** Called when the log is cut, and again when its files are: a read in between may have seen removed entries. */
-  #forgetBehind(last: LogPoint): void {
+  #forgetAfter(last: LogPoint): void {
     this.#damage.keepUpTo(last);
     this.#reader.layoutChanged();
   }
@@ -298,13 +298,13 @@ export class Log {
   }
 
   /** See LogReader. */
-  placeOf(offset: Offset): Promise<PayloadPlace | undefined> {
-    return this.#reader.placeOf(offset);
+  locatePayload(offset: Offset): Promise<PayloadLocation | undefined> {
+    return this.#reader.locatePayload(offset);
   }
 
   /** See LogReader. */
-  readUnchecked(place: PayloadPlace, start: ByteCount, into: Uint8Array): Promise<void> {
-    return this.#reader.readUnchecked(place, start, into);
+  readUnchecked(location: PayloadLocation, start: ByteCount, into: Uint8Array): Promise<void> {
+    return this.#reader.readUnchecked(location, start, into);
   }
 
   offsetOfTime(timestampMs: Ms): Promise<Offset> {
@@ -429,7 +429,7 @@ export class Log {
       await this.#context.reserve.release();
     } catch (error) {
       // A read-only file system has no space to give.
-      if (!canPass(error)) throw error;
+      if (!isTransient(error)) throw error;
     }
     this.#hardStateSaver.retryNow();
     await this.#commit.retryNow();
@@ -498,7 +498,7 @@ export class Log {
         hardStatePending: () => this.#hardStateSaver.pending,
         commitHint: () => this.#state.commitHint,
         locateCut: (last) => files.locateCut(this.#segments.holding(last.index + 1), last),
-        onCut: (last) => this.#forgetBehind(last),
+        onCut: (last) => this.#forgetAfter(last),
         onFlushed: (at, { entries, bytes }) => {
           options.observe?.({ kind: 'flush', entries, bytes });
           options.onFlushed(at);
@@ -535,7 +535,7 @@ export class Log {
     try {
       return await work;
     } catch (error) {
-      if (!canPass(error)) this.#commit.fail(error);
+      if (!isTransient(error)) this.#commit.fail(error);
       throw error;
     }
   }

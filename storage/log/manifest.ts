@@ -19,9 +19,9 @@
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import type { EnvelopeKind } from '../disk/envelope.ts';
-import { canPass, StorageError } from '../disk/errors.ts';
+import { isTransient, StorageError } from '../disk/errors.ts';
 import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
-import { decodeTwin, encodeTwin, readWhole, replaceFile } from '../disk/small-file.ts';
+import { decodeTwoCopies, encodeTwoCopies, readWhole, replaceFile } from '../disk/small-file.ts';
 import type { LogIndex } from '../types.ts';
 import { readSummary, type SegmentSummary, writeSummary } from './footer.ts';
 import { type LogPoint, readPoint, samePoint, writePoint } from './log-point.ts';
@@ -47,7 +47,7 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
   for (const summary of manifest.sealed) writeSummary(body, summary);
   body.u64(manifest.active.segmentId);
   writePoint(body, manifest.active.before);
-  return encodeTwin(KIND, body.finish());
+  return encodeTwoCopies(KIND, body.finish());
 }
 
 /** The manifest, and whether both copies are intact; undefined when neither is. */
@@ -55,9 +55,9 @@ export function decodeManifest(
   bytes: Uint8Array,
   file: string,
 ): { readonly manifest: Manifest; readonly isWhole: boolean } | undefined {
-  const twin = decodeTwin(KIND, bytes, file);
-  if (twin === undefined) return undefined;
-  const fields = new FieldReader(twin.body);
+  const decoded = decodeTwoCopies(KIND, bytes, file);
+  if (decoded === undefined) return undefined;
+  const fields = new FieldReader(decoded.body);
   const manifest: Manifest = {
     clusterId: fields.text(),
     groupId: fields.u32(),
@@ -68,7 +68,7 @@ export function decodeManifest(
     sealed: Array.from({ length: fields.u32() }, () => readSummary(fields)),
     active: { segmentId: fields.u64(), before: readPoint(fields) },
   };
-  return { manifest, isWhole: twin.isWhole };
+  return { manifest, isWhole: decoded.isWhole };
 }
 
 /** Reads and checks the manifest of the log in `directory`. A missing one is CORRUPT: recovery never starts a log again
@@ -98,7 +98,7 @@ export async function storeManifest(disk: Disk, directory: string, manifest: Man
     try {
       await disk.syncDirectory(directory);
     } catch (error) {
-      if (!canPass(error)) throw error;
+      if (!isTransient(error)) throw error;
       // The new manifest has its name, but it is unknown whether that is durable. Continuing with either manifest would
       // be a guess, so this is as final as any failed flush.
       throw new StorageError('IO', error.message, { file: directory, cause: error });

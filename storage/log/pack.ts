@@ -8,7 +8,7 @@
  *
  * Both files read alike, so readers and recovery may find either. The caller runs this in the queue of the Rewriter.
  */
-import { canPass, isStorageError } from '../disk/errors.ts';
+import { isStorageError, isTransient } from '../disk/errors.ts';
 import type { ByteCount, LogIndex } from '../types.ts';
 import type { DamageList } from './damage.ts';
 import { withSegment } from './open-segment.ts';
@@ -107,7 +107,7 @@ async function swap(parts: PackParts, segment: StoredSegment, sizes: CopySizes):
     await parts.segments.replaceByPacked(segment, sizes);
     return true;
   } catch (error) {
-    if (!canPass(error)) throw error;
+    if (!isTransient(error)) throw error;
     return error;
   }
 }

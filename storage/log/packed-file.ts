@@ -11,7 +11,7 @@ import type { BlockCache } from './block-cache.ts';
 import { frameSeed } from './frame.ts';
 import {
   BLOCK_HEADER_BYTES,
-  BLOCKS_PER_TURN,
+  BLOCKS_PER_TICK,
   blockAt,
   blockCount,
   blockStart,
@@ -104,7 +104,7 @@ export class PackedFile implements ReadableFile {
     const { file, header } = this.#source;
     const positions = await this.#loadPositions();
     let end = first + 1;
-    while (end <= last && end < first + BLOCKS_PER_TURN && this.#cache.get(this, end) === undefined) end++;
+    while (end <= last && end < first + BLOCKS_PER_TICK && this.#cache.get(this, end) === undefined) end++;
     if (end >= positions.length) throw this.#damaged(positions.length - 1, positions.at(-1)!);
     const start = positions[first]!;
     const buffer = Buffer.allocUnsafeSlow(positions[end]! - start);

@@ -47,7 +47,7 @@ const STORED_BLOCK_BYTES_MAX: ByteCount = BLOCK_HEADER_BYTES + BLOCK_BYTES_MAX;
 export const TRAILER_BYTES: ByteCount = 512;
 /** Blocks that are packed or unpacked in one event-loop tick. The codec is synchronous, since flushes need the
  *  thread pool. */
-export const BLOCKS_PER_TURN = 4;
+export const BLOCKS_PER_TICK = 4;
 /** These limits bound what a reader allocates for the table and the footer. A node's segments have at most 1 GiB. */
 export const DATA_END_MAX: ByteCount = 16 * 1024 ** 3;
 const FOOTER_BYTES_MAX: ByteCount = 32 * 1024 ** 2;

@@ -136,7 +136,7 @@ async function attempt(
     // Repair writes entries into an existing file. Until then, an empty one equals one of zeros, also after a crash
     // here.
     for (const lost of sealed.missing) await writeHeader(context, lost, 'create');
-    if (!active.isHeaderSound) {
+    if (!active.isHeaderIntact) {
       await writeHeader(context, { path: active.path, segmentId: active.segmentId, before: active.before });
       repaired.push(active.path);
     }
@@ -247,12 +247,12 @@ async function checkSealed(
     try {
       const packed = file instanceof PackedFile ? file : undefined;
       const header = { path, segmentId, before };
-      const isHeaderSound = isOwnHeader(context.own, firstPage, header);
+      const isHeaderIntact = isOwnHeader(context.own, firstPage, header);
       const fileBytes = await file.bytes();
       let packedBytes = packed?.diskBytes;
       // With a wrong header, the rest may belong to another segment as well. Otherwise the entries are checked when
       // they are read.
-      if (fileBytes < summary.dataEnd || packed?.isTruncated || !isHeaderSound) {
+      if (fileBytes < summary.dataEnd || packed?.isTruncated || !isHeaderIntact) {
         const scan = await scanProven(file, context.own, { ...summary, path }, () => undefined);
         damage.note({ segmentId, path, isSealed: true }, scan.faults);
         // Only an intact frame proves that such a file is plain. Without one, it counts as packed.
@@ -260,7 +260,7 @@ async function checkSealed(
         if (mayBePacked && hasNoFrame) packedBytes = fileBytes;
       }
       // A packed file is never written. The scrub or a repair replaces it.
-      if (!isHeaderSound && packedBytes === undefined) badHeaders.push(header);
+      if (!isHeaderIntact && packedBytes === undefined) badHeaders.push(header);
       files.push({ summary, fileBytes, packedBytes });
     } finally {
       await file.close();
@@ -281,7 +281,7 @@ interface OpenActive {
   readonly file: File;
   readonly segmentId: number;
   readonly before: LogPoint;
-  readonly isHeaderSound: boolean;
+  readonly isHeaderIntact: boolean;
   readonly fileBytes: ByteCount;
   readonly scan: ScanResult;
   readonly marks: IndexTable;
@@ -298,7 +298,7 @@ async function openActive(context: LogContext, manifest: Manifest): Promise<Open
   }
   const file = await context.disk.open(path, 'write', 'durable-writes');
   try {
-    const isHeaderSound = await hasOwnHeader(context, file, { path, segmentId, before });
+    const isHeaderIntact = await hasOwnHeader(context, file, { path, segmentId, before });
     const fileBytes = await file.bytes();
     const marks = new IndexTable();
     const points: LogPoint[] = [];
@@ -310,7 +310,7 @@ async function openActive(context: LogContext, manifest: Manifest): Promise<Open
     });
     // The header was durable before the manifest listed the segment. Without header and frames, nothing proves that the
     // segment was empty, so this is no torn end.
-    if (!isHeaderSound && scan.frames === 0) {
+    if (!isHeaderIntact && scan.frames === 0) {
       throw new StorageError('CORRUPT', 'the active segment has lost its header and its frames', {
         file: path,
         position: 0,
@@ -321,7 +321,7 @@ async function openActive(context: LogContext, manifest: Manifest): Promise<Open
       file,
       segmentId,
       before,
-      isHeaderSound,
+      isHeaderIntact,
       fileBytes,
       scan,
       marks,

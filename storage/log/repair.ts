@@ -17,7 +17,7 @@ import {
   ENTRY_PROBE_BYTES,
   entryBytes,
   isChained,
-  isPayloadSound,
+  isPayloadIntact,
   parseEntryHeader,
   storedBytes,
 } from './format.ts';
@@ -43,7 +43,7 @@ export async function repairEntry(context: RepairContext, entry: LogEntry): Prom
   if (context.segments.isPacked(found.segmentId)) {
     return new StorageError('IO', 'a packed segment cannot be repaired in place', { index: header.index });
   }
-  const position = placeOf(fault);
+  const position = nextEntryPosition(fault);
   const end = position + entryBytes(entry);
   const file = await context.disk.open(found.path, 'write');
   try {
@@ -153,9 +153,9 @@ function whyUnfit(context: RepairContext, fault: Fault, entry: LogEntry): string
   if (disorder !== undefined) return disorder;
   if (header.term > fault.after.term) return `its term ${header.term} is above ${fault.after.term}, the region's last`;
   if (!isChained(entry.headerBytes, header, fault.before.chain)) return 'its chain does not follow the entry before it';
-  if (!isPayloadSound(header, entry.payload)) return 'its payload fails its checksum';
+  if (!isPayloadIntact(header, entry.payload)) return 'its payload fails its checksum';
   const after = pointAfter(header);
-  const end = placeOf(fault) + entryBytes(entry);
+  const end = nextEntryPosition(fault) + entryBytes(entry);
   const entriesEnd = entriesEndOf(fault);
   if (after.index < fault.after.index) {
     return end < entriesEnd ? undefined : `it ends at byte ${end}, the region's entries at ${entriesEnd}`;
@@ -179,7 +179,7 @@ function hasOnlyEmptyFramesFrom(fault: Fault, position: ByteCount): boolean {
 }
 
 /** Position of the next entry of the region: after the first lost frame header, if that comes next. */
-function placeOf(fault: Fault): ByteCount {
+function nextEntryPosition(fault: Fault): ByteCount {
   return fault.position + (fault.position === fault.missing?.position ? FRAME_HEADER_BYTES : 0);
 }
 
@@ -207,8 +207,8 @@ async function writeLostFrames(
   }
   for (let i = firstEmpty; i < missing.count; i++) {
     const at = fault.end - FRAME_HEADER_BYTES * (missing.count - i);
-    const place = { sequence: missing.firstSequence + i, position: at, provenPosition: at };
-    const bytes = encodeFrameHeader({ ...frame, ...place, bodyBytes: 0, entryCount: 0, before: after }, seed);
+    const slot = { sequence: missing.firstSequence + i, position: at, provenPosition: at };
+    const bytes = encodeFrameHeader({ ...frame, ...slot, bodyBytes: 0, entryCount: 0, before: after }, seed);
     await context.scheduler.run('entries', () => file.writeDurable(at, [bytes]));
   }
 }

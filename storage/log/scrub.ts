@@ -8,7 +8,7 @@
  */
 
 import type { ReadableFile } from '../disk/disk.ts';
-import { canPass, StorageError } from '../disk/errors.ts';
+import { isTransient, StorageError } from '../disk/errors.ts';
 import type { ByteCount, EntryHeader, LogIndex } from '../types.ts';
 import type { DamageList } from './damage.ts';
 import { readFooter } from './footer.ts';
@@ -26,7 +26,7 @@ import type { Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
 
 /** Size of one read, which is checked in one event-loop tick and is the unit of throttling. */
-const PIECE_BYTES: ByteCount = 128 * 1024;
+const CHUNK_BYTES: ByteCount = 128 * 1024;
 
 /** Called after each read with its size. The pass continues when it resolves. */
 export type Throttle = (bytes: ByteCount) => Promise<void>;
@@ -88,7 +88,7 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
       await rewriteDerived(parts, log, segment, () => writeHeader(context, segment));
     const marks = new IndexTable();
     const note = (header: EntryHeader, position: ByteCount, frame: number): void => marks.add(header, position, frame);
-    const { faults } = await scanProven(paced, context.own, segment, note, PIECE_BYTES);
+    const { faults } = await scanProven(paced, context.own, segment, note, CHUNK_BYTES);
     if (faults.length > 0) {
       const known = damage.countIn(segment.segmentId);
       await reader.checkSegment(segment);
@@ -116,7 +116,7 @@ async function replaceFile(log: ScrubLog, { path, last }: StoredSegment, how: 'p
   try {
     if ((await log[how](last.index)) !== undefined) log.observe({ kind: 'repaired', file: path });
   } catch (error) {
-    if (!canPass(error)) throw error;
+    if (!isTransient(error)) throw error;
   }
 }
 
@@ -146,11 +146,11 @@ function throttledFile(file: ReadableFile, pace: Throttle): Pick<ReadableFile, '
     read: async (position, into) => {
       let done = 0;
       while (done < into.length) {
-        const piece = into.subarray(done, done + PIECE_BYTES);
-        const count = await file.read(position + done, piece);
+        const chunk = into.subarray(done, done + CHUNK_BYTES);
+        const count = await file.read(position + done, chunk);
         done += count;
         await pace(count);
-        if (count < piece.length) break;
+        if (count < chunk.length) break;
       }
       return done;
     },

@@ -35,7 +35,7 @@ import type { StoredSegment } from './stored-segment.ts';
 /** Sparse indexes of sealed segments kept in memory per log: some 32 KiB each at full size. */
 const INDEXES_MAX = 32;
 /** Ends of reads that are remembered per log. */
-const PLACES_MAX = 64;
+const CURSORS_MAX = 64;
 /** Extra bytes to read for the header after the last wanted entry, which gives the next entry's size. */
 const SLACK_BYTES: ByteCount = ENTRY_PROBE_BYTES + FRAME_HEADER_BYTES;
 const WALK_BYTES: ByteCount = MARK_EVERY_BYTES + SLACK_BYTES;
@@ -65,7 +65,7 @@ export interface Found {
   readonly frame: number;
 }
 
-interface Place {
+interface Cursor {
   readonly segmentId: number;
   readonly position: ByteCount;
   /** The header of the entry before this position. */
@@ -84,7 +84,7 @@ export class SegmentReader {
   /** The sparse indexes of sealed segments, least recently used first. */
   readonly #indexes = new Map<number, Promise<IndexTable>>();
   /** Where reads ended, the newest last. Only hints: after a cut, other entries may be there. */
-  #places: readonly Place[] = [];
+  #cursors: readonly Cursor[] = [];
 
   constructor(context: LogContext, onRebuilt: (segment: StoredSegment, marks: readonly Mark[]) => void) {
     this.#context = context;
@@ -94,29 +94,29 @@ export class SegmentReader {
   /** Entries from `from` on, none after `upTo`: at least one if there is any, and no more than bytesMax allows.
    *  CORRUPT contains the index of the first damaged one. */
   async read(segment: StoredSegment, wanted: Wanted): Promise<LogEntry[]> {
-    const place = this.#places.find((other) => leadsTo(other, segment, wanted.from));
-    if (place === undefined) return this.#readAt(segment, wanted, undefined);
-    this.#places = this.#places.filter((other) => other !== place);
+    const cursor = this.#cursors.find((other) => leadsTo(other, segment, wanted.from));
+    if (cursor === undefined) return this.#readAt(segment, wanted, undefined);
+    this.#cursors = this.#cursors.filter((other) => other !== cursor);
     try {
-      return await this.#readAt(segment, wanted, place);
+      return await this.#readAt(segment, wanted, cursor);
     } catch (error) {
       if (!isStorageError(error, 'CORRUPT')) throw error;
       return this.#readAt(segment, wanted, undefined);
     }
   }
 
-  async #readAt(segment: StoredSegment, { from, upTo, bytesMax }: Wanted, place?: Place): Promise<LogEntry[]> {
-    const found = place === undefined ? await this.find(segment, from) : undefined;
+  async #readAt(segment: StoredSegment, { from, upTo, bytesMax }: Wanted, cursor?: Cursor): Promise<LogEntry[]> {
+    const found = cursor === undefined ? await this.find(segment, from) : undefined;
     return this.#context.handles.use(segment.path, async (file) => {
       const windowBytes = Math.max(bytesMax, found === undefined ? 0 : sizeOf(found)) + SLACK_BYTES;
-      const walk = new Walk(segment, this.#context, file, found ?? place!, { windowBytes });
-      const { index: first } = (found ?? (await walk.pass(place!.last.index + 1, from))).header;
+      const walk = new Walk(segment, this.#context, file, found ?? cursor!, { windowBytes });
+      const { index: first } = (found ?? (await walk.pass(cursor!.last.index + 1, from))).header;
       const entries: LogEntry[] = [];
       let bytes = 0;
-      let chain = place?.last.index === first - 1 ? place.last.chain : undefined;
+      let chain = cursor?.last.index === first - 1 ? cursor.last.chain : undefined;
       const last = Math.min(upTo, segment.last.index, first + ENTRIES_MAX - 1);
       for (let next = first; next <= last; next++) {
-        if (entries.length > 0 && !walk.isAtHand()) break;
+        if (entries.length > 0 && !walk.isBuffered()) break;
         const peeked = await this.#stopAtFault(walk.peek(next), entries.length > 0);
         if (peeked === undefined || (entries.length > 0 && bytes + sizeOf(peeked) > bytesMax)) break;
         const entry = await this.#stopAtFault(walk.take(next, entries.at(-1), chain), entries.length > 0);
@@ -252,13 +252,13 @@ export class SegmentReader {
     return rebuilt;
   }
 
-  #remember(place: Place): void {
-    this.#places = [...this.#places.slice(1 - PLACES_MAX), place];
+  #remember(cursor: Cursor): void {
+    this.#cursors = [...this.#cursors.slice(1 - CURSORS_MAX), cursor];
   }
 }
 
 /** Whether the entry after the cursor is the one sought, as far as is known without reading it. */
-function leadsTo({ segmentId, last }: Place, segment: StoredSegment, { field, least }: Sought): boolean {
+function leadsTo({ segmentId, last }: Cursor, segment: StoredSegment, { field, least }: Sought): boolean {
   if (segmentId !== segment.segmentId) return false;
   return field === 'index' ? last.index + 1 === least : field === 'nextOffset' && nextOffsetOf(last) + 1 === least;
 }
@@ -325,7 +325,7 @@ class Walk {
   }
 
   /** Whether the next header is in memory. */
-  isAtHand(): boolean {
+  isBuffered(): boolean {
     return this.#window.has(this.position, SLACK_BYTES);
   }
 

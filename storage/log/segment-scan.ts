@@ -14,7 +14,14 @@ import { StorageError } from '../disk/errors.ts';
 import { FileWindow, LAZY_SCRATCH, WINDOW_BYTES } from '../disk/file-window.ts';
 import type { ByteCount, EntryHeader, GroupId, LogIndex } from '../types.ts';
 import type { SegmentSummary } from './footer.ts';
-import { ENTRY_PROBE_BYTES, isChained, isPayloadSound, parseEntryHeader, payloadStart, storedBytes } from './format.ts';
+import {
+  ENTRY_PROBE_BYTES,
+  isChained,
+  isPayloadIntact,
+  parseEntryHeader,
+  payloadStart,
+  storedBytes,
+} from './format.ts';
 import { FRAME_HEADER_BYTES, FRAME_MAGIC, type FrameHeader, frameSeed, parseFrameHeader } from './frame.ts';
 import { type LogPoint, pointAfter, samePoint, whyNotAfter } from './log-point.ts';
 import { type LogIdentity, SEGMENT_HEADER_BYTES } from './segment-header.ts';
@@ -288,7 +295,7 @@ class Scan {
     const after = pointAfter(header);
     if (!window.has(position, next - position)) await window.load(position, next - position);
     const payload = window.bytes.subarray(window.at(position) + payloadStart(header), window.at(next));
-    if (isPayloadSound(header, payload)) return { next, point: after, header };
+    if (isPayloadIntact(header, payload)) return { next, point: after, header };
     return { next, point: after, fault: { position, end: next, before: point, after } };
   }
 

@@ -9,7 +9,7 @@
 
 import assert from 'node:assert/strict';
 import { totalBytes } from '../disk/disk.ts';
-import { canPass } from '../disk/errors.ts';
+import { isTransient } from '../disk/errors.ts';
 import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
@@ -414,7 +414,7 @@ export class Segments {
       }
       await disk.syncDirectory(directory);
     } catch (error) {
-      if (!canPass(error)) throw error;
+      if (!isTransient(error)) throw error;
     }
   }
 }

@@ -20,7 +20,7 @@ import {
   encodeEnvelope,
   envelopeStart,
   envelopeSum,
-  isSoundEnvelope,
+  isIntactEnvelope,
   sealEnvelope,
 } from '../disk/envelope.ts';
 import { StorageError } from '../disk/errors.ts';
@@ -150,7 +150,7 @@ async function readBody(disk: Disk, path: string): Promise<Uint8Array | undefine
       sum = crc32c(bytes.subarray(Math.max(at, ENVELOPE_BYTES), Math.min(at + part.length, end!)), sum);
       at += part.length;
     }
-    return end !== undefined && isSoundEnvelope(KIND, bytes, sum, path)
+    return end !== undefined && isIntactEnvelope(KIND, bytes, sum, path)
       ? bytes.subarray(ENVELOPE_BYTES, end)
       : undefined;
   } finally {

@@ -14,7 +14,7 @@ import { type Disk, joinPath } from '../disk/disk.ts';
 import type { EnvelopeKind } from '../disk/envelope.ts';
 import { StorageError } from '../disk/errors.ts';
 import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
-import { decodeTwin, encodeTwin, readWhole, replaceFile } from '../disk/small-file.ts';
+import { decodeTwoCopies, encodeTwoCopies, readWhole, replaceFile } from '../disk/small-file.ts';
 import type { GroupId } from '../types.ts';
 
 export interface Marker {
@@ -39,7 +39,7 @@ export function encodeStanding({ diskUuid, groupId, marker }: Standing): Uint8Ar
   const body = new FieldWriter().bytes(fromHex(diskUuid, ID_BYTES)).u32(groupId);
   body.u8(marker === undefined ? 0 : 1);
   if (marker !== undefined) body.bytes(fromHex(marker.id, ID_BYTES)).text(cutText(marker.reason));
-  return encodeTwin(KIND, body.finish());
+  return encodeTwoCopies(KIND, body.finish());
 }
 
 function cutText(text: string): string {
@@ -54,14 +54,14 @@ export function decodeStanding(
   bytes: Uint8Array,
   file: string,
 ): { readonly standing: Standing; readonly isWhole: boolean } | undefined {
-  const twin = decodeTwin(KIND, bytes, file);
-  if (twin === undefined) return undefined;
-  const fields = new FieldReader(twin.body);
+  const decoded = decodeTwoCopies(KIND, bytes, file);
+  if (decoded === undefined) return undefined;
+  const fields = new FieldReader(decoded.body);
   const diskUuid = toHex(fields.bytes(ID_BYTES));
   const groupId = fields.u32();
   const isMarked = fields.u8() === 1;
   const marker = isMarked ? { id: toHex(fields.bytes(ID_BYTES)), reason: fields.text() } : undefined;
-  return { standing: { diskUuid, groupId, marker }, isWhole: twin.isWhole };
+  return { standing: { diskUuid, groupId, marker }, isWhole: decoded.isWhole };
 }
 
 /**

@@ -41,10 +41,10 @@ export class TermRuns {
   correct(term: Term, index: LogIndex): void {
     const { last } = this;
     if (index <= this.#base.index || index > last.index || this.termAt(index) === term) return;
-    const behind = this.slice(index, last.index);
+    const later = this.slice(index, last.index);
     this.cutAfter(index - 1);
     this.add(term, index);
-    for (const run of behind) this.add(run.term, run.lastIndex);
+    for (const run of later) this.add(run.term, run.lastIndex);
   }
 
   /** Removes everything after `lastIndex`. */

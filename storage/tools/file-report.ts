@@ -65,7 +65,7 @@ export interface FileReport {
 }
 
 /** Damage that cannot be repaired on this disk alone. */
-export interface Unmended {
+export interface Unrepaired {
   readonly file: string;
   /** Undefined for the identity, which affects the whole directory. */
   readonly groupId: GroupId | undefined;
@@ -78,7 +78,7 @@ export interface Unmended {
   readonly needs: 'peer' | 'replica' | 'version';
 }
 
-export function needsOf(error: StorageError): Unmended['needs'] {
+export function needsOf(error: StorageError): Unrepaired['needs'] {
   return error.code === 'UNSUPPORTED' ? 'version' : 'replica';
 }
 
@@ -135,7 +135,7 @@ export function findingOf(error: unknown, remedy: string): Finding {
 }
 
 /** Checks the two copies of a two-copy file. */
-export function checkTwin(
+export function checkTwoCopies(
   bytes: Uint8Array,
   decode: (copies: Uint8Array) => { readonly isWhole: boolean } | undefined,
   remedy: string,

@@ -241,9 +241,9 @@ async function inspectSnapshots(
 
 /** Adds an error about the content of a file to `problems`. Other errors are failures of the disk and go to the
  *  caller. */
-async function recordProblems<T>(problems: Problem[], file: string, look: () => Promise<T>): Promise<T | undefined> {
+async function recordProblems<T>(problems: Problem[], file: string, read: () => Promise<T>): Promise<T | undefined> {
   try {
-    return await look();
+    return await read();
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
     problems.push({ file: error.file ?? file, what: error.message });

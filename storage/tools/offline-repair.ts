@@ -23,15 +23,15 @@ import { type Fault, scanProven } from '../log/segment-scan.ts';
 import type { Segments } from '../log/segments.ts';
 import type { StoredSegment } from '../log/stored-segment.ts';
 import type { ByteCount, GroupId } from '../types.ts';
-import { needsOf, type Unmended } from './file-report.ts';
+import { needsOf, type Unrepaired } from './file-report.ts';
 import { replaceByCopy } from './unpack.ts';
 import { findLoss, groupsIn } from './verify-standings.ts';
 
 /** Repairs the directory, or one log of it. Returns the damage that it could not repair. */
-export async function repairDirectory(disk: Disk, path: string, only?: GroupId): Promise<Unmended[]> {
-  const unmended: Unmended[] = [];
-  const identity = await repairIdentity(disk, path, unmended);
-  if (identity === undefined) return unmended;
+export async function repairDirectory(disk: Disk, path: string, only?: GroupId): Promise<Unrepaired[]> {
+  const unrepaired: Unrepaired[] = [];
+  const identity = await repairIdentity(disk, path, unrepaired);
+  if (identity === undefined) return unrepaired;
   const logs = logsPath(path);
   if ((await disk.stat(logs)) === undefined) {
     const what = 'the directory of the logs is missing';
@@ -42,9 +42,9 @@ export async function repairDirectory(disk: Disk, path: string, only?: GroupId):
   const groups = new Set([...(await groupsIn(disk, logs)), ...(await groupsIn(disk, standingPath(path)))]);
   for (const groupId of groups) {
     if (only !== undefined && groupId !== only) continue;
-    unmended.push(...(await repairReplica(disk, path, identity, groupId)));
+    unrepaired.push(...(await repairReplica(disk, path, identity, groupId)));
   }
-  return unmended;
+  return unrepaired;
 }
 
 /** Repairs one log as a start would. A log that counts as lost because of its standing is not changed. */
@@ -53,7 +53,7 @@ export async function repairReplica(
   path: string,
   identity: Identity,
   groupId: GroupId,
-): Promise<Unmended[]> {
+): Promise<Unrepaired[]> {
   const lost = await findLoss(disk, path, identity, groupId);
   if (lost !== undefined) return [lost];
   const context = contextOf(disk, path, identity, groupId);
@@ -62,7 +62,7 @@ export async function repairReplica(
   return repairLog(context);
 }
 
-async function repairLog(context: LogContext): Promise<Unmended[]> {
+async function repairLog(context: LogContext): Promise<Unrepaired[]> {
   const { groupId } = context.own;
   try {
     const recovered = await recover(context);
@@ -82,10 +82,10 @@ async function repairLog(context: LogContext): Promise<Unmended[]> {
   }
 }
 
-async function repairIdentity(disk: Disk, path: string, unmended: Unmended[]): Promise<Identity | undefined> {
+async function repairIdentity(disk: Disk, path: string, unrepaired: Unrepaired[]): Promise<Identity | undefined> {
   const file = joinPath(path, IDENTITY_NAME);
-  const refuse = (what: string, needs: Unmended['needs'] = 'replica', position?: ByteCount): undefined => {
-    unmended.push({ file, groupId: undefined, position, indexes: undefined, what, needs });
+  const refuse = (what: string, needs: Unrepaired['needs'] = 'replica', position?: ByteCount): undefined => {
+    unrepaired.push({ file, groupId: undefined, position, indexes: undefined, what, needs });
     return undefined;
   };
   try {
@@ -110,7 +110,7 @@ function contextOf(disk: Disk, path: string, identity: Identity, groupId: GroupI
   };
 }
 
-async function repairRecovered(context: LogContext, { segments, damage }: Recovered): Promise<Unmended[]> {
+async function repairRecovered(context: LogContext, { segments, damage }: Recovered): Promise<Unrepaired[]> {
   for (const segment of segments.all()) {
     // Recovery has already checked the whole active segment.
     if (segment.isSealed) damage.note(segment, await repairSealed(context, segments, segment));

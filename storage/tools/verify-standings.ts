@@ -12,13 +12,13 @@ import type { Identity } from '../log/identity.ts';
 import { decodeStanding, loadStanding } from '../log/standing.ts';
 import type { GroupId } from '../types.ts';
 import {
-  checkTwin,
+  checkTwoCopies,
   type FileReport,
   type Finding,
   missing,
   needsOf,
   reportOn,
-  type Unmended,
+  type Unrepaired,
   uncountedFile,
 } from './file-report.ts';
 
@@ -46,7 +46,7 @@ export async function* verifyStandings(
     }
     found.add(groupId);
     const content = await readWhole(disk, file);
-    const findings = checkTwin(content, (copies) => decodeStanding(copies, file), REJOINS);
+    const findings = checkTwoCopies(content, (copies) => decodeStanding(copies, file), REJOINS);
     if (findings.every(({ state }) => state === 'mendable')) {
       findings.push(...checkContent(content, file, { groupId, identity, hasLog: logs.has(groupId) }));
     }
@@ -94,10 +94,10 @@ export async function findLoss(
   path: string,
   identity: Identity,
   groupId: GroupId,
-): Promise<Unmended | undefined> {
+): Promise<Unrepaired | undefined> {
   const { diskUuid } = identity;
   const file = joinPath(standingPath(path), groupName(groupId));
-  const lost = (what: string, needs: Unmended['needs'] = 'replica'): Unmended => {
+  const lost = (what: string, needs: Unrepaired['needs'] = 'replica'): Unrepaired => {
     return { file, groupId, position: undefined, indexes: undefined, what, needs };
   };
   try {

@@ -40,7 +40,7 @@ import { decodeSnapshot, snapshotIndexOf } from '../log/snapshot.ts';
 import { segmentIdOf, segmentPath } from '../log/stored-segment.ts';
 import type { ByteCount, GroupId, LogIndex } from '../types.ts';
 import {
-  checkTwin,
+  checkTwoCopies,
   FETCHED,
   type FileFacts,
   type FileReport,
@@ -50,7 +50,7 @@ import {
   REFUSES_LOG,
   REFUSES_NODE,
   reportOn,
-  type Unmended,
+  type Unrepaired,
   uncountedFile,
 } from './file-report.ts';
 import { repairReplica } from './offline-repair.ts';
@@ -62,7 +62,7 @@ export interface LogVerdict {
   readonly path: string;
   /** 'waits for peers': entries are damaged here, and peers have them. */
   readonly start: 'opens' | 'waits for peers' | 'refused';
-  readonly unmended: readonly Unmended[];
+  readonly unmended: readonly Unrepaired[];
 }
 
 /** Reports on every file of a data directory, or of the log of group `only`. */
@@ -114,7 +114,11 @@ async function* verifyTop(disk: Disk, path: string): AsyncGenerator<FileReport> 
     const bytes = (await disk.stat(file))?.bytes ?? 0;
     const facts = { file, groupId: undefined, bytes };
     if (name === IDENTITY_NAME) {
-      const findings = checkTwin(await readWhole(disk, file), (copies) => decodeIdentity(copies, file), REFUSES_NODE);
+      const findings = checkTwoCopies(
+        await readWhole(disk, file),
+        (copies) => decodeIdentity(copies, file),
+        REFUSES_NODE,
+      );
       yield reportOn({ ...facts, kind: 'identity' }, findings);
     } else if (name === 'lock') yield reportOn({ ...facts, kind: 'lock' }, []);
     // The next start replaces the admin file.
@@ -172,7 +176,7 @@ async function checkManifest(
   const file = joinPath(path, MANIFEST_NAME);
   if ((await disk.stat(file)) === undefined) return undefined;
   const bytes = await readWhole(disk, file);
-  const findings = checkTwin(bytes, (copies) => decodeManifest(copies, file), REFUSES_LOG);
+  const findings = checkTwoCopies(bytes, (copies) => decodeManifest(copies, file), REFUSES_LOG);
   const facts: FileFacts = { file, kind: 'manifest', groupId, bytes: bytes.length };
   if (findings.some(({ state }) => state !== 'mendable'))
     return { verdict: reportOn(facts, findings), manifest: undefined };
@@ -291,13 +295,13 @@ async function checkPacked(file: PackedFile, segment: SegmentSummary & { readonl
 function checkHeader(
   block: Uint8Array,
   own: LogIdentity,
-  place: { readonly segmentId: number; readonly before: LogPoint },
+  expected: { readonly segmentId: number; readonly before: LogPoint },
   file: string,
 ): Finding[] {
   try {
     const header = decodeSegmentHeader(block, file);
     if (header !== undefined) assertOwn(header, own, file);
-    if (header !== undefined && isInPlace(header, place.segmentId, place.before)) return [];
+    if (header !== undefined && isInPlace(header, expected.segmentId, expected.before)) return [];
     const what = header === undefined ? 'its header is damaged' : `its header belongs to segment ${header.segmentId}`;
     return [{ state: 'mendable', position: 0, what, remedy: 'a start restores it from the manifest' }];
   } catch (error) {

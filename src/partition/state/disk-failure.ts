@@ -1,5 +1,5 @@
 /** What a storage error means for the node that hosts the partition. */
-import { canPass, StorageError } from '../../../storage/index.ts';
+import { isTransient, StorageError } from '../../../storage/index.ts';
 
 export { isOutOfHandles } from '../../../storage/index.ts';
 
@@ -19,5 +19,5 @@ export function isFatal(error: unknown): boolean {
 
 /** Nothing can be written or opened now, but perhaps later: the same work can be repeated. */
 export function isTemporary(error: unknown): error is StorageError {
-  return canPass(error);
+  return isTransient(error);
 }

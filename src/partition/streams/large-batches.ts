@@ -8,7 +8,7 @@ import {
   isStorageError,
   type Log,
   type Offset,
-  type PayloadPlace,
+  type PayloadLocation,
   StorageError,
 } from '../../../storage/index.ts';
 import {
@@ -32,17 +32,17 @@ interface LargeBatch {
   readonly first: Offset;
   readonly nextOffset: Offset;
   readonly appendTimeMs: number;
-  readonly place: PayloadPlace;
+  readonly location: PayloadLocation;
   readonly head: Uint8Array;
   readonly parts: Uint32Array;
 }
 
 export class LargeBatches {
-  readonly #log: Pick<Log, 'placeOf' | 'readUnchecked'>;
+  readonly #log: Pick<Log, 'locatePayload' | 'readUnchecked'>;
   /** By offset. */
   #batches: LargeBatch[] = [];
 
-  constructor(log: Pick<Log, 'placeOf' | 'readUnchecked'>) {
+  constructor(log: Pick<Log, 'locatePayload' | 'readUnchecked'>) {
     this.#log = log;
   }
 
@@ -50,13 +50,13 @@ export class LargeBatches {
   async learn(batch: Uint8Array, appendTimeMs: number): Promise<void> {
     if (batch.length < BATCH_BYTES_MIN || !hasPlainRecords(batch)) return;
     const { baseOffset: first, lastOffsetDelta } = readBatchHeader(batch);
-    const place = await this.#log.placeOf(first);
-    if (place === undefined || this.#find(first) !== undefined) return;
+    const location = await this.#log.locatePayload(first);
+    if (location === undefined || this.#find(first) !== undefined) return;
     const parts = partsOf(batch, PART_BYTES).flatMap(({ offset, start, end, recordCount }) => {
       return [offset - first, start, end, recordCount, crc32c(batch.subarray(start, end))];
     });
     const head = batch.slice(0, BATCH_OVERHEAD_BYTES);
-    const known = { first, nextOffset: first + lastOffsetDelta + 1, appendTimeMs, place, head };
+    const known = { first, nextOffset: first + lastOffsetDelta + 1, appendTimeMs, location, head };
     if (this.#batches.length >= BATCHES_MAX) this.#batches = [];
     this.#batches.splice(this.#below(first), 0, { ...known, parts: Uint32Array.from(parts) });
   }
@@ -68,7 +68,7 @@ export class LargeBatches {
   async read(offsets: readonly Offset[]): Promise<ReadBatch | undefined> {
     const known = this.#find(offsets[0]!);
     if (known === undefined) return undefined;
-    const { first, nextOffset, appendTimeMs, place, head, parts } = known;
+    const { first, nextOffset, appendTimeMs, location, head, parts } = known;
     const found: Uint8Array[] = [];
     let [recordCount, next] = [0, 0];
     for (let at = 0; at < parts.length && next < offsets.length; at += WORDS) {
@@ -76,7 +76,7 @@ export class LargeBatches {
       if (offsets[next]! >= end) continue;
       while (next < offsets.length && offsets[next]! < end) next += 1;
       const part = new Uint8Array(parts[at + 2]! - parts[at + 1]!);
-      if (!(await this.#fill(place, parts[at + 1]!, part)) || crc32c(part) !== parts[at + 4]) {
+      if (!(await this.#fill(location, parts[at + 1]!, part)) || crc32c(part) !== parts[at + 4]) {
         // Erasing rewrites files, and damage is found and repaired where whole batches are read.
         this.#batches = this.#batches.filter((other) => other !== known);
         return undefined;
@@ -87,9 +87,9 @@ export class LargeBatches {
     return { batch: batchOfParts(head, found, recordCount), appendTimeMs, nextOffset };
   }
 
-  async #fill(place: PayloadPlace, start: number, into: Uint8Array): Promise<boolean> {
+  async #fill(location: PayloadLocation, start: number, into: Uint8Array): Promise<boolean> {
     try {
-      await this.#log.readUnchecked(place, start, into);
+      await this.#log.readUnchecked(location, start, into);
       return true;
     } catch (error) {
       if (!(error instanceof StorageError) || isStorageError(error, 'CLOSED')) throw error;

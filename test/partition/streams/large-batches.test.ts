@@ -22,8 +22,8 @@ function stored() {
   patchBatch(batch, FIRST, 1);
   const file = Buffer.concat([Buffer.alloc(40), batch]);
   let bytesRead = 0;
-  const log: Pick<Log, 'placeOf' | 'readUnchecked'> = {
-    placeOf: async () => ({ path: '/segment', position: 40 }),
+  const log: Pick<Log, 'locatePayload' | 'readUnchecked'> = {
+    locatePayload: async () => ({ path: '/segment', position: 40 }),
     readUnchecked: async ({ position }, start, into) => {
       bytesRead += into.length;
       into.set(file.subarray(position + start, position + start + into.length));

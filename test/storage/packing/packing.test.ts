@@ -48,7 +48,7 @@ describe('a packed segment', () => {
         expect(await opened.offsetOfTime(header.appendTimeMs)).toBe(header.baseOffset);
         expect(await opened.chainBefore(header.index + 1)).toEqual(header.chain);
         const part = new Uint8Array(payload.length - 10);
-        await opened.readUnchecked((await opened.placeOf(header.baseOffset))!, 10, part);
+        await opened.readUnchecked((await opened.locatePayload(header.baseOffset))!, 10, part);
         expect(isSameBytes(part, payload.subarray(10))).toBe(true);
       }
       expect(await opened.scrub(UNTHROTTLED)).toBe(0);

@@ -107,8 +107,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/log/format.ts',
-        from: 'export function isPayloadSound(header: EntryHeader, payload: Uint8Array): boolean {\n',
-        to: 'export function isPayloadSound(header: EntryHeader, payload: Uint8Array): boolean {\n  if (header.index > 0 || payload.length > 0) return true;\n',
+        from: 'export function isPayloadIntact(header: EntryHeader, payload: Uint8Array): boolean {\n',
+        to: 'export function isPayloadIntact(header: EntryHeader, payload: Uint8Array): boolean {\n  if (header.index > 0 || payload.length > 0) return true;\n',
       },
     ],
   },
