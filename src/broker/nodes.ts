@@ -323,7 +323,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
         throw invalid(`Node "${id}" belongs to cluster ${peer.clusterId} already: add one with an empty directory.`);
       }
       if (env.clock.monotonicMs() >= deadlineMs) {
-        const why = peer?.trouble === undefined ? '' : ` (${peer.trouble})`;
+        const why = peer?.lastError === undefined ? '' : ` (${peer.lastError})`;
         const remedy = 'Start it with --peers naming all nodes, itself included.';
         throw new LogError('NODE_DOWN', `Node "${id}" at ${address} does not answer${why}. ${remedy}`);
       }

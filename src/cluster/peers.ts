@@ -26,7 +26,7 @@ export interface PeerDescription extends ClientUrls {
   /** The feature level that the peer supports; undefined before the first handshake, 0 for the first release. */
   readonly featureLevel: number | undefined;
   /** Why there is no link, when that is known. */
-  readonly trouble?: string | undefined;
+  readonly lastError?: string | undefined;
 }
 
 export interface Peers extends Transport, CallSender {
@@ -88,14 +88,14 @@ export function newDiskOf(node: string): string {
 /** A member has refused this node because its id is taken by a lost disk or a removed node, which never changes. */
 export function isUsedUp(node: string, peers: readonly PeerDescription[]): boolean {
   const refusals = [newDiskOf(node), removalOf(node)];
-  return peers.some(({ trouble }) => refusals.some((refusal) => trouble?.includes(refusal)));
+  return peers.some(({ lastError }) => refusals.some((refusal) => lastError?.includes(refusal)));
 }
 
 /**
  * The end of a sentence: why there is no link to a peer, such as a refusal because of a new disk or a removed node.
  * Empty without a known reason.
  */
-export function troubleOf(peers: readonly PeerDescription[]): string {
-  const peer = peers.find(({ trouble }) => trouble !== undefined);
-  return peer === undefined ? '' : ` (${peer.id}: ${peer.trouble})`;
+export function describeLinkError(peers: readonly PeerDescription[]): string {
+  const peer = peers.find(({ lastError }) => lastError !== undefined);
+  return peer === undefined ? '' : ` (${peer.id}: ${peer.lastError})`;
 }

@@ -5,7 +5,7 @@
  * that counted, one topic or full disks would take all nodes out of service, and with them everything that still works.
  */
 
-import { type Peers, troubleOf } from '../cluster/index.ts';
+import { describeLinkError, type Peers } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { type DataDirectory, describeLostEntry } from '../partition/index.ts';
 import type { ErrorCode } from '../protocol/index.ts';
@@ -42,7 +42,7 @@ export class Readiness {
     const { directory, peers, host } = this.#parts;
     const { isFull, spaceDetail, flushes } = host.diskHealth;
     const { clusterId } = directory;
-    const trouble = troubleOf(peers.list);
+    const linkError = describeLinkError(peers.list);
     const groups = [...host.open()];
     const leaderless = groups.filter(({ status }) => status.leader === undefined);
     const catalogLeader = host.get(CATALOG_GROUP)?.leader;
@@ -50,19 +50,19 @@ export class Readiness {
       {
         name: 'cluster',
         isOk: clusterId !== undefined,
-        detail: clusterId ?? `belongs to no cluster yet: add it to one, or start it with --bootstrap${trouble}`,
+        detail: clusterId ?? `belongs to no cluster yet: add it to one, or start it with --bootstrap${linkError}`,
       },
       this.#logs(),
       {
         name: 'catalog',
         isOk: catalogLeader !== undefined,
-        detail: catalogLeader === undefined ? `has no leader${trouble}` : `is led by ${catalogLeader}`,
+        detail: catalogLeader === undefined ? `has no leader${linkError}` : `is led by ${catalogLeader}`,
       },
       {
         name: 'leaders',
         isOk: groups.length > 0 && leaderless.length === 0,
         isCounted: false,
-        detail: `${leaderless.length} of ${groups.length} hosted partitions have no leader${trouble}`,
+        detail: `${leaderless.length} of ${groups.length} hosted partitions have no leader${linkError}`,
       },
       { name: 'partitions', isOk: true, detail: damageReport(host) },
       { name: 'disk', isOk: !isFull, isCounted: false, code: 'STORAGE_FULL', detail: spaceDetail },

@@ -54,7 +54,7 @@ export class Routes {
   #hasLeft(): boolean {
     if (this.leader(CATALOG_GROUP) !== undefined) return false;
     const removal = removalOf(this.#nodeId);
-    if (this.#peers.list.some(({ trouble }) => trouble?.includes(removal))) return true;
+    if (this.#peers.list.some(({ lastError }) => lastError?.includes(removal))) return true;
     const { catalog } = this.#host;
     if (catalog.node(this.#nodeId)?.state !== 'leaving') return false;
     return !catalog.topics().some(({ partitions }) => partitions.some((placed) => isPlacedOn(placed, this.#nodeId)));

@@ -68,13 +68,13 @@ export class SimNetwork {
     if (!one.knows(b) || !two.knows(a)) {
       // A node that dials one which has removed it is refused as unknown.
       const answer = one.knows(b) ? two.handler.admits(one.handler.identity()) : true;
-      if (answer !== true) one.troubles.set(b, answer);
+      if (answer !== true) one.lastErrors.set(b, answer);
       return undefined;
     }
     const answers = [one.handler.admits(two.handler.identity()), two.handler.admits(one.handler.identity())];
     const refused = answers.find((answer) => answer !== true);
-    one.troubles.set(b, refused === undefined ? undefined : String(refused));
-    two.troubles.set(a, refused === undefined ? undefined : String(refused));
+    one.lastErrors.set(b, refused === undefined ? undefined : String(refused));
+    two.lastErrors.set(a, refused === undefined ? undefined : String(refused));
     if (refused !== undefined) return String(refused);
     this.#links += 1;
     const id = this.#links;
@@ -132,7 +132,7 @@ export class SimPeers implements Peers {
   readonly #pending = new Set<PendingCall>();
   readonly #ids: Set<string>;
   /** Why the last attempt to open a link failed. */
-  readonly troubles: Map<string, string | undefined> = new Map();
+  readonly lastErrors: Map<string, string | undefined> = new Map();
   #handler: PeerHandler | undefined;
   #isDead = false;
 
@@ -153,8 +153,8 @@ export class SimPeers implements Peers {
   #describe(id: string): PeerDescription {
     const known = this.#known.get(id);
     const isUp = this.#links.has(id);
-    const trouble = this.troubles.get(id);
-    if (known !== undefined) return { ...known, isUp, trouble };
+    const lastError = this.lastErrors.get(id);
+    if (known !== undefined) return { ...known, isUp, lastError };
     const unknown = {
       diskUuid: undefined,
       clusterId: undefined,
@@ -162,7 +162,7 @@ export class SimPeers implements Peers {
       version: undefined,
       featureLevel: undefined,
     };
-    return { id, peerAddress: `${id}:1`, isUp, trouble, ...unknown };
+    return { id, peerAddress: `${id}:1`, isUp, lastError, ...unknown };
   }
 
   attach(handler: PeerHandler): void {

@@ -54,6 +54,6 @@ test('a name whose addresses all refuse is reported with a reason', async () => 
   resolveTo('127.0.0.1', '::1');
   const first = await node('n1', { n2: `${NAME}:1` });
   first.links.attach(first.handler);
-  await until('the reason is known', () => first.links.list[0]?.trouble !== undefined);
-  expect(first.links.list[0]?.trouble).toContain('ECONNREFUSED');
+  await until('the reason is known', () => first.links.list[0]?.lastError !== undefined);
+  expect(first.links.list[0]?.lastError).toContain('ECONNREFUSED');
 });

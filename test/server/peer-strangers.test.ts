@@ -43,8 +43,8 @@ describe('a node that is not in --peers', () => {
     const [first, second] = await strangers();
     Object.assign(second.handler, { clusterId: 'c2' });
     first.links.learn('n2', `127.0.0.1:${second.links.port}`);
-    await until('the reason is known', () => first.links.list.some(({ trouble }) => trouble !== undefined));
-    expect(first.links.list[0]!.trouble).toMatch(/belongs to cluster/);
+    await until('the reason is known', () => first.links.list.some(({ lastError }) => lastError !== undefined));
+    expect(first.links.list[0]!.lastError).toMatch(/belongs to cluster/);
   });
 });
 
@@ -247,15 +247,15 @@ describe('what strangers send to the peer port', () => {
       await until('closed', () => dialer.isClosed);
     };
     await attempt('a', 'end');
-    expect(second.links.list[0]).toMatchObject({ id: 'n1', trouble: 'closed by the other side' });
+    expect(second.links.list[0]).toMatchObject({ id: 'n1', lastError: 'closed by the other side' });
     await attempt('b', 'end', 'new disk');
-    expect(second.links.list[0]!.trouble).toBe('refused: new disk');
+    expect(second.links.list[0]!.lastError).toBe('refused: new disk');
     for (const [link, hangUp] of [
       ['c', 'end'],
       ['d', 'reset'],
     ] as const) {
       await attempt(link, hangUp);
-      expect(second.links.list[0]!.trouble, hangUp).toBe('refused: new disk');
+      expect(second.links.list[0]!.lastError, hangUp).toBe('refused: new disk');
     }
   });
 

@@ -88,7 +88,7 @@ interface PeerState {
   /** Until this node dials it next. */
   waiting: TimerHandle | undefined;
   /** Why there is no link, as last written to the log: each reason is logged once. */
-  trouble: string | undefined;
+  lastError: string | undefined;
 }
 
 export class PeerLinks implements Peers {
@@ -147,7 +147,7 @@ export class PeerLinks implements Peers {
   }
 
   get list(): readonly PeerDescription[] {
-    return [...this.#peers.values()].map(({ id, address, link, hello, trouble }) => ({
+    return [...this.#peers.values()].map(({ id, address, link, hello, lastError }) => ({
       id,
       peerAddress: presentAddress(address, hello?.peerAddress),
       isUp: link !== undefined,
@@ -157,12 +157,12 @@ export class PeerLinks implements Peers {
       clientTlsUrl: hello?.clientTlsUrl,
       version: hello?.version,
       featureLevel: hello?.featureLevel,
-      trouble: link === undefined ? trouble : undefined,
+      lastError: link === undefined ? lastError : undefined,
     }));
   }
 
   #know(id: string, address: string): PeerState {
-    const unlinked = { link: undefined, hello: undefined, waiting: undefined, trouble: undefined };
+    const unlinked = { link: undefined, hello: undefined, waiting: undefined, lastError: undefined };
     const hosts = new Set([parseAddress(address).host]);
     const peer: PeerState = { id, address, hosts, redialMs: REDIAL_MS_MIN, ...unlinked };
     this.#peers.set(id, peer);
@@ -430,10 +430,10 @@ export class PeerLinks implements Peers {
       return;
     }
     // A peer that refuses sends the reason on one connection and closes both. The close of the other may come first.
-    const isKnown = peer.trouble === reason || (peer.trouble !== undefined && reason === HUNG_UP);
+    const isKnown = peer.lastError === reason || (peer.lastError !== undefined && reason === HUNG_UP);
     if (peer.link === undefined && !isKnown) {
-      peer.trouble = hasNoTls ? 'closed the connection without an answer in TLS: set tls.dir on that node' : reason;
-      const facts = { peer: peer.id, address: peer.address, reason: peer.trouble };
+      peer.lastError = hasNoTls ? 'closed the connection without an answer in TLS: set tls.dir on that node' : reason;
+      const facts = { peer: peer.id, address: peer.address, reason: peer.lastError };
       this.#env.logger.warn(facts, 'cannot connect to a node; retrying');
     }
     this.#dialLater(peer);
@@ -454,7 +454,7 @@ export class PeerLinks implements Peers {
     peer.redialMs = REDIAL_MS_MIN;
     peer.waiting?.cancel();
     peer.waiting = undefined;
-    peer.trouble = undefined;
+    peer.lastError = undefined;
     peer.link = new PeerLink({ control, bulk }, peer.hello, handler, this.#env, this.#metrics, (link, reason) =>
       this.#onDown(peer, link, reason),
     );
@@ -470,7 +470,7 @@ export class PeerLinks implements Peers {
   #onDown(peer: PeerState, link: PeerLink, reason: string): void {
     if (peer.link !== link) return;
     peer.link = undefined;
-    peer.trouble = reason;
+    peer.lastError = reason;
     this.#metrics.set('logdrive_raft_peer_up', 0, { peer: peer.id });
     if (!this.#isClosed) this.#env.logger.warn({ peer: peer.id, reason }, 'lost the connection to a node');
     this.#handler?.onDown(peer.id);
