@@ -156,7 +156,10 @@ export class Bootstrap {
     const isSameSet = nodeIds.length === own.length && nodeIds.every((id) => own.includes(id));
     if (own[0] !== founder || !isSameSet) {
       const order = `${own.join(', ')} here, ${nodeIds.join(', ')} at ${founder}`;
-      throw new LogError('INVALID', `The nodes of --peers differ: ${order}. All nodes need the same, in one order.`);
+      throw new LogError(
+        'INVALID',
+        `The nodes of --peers differ: ${order}. Give all nodes the same list, in the same order.`,
+      );
     }
     return { diskUuid: directory.diskUuid };
   }
@@ -184,7 +187,7 @@ export class Bootstrap {
   async #write(call: BootstrapCall): Promise<void> {
     const { directory, env, segmentBytes } = this.#parts;
     if (this.#writing !== undefined || directory.clusterId !== undefined) {
-      throw new LogError('NOT_YET', 'A first entry is being written, or has been.');
+      throw new LogError('NOT_YET', 'This node is writing a bootstrap entry, or already has one.');
     }
     await this.#alone(async () => {
       await directory.removeLog(CATALOG_GROUP);

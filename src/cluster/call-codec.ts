@@ -23,9 +23,9 @@ export function encodeCall(head: object, bytes: readonly Uint8Array[] = []): Uin
 export function decodeHead(body: Uint8Array): Decoded<Readonly<Record<string, unknown>>> {
   const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
   const end = body.length < LENGTH_BYTES ? Number.POSITIVE_INFINITY : LENGTH_BYTES + view.getUint32(0);
-  if (end > body.length) throw new MalformedBytes('a call between nodes is cut short');
+  if (end > body.length) throw new MalformedBytes('a call between nodes is truncated');
   const head = parsed(Buffer.from(body.subarray(LENGTH_BYTES, end)).toString('utf8'));
-  if (typeof head !== 'object' || head === null) throw new MalformedBytes('the head of a call is no object');
+  if (typeof head !== 'object' || head === null) throw new MalformedBytes('the head of a call is not an object');
   return { head: head as Readonly<Record<string, unknown>>, bytes: body.subarray(end) };
 }
 

@@ -38,7 +38,8 @@ export function having<T>(checks: FieldChecks<T>): FieldCheck {
 /** @throws MalformedBytes with the name of the first wrong field. */
 export function withFields<T extends object>(head: object, checks: FieldChecks<T>): T {
   const wrong = wrongField(head, checks);
-  if (wrong !== undefined) throw new MalformedBytes(`a call between nodes has another "${wrong}" than it should`);
+  if (wrong !== undefined)
+    throw new MalformedBytes(`the field "${wrong}" of a call between nodes is missing or invalid`);
   return head as T;
 }
 

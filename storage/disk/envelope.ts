@@ -87,9 +87,13 @@ export function isIntactEnvelope(kind: EnvelopeKind, start: Uint8Array, sum: num
   if (sum !== view.getUint32(SUM_AT, true)) return false;
   const version = view.getUint32(8, true);
   if (version !== kind.version) {
-    throw new StorageError('UNSUPPORTED', `${kind.magic.trim()} format version ${version}, known is ${kind.version}`, {
-      file,
-    });
+    throw new StorageError(
+      'UNSUPPORTED',
+      `${kind.magic.trim()} format version ${version} is not supported (this build reads version ${kind.version})`,
+      {
+        file,
+      },
+    );
   }
   return true;
 }

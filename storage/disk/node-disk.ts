@@ -47,7 +47,8 @@ async function writeAll(fd: number, path: string, position: number, chunks: read
     const part = left.slice(0, CHUNKS_MAX);
     const wanted = totalBytes(part);
     const written = await call<number>('write', path, (done) => fs.writev(fd, part, at, done));
-    if (written === 0 && wanted > 0) throw new StorageError('IO', 'a write of nothing', { file: path, position: at });
+    if (written === 0 && wanted > 0)
+      throw new StorageError('IO', 'write failed: no bytes were written', { file: path, position: at });
     at += written;
     left = written === wanted ? left.slice(part.length) : afterBytes(left, written);
   }

@@ -232,7 +232,7 @@ export class ActiveSegment {
     let position = bodyPosition;
     for (const entry of entries) {
       const { header } = entry;
-      if (header.index !== this.#last.index + 1) assert.fail(`flushed ${header.index} behind ${this.#last.index}`);
+      if (header.index !== this.#last.index + 1) assert.fail(`flushed ${header.index} after ${this.#last.index}`);
       this.marks.add(header, position, this.#frames + 1);
       this.#termRuns.add(header.term, header.index);
       this.#last = pointAfter(header);

@@ -429,7 +429,7 @@ async function checkSnapshots(
   }
   if (runs.base.index > 0 && latest === undefined) {
     const file = joinPath(directory, damaged ?? snapshotName(runs.base.index));
-    throw new StorageError('CORRUPT', 'no sound snapshot at or above the start of the log', { file });
+    throw new StorageError('CORRUPT', 'the log has no intact snapshot at or after its start', { file });
   }
   return { latest, indexes, residue };
 }

@@ -49,7 +49,7 @@ export async function repairEntry(context: RepairContext, entry: LogEntry): Prom
   try {
     if (!(await isReadable(file, fault.position, end))) {
       // The code is not OUT_OF_RANGE, since it is unknown whether the entry fits.
-      return new StorageError('IO', 'the disk cannot read the place of this entry', { index: header.index });
+      return new StorageError('IO', 'the disk cannot read the damaged region of this entry', { index: header.index });
     }
     if (position !== fault.position) await writeLostFrames(context, file, found);
     await context.scheduler.run('entries', () => file.writeDurable(position, [entry.headerBytes, entry.payload]));
@@ -160,10 +160,10 @@ function whyUnfit(context: RepairContext, fault: Fault, entry: LogEntry): string
   if (after.index < fault.after.index) {
     return end < entriesEnd ? undefined : `it ends at byte ${end}, the region's entries at ${entriesEnd}`;
   }
-  if (!samePoint(after, fault.after)) return 'the entry behind it does not follow';
+  if (!samePoint(after, fault.after)) return 'the next entry does not follow from it';
   return end === entriesEnd || hasOnlyEmptyFramesFrom(fault, end)
     ? undefined
-    : `it ends at byte ${end}, its place at ${entriesEnd}`;
+    : `it ends at byte ${end}, but must end at ${entriesEnd}`;
 }
 
 /** Where the entries of the region end. After them are empty frames that replace lost headers. */
@@ -214,5 +214,5 @@ async function writeLostFrames(
 }
 
 function refuse(reason: string, index: number): StorageError {
-  return new StorageError('OUT_OF_RANGE', `this entry does not fit its place: ${reason}`, { index });
+  return new StorageError('OUT_OF_RANGE', `this entry does not fit the damaged region: ${reason}`, { index });
 }

@@ -270,7 +270,7 @@ export class Rewriter {
 function assertFollows({ header, headerBytes }: LogEntry, last: LogPoint): void {
   const disorder = whyNotAfter(last, header);
   if (disorder === undefined && isChained(headerBytes, header, last.chain)) return;
-  const what = `this entry does not fit its place: ${disorder ?? 'its chain does not follow'}`;
+  const what = `this entry does not fit the damaged region: ${disorder ?? 'its chain does not follow'}`;
   throw new StorageError('OUT_OF_RANGE', what, { index: header.index });
 }
 

@@ -352,7 +352,7 @@ class Walk {
       if (!isBefore(found.header, sought)) return found;
       this.#step(found.header);
     }
-    throw this.#fault('an entry is not where the index leads', from);
+    throw this.#fault('the sparse index does not lead to the entry', from);
   }
 
   /**
@@ -409,7 +409,8 @@ class Walk {
       throw new StorageError('UNSUPPORTED', 'an entry of an unknown version, kind or flag', { file: path, index });
     }
     if (typeof header === 'string') throw this.#fault('the header of an entry fails its check', index);
-    if (header.index !== index || header.groupId !== this.#groupId) throw this.#fault('another entry lies here', index);
+    if (header.index !== index || header.groupId !== this.#groupId)
+      throw this.#fault('found an entry of another index or group', index);
     return { header, position: this.position, frame: this.#frame };
   }
 

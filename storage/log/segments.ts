@@ -456,7 +456,7 @@ async function discard({ disk }: LogContext, made: Pick<ActiveSegment, 'path' | 
 
 /** The summary of a segment that is cut after `last`. */
 function endedAt(segment: SegmentSummary, last: LogPoint, cutAt: CutPosition | undefined): SegmentSummary {
-  if (cutAt === undefined) assert.fail(`the entry behind ${last.index} was not located`);
+  if (cutAt === undefined) assert.fail(`the entry after ${last.index} was not located`);
   const termRuns = segment.termRuns
     .filter((_run, i) => i === 0 || segment.termRuns[i - 1]!.lastIndex < last.index)
     .map((run) => ({ term: run.term, lastIndex: Math.min(run.lastIndex, last.index) }));

@@ -28,7 +28,7 @@ export class TailPoints {
   }
 
   push(point: LogPoint): void {
-    if (point.index <= this.last.index) assert.fail(`point ${point.index} behind ${this.last.index}`);
+    if (point.index <= this.last.index) assert.fail(`point ${point.index} after ${this.last.index}`);
     this.#points.push(point);
   }
 
@@ -36,7 +36,7 @@ export class TailPoints {
   insert(point: LogPoint): void {
     if (point.index <= this.first.index || this.at(point.index) !== undefined) return;
     const before = this.#points.findIndex(({ index }) => index > point.index);
-    if (before <= this.#head) assert.fail(`point ${point.index} is behind the last one, ${this.last.index}`);
+    if (before <= this.#head) assert.fail(`point ${point.index} is past the last one, ${this.last.index}`);
     this.#points.splice(before, 0, point);
   }
 

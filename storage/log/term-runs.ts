@@ -31,8 +31,8 @@ export class TermRuns {
   add(term: Term, lastIndex: LogIndex): void {
     const run = this.#runs.at(-1);
     const last = this.last;
-    if (lastIndex <= last.index) assert.fail(`entries up to ${lastIndex} behind ${last.index}`);
-    if (term < last.term) assert.fail(`term ${term} behind ${last.term}`);
+    if (lastIndex <= last.index) assert.fail(`entries up to ${lastIndex} after ${last.index}`);
+    if (term < last.term) assert.fail(`term ${term} after ${last.term}`);
     if (run !== undefined && run.term === term) run.lastIndex = lastIndex;
     else this.#runs.push({ term, lastIndex });
   }

@@ -148,7 +148,7 @@ class Comparison {
       // A leader creates only one entry per index in its term.
       if (a.term === b.term) this.#illegal(`entry ${index} has term ${a.term} on both sides, with different content`);
     } else if (a.term === b.term && this.differences.length === 0) {
-      const what = `entry ${a.index} has term ${a.term} on both sides, behind entries that differ: one log was rewritten`;
+      const what = `entry ${a.index} has term ${a.term} on both sides, after entries that differ: one log was rewritten`;
       this.#illegal(what);
     }
   }

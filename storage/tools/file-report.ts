@@ -94,7 +94,7 @@ export function reportOn(facts: FileFacts, findings: readonly Finding[]): FileRe
   return { entries: 0, ...facts, state: SEVERITY[worst]!, findings };
 }
 
-export const REWRITTEN = 'a start restores it from the sound copy';
+export const REWRITTEN = 'a start restores it from the intact copy';
 export const FETCHED = 'a node fetches its entries from its peers, and still votes meanwhile';
 export const REFUSES_NODE =
   'the node refuses to start; give the node a new data directory and let it rejoin under a new id';

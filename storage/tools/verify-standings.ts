@@ -77,7 +77,7 @@ function checkContent(
       {
         state: 'damaged',
         what: `it belongs to group ${groupId} on disk ${diskUuid}`,
-        remedy: 'move it back to its place',
+        remedy: 'move it back to the disk and group that it belongs to',
       },
     ];
   }

@@ -269,7 +269,7 @@ async function verifySegment(
       const segment = { ...end, path: facts.file };
       if (file instanceof PackedFile) findings.push(...(await checkPacked(file, segment)));
       const isOwn = file instanceof PackedFile || (await readFooter(file, segment)) !== undefined;
-      const what = 'no sound footer and sparse index behind its entries';
+      const what = 'its footer or sparse index is missing or damaged';
       const remedy = 'both are created from the entries at the next read';
       if (!isOwn) findings.push({ state: 'derived', position: end.dataEnd, what, remedy });
     }
@@ -329,7 +329,8 @@ async function verifySnapshot(
   try {
     const snapshot = decodeSnapshot(await readWhole(disk, facts.file), manifest, facts.file);
     if (snapshot?.index === index) return reportOn(whole, []);
-    const what = snapshot === undefined ? 'it fails its checksum' : `it is of index ${snapshot.index}`;
+    const what =
+      snapshot === undefined ? 'it fails its checksum' : `it contains the snapshot of index ${snapshot.index}`;
     return reportOn(whole, [{ state: 'damaged', position: 0, firstIndex: index, lastIndex: index, what, remedy }]);
   } catch (error) {
     return reportOn(whole, [findingOf(error, remedy)]);
