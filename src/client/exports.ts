@@ -5,6 +5,8 @@ export {
   ERROR_TABLE,
   type ErrorCode,
   type ErrorDetails,
+  type ErrorInfo,
+  type FailedAttempt,
   isErrorCode,
   LogError,
   type Outcome,

@@ -3,7 +3,8 @@
  * They are events of the client. If nobody listens, they are lines on stderr, or in the console of a page: a failure
  * must not pass unseen.
  */
-import { escapeControls } from '../base/control-characters.ts';
+import { escapeControls, escapeForTerminal } from '../base/control-characters.ts';
+import { captureError, formatError, summarizeError } from '../base/error-info.ts';
 import type { ClientEvent, EventHub } from './connection/events.ts';
 import type { Platform } from './connection/platform.ts';
 
@@ -35,7 +36,8 @@ export class Failures {
   }
 
   #write(failure: Failure): void {
-    const line = escapeControls(`logdrive: ${whatFailed(failure)}: ${failure.error.message}`);
+    const error = captureError(failure.error);
+    const line = escapeControls(`logdrive: ${whatFailed(failure)}: ${summarizeError(error)}`);
     const nowMs = this.#platform.clock.monotonicMs();
     for (const [written, atMs] of this.#written) {
       if (nowMs - atMs < REPEAT_MS) break;
@@ -44,7 +46,9 @@ export class Failures {
     if (this.#written.has(line) || this.#written.size >= LINES_MAX) return;
     this.#written.set(line, nowMs);
     const where = failure.kind === 'job-failed' ? ` (job ${failure.job}, delivery ${failure.deliveries})` : '';
-    this.#platform.warn(line + where);
+    // The indentation keeps a message with line breaks from passing for a log line of its own.
+    const stack = escapeForTerminal(formatError(error)).replaceAll(/^/gm, '  ');
+    this.#platform.warn(`${line}${where}\n${stack}`);
   }
 }
 

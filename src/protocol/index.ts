@@ -4,6 +4,7 @@
  */
 export * from './access.ts';
 export * from './acked-batch.ts';
+export type * from './attempts.ts';
 export * from './balance.ts';
 export * from './bytes.ts';
 export * from './crc32c.ts';

@@ -51,11 +51,25 @@ test('without a listener each message is a line, once a minute', async () => {
   for (const message of ['away', 'away', 'bad\u001b[2J']) fail(message);
   fail('seen', true);
   const line = 'logdrive: A job of queue "send" of topic "mails" failed: ';
-  expect(world.warnings).toEqual([
+  expect(world.warnings.map((warning) => warning.split('\n')[0])).toEqual([
     `${line}away (job 1-0-7, delivery 2)`,
     `${line}bad\\u001b[2J (job 1-0-7, delivery 2)`,
   ]);
   await world.advance(60_000);
   fail('away');
   expect(world.warnings).toHaveLength(3);
+});
+
+test('the line is followed by the indented stacks of the error and its causes', () => {
+  const world = new World();
+  const error = new TypeError('fetch failed', { cause: new Error('refused\nlogdrive: \u001b[2J') });
+  const job = { topic: 't', queue: 'q', partition: 0, offset: 7, job: '1-0-7', deliveries: 2 };
+  new Failures(world.platform, new EventHub()).report({ kind: 'job-failed', ...job, error });
+  expect(world.warnings[0]).toContain('failures.test.ts');
+  expect(world.warnings[0]!.split('\n').filter((line) => !/^ +at /.test(line))).toEqual([
+    expect.stringContaining('failed: fetch failed: refused\\u000alogdrive: \\u001b[2J (job 1-0-7, delivery 2)'),
+    '  TypeError: fetch failed',
+    '  Caused by: Error: refused',
+    '  logdrive: \\u001b[2J',
+  ]);
 });

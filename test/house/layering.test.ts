@@ -28,6 +28,7 @@ const BELOW_BROKER: readonly string[] = [
   ...['node', 'cluster', 'partition', 'machines', 'protocol'],
   ...['env', 'metrics', 'byte-fields', 'pieces', 'fifo', 'due-queue', 'json', 'url', 'sleep', 'backoff', 'background'],
   'serial-queue',
+  'error-info',
 ];
 
 /** Each folder of src/features is a module, so a new feature needs no entry here. */
@@ -78,6 +79,7 @@ const MODULES: readonly Module[] = [
   { name: 'config-keys', at: 'src/config/keys.ts', modules: ['config-text'], packages: ['typebox'] },
   { name: 'config-text', at: 'src/config/text.ts', modules: [], packages: [] },
   { name: 'control-characters', at: 'src/base/control-characters.ts', modules: [], packages: [] },
+  { name: 'error-info', at: 'src/base/error-info.ts', modules: ['protocol'], packages: [] },
   { name: 'json', at: 'src/base/json.ts', modules: ['protocol'], packages: ['node:buffer'] },
   { name: 'times', at: 'src/base/times.ts', modules: [], packages: [] },
   { name: 'pem', at: 'src/config/pem.ts', modules: ['config-text'], packages: ['node:crypto'] },
@@ -141,7 +143,7 @@ const MODULES: readonly Module[] = [
     at: 'src/server/',
     modules: [
       ...['api', 'node', 'cluster', 'partition', 'storage', 'protocol'],
-      ...['config', 'config-text', 'env', 'long-timers', 'metrics', 'json'],
+      ...['config', 'config-text', 'env', 'long-timers', 'metrics', 'json', 'error-info'],
       ...['control-characters', 'pem', 'text-file', 'times', 'url'],
     ],
     packages: ['node:*', 'ws', 'prom-client', 'pino', 'pino-pretty'],
@@ -152,7 +154,7 @@ const MODULES: readonly Module[] = [
     // For Node.js alone.
     entries: ['browser.ts', 'local-node.ts', 'tokens/index.ts', 'webhook/index.ts'],
     modules: [
-      ...['protocol', 'env', 'long-timers', 'fifo'],
+      ...['protocol', 'env', 'long-timers', 'fifo', 'error-info'],
       ...['config-text', 'control-characters', 'pem', 'text-file', 'times', 'url'],
     ],
     packages: [],
@@ -173,7 +175,7 @@ const MODULES: readonly Module[] = [
   {
     name: 'console',
     at: 'src/console/',
-    modules: ['client', 'times'],
+    modules: ['client', 'times', 'error-info'],
     packages: ['preact', '@preact/signals'],
   },
   {
@@ -188,7 +190,7 @@ const MODULES: readonly Module[] = [
     name: 'bin',
     at: 'bin/',
     modules: [
-      ...['server', 'client', 'storage', 'protocol', 'env', 'sleep', 'long-timers', 'serial-queue'],
+      ...['server', 'client', 'storage', 'protocol', 'env', 'sleep', 'long-timers', 'serial-queue', 'error-info'],
       ...['config', 'config-keys', 'config-text', 'json', 'control-characters', 'pem', 'text-file', 'times'],
     ],
     packages: ['node:*', 'yargs'],

@@ -1,18 +1,17 @@
 /** Chooses the settlement of a job whose handler or step has thrown. Applications can throw anything. */
-import { type JobSettlement, shown } from '../../protocol/index.ts';
+import { captureError, summarizeError } from '../../base/error-info.ts';
+import type { JobSettlement } from '../../protocol/index.ts';
 import { Reject } from './job.ts';
 
-export function settlementOfFailure(error: unknown): Pick<JobSettlement, 'how' | 'reason'> {
+export function settlementOfFailure(thrown: unknown): Pick<JobSettlement, 'how' | 'reason'> {
+  const error = captureError(thrown);
   // instanceof is not enough, because the class may come from another copy of this package.
-  const isReject = error instanceof Reject || (error as Error | undefined)?.name === 'Reject';
-  return { how: isReject ? 'reject' : 'retry', reason: error instanceof Error ? error.message : textOf(error) };
+  if (!(thrown instanceof Reject) && error.name !== 'Reject') return { how: 'retry', reason: summarizeError(error) };
+  // The application has worded this reason, and may match it in dead letters.
+  return { how: 'reject', reason: error.message || summarizeError(error) };
 }
 
-/** Describes a thrown value, even one that cannot be converted to a string. */
+/** Describes any thrown value in one string. */
 export function textOf(thrown: unknown): string {
-  try {
-    return String(thrown);
-  } catch {
-    return shown(thrown);
-  }
+  return summarizeError(captureError(thrown));
 }

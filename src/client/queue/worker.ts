@@ -290,7 +290,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     const isInterrupted = outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost);
     if (outcome.kind === 'failed' && !isInterrupted) {
       const { error } = outcome;
-      void this.#report(job, error instanceof Error ? error : new Error(textOf(error)));
+      void this.#report(job, error instanceof Error ? error : new Error(textOf(error), { cause: error }));
     }
     this.#running -= 1;
     this.#pace.ended(this.#host.platform.clock.monotonicMs() - begunMs);
