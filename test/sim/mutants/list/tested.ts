@@ -86,7 +86,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     ],
   },
   {
-    // Only one in thousands of seeds changes the catalog while its snapshot is written, and restarts from that snapshot.
+    // Only one seed in thousands changes the catalog while its snapshot is written, and restarts from that snapshot.
     id: 'catalog-frozen-without-copy',
     mistake: 'A snapshot of the catalog includes topics that were created after its index.',
     test: 'test/broker/catalog-snapshot.test.ts',
