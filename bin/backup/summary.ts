@@ -11,7 +11,7 @@ import { savedItems } from './saved-state.ts';
 export const TOPIC_FLAG = {
   kind: 'list',
   short: 't',
-  description: 'Only this topic; can be repeated. `.schedules` selects the schedules. Default: everything.',
+  description: 'Include only this topic; repeatable. `.schedules` selects the schedules. Default: everything.',
   placeholder: 'T',
 } as const;
 

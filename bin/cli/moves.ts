@@ -7,7 +7,10 @@ import { countOf, formatBytes } from './render.ts';
 import type { Terminal } from './terminal.ts';
 
 export const WAIT_FLAG: Flags = {
-  wait: { kind: 'switch', description: 'Show the progress until no replica is moving. Ctrl-C ends only the waiting.' },
+  wait: {
+    kind: 'switch',
+    description: 'Show progress until all moves finish. Ctrl-C stops waiting, but not the moves.',
+  },
 };
 
 const POLL_MS = 500;

@@ -4,25 +4,25 @@ import { type Rights, TOPIC_RIGHTS } from '../../src/protocol/index.ts';
 import type { Flag, Flags, Invocation } from './command.ts';
 
 const MEANINGS = {
-  append: 'Topics to append to, or streams: chats/u42~*.',
-  read: 'Topics to read, or streams.',
-  work: 'Topics whose work queues it may work on.',
-  manage: 'Topics to create, change and delete, with their queues.',
-  names: 'Consumer groups and locks to use.',
+  append: 'Allow appending to these topics or streams (chats/u42~*).',
+  read: 'Allow reading these topics or streams.',
+  work: 'Allow processing the jobs of these topics.',
+  manage: 'Allow creating, changing and deleting these topics and their queues.',
+  names: 'Allow using these consumer groups and locks.',
 } as const;
 
 const LISTS = [...TOPIC_RIGHTS, 'names'] as const;
 const SWITCHES = ['monitor', 'admin'] as const;
 
 function listFlag(right: (typeof LISTS)[number]): Flag {
-  const description = `${MEANINGS[right]} Names, or their beginnings and *, separated by commas.`;
+  const description = `${MEANINGS[right]} Separate names with commas; a trailing * matches a prefix.`;
   return { kind: 'list', description, placeholder: 'PATTERNS' };
 }
 
 export const RIGHTS_FLAGS: Flags = {
   ...Object.fromEntries(LISTS.map((right) => [right, listFlag(right)])),
-  monitor: { kind: 'switch', description: 'See metrics, nodes, all topics and lags, but no records.' },
-  admin: { kind: 'switch', description: 'Everything, users and nodes included.' },
+  monitor: { kind: 'switch', description: 'Allow viewing metrics, nodes, all topics and lag, but no records.' },
+  admin: { kind: 'switch', description: 'Allow everything, including managing users and nodes.' },
 };
 
 /** Empty without such a flag. */

@@ -46,7 +46,7 @@ export const clusterBalance: Command = {
     ...CLIENT_FLAGS,
     'dry-run': { kind: 'switch', description: 'Show what would move, and change nothing.' },
     ...WAIT_FLAG,
-    stop: { kind: 'switch', description: 'End the run, and take back the moves that are under way.' },
+    stop: { kind: 'switch', description: 'Stop balancing, and abort the moves in progress.' },
     rate: {
       kind: 'text',
       description: 'Bytes per second that each node sends. Default: raft.snapshotBytesPerSecond, less on a busy node.',
@@ -54,7 +54,7 @@ export const clusterBalance: Command = {
     },
   },
   examples: [
-    ['$0 cluster balance --dry-run', 'replicas, leaders and bytes of each node, before and after'],
+    ['$0 cluster balance --dry-run', "show each node's replicas, leaders and bytes, before and after"],
     ['$0 cluster balance --rate 20MiB --wait', 'balance slowly, or slow down the current run'],
   ],
   run: async (invocation) => {
@@ -97,8 +97,8 @@ export const topicMove: Command = {
   flags: {
     ...CLIENT_FLAGS,
     partition: { kind: 'text', short: 'p', description: 'Partition number.', placeholder: 'N', defaultText: '0' },
-    from: { kind: 'text', description: 'Node that has the replica.', placeholder: 'NODE' },
-    to: { kind: 'text', description: 'Node that gets it.', placeholder: 'NODE' },
+    from: { kind: 'text', description: 'Node that holds the replica.', placeholder: 'NODE' },
+    to: { kind: 'text', description: 'Node that receives the replica.', placeholder: 'NODE' },
     ...WAIT_FLAG,
   },
   examples: [['$0 topic move orders -p 4 --from n1 --to n5', 'a later `cluster balance` may move it again']],
