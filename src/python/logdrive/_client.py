@@ -121,7 +121,9 @@ class Client:
         if after_ms is not None and at is None:
             when = {"deliverAfterMs": after_ms}
         elif isinstance(at, datetime) and after_ms is None:
-            when = {"deliverAtMs": round(at.timestamp() * 1000)}
+            at_ms = round(at.timestamp() * 1000)
+            # Nodes refuse a small positive number as a mistaken delay. Zero means now, as any past time does.
+            when = {"deliverAtMs": 0 if 0 < at_ms < 100_000_000 else at_ms}
         else:
             raise LogError("INVALID", "append_later() takes either after_ms or at, a datetime.")
         return self._topics.append_later(topic, key, encode_record(value, key, headers), partition, **when)

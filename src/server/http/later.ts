@@ -21,6 +21,9 @@ export interface AcceptedLater {
   readonly count: number;
 }
 
+/** The numbers from 1 to 99,999,999, which are a delay or a date such as 20270115 rather than a time. */
+const TOO_SMALL_FOR_A_TIME = /^0*[1-9]\d{0,7}$/;
+
 /** Undefined: the records are for now. @throws LogError INVALID */
 export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): Delay | undefined {
   if (deliverAfterMs === undefined && deliverAtMs === undefined) return undefined;
@@ -29,6 +32,10 @@ export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): Delay | undefin
   }
   const delayMs = numberOf(deliverAfterMs, 'deliverAfterMs', 0);
   if (delayMs > LATER_MS_MAX) throw new LogError('INVALID', `deliverAfterMs is at most ${LATER_MS_MAX}: 90 days`);
+  if (TOO_SMALL_FOR_A_TIME.test(String(deliverAtMs))) {
+    const remedy = 'use deliverAfterMs for a delay, or a time such as 2026-12-01T08:00Z';
+    throw new LogError('INVALID', `deliverAtMs=${Number(deliverAtMs)} is too small for a time: ${remedy}`);
+  }
   return { delayMs, atMs: timeParameter(deliverAtMs, 'deliverAtMs') };
 }
 

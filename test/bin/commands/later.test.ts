@@ -66,7 +66,7 @@ test('HTTP takes records for later, and cancels them', async () => {
   for (const query of ['deliverAfterMs=-1', `deliverAfterMs=${91 * 24 * HOUR_MS}`, 'deliverAfterMs=1&deliverAtMs=1']) {
     expect((await call(`POST ${path}/records?${query}`, body)).status).toBe(400);
   }
-  const soon = await call(`POST ${path}/records?deliverAtMs=1`, { records: [{ value: 'now' }] });
+  const soon = await call(`POST ${path}/records?deliverAtMs=0`, { records: [{ value: 'now' }] });
   expect(soon.status).toBe(202);
   const last = async (): Promise<string | undefined> =>
     (await client.topic('orders', utf8).read({ from: { last: 1 } })).records[0]?.value;
@@ -75,6 +75,18 @@ test('HTTP takes records for later, and cancels them', async () => {
 
 test.each(['1800000000', '1800000000000', '2027-01-15T08:00Z'])('HTTP takes the time %s', (deliverAtMs) => {
   expect(whenOf({ deliverAtMs })).toEqual({ delayMs: 0, atMs: 1_800_000_000_000 });
+});
+
+test.each(['1', '600000', '20270115', '99999999', '0600000'])('HTTP refuses %s as a time', (deliverAtMs) => {
+  expect(() => whenOf({ deliverAtMs })).toThrow('is too small for a time: use deliverAfterMs');
+});
+
+test.each([
+  ['0', 0],
+  ['100000000', 100_000_000_000],
+  ['1970-01-01T00:00:01Z', 1_000],
+])('HTTP takes the past time %s', (deliverAtMs, atMs) => {
+  expect(whenOf({ deliverAtMs })).toEqual({ delayMs: 0, atMs });
 });
 
 test('pages of a list join the partitions by due time', async () => {
