@@ -309,6 +309,8 @@ export const PARTS = {
     reason: [5, 'text?'],
     // with a return whose reason is `waits for "A", "B"`: at feature level 10, only an answer ends its delay
     isUntilAnswered: [6, 'flag?', 'until_answered'],
+    // with until_answered, also for a job that only sleeps: at feature level 10, its delay ends after this time
+    timeoutMs: [8, 'u64?'],
   },
   // Gives work of a queue to a worker, and takes back what it settled.
   Take: {
@@ -342,6 +344,7 @@ export const PARTS = {
     holdMs: [3, 'u32'], // silence after which the worker loses its jobs
     topicId: [4, 'u64'],
     timelines: [5, 'PartitionTimeline[]?'], // oldest first; none: the ids of the cluster and the topic name the jobs
+    nowMs: [6, 'u64?'], // with jobs: the time of the cluster, for the deadlines of their steps
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {

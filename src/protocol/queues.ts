@@ -243,6 +243,26 @@ export function answerStreamOf(queue: string, job: string, name: string): string
   return `${stepsStreamOf(queue, job)}/${name}`;
 }
 
+/** The first record of an answer's stream if the wait has timed out. It is not JSON, so no answer can equal it. */
+export const TIMED_OUT = 'timed out';
+
+/** In the stream of a job's steps: a waitFor() or sleep() has begun or, with `end`, the handler has continued. */
+export interface WaitEvent {
+  readonly kind: 'wait' | 'sleep';
+  readonly name: string;
+  /** The deadline, in ms since the epoch. */
+  readonly dueMs?: number | undefined;
+  readonly end?: 'answered' | 'timed-out' | 'elapsed' | undefined;
+}
+
+export interface Answered {
+  /**
+   * Whether the job was postponed and waiting for this name. If not, the answer is kept for a later waitFor().
+   * Undefined if a node of 0.3.0 handled the call.
+   */
+  readonly wasWaiting: boolean | undefined;
+}
+
 /** The reason with which a worker postpones a job that waits for an answer to any of these names. */
 export function waitingReasonOf(names: readonly string[]): string {
   return `waits for ${names.map((name) => JSON.stringify(name)).join(', ')}`;

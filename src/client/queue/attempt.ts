@@ -2,25 +2,31 @@
  * One attempt of a job that uses steps or answers. It tracks the calls that have begun, so that the job stays with its
  * worker until they have ended, and it decides how the attempt ends.
  */
-import { LogError } from '../../protocol/index.ts';
+import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.ts';
+import type { WaitResult } from './waits.ts';
 
-export type Outcome =
-  | { readonly kind: 'done' }
-  | { readonly kind: 'failed'; readonly error: unknown }
-  | { readonly kind: 'waiting'; readonly names: readonly string[] };
+export type Outcome = { readonly kind: 'done' } | { readonly kind: 'failed'; readonly error: unknown } | Waiting;
+
+export interface Waiting {
+  readonly kind: 'waiting';
+  /** What the job waits for, as lists of jobs show it. */
+  readonly reason: string;
+  /** The earliest deadline, in ms since the epoch, or Infinity. */
+  readonly dueMs: number;
+}
 
 /** How a handler has ended: it returned, or it threw. */
 export type HandlerEnd = Exclude<Outcome, { kind: 'waiting' }>;
 
-/** A call of waitFor(). */
-export interface Wait {
-  readonly name: string;
+/** A call of waitFor() or sleep(). */
+export interface Wait extends Pick<WaitEvent, 'kind' | 'name'> {
   /** The races that the call takes part in: see watchRaces(). */
   readonly races: ReadonlySet<unknown>;
 }
 
-/** A waitFor() that found no answer. */
+/** A waitFor() that found no answer, or a sleep() that is not over. */
 interface Miss extends Wait {
+  readonly dueMs: number | undefined;
   readonly error: LogError;
 }
 
@@ -28,7 +34,7 @@ interface Miss extends Wait {
 const CAUSES_MAX = 8;
 
 export class Attempt {
-  /** Calls of step() and waitFor() that have not ended. */
+  /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
   readonly #lookups = new Set<Promise<unknown>>();
   readonly #misses: Miss[] = [];
@@ -68,8 +74,7 @@ export class Attempt {
     return await tracked(this.#running, watched);
   }
 
-  /** @param lookUp Reads the answer; undefined if there is none. */
-  waitFor(wait: Wait, lookUp: () => Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
+  waitFor(wait: Wait, lookUp: () => Promise<WaitResult>): Promise<unknown> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
     return tracked(this.#running, this.#answer(wait, lookUp()));
   }
@@ -94,21 +99,21 @@ export class Attempt {
     return () => {
       const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
       // The step that failed may be the one that asks for the answer.
-      return this.#hiddenFailure ?? { kind: 'waiting', names: [...new Set(misses.map(({ name }) => name))].sort() };
+      return this.#hiddenFailure ?? waitingFor(misses);
     };
   }
 
-  async #answer(wait: Wait, lookup: Promise<{ readonly value: unknown } | undefined>): Promise<unknown> {
+  async #answer(wait: Wait, lookup: Promise<WaitResult>): Promise<unknown> {
     const earlierErrors = this.#stepErrors.length;
     const answer = await tracked(this.#lookups, lookup);
-    if (answer !== undefined) {
+    if (answer.isOver) {
       this.#answered.push(wait);
       return answer.value;
     }
     // Answers come before misses, so that Promise.race() does not depend on which read is faster.
     await Promise.allSettled(this.#lookups);
-    const error = new LogError('NOT_HELD', `The job waits for ${JSON.stringify(wait.name)}: this attempt is over.`);
-    this.#misses.push({ ...wait, error });
+    const error = new LogError('NOT_HELD', `The job ${reasonOf([wait])}: this attempt is over.`);
+    this.#misses.push({ ...wait, dueMs: answer.dueMs, error });
     // The outcome must not depend on whether a step fails just before the lookup ends or just after.
     if (this.isBlocked && this.#stepErrors.length > earlierErrors) {
       this.#hiddenFailure ??= { kind: 'failed', error: this.#stepErrors[earlierErrors] };
@@ -122,6 +127,17 @@ export class Attempt {
     this.#stepErrors.push(error);
     if (this.isBlocked || this.#closed !== undefined) this.#hiddenFailure ??= { kind: 'failed', error };
   }
+}
+
+function waitingFor(misses: readonly Miss[]): Waiting {
+  const dueMs = misses.reduce((first, miss) => Math.min(first, miss.dueMs ?? first), Number.POSITIVE_INFINITY);
+  return { kind: 'waiting', reason: reasonOf(misses), dueMs };
+}
+
+/** Nodes take each quoted name after "waits for" as that of an answer, so sleeps are named only if there is none. */
+function reasonOf(waits: readonly Wait[]): string {
+  const names = waits.filter(({ kind }) => kind === 'wait').map(({ name }) => name);
+  return names.length > 0 ? waitingReasonOf([...new Set(names)].sort()) : `sleeps in ${JSON.stringify(waits[0]!.name)}`;
 }
 
 /** Keeps the promise in the set until it settles. */

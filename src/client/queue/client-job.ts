@@ -9,17 +9,17 @@ import {
   LogError,
   NUMBER_MAX,
   REASON_CHARS_MAX,
-  waitingReasonOf,
 } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
-import { number } from '../connection/options.ts';
+import { checkOptions, number } from '../connection/options.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { StreamHost } from '../stream/stream.ts';
-import { Attempt, type Outcome, type Wait } from './attempt.ts';
+import { Attempt, type Outcome, type Waiting } from './attempt.ts';
 import { settlementOfFailure } from './failure.ts';
-import type { Job, PostponeOptions, RetryOptions } from './job.ts';
+import type { Job, PostponeOptions, RetryOptions, WaitOptions } from './job.ts';
 import { watchRaces } from './races.ts';
 import { type JobSteps, stepsOf } from './steps.ts';
+import { JobWaits, limitOf, type WaitCall } from './waits.ts';
 
 export type HowSettled = Omit<JobSettlement, keyof JobRange>;
 
@@ -38,6 +38,8 @@ export class HeldJob {
   readonly source: JobSource;
   /** The monotonic time at which the job was received. */
   receivedMs: number;
+  /** The cluster's time minus this process's monotonic time. */
+  readonly clockOffsetMs: number;
   /** Why the record cannot be read. */
   readonly problem: string | undefined;
   /** The result of the settlement. Undefined until the application has settled the job. */
@@ -52,13 +54,14 @@ export class HeldJob {
 
   constructor(
     record: DecodedRecord,
-    from: Pick<HeldJob, 'grant' | 'deliveries' | 'source' | 'receivedMs' | 'problem'>,
+    from: Pick<HeldJob, 'grant' | 'deliveries' | 'source' | 'receivedMs' | 'clockOffsetMs' | 'problem'>,
   ) {
     this.record = record;
     this.grant = from.grant;
     this.deliveries = from.deliveries;
     this.source = from.source;
     this.receivedMs = from.receivedMs;
+    this.clockOffsetMs = from.clockOffsetMs;
     this.problem = from.problem;
   }
 
@@ -108,6 +111,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   readonly #place: JobPlace;
   readonly #holder: JobHolder;
   #steps: JobSteps | undefined;
+  #waits: JobWaits | undefined;
   #attempt: Attempt | undefined;
   /** Whether the settlement is decided, but waits for running steps. */
   #isDeferred = false;
@@ -151,15 +155,33 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.#ownAttempt.step(() => this.#ownSteps.run(name, run));
   }
 
-  waitFor<T = unknown>(name: string): Promise<T> {
-    const races = new Set<unknown>();
-    return watchRaces(this.#answerTo<T>({ name, races }), races);
+  waitFor<T = unknown>(name: string, options: WaitOptions = {}, list?: unknown): Promise<T> {
+    // As the callback of `names.map()`, this method gets an index and the list instead of options.
+    const given = Array.isArray(list) ? {} : options;
+    return this.#wait(() => {
+      checkOptions('waitFor()', given, { timeoutMs: true });
+      const { timeoutMs } = given;
+      return { kind: 'wait', name, limitMs: timeoutMs === undefined ? undefined : limitOf('timeoutMs', timeoutMs) };
+    });
   }
 
-  async #answerTo<T>(wait: Wait): Promise<T> {
+  sleep(name: string, ms: number): Promise<void> {
+    return this.#wait(() => ({ kind: 'sleep', name, limitMs: limitOf('The duration of a sleep', ms) }));
+  }
+
+  /** @param checked Checks the arguments. Its error rejects the result. */
+  #wait<T>(checked: () => WaitCall): Promise<T> {
+    const races = new Set<unknown>();
+    return watchRaces(this.#resultOf<T>(checked, races), races);
+  }
+
+  async #resultOf<T>(checked: () => WaitCall, races: ReadonlySet<unknown>): Promise<T> {
+    const call = checked();
     const attempt = this.#ownAttempt;
+    const waits = this.#waits ?? new JobWaits(this.#ownSteps, this.#place.host.platform.timers, () => this.#clusterMs);
+    this.#waits = waits;
     try {
-      return (await attempt.waitFor(wait, () => this.#ownSteps.answerTo(wait.name))) as T;
+      return (await attempt.waitFor({ ...call, races }, () => waits.lookUp(call))) as T;
     } catch (error) {
       if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });
@@ -192,12 +214,22 @@ export class ClientJob<V, K> implements Job<V, K> {
     if (this.#isDecided || this.isLost) return undefined;
     if (outcome.kind === 'done') return this.#ack();
     if (outcome.kind === 'failed') return this.#holder.settle(this.#held, settlementOfFailure(outcome.error));
-    const reason = waitingReasonOf(outcome.names);
+    return this.#postponeFor(outcome);
+  }
+
+  #postponeFor({ reason, dueMs }: Waiting): Promise<void> {
     this.abort(new LogError('NOT_HELD', `The job ${reason}: this attempt is over.`));
     // The cluster needs the whole reason for the names. It finds answers by the job's offset, not by an origin header.
     const hasOwnId = this.id === jobIdOf({ offset: this.offset, headers: [] }, this.#held.source);
     const isUntilAnswered = hasOwnId && reason.length <= REASON_CHARS_MAX;
-    return this.#holder.settle(this.#held, { how: 'return', delayMs: LOOK_AGAIN_MS, reason, isUntilAnswered });
+    const leftMs = Math.max(1, dueMs - this.#clusterMs);
+    const [delayMs, timeoutMs] = [Math.min(leftMs, LOOK_AGAIN_MS), Number.isFinite(leftMs) ? leftMs : undefined];
+    return this.#holder.settle(this.#held, { how: 'return', delayMs, reason, isUntilAnswered, timeoutMs });
+  }
+
+  /** The cluster's time, in ms since the epoch. Deadlines use it, because the clocks of workers may differ. */
+  get #clusterMs(): number {
+    return Math.floor(this.#place.host.platform.clock.monotonicMs() + this.#held.clockOffsetMs);
   }
 
   get #ownSteps(): JobSteps {

@@ -12,6 +12,11 @@ export interface PostponeOptions {
   readonly afterMs: number;
 }
 
+export interface WaitOptions {
+  /** How long to wait for the answer, in ms from the first call. */
+  readonly timeoutMs?: number | undefined;
+}
+
 export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   /**
    * The job's id. It is the same for every delivery, even after a restore or a promotion. To handle a job once, store
@@ -20,6 +25,8 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   readonly id: string;
   /** Like `id`, but unique across clusters, for systems that receive jobs from several of them. */
   readonly eventId: string;
+  /** The name of the job's queue. */
+  readonly queue: string;
   /** A fencing token that increases with each delivery. A store can use it to refuse workers that have lost the job. */
   readonly grant: number;
   /** The number of this delivery, starting at 1. */
@@ -38,6 +45,13 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
    * comes.
    */
   waitFor<T = unknown>(name: string): Promise<T>;
+  /** Returns undefined if the wait has timed out. That is final: later attempts agree, and `answer()` fails. */
+  waitFor<T = unknown>(name: string, options: WaitOptions): Promise<T | undefined>;
+  /**
+   * Continues `ms` after the first call with this name. Until then it throws like `waitFor()`, and the job waits without
+   * a worker.
+   */
+  sleep(name: string, ms: number): Promise<void>;
   /** Completes the job. Resolves once it cannot be redelivered. @throws LogError NOT_HELD if another worker has it. */
   ack(): Promise<void>;
   /** Fails this attempt, so that the job is delivered again. */

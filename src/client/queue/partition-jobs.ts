@@ -284,9 +284,11 @@ export class PartitionJobs implements JobHolder {
       'taken',
       { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
     );
-    const { taken, notHeld, holdMs, timelines } = body;
+    // A node of 0.3.0 does not send its time.
+    const { taken, notHeld, holdMs, timelines, nowMs = platform.clock.nowMs() } = body;
     const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
+    const clockOffsetMs = nowMs - receivedMs;
     const jobs = splitBatches(payload).flatMap((batch) => {
       verifyBatch(batch, platform.crc32c);
       const { records, problem } = recordsOfJobs(batch);
@@ -294,7 +296,7 @@ export class PartitionJobs implements JobHolder {
         const range = taken.find(({ first, last }) => first <= record.offset && record.offset <= last);
         if (range === undefined) return [];
         const { grant, deliveries } = range;
-        return [new HeldJob(record, { grant, deliveries, source, receivedMs, problem })];
+        return [new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem })];
       });
     });
     return { notHeld, holdMs, jobs };
@@ -388,7 +390,7 @@ function rangesOf(jobs: readonly HeldJob[]): JobRange[] {
 function merged(settlements: readonly JobSettlement[]): JobSettlement[] {
   const ranges: { -readonly [Key in keyof JobSettlement]: JobSettlement[Key] }[] = [];
   for (const settlement of [...settlements].sort((a, b) => a.first - b.first)) {
-    const { first, last, grant, how, delayMs, reason, isUntilAnswered } = settlement;
+    const { first, last, grant, how, delayMs, reason, isUntilAnswered, timeoutMs } = settlement;
     const before = ranges.at(-1);
     const isNext =
       before?.last === first - 1 &&
@@ -396,6 +398,7 @@ function merged(settlements: readonly JobSettlement[]): JobSettlement[] {
       before.how === how &&
       before.delayMs === delayMs &&
       before.reason === reason &&
+      before.timeoutMs === timeoutMs &&
       before.isUntilAnswered === isUntilAnswered;
     if (isNext) before.last = last;
     else ranges.push({ ...settlement });

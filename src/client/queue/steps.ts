@@ -1,5 +1,6 @@
 /**
- * The durable steps of a job: a stream of TOPIC.steps, with a claim for each attempt and the result of each step.
+ * The durable steps of a job: a stream of TOPIC.steps, with a claim for each attempt, the result of each step, and
+ * the start and end of each wait (see waits.ts).
  *
  * Why no step runs again once its result was acknowledged, whatever is killed, paused or cut off:
  *
@@ -12,7 +13,16 @@
  * When a worker dies between a call and the acknowledgement of its result, nobody knows of that call. The next attempt
  * makes it again, with the same key.
  */
-import { answerStreamOf, LogError, shown, stepsStreamOf, stepsTopicOf, textProblem } from '../../protocol/index.ts';
+import {
+  answerStreamOf,
+  LogError,
+  shown,
+  stepsStreamOf,
+  stepsTopicOf,
+  TIMED_OUT,
+  textProblem,
+  type WaitEvent,
+} from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
 import { bytes } from '../records/codec.ts';
@@ -42,12 +52,26 @@ interface Entry {
   /** The name of a step that is done. */
   readonly step?: string;
   readonly result?: unknown;
+  /** Workers of 0.3.0 ignore this field. */
+  readonly waits?: readonly WaitEvent[];
+}
+
+/** The first record of an answer's stream. */
+type Answer = { readonly value: unknown; readonly timeMs: number } | 'timed-out';
+
+/** What the stream says about the job's waits, by keyOfWait(). The maps grow as events are stored. */
+interface StoredWaits {
+  /** The deadline of each wait that has begun, if it has one. */
+  readonly deadlines: ReadonlyMap<string, number | undefined>;
+  /** The position of each wait that has ended, in the order in which they did. */
+  readonly ends: ReadonlyMap<string, number>;
 }
 
 const NAME_CHARS_MAX = 100;
+const WAITS_PER_ENTRY = 20;
 
 type StepsHost = Pick<StreamHost, 'oneShots' | 'platform' | 'settings'>;
-type StepsStream = Pick<Stream<Uint8Array>, 'append' | 'delete' | 'fold'>;
+type StepsStream = Pick<Stream<Uint8Array>, 'append' | 'delete' | 'fold' | 'read'>;
 
 export function stepsOf(host: StreamHost, job: SteppedJob): JobSteps {
   // Each queue of the topic has the job under the same id.
@@ -64,6 +88,8 @@ export class JobSteps {
   readonly #answers = new Map<string, StepsStream>();
   readonly #backoff: Backoff;
   readonly #done = new Map<string, unknown>();
+  readonly #deadlines = new Map<string, number | undefined>();
+  readonly #ends = new Map<string, number>();
   /** Steps that this attempt has begun, and that have not failed. */
   readonly #begun = new Set<string>();
   /** The stream's version after the claim. Undefined before the claim, and after an append with an unknown outcome. */
@@ -102,16 +128,58 @@ export class JobSteps {
   }
 
   /** Reads the answer with this name. Returns undefined if there is none yet. */
-  async answerTo(name: string): Promise<{ readonly value: unknown } | undefined> {
-    checkName(name);
-    const stream = this.#open(answerStreamOf(this.#job.queue, this.#job.id, name));
-    this.#answers.set(name, stream);
-    let answers: readonly Uint8Array[] = [];
+  async answerTo(name: string): Promise<Answer | undefined> {
+    let first: { readonly text: string; readonly timeMs: number } | undefined;
     await this.#tryOn(async () => {
-      answers = (await stream.fold<typeof answers>((found, answer) => [...found, answer], [])).state;
+      for await (const { value, timestamp } of this.#answerStream(name).read({ follow: false })) {
+        first ??= { text: new TextDecoder().decode(value), timeMs: timestamp };
+      }
     });
-    const [first] = answers;
-    return first && { value: JSON.parse(new TextDecoder().decode(first)) };
+    if (first === undefined) return undefined;
+    return first.text === TIMED_OUT ? 'timed-out' : { value: JSON.parse(first.text), timeMs: first.timeMs };
+  }
+
+  /** Stores a timeout in place of the answer, unless an answer is stored first. @returns whichever counts. */
+  async timeOut(name: string): Promise<Answer> {
+    await this.#tryOn(async () => {
+      this.#job.expectHeld();
+      try {
+        await this.#answerStream(name).append(new TextEncoder().encode(TIMED_OUT), { ifVersion: 'new' });
+      } catch (error) {
+        if (!LogError.is(error) || !['VERSION_CONFLICT', 'CLOSED_STREAM'].includes(error.code)) throw error;
+      }
+    });
+    // A stream that exists without a value accepts no answer either.
+    return (await this.answerTo(name)) ?? 'timed-out';
+  }
+
+  #answerStream(name: string): StepsStream {
+    const stream = this.#answers.get(name) ?? this.#open(answerStreamOf(this.#job.queue, this.#job.id, name));
+    this.#answers.set(name, stream);
+    return stream;
+  }
+
+  async storedWaits(): Promise<StoredWaits> {
+    await this.#inTurn(() => this.#claim());
+    return { deadlines: this.#deadlines, ends: this.#ends };
+  }
+
+  /** Appends the events that are not stored yet, in their order. */
+  storeWaits(events: readonly WaitEvent[]): Promise<void> {
+    const isNew = (event: WaitEvent): boolean => {
+      const key = keyOfWait(event);
+      if (event.end !== undefined) return !this.#ends.has(key);
+      return !this.#deadlines.has(key) || (event.dueMs !== undefined && this.#deadlines.get(key) === undefined);
+    };
+    return this.#inTurn(async () => {
+      await this.#claim();
+      for (const waits = events.filter(isNew); waits.length > 0; ) {
+        // Unlike encodeStored(), JSON leaves out the fields that are undefined.
+        const entry = new TextEncoder().encode(JSON.stringify({ waits: waits.splice(0, WAITS_PER_ENTRY) }));
+        await this.#append(entry);
+        this.#learn(entry);
+      }
+    });
   }
 
   /** Deletes the job's streams once it is done. The topic's retention removes those that cannot be deleted then. */
@@ -180,8 +248,13 @@ export class JobSteps {
   }
 
   #learn(entry: Uint8Array): void {
-    const { step, result } = decodeStored(entry) as Entry;
+    const { step, result, waits = [] } = decodeStored(entry) as Entry;
     if (step !== undefined) this.#done.set(step, result);
+    for (const event of waits) {
+      const key = keyOfWait(event);
+      this.#deadlines.set(key, this.#deadlines.get(key) ?? event.dueMs);
+      if (event.end !== undefined && !this.#ends.has(key)) this.#ends.set(key, this.#ends.size);
+    }
   }
 
   async #append(entry: Uint8Array): Promise<void> {
@@ -231,7 +304,12 @@ export class JobSteps {
   }
 }
 
-function checkName(name: string): void {
+/** A wait and a sleep may have the same name. */
+export function keyOfWait({ kind, name }: Pick<WaitEvent, 'kind' | 'name'>): string {
+  return `${kind} ${name}`;
+}
+
+export function checkName(name: string): void {
   const problem = typeof name === 'string' ? textProblem(name) : `is ${shown(name)}`;
   if (problem !== undefined) throw new LogError('INVALID', `The name of a step is text; this one ${problem}.`);
   if (name.length === 0 || name.length > NAME_CHARS_MAX) {

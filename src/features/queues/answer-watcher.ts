@@ -103,11 +103,11 @@ export class AnswerWatcher {
   }
 
   async #check(offset: number, used: Set<string>): Promise<boolean> {
-    for (const name of this.#awaitedBy(offset)) {
+    for (const name of this.awaitedBy(offset)) {
       const answer = `${offset}/${name}`;
       if (used.has(answer) || !(await this.#parts.hasAnswer(offset, name))) continue;
       // The job may have run meanwhile, and be postponed for another reason.
-      if (!this.#awaitedBy(offset).includes(name)) return false;
+      if (!this.awaitedBy(offset).includes(name)) return false;
       await this.#parts.wake(offset);
       used.add(answer);
       return true;
@@ -115,8 +115,8 @@ export class AnswerWatcher {
     return false;
   }
 
-  /** Below feature level 10, only the job's note says what it waits for. */
-  #awaitedBy(offset: number): readonly string[] {
+  /** The names that a job waits for. Below feature level 10, only its note has them. */
+  awaitedBy(offset: number): readonly string[] {
     const queue = this.#parts.queue();
     if (queue?.postponed.has(offset) !== true) return [];
     return queue.waits.get(offset) ?? awaitedIn(queue.notes.get(offset)?.error);

@@ -88,6 +88,7 @@ const ROWS = {
       records: 'count',
       next: 'count?', // the offset at which to continue; absent if the scan is complete
       state: 'text?', // the earlier state of the job at `offset`; absent if it is settled
+      awaits: 'text[]?', // the names that the job at `offset` waits for; absent from a leader of 0.3.0
     },
     isRepeatable: false,
   },

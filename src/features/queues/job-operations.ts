@@ -5,6 +5,7 @@ import { type Ask, askOne, REQUEST_MS } from '../../broker/leader-requests.ts';
 import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import {
+  type Answered,
   answerStreamOf,
   type FieldsOf,
   JOB_STATES,
@@ -16,6 +17,7 @@ import {
   NUMBER_MAX,
   type ResultOf,
   stepsTopicOf,
+  TIMED_OUT,
 } from '../../protocol/index.ts';
 import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
@@ -129,37 +131,42 @@ export class JobOperations {
   }
 
   /**
-   * Each answer is stored in its own stream, whose first record counts. It is stored before the job is woken. If this
-   * node dies in between, the leader's next sweep finds the answer.
+   * Each answer is stored in its own stream, whose first record counts, even if that is a timeout. It is stored before
+   * the job is woken. If this node dies in between, the leader's next sweep finds the answer.
    */
-  async answer({ topic: name, queue, job, name: question, value }: FieldsOf<'answerJob'>): Promise<object> {
+  async answer({ topic: name, queue, job, name: question, value }: FieldsOf<'answerJob'>): Promise<Answered> {
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
     const { partition, offset } = this.#expectJob(topic, job);
     await this.#context.jobsLevel.raise();
     const { groupId } = topic.partitions[partition]!;
     // With `max` 0 this only reads the state of the job.
-    const wake = async (max: number): Promise<JobState | undefined> => {
+    const wake = async (max: number): Promise<AnswerOf<'change-jobs', QueueCalls>> => {
       const wanted = { offset, state: 'postponed', from: 0, to: '', max } as const;
       const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS;
       const call = { groupId, queue, steer: wanted };
-      return (await this.#context.ask(groupId, 'change-jobs', call, deadlineMs)).head.state as JobState | undefined;
+      return (await this.#context.ask(groupId, 'change-jobs', call, deadlineMs)).head;
     };
     const details = { topic: name };
     const done = (): LogError =>
       new LogError('NOT_FOUND', `Job ${job} is done or was dropped: it needs no answer.`, { details });
-    if ((await wake(0)) === undefined) throw done();
+    const { state, awaits } = await wake(0);
+    if (state === undefined) throw done();
+    const result = { topic: name, queue, job, name: question, wasWaiting: awaits?.includes(question) };
     const answer = Buffer.from(JSON.stringify(value));
     const stream = answerStreamOf(queue, job, question);
     const isFirst = await this.#context.streams.append(stepsTopicOf(name), stream, { value: answer }, 'new');
     // A repeated answer wakes the job too, because the node that stored the first one may have died.
-    if ((await wake(1)) === 'running') void this.#wakeWhenPostponed(() => wake(1));
+    if ((await wake(1)).state === 'running') void this.#wakeWhenPostponed(() => wake(1));
     // A caller that got no response repeats its answer, which is not a conflict.
     const first = isFirst ? answer : await this.#firstValueOf(stepsTopicOf(name), stream);
     // The job has finished and deleted the stream.
     if (first === undefined) throw done();
-    if (first.equals(answer)) return { topic: name, queue, job, name: question };
-    const what = `Job ${job} has an answer to ${JSON.stringify(question)} already: the first one counts.`;
+    if (first.equals(answer)) return result;
+    const what =
+      first.toString() === TIMED_OUT
+        ? `Job ${job} no longer waits for ${JSON.stringify(question)}: the wait has timed out.`
+        : `Job ${job} has an answer to ${JSON.stringify(question)} already: the first one counts.`;
     throw new LogError('VERSION_CONFLICT', what, { details });
   }
 
@@ -174,12 +181,12 @@ export class JobOperations {
   }
 
   /** A running job may have checked for its answer just before that arrived, and be about to wait. */
-  async #wakeWhenPostponed(wake: () => Promise<JobState | undefined>): Promise<void> {
+  async #wakeWhenPostponed(wake: () => Promise<AnswerOf<'change-jobs', QueueCalls>>): Promise<void> {
     const { clock, timers, logger } = this.#context.env;
     const untilMs = clock.monotonicMs() + WAITS_WITHIN_MS;
     try {
       do await sleep(timers, POLL_MS);
-      while ((await wake()) === 'running' && clock.monotonicMs() < untilMs);
+      while ((await wake()).state === 'running' && clock.monotonicMs() < untilMs);
     } catch (error) {
       if (!LogError.is(error)) throw error;
       logger.debug({ err: error }, 'a job that has an answer looks for it later');

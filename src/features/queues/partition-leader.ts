@@ -15,7 +15,7 @@ import type { JobChange, QueueCalls } from './calls.ts';
 import { CatalogCheck } from './catalog-check.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobArchive, readDeadLetter } from './dead-letters/index.ts';
-import { type ChangedJobs, changeJobs, hasAgeFilter } from './job-changes.ts';
+import { changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand } from './job-export.ts';
 import { type JobsView, jobsOf, stateOf } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
@@ -112,7 +112,7 @@ export class PartitionLeader implements Leader {
     return { jobs: jobsOf(this.#viewOf(leader, name), state, from, max) };
   }
 
-  async changeJobs(name: string, change: JobChange): Promise<ChangedJobs> {
+  async changeJobs(name: string, change: JobChange): Promise<AnswerOf<'change-jobs', QueueCalls>> {
     const { env, deadLetters, nextTick } = this.#context;
     const { state, offset, copy, to } = change;
     const leader = this.expectQueue(name);
@@ -125,7 +125,8 @@ export class PartitionLeader implements Leader {
     if (copy !== undefined)
       await leader.awaitDeadLetters(this.machine.get(name)?.targets.get(copy.group)?.inFlight ?? []);
     if (hasAgeFilter(change) && change.from === 0) await leader.awaitDeadLetters(rejectedOf(this.machine.get(name)));
-    return await changeJobs(
+    const awaits = offset === undefined ? undefined : leader.awaitedBy(offset);
+    const changed = await changeJobs(
       {
         view,
         monotonicMs: () => env.clock.monotonicMs(),
@@ -148,6 +149,7 @@ export class PartitionLeader implements Leader {
       },
       change,
     );
+    return { ...changed, awaits };
   }
 
   async exportJobs(name: string, from: number): Promise<AnswerOf<'export-jobs', QueueCalls>> {

@@ -23,6 +23,7 @@ import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
 import type { TakeRequest } from './calls.ts';
 import type { QueueContext } from './context.ts';
+import { DelayGuard } from './delay-guard.ts';
 import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
 import { answeredIdsAt } from './job-ids.ts';
@@ -53,6 +54,7 @@ export class QueueLeader {
   readonly #log: QueueLog;
   readonly #dispatcher: Dispatcher;
   readonly #answers: AnswerWatcher;
+  readonly #delays: DelayGuard;
   readonly #expiry: Expiry;
   readonly #slots: SlotAllocator;
   readonly #completed: Meter;
@@ -80,11 +82,9 @@ export class QueueLeader {
         }
         return false;
       },
-      wake: async (offset) => {
-        await log.propose({ kind: 'reopen', queue: name, to: '', ranges: rangesOf([offset]) });
-        this.reopened([offset]);
-      },
+      wake: (offset) => this.#endDelays([offset]),
     });
+    this.#delays = new DelayGuard(env.clock);
     this.#expiry = new Expiry({
       clock: removalClock,
       noteUse: () => log.propose({ kind: 'used', queue: name }),
@@ -184,6 +184,8 @@ export class QueueLeader {
     }
     this.#dispatcher.tick(trimmed > 0);
     this.#answers.tick();
+    const overdue = state === undefined ? [] : this.#delays.takeOverdue(state.postponed);
+    if (overdue.length > 0) this.#log.inBackground(this.#endDelays(overdue));
     this.#expireLeases(settings.holdMs);
     const { expiresAfterMs } = settings;
     const expiring = this.#expiry.tick({
@@ -257,6 +259,16 @@ export class QueueLeader {
     this.#dispatcher.wake();
   }
 
+  /** The command is proposed synchronously. */
+  async #endDelays(offsets: readonly number[]): Promise<void> {
+    await this.#log.propose({ kind: 'reopen', queue: this.#queue.name, to: '', ranges: rangesOf(offsets) });
+    this.reopened(offsets);
+  }
+
+  awaitedBy(offset: number): readonly string[] {
+    return this.#answers.awaitedBy(offset);
+  }
+
   /** Wakes the job if it waits for an answer that is stored. @returns how many jobs were woken. */
   async answered(offset: number): Promise<number> {
     return (await this.#answers.answered(offset)) ? 1 : 0;
@@ -293,6 +305,7 @@ export class QueueLeader {
     const { env, metrics } = this.#context;
     const { candidates } = this.#dispatcher;
     const settled = candidates.settling(ranges);
+    const proposedMs = env.clock.nowMs();
     const { outcome } = await this.#log.propose(command);
     settled();
     metrics.add('logdrive_queue_settled_total', countOf(ranges), { how: SETTLEMENT_LABELS[settlement.kind] });
@@ -304,6 +317,7 @@ export class QueueLeader {
       // Below feature level 7, the state does not store the due time of a postponed job.
       const dueMs = record?.dueMs === 0 && delayMs > 0 ? nowMs + delayMs : (record?.dueMs ?? 0);
       if (isFree) candidates.add(offset, dueMs > nowMs ? dueMs : 0);
+      if (isFree) this.#delays.began(offset, grant, record.dueMs - proposedMs);
       if (settlement.kind === 'wait' || settlement.kind === 'await') this.#answers.began(offset);
     }
     this.#dispatcher.wake();

@@ -49,6 +49,8 @@ export interface TakeResult extends TakeAnswer {
   readonly topicId: number;
   /** The timelines of the topic, if it was mirrored or restored. */
   readonly timelines?: JobSource['timelines'];
+  /** The cluster's time, in ms since the epoch. Absent without jobs. */
+  readonly nowMs?: number;
 }
 
 const NO_JOBS = { waiting: 0, running: 0, postponed: 0, dead: 0, oldestSeconds: 0, donePerSecond: 0 };
@@ -138,8 +140,9 @@ export class Queues implements Feature {
     const withSource = (answer: TakeAnswer): TakeResult => {
       // The history may have grown during a long poll.
       const topic = this.#context.host.catalog.topicById(route.topic.id) ?? route.topic;
-      const timelines = answer.taken.length === 0 ? undefined : jobSourceOf(topic, partition).timelines;
-      return { topicId: topic.id, ...answer, ...(timelines && { timelines }) };
+      if (answer.taken.length === 0) return { topicId: topic.id, ...answer };
+      const { timelines } = jobSourceOf(topic, partition);
+      return { topicId: topic.id, ...answer, ...(timelines && { timelines }), nowMs: env.clock.nowMs() };
     };
     // A local leader is called directly, which saves encoding the request and its answer.
     if (local !== undefined) return withSource(await local.take(take, signal));

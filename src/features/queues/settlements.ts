@@ -78,8 +78,8 @@ export function settleCommands(jobs: JobSettlement, inputs: SettleInputs): reado
   });
 }
 
-function postponement(jobs: JobSettlement, dueMs: number, { state, worker, level }: SettleInputs): Settlement {
-  const { first, last, reason, isUntilAnswered } = jobs;
+function postponement(jobs: JobSettlement, dueMs: number, { state, worker, level, nowMs }: SettleInputs): Settlement {
+  const { first, last, reason, isUntilAnswered, timeoutMs } = jobs;
   if (reason === undefined) {
     // `postpone` keeps the job's note. If that is left from an earlier wait, an answer would end this delay.
     const hasWaited = (offset: number): boolean => awaitedIn(state?.notes.get(offset)?.error).length > 0;
@@ -87,6 +87,10 @@ function postponement(jobs: JobSettlement, dueMs: number, { state, worker, level
   }
   const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
   const names = awaitedIn(reason && firstChars(reason, REASON_CHARS_MAX));
-  if (names.length === 0 || level < WAITS_LEVEL) return { kind: 'wait', dueMs, error, worker };
-  return { kind: 'await', dueMs: isUntilAnswered === true ? TIME_MS_MAX : dueMs, error, worker, names };
+  if (level < WAITS_LEVEL || (names.length === 0 && timeoutMs === undefined)) {
+    return { kind: 'wait', dueMs, error, worker };
+  }
+  const deadlineMs = Math.min(nowMs + (timeoutMs ?? TIME_MS_MAX), TIME_MS_MAX);
+  const wait = { dueMs: isUntilAnswered === true ? deadlineMs : dueMs, error, worker };
+  return names.length === 0 ? { kind: 'wait', ...wait } : { kind: 'await', ...wait, names };
 }

@@ -81,6 +81,7 @@ class Scene {
         return { state: read.reduce(step, initial), version: read.length === 0 ? 'new' : read.length - 1 } as const;
       },
       delete: () => Promise.resolve(),
+      read: () => expect.unreachable('only answers are read record by record'),
     };
     const host = {
       platform: {

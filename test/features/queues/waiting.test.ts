@@ -137,6 +137,31 @@ describe('a waiting job', () => {
   });
 });
 
+test.each([waitingReasonOf(['approved']), 'sleeps in "pause"'])(
+  'a job that %s is due at its timeout, also after an election',
+  { tags: 'slow' },
+  async (reason) => {
+    const scene = await Scene.create();
+    await scene.attempt({ ...waitingFor(), reason, delayMs: 1_000, timeoutMs: 2 * DELAY_MS });
+    await scene.restartLeader();
+    expect(await scene.stateAfter(2_000)).toBe('postponed');
+    expect(await scene.stateAfter(2 * DELAY_MS)).toBe('waiting');
+  },
+);
+
+test.each<How['how']>(['retry', 'return'])(
+  'the delay of a %s keeps its length when all clocks are set back',
+  { tags: 'slow' },
+  async (how) => {
+    const scene = await Scene.create();
+    await scene.attempt({ how, delayMs: DELAY_MS });
+    for (const id of ['n1', 'n2', 'n3']) scene.cluster.node(id).life.skewMs = -3_600_000;
+    expect(await scene.stateAfter(DELAY_MS - 1_000)).toBe('postponed');
+    await scene.cluster.time.advance(2_000);
+    expect(await scene.take()).toHaveLength(1);
+  },
+);
+
 test.each<[string, How]>([
   ['postponement', { how: 'return', delayMs: 60_000 }],
   ['retry delay', { how: 'retry', delayMs: 60_000, reason: 'no connection' }],

@@ -76,7 +76,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/queues/settlements.ts',
-        from: 'isUntilAnswered === true ? TIME_MS_MAX : dueMs',
+        from: 'isUntilAnswered === true ? deadlineMs : dueMs',
         to: 'dueMs',
       },
     ],

@@ -1,0 +1,128 @@
+/**
+ * The calls of waitFor() and sleep() in one attempt of a job. Every attempt sees the same outcomes, whatever is killed:
+ *
+ * 1. A deadline is stored with the job's steps before the job is postponed, and never changes.
+ * 2. An answer and a timeout are both appended to the answer's stream on the condition that it is empty. The first
+ *    record is the outcome, and waitFor() returns only what it has read there or appended successfully.
+ * 3. Calls that begin together resolve one at a time, in an order that is stored with the steps before the first one
+ *    resolves. Calls that end in a later attempt come after those, so a Promise.race() keeps its winner.
+ */
+import type { Timers } from '../../base/env.ts';
+import { LogError, shown, TIME_MS_MAX, type WaitEvent } from '../../protocol/index.ts';
+import { checkName, type JobSteps, keyOfWait } from './steps.ts';
+
+/** A call of waitFor() or sleep(). */
+export interface WaitCall extends Pick<WaitEvent, 'kind' | 'name'> {
+  /** The timeout, or the duration of the sleep. */
+  readonly limitMs: number | undefined;
+}
+
+export type WaitResult =
+  | { readonly isOver: true; readonly value: unknown }
+  | { readonly isOver: false; readonly dueMs: number | undefined };
+
+interface Pending extends WaitCall {
+  resolve(result: WaitResult): void;
+  reject(error: unknown): void;
+}
+
+interface Status extends WaitEvent {
+  readonly call: Pending;
+  readonly value?: unknown;
+  /** When the answer was stored, in ms since the epoch. */
+  readonly answeredMs?: number;
+}
+
+type Store = Pick<JobSteps, 'answerTo' | 'timeOut' | 'storedWaits' | 'storeWaits'>;
+
+export class JobWaits {
+  readonly #store: Store;
+  readonly #timers: Pick<Timers, 'soon'>;
+  readonly #nowMs: () => number;
+  /** The calls that the handler has made since it last yielded. */
+  readonly #batch: Pending[] = [];
+  /** The calls with a time limit that this attempt has made, and that have not failed. */
+  readonly #timed = new Set<string>();
+
+  /** @param nowMs The cluster's time. */
+  constructor(store: Store, timers: Pick<Timers, 'soon'>, nowMs: () => number) {
+    this.#store = store;
+    this.#timers = timers;
+    this.#nowMs = nowMs;
+  }
+
+  lookUp(call: WaitCall): Promise<WaitResult> {
+    return new Promise((resolve, reject) => {
+      checkName(call.name);
+      if (call.limitMs !== undefined) this.#beginTimed(call);
+      if (this.#batch.push({ ...call, resolve, reject }) > 1) return;
+      void Promise.resolve().then(() => this.#run(this.#batch.splice(0)));
+    });
+  }
+
+  /** A name that has expired stays expired, so a loop that reused it would spin. */
+  #beginTimed(call: WaitCall): void {
+    if (this.#timed.has(keyOfWait(call))) {
+      const what = `This attempt has begun a ${call.kind} ${JSON.stringify(call.name)} before`;
+      throw new LogError('INVALID', `${what}: give each ${call.kind} with a time limit a name of its own.`);
+    }
+    this.#timed.add(keyOfWait(call));
+  }
+
+  async #run(calls: readonly Pending[]): Promise<void> {
+    try {
+      await this.#resolveInOrder(calls);
+    } catch (error) {
+      // All calls fail together, because the one that could not be read may have won a race in an earlier attempt.
+      for (const call of calls) {
+        if (call.limitMs !== undefined) this.#timed.delete(keyOfWait(call));
+        call.reject(error);
+      }
+    }
+  }
+
+  async #resolveInOrder(calls: readonly Pending[]): Promise<void> {
+    const { deadlines, ends } = await this.#store.storedWaits();
+    const statuses = await Promise.all(
+      calls.map((call) => this.#statusOf(call, deadlines.get(keyOfWait(call)), ends.has(keyOfWait(call)))),
+    );
+    const open = statuses.filter(({ end }) => end === undefined);
+    const over = statuses.filter(({ end }) => end !== undefined).sort(byOccurrence);
+    await this.#store.storeWaits([...over, ...open].map(({ kind, name, dueMs, end }) => ({ kind, name, dueMs, end })));
+    over.sort((a, b) => ends.get(keyOfWait(a))! - ends.get(keyOfWait(b))!);
+    for (const [at, { call, value }] of over.entries()) {
+      call.resolve({ isOver: true, value });
+      // The pause lets the result pass through all then() callbacks between its call and a race.
+      if (at + 1 < calls.length) await new Promise<void>((resolve) => this.#timers.soon(resolve));
+    }
+    for (const { call, dueMs } of open) call.resolve({ isOver: false, dueMs });
+  }
+
+  async #statusOf(call: Pending, storedDueMs: number | undefined, hasEnded: boolean): Promise<Status> {
+    const { kind, name, limitMs } = call;
+    const nowMs = this.#nowMs();
+    const dueMs = limitMs === undefined ? undefined : (storedDueMs ?? Math.min(nowMs + limitMs, TIME_MS_MAX));
+    const isDue = dueMs !== undefined && dueMs <= nowMs;
+    const status = { call, kind, name, dueMs };
+    if (kind === 'sleep') return isDue || hasEnded ? { ...status, end: 'elapsed' } : status;
+    const answer = (await this.#store.answerTo(name)) ?? (isDue ? await this.#store.timeOut(name) : undefined);
+    if (answer === undefined) return status;
+    if (answer === 'timed-out') return { ...status, end: answer };
+    return { ...status, end: 'answered', value: answer.value, answeredMs: answer.timeMs };
+  }
+}
+
+/** Answers come before deadlines, because an answer that was accepted counts even if no worker ran in time. */
+function byOccurrence(a: Status, b: Status): number {
+  const answeredMs = (status: Status): number => status.answeredMs ?? TIME_MS_MAX;
+  return answeredMs(a) - answeredMs(b) || (a.dueMs ?? 0) - (b.dueMs ?? 0);
+}
+
+/**
+ * Checks a timeout or the duration of a sleep. A negative one counts as 0, because a handler that computes it from a
+ * date does so again after that date. @throws LogError INVALID
+ */
+export function limitOf(what: string, ms: number): number {
+  if (typeof ms === 'number' && !Number.isNaN(ms)) return Math.max(0, Math.ceil(ms));
+  throw new LogError('INVALID', `${what} is a number of milliseconds, not ${shown(ms)}.`);
+}
