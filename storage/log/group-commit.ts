@@ -41,7 +41,7 @@ export interface GroupCommitOptions {
 export interface GroupCommitEvents {
   /** Resolves when every hard state accepted so far is durable; undefined when all are. */
   hardStatePending(): Promise<void> | undefined;
-  /** A lower bound of the commit index, written with each frame. */
+  /** A lower bound of the commit index. It refers to the accepted entries: see GroupCommit.storableHint. */
   commitHint(): LogIndex;
   /** Finds where the segment ends once the flushed entries after `last` are cut. */
   locateCut(last: LogPoint): Promise<CutPosition>;
@@ -116,6 +116,14 @@ export class GroupCommit {
     return this.#waitingBytes;
   }
 
+  /**
+   * The commit hint that may be written to a frame or the manifest now. Until a pending cut is durable, the files hold
+   * removed entries after it, and a higher hint would declare those committed after a crash.
+   */
+  get storableHint(): LogIndex {
+    return Math.min(this.#events.commitHint(), this.#pendingCut?.index ?? Number.MAX_SAFE_INTEGER);
+  }
+
   get hasFailed(): boolean {
     return this.#failure !== undefined;
   }
@@ -187,13 +195,13 @@ export class GroupCommit {
 
   /** Writes the empty frame that proves the last one, if needed. Called from within a step. */
   async prove(): Promise<void> {
-    if (!this.#segments.active.isProven) await this.#segments.writeFrame([], this.#events.commitHint());
+    if (!this.#segments.active.isProven) await this.#segments.writeFrame([], this.storableHint);
   }
 
   /** Like prove(), but also stores the latest commit hint. Used when a log is closed. */
   async proveWithHint(): Promise<void> {
     const { active } = this.#segments;
-    const hint = Math.min(this.#events.commitHint(), active.last.index);
+    const hint = Math.min(this.storableHint, active.last.index);
     if (!active.isProven || hint > active.commitHint) await this.#segments.writeFrame([], hint);
   }
 
@@ -278,7 +286,7 @@ export class GroupCommit {
       : Number.POSITIVE_INFINITY;
     const firstBytes = entryBytes(this.#waiting[0]!);
     if (!active.isEmpty && firstBytes > segmentSpace) {
-      const last = await this.#segments.roll(this.#events.commitHint());
+      const last = await this.#segments.roll(this.storableHint);
       this.#events.onSealed({ term: last.term, index: last.index });
       return;
     }
@@ -288,7 +296,7 @@ export class GroupCommit {
     const entries = this.#waiting.slice(0, ActiveSegment.frameLength(this.#waiting, { bytesMax, countMax }));
     this.#cutDuringFlush = undefined;
     this.#isProofDue = false;
-    const bytes = await this.#segments.writeFrame(entries, this.#events.commitHint());
+    const bytes = await this.#segments.writeFrame(entries, this.storableHint);
     this.#afterFlush(entries, bytes);
     this.#segments.fillAhead(bytes, this.#options.segmentBytes);
   }
@@ -321,7 +329,7 @@ export class GroupCommit {
       const isBoundary = point.index === active.before.index || this.#segments.endsAt(point.index);
       const cutAt = isBoundary ? undefined : await this.#events.locateCut(point);
       const onListed = (): void => this.#events.onCut(point);
-      const sealed = await this.#segments.cut(point, cutAt, this.#events.commitHint(), onListed);
+      const sealed = await this.#segments.cut(point, cutAt, this.storableHint, onListed);
       if (sealed) this.#events.onSealed({ term: point.term, index: point.index });
     }
     // If a deeper cut was requested meanwhile, it is still pending.

@@ -92,7 +92,7 @@ export class LogBase {
     return commit.stepThatFrees(async () => {
       const start = this.#trimmableTo(firstIndexToKeep);
       if (start > state.base.index + 1) {
-        await reserve.runWithReserve(() => segments.trim(start, state.commitHint, () => this.#trimmed()));
+        await reserve.runWithReserve(() => segments.trim(start, commit.storableHint, () => this.#trimmed()));
         await snapshots.keepFrom(state.base.index);
       }
       return state.base.index + 1;

@@ -109,7 +109,7 @@ export class Log {
     const { reserve } = context;
     this.#base = new LogBase({ ...parts, state: this.#state, snapshots: this.#snapshots, reserve, writing });
     this.#rewriter = new Rewriter(parts, {
-      commitHint: () => this.commitHint,
+      commitHint: () => this.#commit.storableHint,
       assertOpen,
       supplied: (header) => this.#state.repaired(header),
       merged: () => writing(this.#base.dropInnerSnapshots()),
@@ -327,7 +327,7 @@ export class Log {
       const { term, index } = active.last;
       if (this.#damage.hasIn(active.segmentId)) return undefined;
       if (!active.isEmpty) {
-        await this.#segments.roll(this.#state.commitHint);
+        await this.#segments.roll(this.#commit.storableHint);
         this.#options.onSealed?.({ term, index });
       }
       return { term, index };
@@ -398,7 +398,8 @@ export class Log {
   /** The last indexes of the plain segments that pack() would accept now, oldest first. */
   packable(): LogIndex[] {
     const plain = this.#segments.sealed.filter(({ packedBytes }) => packedBytes === undefined);
-    return plain.filter((segment) => mayPack(segment, this.commitHint, this.#damage)).map(({ last }) => last.index);
+    const hint = this.#commit.storableHint;
+    return plain.filter((segment) => mayPack(segment, hint, this.#damage)).map(({ last }) => last.index);
   }
 
   /** Compresses the sealed segment that contains `index`. See pack.ts. */
