@@ -1,9 +1,9 @@
 /**
- * Key compaction of one partition's log (docs/storage.md, "Rewriting"): of the records with one key only the latest
- * stays, and a tombstone stays for some time. Each replica compacts its own copy, at its own pace. All copies keep the
- * header of every entry and the latest record of every key.
+ * Key compaction of one partition's log (docs/storage.md, "Rewriting"): only the latest record of each key is kept, and
+ * a tombstone is kept for some time. Each replica compacts its own copy, at its own pace. All copies keep the header of
+ * every entry and the latest record of every key.
  *
- * One pass: the keys of new sealed segments are noted in a table of fixed size, oldest first, until it is full. Then
+ * One pass: the keys of new sealed segments are recorded in a table of fixed size, oldest first, until it is full. Then
  * all segments up to that point are rewritten, oldest first, without the records that the table has a later one for.
  * The next pass takes the keys that did not fit.
  *
@@ -35,7 +35,7 @@ export interface CompactionRun extends PassRun {
   readonly nowMs: number;
 }
 
-/** A pass is due when at least this share of the sealed bytes is new. */
+/** A pass is due when at least this fraction of the sealed bytes is new. */
 const DIRTY_SHARE_MIN = 0.5;
 const READ_BYTES = 256 * 1024;
 
@@ -49,14 +49,14 @@ interface Clean {
 
 const NOTHING_CLEAN: Clean = { index: 0, nextOffset: 0, lastOffset: -1 };
 
-/** `index`: the last entry whose records are in the table. */
+/** The state of one pass. Its `index` is the last entry whose records are in the key map. */
 interface Pass extends Clean {
   readonly run: CompactionRun;
-  /** #clean when the pass began. */
+  /** The value of #clean when the pass began. */
   readonly known: Clean;
   readonly compactedByAll: Offset;
   opaqueBatches: number;
-  /** The last entry that was counted there, since some entries are read twice. */
+  /** The last entry that was counted in `opaqueBatches`. Some entries are read twice, and must count once. */
   opaqueIndex: LogIndex;
   /** The first tombstone that stays now and may be removed when it is older. */
   firstTombstone: { readonly offset: Offset; readonly appendTimeMs: number } | undefined;
@@ -68,7 +68,7 @@ export class Compactor {
   readonly #cache: Pick<TailCache, 'dropUpTo'>;
   /** See Thinning. */
   readonly #segmentBytes: number;
-  /** Kept in memory only: the first pass after a start reads everything. */
+  /** The clean position is kept in memory only, so the first pass after a restart reads everything. */
   #clean: Clean = NOTHING_CLEAN;
   #firstTombstone: Pass['firstTombstone'];
 
@@ -93,12 +93,12 @@ export class Compactor {
     return this.#state.compactedByAll;
   }
 
-  /** Below this offset no key has two records on this replica. */
+  /** The offset below which no key has two records on this replica. */
   get cleanOffset(): Offset {
     return this.#clean.nextOffset;
   }
 
-  /** Whether this replica has compacted more than all have, as far as the log says. */
+  /** Whether this replica has compacted past `compactedByAll`. */
   get isAhead(): boolean {
     return this.cleanOffset > this.compactedByAll;
   }
@@ -156,15 +156,15 @@ export class Compactor {
     return { kind: 'done', ...thinned, opaqueBatches: pass.opaqueBatches, isComplete };
   }
 
-  /** Sealed segments whose entries are all applied on this replica: they are committed, and never cut. */
+  /** Sealed segments whose entries are all applied on this replica: they are committed, and never truncated. */
   #sealed(): readonly SealedSegment[] {
     const { appliedIndex } = this.#state;
     return this.#log.segments().filter(({ isSealed, lastIndex }) => isSealed && lastIndex <= appliedIndex);
   }
 
   /**
-   * Notes the keys of new entries, as far as they fit. A batch is noted as a whole: with a key left out, a tombstone
-   * could be noted whose older records are unknown.
+   * Adds the keys of new entries to the map, as far as they fit. A batch is added as a whole: if a key were left out,
+   * the map could hold a tombstone whose older records are unknown.
    */
   async #fillMap(sealed: readonly SealedSegment[], { map, pace }: CompactionRun): Promise<Clean> {
     const last = sealed.at(-1)!.lastIndex;
@@ -185,7 +185,7 @@ export class Compactor {
     return clean;
   }
 
-  /** The bytes that stay of a batch. */
+  /** Returns the bytes of a batch that compaction keeps. */
   #keep(entry: LogEntry, pass: Pass): Uint8Array {
     const { header, payload } = entry;
     if (payload.length === 0 || header.index > pass.index || this.#clean !== pass.known) return payload;
@@ -205,7 +205,7 @@ export class Compactor {
   }
 }
 
-/** Notes the keys of one entry. Returns the offset of its last readable record, or -1. */
+/** Adds the keys of one entry to the map. Returns the offset of its last readable record, or -1. */
 function noteKeys({ header, payload }: LogEntry, map: KeyMap): Offset {
   let last = -1;
   if (header.kind !== 'batch' || payload.length === 0) return last;

@@ -1,6 +1,6 @@
 /**
- * A stored batch out of which a few records are copied at a time: it is walked once, whatever is taken then. Some of
- * its records may have been removed.
+ * An index over a stored batch, for copying out a few records at a time. The batch is scanned once, however many copies
+ * follow. Some of its records may have been removed.
  */
 import {
   BATCH_OVERHEAD_BYTES,
@@ -35,15 +35,16 @@ export class IndexedBatch {
     this.#starts = startsOf(bytes);
   }
 
-  /** False: the record was removed from the batch. */
+  /** Whether the batch still contains the record at this offset. */
   has(offset: number): boolean {
     const at = offset - this.first;
     return this.#starts === undefined || this.#starts[at + 1]! > this.#starts[at]!;
   }
 
   /**
-   * @param ranges Of records in this batch, in order.
-   * @returns the stored bytes when that is all of it, or when the batch is malformed.
+   * Copies the given records into a new batch.
+   * @param ranges Ranges of offsets within this batch, in order.
+   * @returns the stored bytes if the ranges cover the whole batch, or if the batch is malformed.
    */
   records(ranges: readonly { readonly first: number; readonly last: number }[], crc32c: Crc32c): Uint8Array {
     const starts = this.#starts;
@@ -78,7 +79,7 @@ function startsOf(bytes: Uint8Array): Uint32Array | undefined {
   try {
     for (let left = recordCount; left > 0; left -= 1) {
       const start = cursor.at;
-      // Not one after the other: reading the length moves the cursor.
+      // The length must be read before `cursor.at`, because reading it moves the cursor.
       const length = cursor.length();
       const end = cursor.at + length;
       const delta = isWhole ? next : deltaAt(cursor);
@@ -95,7 +96,7 @@ function startsOf(bytes: Uint8Array): Uint32Array | undefined {
   return cursor.at === bytes.length ? starts : undefined;
 }
 
-/** The distance of a record's offset to the first one; the cursor stands behind its length. */
+/** Reads the offset delta of a record. The cursor must be just after the record's length. */
 function deltaAt(cursor: Cursor): number {
   cursor.skipByte();
   cursor.zigzag();

@@ -24,13 +24,13 @@ export interface LeaseOptions {
   readonly stallMs: number;
 }
 
-/** Rounds whose time of sending is remembered. Answers to older ones are ignored. */
+/** The number of rounds whose send time is remembered. Replies to older rounds are ignored. */
 const ROUNDS_KEPT = 1_024;
 
 export class Lease {
   readonly #raft: Raft;
   readonly #clock: Clock;
-  /** undefined: leases are off. */
+  /** The lease settings, or undefined if leases are off. */
   readonly #options: LeaseOptions | undefined;
   /** Round -> monotonic time at which its first heartbeat was sent, ms. */
   readonly #sentMs = new Map<number, number>();
@@ -75,7 +75,7 @@ export class Lease {
     this.#tickedMs = this.#clock.monotonicMs();
   }
 
-  /** Leadership is about to be transferred. */
+  /** To be called before a leadership transfer. No lease is taken in the rest of the term. */
   forbidInTerm(): void {
     this.#forbiddenTerm = this.#raft.term;
     this.drop();

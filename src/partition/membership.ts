@@ -6,7 +6,7 @@ import type { Drive } from './replication/drive.ts';
 import { encodeMembershipEntry } from './state/control.ts';
 import type { PartitionState } from './state/partition-state.ts';
 
-/** 'refused' with the reason of the Raft core. */
+/** The result of starting a membership change. A refusal carries the reason of the Raft core. */
 export type MembershipChange =
   | { readonly kind: 'begun' }
   | Extract<ProposeMembershipResult, { readonly kind: 'refused' }>;
@@ -17,7 +17,7 @@ export interface PartitionMembershipParts {
   readonly state: Pick<PartitionState, 'membership'>;
   readonly drive: Drive;
   readonly clock: Clock;
-  /** Of a log that has no membership entry yet. */
+  /** The membership of a log that has no membership entry yet. */
   readonly initial: Membership;
   isClosed(): boolean;
 }
@@ -29,7 +29,7 @@ export class PartitionMembership {
     this.#parts = parts;
   }
 
-  /** In force on this replica, committed or not. */
+  /** The membership in force on this replica, committed or not. */
   get current(): Membership {
     return this.#parts.raft.membership;
   }
@@ -38,12 +38,12 @@ export class PartitionMembership {
     return this.current.voters;
   }
 
-  /** The last one that is committed and applied on this replica. */
+  /** The last membership that is committed and applied on this replica. */
   get committed(): Membership {
     return this.#parts.state.membership ?? this.#parts.initial;
   }
 
-  /** Leader: whether every voter lacks no more than the entries of a moment. */
+  /** Leader: whether every voter is up to date, apart from the most recent entries. */
   get areVotersUpToDate(): boolean {
     return this.voters.every((node) => this.#parts.raft.isUpToDate(node));
   }

@@ -30,7 +30,7 @@ export interface Opened {
   readonly state: PartitionState;
   readonly pending: PendingEntries;
   readonly entryRepair: EntryRepair;
-  /** Set while this replica has lost what it may have promised, and has not rejoined. */
+  /** The rejoin marker. It is set while this replica has lost what it may have promised, and has not rejoined. */
   readonly marker: Marker | undefined;
   readonly streams: LogStreams;
   /** Events of the log go to `listener` from now on. */
@@ -58,7 +58,8 @@ export async function openReplayed(
     onSpace: () => listener?.onFull(false, undefined),
     observe: (event) => {
       events.onLogEvent(event);
-      // At once: this replica must not acknowledge a flush that ends before the damage is reported (R19).
+      // The listener is told at once: this replica must not acknowledge a flush that ends before the damage is reported
+      // (R19).
       if (event.kind === 'damage') listener?.onDamage();
     },
   });

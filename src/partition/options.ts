@@ -34,7 +34,7 @@ export interface PartitionOptions {
   heartbeatPhase?(): number;
   /** Whether one more partition of the node may start to campaign in this tick. Absent: always. */
   mayCampaignNow?(): boolean;
-  /** undefined: this node takes no leases. */
+  /** The lease settings, or undefined if this node takes no leases. */
   readonly lease: LeaseOptions | undefined;
   /** How long this node promises to elect no other node when it answers a leader's heartbeat (R8), ms; 0: no
    *  promise. */
@@ -50,11 +50,17 @@ export interface PartitionOptions {
   readonly uncommittedBytesMax: number;
   /** The number of offsets in one range of the index by stream. */
   readonly streamSpan?: number | undefined;
-  /** The topic was created with streams: markers count from this offset on. Absent: the log says whether it has any. */
+  /**
+   * The offset from which stream markers count, if the topic was created with streams. If it is absent, the log says
+   * whether the topic has streams.
+   */
   readonly streamsFrom?: number | undefined;
-  /** See StreamPlace. Undefined, or absent: the topic has no streams. @param isSoon It is about to get them. */
+  /**
+   * Returns the StreamPlace of this partition, or undefined if the topic has no streams.
+   * @param isSoon The topic is about to get streams.
+   */
   streamPlace?(isSoon: boolean): StreamPlace | undefined;
-  /** The catalog's machine: the live one first, then a fresh one each time a past state is rebuilt. */
+  /** Creates the state machine: the live one first, then a fresh one each time a past state is rebuilt. */
   readonly createMachine: (() => StateMachine) | undefined;
 }
 
@@ -62,7 +68,7 @@ export interface PartitionOptions {
 export interface DiskSpace {
   /** There is no space for records of producers. */
   readonly isFull: boolean;
-  /** Whether so many of the nodes have no such space that these records would not be committed. */
+  /** Whether so many of these nodes have full disks that new records could not be committed. */
   isMajorityFull(nodes: readonly string[]): boolean;
   /** Whether this node may lead the group, given its free space. */
   mayLead(groupId: GroupId): boolean;
@@ -75,7 +81,9 @@ export interface PartitionDependencies {
   readonly directory: DataDirectory;
   readonly diskSpace: DiskSpace;
   readonly cacheBudget: CacheBudget;
-  /** Shared by all partitions of the node. Absent: snapshots are sent as fast as followers accept them. */
+  /**
+   * The rate limit that all partitions of the node share. Absent: snapshots are sent as fast as followers accept them.
+   */
   readonly snapshotPace?: SnapshotPace;
   /** Requests an entry whose bytes are damaged here from the peers. It is verified by its own checksums. */
   fetchEntry(groupId: GroupId, wanted: WantedEntry): Promise<Supply>;
@@ -84,16 +92,16 @@ export interface PartitionDependencies {
 export interface PartitionEvents {
   /** Role, term or known leader changed. */
   onStatus(status: RaftStatus): void;
-  /** This replica leads in this term, and everything that was committed before is applied here: what the leader's side
-   *  of a state machine does begins now. Undefined: it leads no more, and all of that ends. */
+  /**
+   * Called with the term when this replica leads and has applied everything that was committed before: the leader's
+   * side of a state machine starts now. Called with undefined when the replica stops leading, and that work must end.
+   */
   onLeading(term: number | undefined): void;
   /** How often the group needs ticks from now on; it starts with 'ticks'. */
   onTickRate(pace: TickRate): void;
   /** Entries were applied: high watermark, log start or machine state may have moved. */
   onApplied(): void;
-  /**
-   * The log is open, and its state is being brought up to date, which may wait for peers. Until then this can be read.
-   */
+  /** The log is open and is being replayed, which may wait for peers. Until the replay ends, reads can use `log`. */
   onReplaying(log: RecoveringLog): void;
   /** True while the node stops: waiting for peers ends. */
   isStopping(): boolean;
@@ -101,7 +109,10 @@ export interface PartitionEvents {
   onLogEvent(event: LogEvent): void;
   /** Leader: the disk of a follower lost entries that it had acknowledged, and the follower must be notified (R21). */
   onLostAcks(lost: LostAcks): void;
-  /** The worst entry that is damaged here and that no peer supplied changed; undefined: there is none any more. */
+  /**
+   * Reports the worst entry that is damaged here and that no peer supplied, whenever it changes. Undefined means that
+   * there is none any more.
+   */
   onLostEntry(lost: LostEntry | undefined): void;
   /**
    * This log is useless, and the group has committed without it. The partition is to be closed, its log set aside, and
@@ -110,10 +121,10 @@ export interface PartitionEvents {
   onLogDiscarded(error: Error): void;
   /** This replica has rejoined, and may vote and acknowledge again. */
   onRejoined(): void;
-  /** The partition has stopped for good, for the reason given, and is to be closed. */
+  /** The partition has stopped permanently, for the reason given, and is to be closed. */
   onBroken(error: Error): void;
   /** The log cannot write at the moment (`cause`) and refuses entries, or can write again. */
   onFull(isFull: boolean, cause: Error | undefined): void;
-  /** A failure that the partition survives, to be logged. */
+  /** Reports a failure that the partition survives, so that it can be logged. */
   onTrouble(what: string, error: unknown): void;
 }

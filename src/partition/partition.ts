@@ -66,10 +66,10 @@ export class Partition implements Replica {
   readonly #eraser: Eraser;
   readonly rejoining: Rejoining;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  /** Until then the topic is expected to get streams. */
+  /** The monotonic time until which the topic is expected to get streams. */
   #switchingUntilMs = 0;
   #closing: Promise<void> | undefined;
-  /** Entries that will free disk space, and are not committed yet. */
+  /** The number of uncommitted entries that will free disk space. */
   #freeing = 0;
   /** The term that was reported by onLeading(). */
   #ledTerm: number | undefined;
@@ -173,7 +173,7 @@ export class Partition implements Replica {
         if (options.streamPlace === undefined) return undefined;
         const isSwitching = clock.monotonicMs() < this.#switchingUntilMs || streams.hasKeyCheckAt(clock.nowMs());
         const place = options.streamPlace(isSwitching);
-        // By its log the topic has streams: the catalog of this node is behind, and may lack partitions too.
+        // According to its log the topic has streams, so this node's catalog lags, and may lack partitions too.
         return place ?? (streams.followed && 'unknown');
       },
     });
@@ -251,12 +251,12 @@ export class Partition implements Replica {
     return this.#options.groupId;
   }
 
-  /** The index by stream. Undefined: the log has no streams, or the index is not complete. */
+  /** The stream index. Undefined: the log has no streams, or the index is not complete. */
   get streams(): StreamIndex | undefined {
     return this.#streams.whole;
   }
 
-  /** Undefined: the log has no streams. */
+  /** The size of the stream index, or undefined if the log has no streams. */
   get streamsSize(): StreamsSize | undefined {
     const { size } = this.#streams;
     return size && { ...size, toErase: this.#eraser.waiting };
@@ -267,12 +267,12 @@ export class Partition implements Replica {
     this.#streams.forgetDeleted(isShort, keptMs);
   }
 
-  /** Whether appends that would make a new stream are refused. */
+  /** Sets whether appends that would create a stream are refused. */
   limitStreams(isFull: boolean): void {
     this.#streams.limit(isFull);
   }
 
-  /** Markers of streams count from there on, because an entry of the log says so. Undefined: there is none. */
+  /** The offset from which stream markers count, as an entry of the log set it. Undefined if there is no such entry. */
   get streamsFrom(): Offset | undefined {
     return this.#state.streamsFrom;
   }
@@ -282,7 +282,7 @@ export class Partition implements Replica {
     return this.#state.producers.check(producer, 1);
   }
 
-  /** Takes no records into partitions where their streams will not be, for a while. */
+  /** Refuses, for KEY_CHECK_MS, records whose key would belong to another partition once the topic has streams. */
   expectStreams(): void {
     this.#switchingUntilMs = this.#clock.monotonicMs() + KEY_CHECK_MS;
   }
@@ -292,7 +292,7 @@ export class Partition implements Replica {
     return this.#proposeControl(encodeControl({ kind: 'key-check' }), false);
   }
 
-  /** Leader: begins the streams of a topic that was switched, by an entry of the log. Once is enough. */
+  /** Leader: enables streams on an existing topic by appending a control entry. One such entry is enough. */
   beginStreams(): void {
     if (this.#streams.followed === undefined) void this.#proposeControl(encodeControl({ kind: 'streams' }), false);
   }
@@ -305,7 +305,7 @@ export class Partition implements Replica {
     return this.#raft.term;
   }
 
-  /** All facts at once, for status pages. The single getters are cheaper. */
+  /** The whole status, for status pages. The single getters are cheaper. */
   get status(): PartitionStatus {
     return statusOf({ raft: this.#raft, reads: this.reads, log: this.#log, rejoining: this.rejoining });
   }
@@ -345,7 +345,7 @@ export class Partition implements Replica {
   /**
    * Appends a checked batch. Resolves when it is committed and applied here, or with a refusal.
    * @param batch Owned by the partition from now on: base offset and leader epoch are written into it.
-   * @param demands The version that the stream of the records must have, whether they belong where they are,
+   * @param demands The version that the records' stream must have, whether they may be in any partition,
    *   whether they have their offsets already, and whether their producer is to be fenced instead.
    */
   append(
@@ -391,7 +391,10 @@ export class Partition implements Replica {
     return new Promise((settle) => this.#queue.push({ kind: 'command', command, isFreeing, settle }));
   }
 
-  /** For entries that free space: without a free byte, they and those that wait before them get the reserve. */
+  /**
+   * Proposes an entry that frees space. If the disk is full, the reserve is released for it and for the entries before
+   * it.
+   */
   async #withReserve(propose: () => Promise<AppendOutcome>): Promise<AppendOutcome> {
     this.#freeing += 1;
     try {
@@ -407,8 +410,8 @@ export class Partition implements Replica {
   }
 
   /**
-   * A message of a peer, whose bytes the partition owns from now on. A malformed or damaged one is dropped, since the
-   * sender repeats it.
+   * Handles a message from a peer, whose bytes the partition owns from now on. A malformed or damaged one is dropped,
+   * since the sender repeats it.
    */
   receive(from: string, bytes: Uint8Array): void {
     if (this.isClosed) return;
@@ -457,7 +460,7 @@ export class Partition implements Replica {
   /** Requests that `to` takes over. False: this replica does not lead, or `to` is no voter. */
   transferTo(to: string): boolean {
     const isStarted = this.#raft.transferTo(to);
-    // Before the order to campaign is sent (R8).
+    // The lease must end before the order to campaign is sent (R8).
     if (isStarted) this.#readIndex.forbidLease();
     this.#drive.run();
     return isStarted;
@@ -491,7 +494,7 @@ export class Partition implements Replica {
     this.#drive.run();
   }
 
-  /** Seeks no leadership from now on. Partitions that it leads it keeps until they are transferred. */
+  /** Stops seeking leadership. If this replica leads, it keeps leading until the leadership is transferred. */
   resign(): void {
     this.#eligibility.resign();
     this.#drive.run();
@@ -536,12 +539,12 @@ export class Partition implements Replica {
     try {
       await this.#inbox.close();
       await this.#streams.close();
-      // The log first: snapshots that wait for space on a full disk end only with it.
+      // The log closes first, because snapshots that wait for space on a full disk end only then.
       await this.#log.close();
       await this.snapshots.settled();
       await this.rejoining.settled();
     } finally {
-      // Its bytes count towards the budget of the whole node.
+      // The bytes of the cache count towards the budget of the whole node.
       this.#cache.clear();
     }
   }

@@ -5,7 +5,7 @@ import type { PartitionDependencies, PartitionOptions } from './options.ts';
 import type { PartitionState } from './state/partition-state.ts';
 import type { PendingEntries } from './state/pending-entries.ts';
 
-/** Appends that one follower has not answered yet. */
+/** The limit on unanswered appends to one follower. */
 const INFLIGHT_MESSAGES_MAX = 256;
 /**
  * A learner has caught up when it lacks at most this many committed entries: what a leader sends within a few flushes.

@@ -18,7 +18,7 @@ import { Lease, type LeaseOptions } from './lease.ts';
 export type ReadIndexOutcome =
   | {
       readonly kind: 'confirmed';
-      /** How it was confirmed. */
+      /** How the leadership was confirmed. */
       readonly level: 'linearizable' | 'lease';
       /** A replica that has applied this index may serve the read. */
       readonly index: LogIndex;
@@ -40,7 +40,7 @@ interface Round {
 export interface ReadIndexParts {
   readonly raft: Raft;
   readonly clock: Clock;
-  /** undefined: leases are off. */
+  /** The lease settings, or undefined if leases are off. */
   readonly lease: LeaseOptions | undefined;
   /** Runs the drive loop after a change of the core. */
   run(): void;
@@ -61,11 +61,11 @@ export class ReadIndex {
     this.#lease = new Lease(parts.raft, parts.clock, parts.lease);
   }
 
-  /** @param mayLease A lease is sufficient. Without one a round is needed nevertheless. */
+  /** Requests a read index. @param mayLease A lease is sufficient. If none is held, a round is still needed. */
   ask(mayLease: boolean): Promise<ReadIndexOutcome> {
     const { raft } = this.#parts;
     if (this.#isClosed || raft.role !== 'leader') return Promise.resolve(NOT_LEADER);
-    // First the commit index, then the clock: a lease that is valid after the index was read was valid when it was
+    // The commit index is read before the clock: a lease that is valid after the index was read was valid when it was
     // read.
     const { commit: index, term } = raft;
     if (mayLease && this.#isNoopCommitted() && this.#lease.isHeld()) {

@@ -1,7 +1,7 @@
 /**
  * Reads committed batches by offset, from the tail cache or from disk: below the high watermark, from the log start on,
  * and only bytes that pass their checksum. A damaged entry is first repaired from a peer; if that fails, the read fails
- * with the place of the damage.
+ * with the position of the damage.
  */
 import {
   crc32c,
@@ -35,7 +35,7 @@ import type { StreamRow } from './streams/stream-table.ts';
 
 /** Stored bytes that cannot be read. */
 export interface Unreadable {
-  /** 'busy': too many files are open. The bytes may be sound, and a later read may succeed. */
+  /** 'busy': too many files are open. The bytes may be intact, and a later read may succeed. */
   readonly kind: 'damaged' | 'busy';
   readonly file: string | undefined;
   readonly position: number | undefined;
@@ -91,7 +91,7 @@ export interface DescribedStream {
   readonly version: Offset;
   readonly isClosed: boolean;
   readonly records: number;
-  /** The offset of the first one; behind the version when there is none. */
+  /** The offset of its first record. It is greater than the version if there is none. */
   readonly earliest: Offset;
   readonly isDeleted?: true;
   readonly erased?: boolean;
@@ -117,37 +117,37 @@ export interface StreamsPage {
 
 export interface StreamMarkers {
   readonly markers: readonly DecodedRecord[];
-  /** Others are below it. Absent: there are none. */
+  /** The offset below which more markers may exist. It is absent if there are none. */
   readonly next?: Offset | undefined;
 }
 
 export interface ListedPart {
-  /** The list has the streams as they were when this was the tail. */
+  /** Lists the streams as they were when this offset was the tail. */
   readonly end?: Offset | undefined;
-  /** Also those that were deleted, and are kept for their forks. */
+  /** Includes streams that were deleted and are kept for their forks. */
   readonly isAll?: boolean | undefined;
 }
 
 /** What a reader of one stream gets. */
 export interface StreamView {
-  /** It has read all before the offset. So it gets the deletion of the stream, also when the name is used again. */
+  /** The reader has read everything before the offset, so it sees the stream's deletion even if the name was reused. */
   readonly isContinued?: boolean | undefined;
-  /** It reads for a fork: also a stream that was deleted, and is kept for that. */
+  /** The reader serves a fork, so it also sees a deleted stream that is kept for its forks. */
   readonly isSource?: boolean | undefined;
 }
 
 const TEXT = new TextDecoder();
-/** Records of a stream that are looked up for one read. */
+/** The number of index entries that one read of a stream looks up. */
 const PLACES_PER_READ = 1_000;
-/** Streams of a list that are read without a turn for others: from memory that takes no wait at all. */
+/** A listing yields to the event loop after this many streams, because reads from memory never wait. */
 const LISTED_PER_TURN = 50;
-/** The first one that is no marker is found among so many, as a rule. */
+/** The number of index entries per lookup of a stream's first record. As a rule, not all of them are markers. */
 const PLACES_TO_FIRST = 16;
 /** Bytes of one read across entries without records: each is only a header, so thousands fit. */
 const HOLE_BYTES = 256 * 1024;
 const CLOSED = { kind: 'closed' } as const;
 
-/** Batches whose records were looked up, as long as they are in memory: many readers take one record each. */
+/** Indexes of batches, kept while the batch is in memory, because many readers take one record each. */
 const INDEXED = new WeakMap<Uint8Array, IndexedBatch>();
 const INDEXED_RECORDS_MIN = 16;
 
@@ -177,12 +177,12 @@ export class Reads {
     return Math.min(this.#parts.state.logStart, this.tail);
   }
 
-  /** Records before it are no markers of streams, whatever their headers say. */
+  /** The offset from which markers count. Earlier records are not stream markers, whatever their headers say. */
   get markersFrom(): Offset {
     return this.#parts.streams?.markersFrom ?? this.#parts.state.streamsFrom ?? 0;
   }
 
-  /** As `earliest`, of one stream. */
+  /** The first readable offset of one stream. */
   earliestOf(name: Uint8Array): Offset {
     return Math.min(Math.max(this.earliest, this.#parts.streams?.firstOf(name) ?? 0), this.tail);
   }
@@ -230,7 +230,7 @@ export class Reads {
   }
 
   async read(offset: Offset, bytesMax: number): Promise<ReadOutcome> {
-    // Before the check for the tail: a reader at the tail of a closed partition would wait there for ever.
+    // This check comes first: a reader at the tail of a closed partition would wait there forever.
     if (this.#isClosed) return CLOSED;
     if (offset > this.tail) return { kind: 'out-of-range' };
     if (offset < this.earliest) return { kind: 'trimmed' };
@@ -246,8 +246,8 @@ export class Reads {
   }
 
   /**
-   * As read(), but only the records of one stream. Undefined: there is no index. Without a record the next read begins
-   * at the tail.
+   * Like read(), but returns only the records of one stream, or undefined if there is no index. If the stream has no
+   * more records, the next read begins at the tail.
    */
   async readStream(
     name: Uint8Array,
@@ -260,7 +260,7 @@ export class Reads {
     if (this.#isClosed) return CLOSED;
     const { tail } = this;
     if (offset > tail) return { kind: 'out-of-range' };
-    // After a restart the log may begin behind the log start, until the trim is applied again.
+    // After a restart the log may begin after the log start, until the trim is applied again.
     if (offset < Math.max(this.earliestOf(name), log.firstOffset)) return { kind: 'trimmed' };
     const found = await this.#fromDisk(async () => ({
       kind: 'places' as const,
@@ -269,7 +269,7 @@ export class Reads {
     if (found.kind !== 'places') return found;
     const offsets = found.places.map((place) => place.offset).filter((place) => place < tail);
     const isAll = found.places.length < PLACES_PER_READ || offsets.length < found.places.length;
-    // Of a stream that was deleted its end alone, also when the batch has more.
+    // A deleted stream yields only its final markers, even if their batch contains more of its records.
     const only = found.places.some(({ mark }) => mark === MARKS.none) ? undefined : new Set(offsets);
     const batches: Uint8Array[] = [];
     const appendTimes: number[] = [];
@@ -302,7 +302,7 @@ export class Reads {
     return { kind: 'batches', batches, appendTimes, nextOffset: isAll ? tail : nextOffset, isCompacted: true };
   }
 
-  /** Where the first `max` records and markers of a stream behind `after` are. Undefined: there is no index. */
+  /** Returns the offsets of a stream's first `max` records and markers after `after`, or undefined without an index. */
   async offsetsOf(name: Uint8Array, after: Offset, max: number): Promise<readonly Offset[] | Unreadable | undefined> {
     const { streams } = this.#parts;
     if (streams === undefined) return undefined;
@@ -312,7 +312,7 @@ export class Reads {
     return found.places.map(({ offset }) => offset).filter((offset) => offset < tail);
   }
 
-  /** Where the next records for a reader are. */
+  /** Returns the index entries of the next records that a reader of the stream sees. */
   async #placesFor(
     streams: StreamIndex,
     name: Uint8Array,
@@ -343,8 +343,9 @@ export class Reads {
   }
 
   /**
-   * The batch with the first of the offsets. Of a large one only parts: those with these records.
-   * @param isAll Whether these are all that the stream has.
+   * Reads the batch that contains the first of the offsets. A large batch is read only in the parts that contain these
+   * records.
+   * @param isAll Whether the stream has no further records after these.
    */
   #readPlaces(offsets: readonly Offset[], isAll: boolean): Promise<ReadOutcome> {
     const offset = offsets[0]!;
@@ -367,7 +368,7 @@ export class Reads {
     });
   }
 
-  /** The streams of the topic's partition with the newest records below `before`, newest first. Undefined: as above. */
+  /** Lists the streams by their last record below `before`, newest first. Returns undefined if there is no index. */
   async newestStreams(
     before: Offset,
     max: number,
@@ -405,7 +406,7 @@ export class Reads {
     return idle;
   }
 
-  /** Whether the index by stream is there and complete. */
+  /** Whether the stream index exists and is complete. */
   get hasStreams(): boolean {
     return this.#parts.streams !== undefined;
   }
@@ -415,7 +416,10 @@ export class Reads {
     return this.#parts.streams?.row(name, this.earliest);
   }
 
-  /** @param row Of streamRow(), once its last record is committed. Undefined: there is no such stream. */
+  /**
+   * Describes a stream, or returns undefined if it does not exist.
+   * @param row The result of streamRow(), once its last record is committed.
+   */
   async describeStream(
     name: Uint8Array,
     row: KnownStream | undefined = this.streamRow(name),
@@ -435,8 +439,9 @@ export class Reads {
   }
 
   /**
-   * The last markers of a stream below an offset, without those that close or delete it. @param row As above.
-   * @param max How many are looked at.
+   * Returns the last markers of a stream below an offset, except those that close or delete it.
+   * @param row See describeStream().
+   * @param max How many markers are examined.
    */
   async streamMarkers(name: Uint8Array, row: StreamRow, before: Offset, max: number): Promise<StreamMarkers> {
     const wanted = { after: this.earliest - 1, before, max };
@@ -449,7 +454,7 @@ export class Reads {
     return { markers, ...(places.length === max && { next: places[0]!.offset }) };
   }
 
-  /** The records of a stream from its last one back to an offset. @param row As above. */
+  /** Yields the records of a stream from its last one back to an offset. For `row`, see describeStream(). */
   async *streamBackwards(name: Uint8Array, row: StreamRow, from: Offset): AsyncGenerator<StreamRecord> {
     for await (const offset of this.#parts.streams!.backwards(name, row.last + 1)) {
       if (offset < Math.max(from, this.earliest)) return;
@@ -464,7 +469,7 @@ export class Reads {
     return found !== undefined && isSameKey(found.record.key, name) ? found : undefined;
   }
 
-  /** The record of any stream at an offset below the tail. Undefined: as above. */
+  /** The record of any stream at an offset below the tail. Undefined: it is not stored, or cannot be read. */
   async #recordAt(offset: Offset): Promise<StreamRecord | undefined> {
     const outcome = offset < this.earliest ? undefined : await this.#readPlaces([offset], true);
     if (outcome?.kind !== 'batches' || outcome.batches.length === 0) return undefined;
@@ -473,8 +478,8 @@ export class Reads {
   }
 
   /**
-   * Calls `wake` once, when a record of the stream at or behind `offset` can be read.
-   * @param wake Gets the offset from which to read on, if that is known: the stream has nothing before it. Retention
+   * Calls `wake` once, when a record of the stream at or after `offset` can be read.
+   * @param wake Gets the offset from which to continue, if that is known: the stream has nothing before it. Retention
    *   may have removed the records of other streams there.
    */
   watchStream(name: Uint8Array, offset: Offset, wake: (from: Offset | undefined) => void): FeedWaiter {
@@ -493,7 +498,7 @@ export class Reads {
     return offset >= this.tail || this.#parts.cache.indexOfOffset(offset) !== undefined;
   }
 
-  /** As isInMemory(), for a read of one stream. */
+  /** Like isInMemory(), for a read of one stream. */
   isStreamInMemory(name: Uint8Array, offset: Offset): boolean {
     const row = this.streamRow(name);
     if (row === undefined || row.last < offset) return true;
@@ -556,7 +561,7 @@ export class Reads {
         if (!(error instanceof StorageError)) throw error;
         if (this.#isClosed || error.code === 'CLOSED') return CLOSED;
         const { code, index, file, position } = error;
-        // An entry that fails again after its repair would fail for ever.
+        // An entry that fails again after its repair would fail forever.
         const isNew = code === 'CORRUPT' && index !== undefined && index !== repaired;
         if (isNew && (await this.#parts.repair(index))) {
           repaired = index;
@@ -575,14 +580,14 @@ function outcomeOf({ batch, appendTimeMs, nextOffset }: ReadBatch): ReadOutcome 
   return { kind: 'batches', batches: [batch], appendTimes: [appendTimeMs], nextOffset, isCompacted: true };
 }
 
-/** From the end: names often begin alike. */
+/** Whether `name` is at `start` in the batch. It compares from the end, because names often share a prefix. */
 function isAt(batch: Uint8Array, start: number, name: Uint8Array): boolean {
   let at = name.length - 1;
   while (at >= 0 && batch[start + at] === name[at]) at -= 1;
   return at < 0;
 }
 
-/** The first record of a stream between two offsets, both excluded, that is no marker. */
+/** The first record of a stream between two offsets, both excluded, that is not a marker. */
 async function firstRecord(
   streams: StreamIndex,
   name: Uint8Array,
@@ -619,7 +624,7 @@ function batchesOf(entries: readonly LogEntry[]): ReadOutcome | undefined {
   return nextOffset === undefined ? undefined : { kind: 'batches', batches, appendTimes, nextOffset, isCompacted };
 }
 
-/** Whether a record is one of its stream. */
+/** Whether a record with this mark has an index entry, and so belongs to its stream. */
 function isPlace(mark: Mark, mayBeMarker: boolean): boolean {
   return mayBeMarker ? mark !== MARKS.trim : mark === MARKS.none;
 }

@@ -1,4 +1,4 @@
-/** All facts about a partition at once, for status pages, readiness and tests. */
+/** The whole status of a partition, for status pages, readiness and tests. */
 import type { Damage, Log, LogIndex, Offset } from '../../storage/index.ts';
 import type { Raft, RaftStatus } from '../raft/index.ts';
 import type { Reads } from './reads.ts';

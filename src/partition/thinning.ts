@@ -6,9 +6,9 @@ import type { Log, LogEntry, LogIndex } from '../../storage/index.ts';
 import type { KeyMap } from './state/key-map.ts';
 
 export interface PassRun {
-  /** Empty, and lent for the pass. Its size limits the memory of a pass, whatever the number of keys. */
+  /** An empty map that is lent to the pass. Its size limits the memory of a pass, whatever the number of keys. */
   readonly map: KeyMap;
-  /** Called after each piece of work with the bytes read and written; the pass continues when it resolves. */
+  /** Called after each chunk of work with the bytes read and written; the pass continues when it resolves. */
   pace(bytes: number): Promise<void>;
 }
 
@@ -35,9 +35,9 @@ export interface SealedSegment {
 export interface Thinning {
   readonly log: Log;
   readonly segments: readonly SealedSegment[];
-  /** Largest size of a rewritten segment: small neighbours are joined up to it. */
+  /** Largest size of a rewritten segment: small adjacent segments are merged up to it. */
   readonly segmentBytes: number;
-  /** The bytes that stay of a batch: the same array when nothing is removed. */
+  /** Returns the bytes to keep of a batch: the same array when nothing is removed. */
   keep(entry: LogEntry): Uint8Array;
   pace(bytes: number): Promise<void>;
 }
@@ -51,7 +51,7 @@ export async function thinSegments(
   const { log, segments, segmentBytes, keep, pace } = thinning;
   let [reclaimedBytes, segmentsRewritten] = [0, 0];
   for (const group of groupsOf(segments, segmentBytes)) {
-    // Joins small segments even if nothing is removed: otherwise a slow topic would keep several segments, and a
+    // Merges small segments even if nothing is removed: otherwise a slow topic would keep several segments, and a
     // snapshot for each, for every day of its life.
     if (group.length === 1 && !(await hasLess(group[0]!, thinning))) continue;
     const rewritten = await log.rewrite(group[0]!.firstIndex, group.at(-1)!.lastIndex, { keep, throttle: pace });
@@ -79,7 +79,7 @@ async function hasLess({ firstIndex, lastIndex }: SealedSegment, { log, keep, pa
   return false;
 }
 
-/** Groups neighbours that fit into one segment together. */
+/** Groups adjacent segments that fit into one segment together. */
 function groupsOf(segments: readonly SealedSegment[], bytesMax: number): SealedSegment[][] {
   const groups: SealedSegment[][] = [];
   let bytes = 0;

@@ -1,7 +1,7 @@
 /**
  * Damage in the log of an open partition: entries are repaired from peers and supplied to them. After every change of
  * the damage, this replica's right to vote, acknowledge and lead is updated before the core runs again (R19).
- * EntryRepair finds and places the entries; VotingEligibility knows the rights.
+ * EntryRepair fetches and writes the entries; VotingEligibility decides what the replica may do.
  */
 import { entryBytes, isStorageError, type Log, type LogIndex, StorageError } from '../../../storage/index.ts';
 import type { Raft } from '../../raft/index.ts';
@@ -29,7 +29,7 @@ const VERIFY_BYTES = 256 * 1024;
 export class DamageRepair {
   readonly #parts: DamageRepairParts;
   /**
-   * The snapshot at the start of the log is damaged. Its entries are gone, so it cannot be made again here. Another
+   * The snapshot at the start of the log is damaged. Its entries are gone, so it cannot be rebuilt here. Another
    * replica must lead, or a follower that needs the snapshot would never get it.
    */
   #lacksState = false;
@@ -48,8 +48,8 @@ export class DamageRepair {
   /** Repairs all known damage, as far as peers can supply it. */
   async repairAll(): Promise<void> {
     const { log, entryRepair, eligibility, isClosed, yieldLeadership } = this.#parts;
-    // Here, and not when a read fails: otherwise two replicas without the snapshot would pass the leadership to each
-    // other at every read.
+    // Leadership moves here, and not when a read fails: otherwise two replicas without the snapshot would pass the
+    // leadership to each other at every read.
     if (this.#lacksState && !isClosed()) {
       this.#lacksState = false;
       yieldLeadership();
@@ -87,7 +87,7 @@ export class DamageRepair {
     }
   }
 
-  /** One entry, for a peer whose copy is damaged. */
+  /** Reads one entry for a peer whose copy is damaged. */
   async supply(wanted: WantedEntry): Promise<OneSupply> {
     const { log, state } = this.#parts;
     const supplied = await supplyEntry(log, wanted, state.appliedIndex);
@@ -96,7 +96,7 @@ export class DamageRepair {
     return supplied;
   }
 
-  /** Entries for a follower could not be read. */
+  /** To be called when entries for a follower could not be read. */
   readFailed(error: unknown): void {
     const { raft, isClosed, run, onTrouble } = this.#parts;
     const isDamaged = error instanceof StorageError && error.code === 'CORRUPT';

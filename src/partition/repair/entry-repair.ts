@@ -4,14 +4,14 @@
  * chain checksum fit.
  *
  * Entries of one damaged region are repaired in index order, since the size of each one says where the next begins. A
- * large region, for example a lost file, comes back by writing its whole segment again: in place, each entry would take
+ * large region, for example a lost file, is repaired by rewriting its whole segment: in place, each entry would take
  * a flush of its own.
  *
- * Sometimes the damaged place must be cut off instead. If a peer knows an entry to be committed and it does not fit
- * here, this log held another entry in that place, which was never committed: its leader would cut it too. Where the
- * term of the damaged entry is a guess (isTermKnown), only such a misfit proves it, since an entry that is cut by
- * mistake may have been acknowledged. Where no peer has an entry, an earlier one that is committed and differs from the
- * one here proves the same for everything after it.
+ * Sometimes the log must be truncated at the damage instead. If a peer knows an entry to be committed and it does not
+ * fit here, this log held another entry at that index, which was never committed: its leader would truncate it too.
+ * Where the term of the damaged entry is a guess (isTermKnown), only such a mismatch proves it, since an entry that is
+ * truncated by mistake may have been acknowledged. Where no peer has an entry, an earlier one that is committed and
+ * differs from the one here proves the same for everything after it.
  */
 import {
   type Damage,
@@ -28,7 +28,7 @@ import { LostEntries } from './lost-entries.ts';
 
 /** The largest region whose entries are repaired one by one. */
 const ONE_BY_ONE_MAX = 8;
-/** Entries of a larger region that are requested at the same time. Each of them may be as large as a batch may be. */
+/** How many entries of a large region are requested concurrently. Each may have the maximum size of a batch. */
 const ASKED_AT_ONCE = 4;
 
 export interface EntryRepairParts {
@@ -36,7 +36,7 @@ export interface EntryRepairParts {
   readonly groupId: number;
   readonly dependencies: Pick<PartitionDependencies, 'fetchEntry' | 'metrics'>;
   readonly events: Pick<PartitionEvents, 'onTrouble' | 'onLostEntry'>;
-  /** Whether the end of the log may be cut here. As soon as there is a Raft core, only the core cuts. */
+  /** Whether the log may be truncated here. Once the Raft core exists, only the core truncates. */
   mayCut(): boolean;
   /** An entry was repaired with the bytes of a peer, which may hold records that were compacted away here. */
   onRestored(): void;
@@ -44,7 +44,7 @@ export interface EntryRepairParts {
 
 export class EntryRepair {
   readonly #parts: EntryRepairParts;
-  /** The last repair: they run one after the other. */
+  /** The latest repair. Repairs run one at a time. */
   #work: Promise<unknown> = Promise.resolve();
   /** Repairs that run or wait, by index: each entry is fetched once, however many callers need it. */
   readonly #repairs = new Map<LogIndex, Promise<boolean>>();
@@ -90,7 +90,7 @@ export class EntryRepair {
     return repairing;
   }
 
-  /** Whether a damaged entry may still be sound on a replica that did not respond. */
+  /** Whether a damaged entry may still be intact on a replica that did not respond. */
   mayReturn(index: LogIndex): boolean {
     const first = this.#covering(index)?.firstIndex;
     return first !== undefined && (this.#lost.get(first)?.unreachable.length ?? 0) > 0;
@@ -115,7 +115,7 @@ export class EntryRepair {
 
   /** Repairs all known damage, as far as peers can supply it. A region that fails does not stop the others. */
   async repairAll(): Promise<void> {
-    // Entries that were cut off, trimmed or replaced by a snapshot are no longer missing.
+    // Entries that were truncated, trimmed or replaced by a snapshot are no longer missing.
     this.#lost.keep((index) => this.#covering(index) !== undefined);
     for (const { lastIndex } of [...this.#parts.log.damage]) await this.repair(lastIndex);
   }
@@ -260,7 +260,7 @@ export class EntryRepair {
       dependencies.metrics.add('logdrive_wal_repairs_total', repaired);
       return 'done';
     } catch (error) {
-      // Another entry of the segment could not be supplied, or is another one on the other replicas. That says nothing
+      // Another entry of the segment could not be supplied, or differs on the other replicas. That says nothing
       // about this entry, whose own error is reported.
       if (isStorageError(error, 'CORRUPT')) return isOvertaken ? 'overtaken' : 'refused';
       if (!isStorageError(error, 'OUT_OF_RANGE')) throw error;

@@ -1,7 +1,7 @@
 /**
  * Supplies one entry to a peer whose copy is damaged. A committed entry is supplied to every peer. An uncommitted one
  * is supplied if it is the requested one: two logs that hold an entry with the same index and term are equal up to it
- * (Raft paper 5.3). Otherwise a group that needs the damaged replica for a majority would wait for ever: the commit for
+ * (Raft paper 5.3). Otherwise a group that needs the damaged replica for a majority would wait forever: the commit for
  * the repair, and the repair for the commit.
  */
 import {
@@ -25,7 +25,7 @@ export interface SuppliedEntry {
   readonly isCommitted: boolean;
 }
 
-/** No peer that responded has it. */
+/** The result when no peer that responded has the entry. */
 export interface Unsupplied {
   readonly entry: undefined;
   /**
@@ -55,8 +55,8 @@ export function wantedEntry(log: Pick<Log, 'damage' | 'termAt'>, index: LogIndex
 
 /**
  * Whether the term that this log gives for an entry is certain. In a damaged region at the end of the log, the last
- * term is known from the sound entry after it, and the first from the entry before it. In between it is a guess, unless
- * both are equal. (For a sealed segment the manifest has the terms.)
+ * term is known from the intact entry after it, and the first from the entry before it. In between it is a guess,
+ * unless both are equal. (For a sealed segment the manifest has the terms.)
  */
 export function isTermKnown(log: Pick<Log, 'damage' | 'termAt'>, index: LogIndex): boolean {
   const found = log.damage.find((one) => one.where === 'tail' && covers(one, index));
@@ -79,7 +79,7 @@ export async function supplyEntry(log: Log, { index, witness }: WantedEntry, com
   if (index > log.lastIndex || !isAskedFor()) return undefined;
   try {
     const entry = (await log.read(index, 1))[0];
-    // The log may have been cut during the read.
+    // The log may have been truncated during the read.
     return entry === undefined || !isAskedFor() ? undefined : { entry, isCommitted };
   } catch (error) {
     // Too many files are open: the entry is here, and the requesting node must not take it for lost.

@@ -1,13 +1,13 @@
 /**
  * The entries of one log that are damaged here and that no peer supplied at the last request. The worst of them
- * determines the state of the partition: an entry that every replica has lost stops it; one that may be sound on an
+ * determines the state of the partition: an entry that every replica has lost stops it; one that may be intact on an
  * unreachable replica is waited for. Neither is final: an entry that becomes available is repaired.
  */
 import type { LogIndex } from '../../../storage/index.ts';
 
 export interface LostEntry {
   readonly index: LogIndex;
-  /** The place of its bytes on this node. */
+  /** The location of its bytes on this node. */
   readonly file: string;
   readonly position: number;
   /** Replicas that did not respond. Empty: it is damaged or missing on all of them. */
@@ -56,7 +56,7 @@ function isSame(a: LostEntry | undefined, b: LostEntry | undefined): boolean {
   return a.index === b.index && a.position === b.position && a.unreachable.join() === b.unreachable.join();
 }
 
-/** For people: which entry, where its bytes should be, and which nodes may still have it. */
+/** Describes a lost entry for operators: its index, where its bytes should be, and which nodes may still have it. */
 export function describeLostEntry({ index, file, position, unreachable }: LostEntry): string {
   const what = `entry ${index} (byte ${position} of ${file})`;
   return unreachable.length === 0

@@ -1,5 +1,5 @@
 /**
- * The part of a damaged log that can be read while its replica waits for lost entries, perhaps for ever: everything
+ * The part of a damaged log that can be read while its replica waits for lost entries, perhaps forever: everything
  * that is known to be committed and passes its checksums. The replica does not vote, acknowledge or lead meanwhile
  * (R19), and recovery changes only later entries.
  */
@@ -20,7 +20,7 @@ export interface Replica {
 
 const READ_BYTES = 1024 * 1024;
 
-/** @param state The state up to which the log was replayed. */
+/** Builds a read-only replica from a damaged log. @param state The state up to which the log was replayed. */
 export async function readablePart(
   log: Log,
   state: PartitionState,

@@ -1,6 +1,6 @@
 /**
  * A log that is open while its state is being brought up to date. That may wait for peers to supply damaged entries,
- * for ever if no replica has them. Meanwhile this class supplies sound entries to peers, and after a while its readable
+ * forever if no replica has them. Meanwhile this class supplies intact entries to peers, and after a while its readable
  * part to readers.
  */
 import type { Log, LogIndex } from '../../../storage/index.ts';
@@ -32,12 +32,12 @@ export class RecoveringLog {
     this.#parts = parts;
   }
 
-  /** Undefined while it is too early to serve readers from it. */
+  /** The readable part of the log, or undefined while it is too early to serve readers from it. */
   get soundPart(): Replica | undefined {
     return this.#soundPart;
   }
 
-  /** One entry, for a peer whose copy is damaged. */
+  /** Reads one entry for a peer whose copy is damaged. */
   readEntry(wanted: WantedEntry): Promise<OneSupply> {
     const { log } = this.#parts;
     return supplyEntry(log, wanted, log.commitHint);

@@ -1,5 +1,5 @@
 /**
- * The way back of a replica that lost what it may have promised: its log, its term and vote, or the end of its log
+ * The recovery of a replica that lost what it may have promised: its log, its term and vote, or the end of its log
  * (R19, R21). docs/raft.md, "Rejoining", argues why this is safe without a change of the membership.
  *
  *   1 the marker is durable       no vote, no campaign; acks do not count (raft: isRejoining)
@@ -24,7 +24,7 @@ import { encodeControl } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { EntryRepair } from './entry-repair.ts';
 
-/** A random id that names one loss. */
+/** The size of a marker's id, which is random and identifies one loss. */
 const MARKER_BYTES = 16;
 
 export interface RejoiningParts {
@@ -54,7 +54,7 @@ export class Rejoining {
   #discardReason: string | undefined;
   /** The marker is being written, or step 4 or 5 runs. */
   #isBusy = false;
-  /** The last such work. Its failure was reported. */
+  /** The latest such task. Its failure has been reported, so the promise does not reject for it. */
   #busy: Promise<void> = Promise.resolve();
 
   /** @param marker The marker on disk. */
@@ -90,7 +90,7 @@ export class Rejoining {
   poll(): string | undefined {
     const { entryRepair, raft, nodeId } = this.#parts;
     const { unrepairable } = entryRepair;
-    // If the other replicas are no majority, none could take it back: the rest of its log is better than nothing.
+    // If the other replicas are not a majority, they could not readmit it: the rest of its log is better than nothing.
     if (unrepairable !== undefined && canDoWithout(raft.membership, nodeId))
       this.discardLog(`entry ${unrepairable.firstIndex} is damaged, and every other replica has trimmed it`);
     this.#persist();
@@ -107,8 +107,8 @@ export class Rejoining {
   }
 
   /**
-   * To be called when this replica is found to have lost what it may have promised. It loses its rights at once; the
-   * marker is written afterwards. Does nothing if it is rejoining already.
+   * To be called when this replica is found to have lost what it may have promised. It stops voting and acknowledging
+   * at once; the marker is written afterwards. Does nothing if it is rejoining already.
    */
   start(reason: string): void {
     const { raft, run, dependencies, events, isClosed } = this.#parts;
@@ -120,7 +120,7 @@ export class Rejoining {
     this.#persist();
   }
 
-  /** As start(), for a log that cannot be repaired and has to be replaced. */
+  /** Like start(), for a log that cannot be repaired and has to be replaced. */
   discardLog(reason: string): void {
     if (this.#discardReason !== undefined || this.#parts.isClosed()) return;
     this.#discardReason = reason;
@@ -173,7 +173,7 @@ export class Rejoining {
     this.#marker = undefined;
     this.#isMarkerDurable = false;
     if (isClosed()) return;
-    // The same, found at the last moment: the replica rejoins once more, with a new marker.
+    // The log turned out to be useless while the marker was being removed: the replica rejoins with a new marker.
     if (this.#discardReason !== undefined) {
       this.start(this.#discardReason);
       return;

@@ -1,5 +1,5 @@
 /**
- * Appends on their way into the log of a leader. What arrives within one turn of the event loop is proposed together:
+ * Queues appends for the log of a leader. What arrives within one event-loop tick is proposed together:
  * one run of the core, one group commit.
  *
  * Each such round costs every replica messages and a flush, whatever its size. So while many small appends wait for a
@@ -39,14 +39,14 @@ import type { AppendOutcome, AppendRefusal, QueuedAppend, QueuedBatch, QueuedCom
 import type { Drive } from './drive.ts';
 import { joinCommands } from './joined-commands.ts';
 
-/** The end of the log at the moment of proposing; it moves with each entry of the turn. */
+/** The end of the log at the moment of proposing; it moves with each entry of the round. */
 interface LogEnd {
   readonly groupId: number;
   readonly term: number;
   readonly index: number;
   readonly nextOffset: number;
   readonly chain: ChainSum;
-  /** Wall clock, but never before the last append time: append times never decrease within a partition. */
+  /** The wall-clock time, but never before the last append time: append times never decrease within a partition. */
   readonly appendTimeMs: number;
 }
 
@@ -59,20 +59,20 @@ export interface AppendQueueParts {
   readonly streams: Pick<LogStreams, 'followed' | 'whole'>;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Undefined: the topic has no streams. Unknown: not yet, on this node. */
+  /** Returns undefined if the topic has no streams, and 'unknown' if this node's catalog does not show them yet. */
   streamPlace(): StreamPlace | 'unknown' | undefined;
   /** False while the disk is full. Entries that free space are accepted longer than others. */
   mayTake(isFreeing: boolean): boolean;
-  /** Whether too few replicas take records. They still take what frees space. */
+  /** Whether too few replicas have space for records. They still accept entries that free space. */
   isMajorityFull(): boolean;
   /** Resolves with true when a majority has confirmed that this replica still leads. */
   isLeading(): Promise<boolean>;
 }
 
-/** With fewer entries on their way the node has time for a round each. */
+/** With fewer uncommitted entries than this, the node has time to give each its own round. */
 const BUSY_ENTRIES = 16;
 const ROUND_MS = 4;
-/** So many bytes are worth a round of their own. */
+/** This many queued bytes start a round without waiting. */
 const ROUND_BYTES = 64 * 1024;
 
 export class AppendQueue {
@@ -81,7 +81,7 @@ export class AppendQueue {
   #queuedBytes = 0;
   #hasCommands = false;
   #isTurnDue = false;
-  /** Monotonic: when the last round began. */
+  /** The monotonic time at which the last round began. */
   #roundMs = Number.NEGATIVE_INFINITY;
   #nextRound: TimerHandle | undefined;
   #isClosed = false;
@@ -157,14 +157,15 @@ export class AppendQueue {
       const entry = encodeAppend(append, { groupId: log.groupId, term, index: first, nextOffset, chain, appendTimeMs });
       nextOffset += entry.header.recordCount;
       chain = entry.header.chain;
-      // Pending at once, since a duplicate may follow in the same turn.
+      // The entry becomes pending at once, since a duplicate may follow in the same round.
       drive.accept(entry, waiterFor(append.settle));
     }
     drive.run();
   }
 
   /**
-   * What is to be appended now. Undefined: nothing; the append is settled, or waits for entries that are in the log.
+   * Returns the part of an append that must be written now. Returns undefined if there is none: the append is then
+   * settled, or waits for entries that are already in the log.
    */
   #newPartOf(append: QueuedAppend): QueuedAppend | undefined {
     const { raft, state } = this.#parts;
@@ -204,7 +205,7 @@ export class AppendQueue {
     return (append.kind === 'control' ? append.isFreeing : this.#isEnd(append)) && mayTake(true);
   }
 
-  /** Whether it ends streams, which frees space. */
+  /** Whether the batch ends streams, which frees space. */
   #isEnd({ batch }: QueuedBatch): boolean {
     return this.#parts.streams.followed !== undefined && endsStreams(batch);
   }
@@ -223,7 +224,7 @@ export class AppendQueue {
   }
 
   /**
-   * The append, unless a stream does not take it; then it is settled, or will be.
+   * Returns the append, unless a stream refuses it; then it is settled, or will be.
    * @param ownVersion The offset of the batch's last repeated record. A batch does not conflict with its own records.
    */
   #allowedByStreams(append: QueuedBatch, ownVersion?: number): QueuedBatch | undefined {
@@ -258,7 +259,7 @@ export class AppendQueue {
     holding.waiters ??= [];
     holding.waiters.push({
       applied: () => void refuse(),
-      // Nothing was appended, and without that record the next leader may take it.
+      // Nothing was appended, and without that record the next leader may accept the append.
       lost: () => append.settle({ kind: 'not-leader' }),
     });
     return undefined;
@@ -283,7 +284,7 @@ type KnownVerdict = Extract<ProducerVerdict, { kind: 'known' }>;
 
 const FORGOTTEN: KnownRecords = { baseOffset: undefined, index: 0, term: 0, appendTimeMs: 0 };
 
-/** The place of the records from `sequence` on, as far as they are in this entry. */
+/** The position of the records from `sequence` on, as far as they are in this entry. */
 function placeIn(header: EntryHeader | undefined, sequence: number): KnownRecords | undefined {
   if (header?.producer === undefined) return undefined;
   const { index, term, appendTimeMs, baseOffset, producer } = header;

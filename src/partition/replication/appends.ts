@@ -11,9 +11,9 @@ export type AppendRefusal =
   | { readonly kind: 'full'; readonly isMajority?: boolean }
   | { readonly kind: 'fenced'; readonly epoch: number }
   | { readonly kind: 'gap'; readonly expected: number }
-  /** The log does not end where the batch begins, which is copied with its offsets. */
+  /** A batch that is copied with its offsets does not begin where the log ends. */
   | { readonly kind: 'not-next'; readonly tail: number }
-  /** A part of it had to be cut off, and its records cannot be read. */
+  /** The batch's repeated records had to be removed, but its records cannot be decoded. */
   | { readonly kind: 'malformed'; readonly error: LogError }
   /** `isPartlyKnown`: only the new part of a partly repeated batch was refused. Its first records are in the log. */
   | ((StreamRefusal | Misplaced) & { readonly isPartlyKnown?: boolean })
@@ -24,19 +24,19 @@ export type AppendRefusal =
 
 export interface Appended {
   readonly kind: 'appended';
-  /** Of the first record. Undefined: not remembered, or the records are not contiguous. */
+  /** The offset of the first record. It is undefined if it was forgotten, or if the records are not contiguous. */
   readonly baseOffset: number | undefined;
-  /** Of the entry with the last record, like term and time. */
+  /** The index of the entry that holds the last record. `term` and `appendTimeMs` describe the same entry. */
   readonly index: number;
   readonly term: number;
   readonly appendTimeMs: number;
   /** The whole batch was in the log already. */
   readonly isDuplicate: boolean;
-  /** Of a duplicate: the sequence number that its producer uses next. */
+  /** The producer's next sequence number, if the batch was a duplicate. */
   readonly nextSequence?: number | undefined;
-  /** Only a part of it was in the log already. */
+  /** Set if only a part of the batch was in the log already. */
   readonly partly?: PartlyKnown | undefined;
-  /** For a command: the result of the state machine. */
+  /** The result of the state machine, if the append was a command. */
   readonly result?: unknown;
 }
 
@@ -44,22 +44,22 @@ export type AppendOutcome = Appended | AppendRefusal;
 
 export interface QueuedBatch {
   readonly kind: 'batch';
-  /** Owned by the queue: base offset and leader epoch are written into it. */
+  /** The queue owns these bytes: base offset and leader epoch are written into it. */
   readonly batch: Uint8Array;
   readonly header: BatchHeader;
   readonly producer: ProducerTuple | undefined;
-  /** The append is void unless its stream has this version. */
+  /** The append is refused unless its stream has this version. */
   readonly ifVersion?: WantedVersion | undefined;
-  /** Its records may lie in another partition than their streams do. */
+  /** The records may be in a different partition than their streams. */
   readonly isAnywhere?: boolean | undefined;
-  /** It is copied: the append is void unless its base offset is the next one. */
+  /** The batch is a copy, and is refused unless its base offset is the next one. */
   readonly isCopy?: boolean | undefined;
   /** Unless the log has the batch already, an entry that fences the producer's epoch is appended in its place. */
   readonly isFence?: boolean | undefined;
   readonly settle: (outcome: AppendOutcome) => void;
 }
 
-/** What waits to be proposed. `settle` is called exactly once. */
+/** An append that waits to be proposed. `settle` is called exactly once. */
 export type QueuedAppend =
   | QueuedBatch
   | {
@@ -72,7 +72,7 @@ export type QueuedAppend =
       readonly settle: (outcome: AppendOutcome) => void;
     };
 
-/** A command for the partition's state machine. Those of one turn share an entry. */
+/** A command for the partition's state machine. The commands of one round share an entry. */
 export interface QueuedCommand {
   readonly kind: 'command';
   readonly command: Uint8Array;

@@ -1,5 +1,5 @@
 /**
- * Delays commit notices for a moment. A follower without an append on its way learns of a commit by a notice of its own
+ * Delays commit notices for a moment. A follower without an append in flight learns of a commit by a notice of its own
  * (raft: sendCommitNotice). But a producer that waits for each ack sends its next record within a millisecond, and the
  * append of that record carries the commit index as well. The notice would only cost both nodes a system call and a
  * wake-up before the ack.
@@ -9,12 +9,12 @@
 import type { Timers } from '../../base/env.ts';
 import type { Heartbeat, LogIndex, NodeId } from '../../raft/index.ts';
 
-/** A notice is sent after one to two of these. */
+/** A notice is sent after one to two times this delay. */
 const HELD_MS = 1;
 
 interface Held {
   readonly notice: Heartbeat;
-  /** Held since before the timer was set, so it is sent when the timer fires. */
+  /** The notice was held before the timer was set, so it is sent when the timer fires. */
   isDue: boolean;
 }
 
@@ -22,8 +22,8 @@ export class CommitNotices {
   readonly #timers: Timers;
   readonly #send: (notice: Heartbeat) => void;
   /**
-   * At most one for each peer. An array, because a Map that changes with each append fills V8's old space with its
-   * tables.
+   * The held notices, at most one per peer. They are in an array, because a Map that changes with each append fills
+   * V8's old space with its tables.
    */
   #held: Held[] = [];
   #isTimerSet = false;
@@ -34,7 +34,8 @@ export class CommitNotices {
   }
 
   /**
-   * Sends it later, unless commitSent() reports that another message carried the commit index. Replaces an older one.
+   * Sends the notice later, unless commitSent() reports that another message carried the commit index. Replaces an
+   * older one.
    */
   hold(notice: Heartbeat): void {
     this.#held = this.#held.filter((held) => held.notice.to !== notice.to);

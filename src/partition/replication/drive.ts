@@ -4,7 +4,7 @@
  *   hard state and entries to group commit -> messages that need no disk -> when flushed: step that into the core, send
  *   the messages that waited -> apply committed entries, and publish the high watermark.
  *
- * Each step says why it stands where it does. The loop knows only the order; its parts read, send and answer. It runs
+ * A comment at each step explains its position. The loop knows only the order; its parts read, send and answer. It runs
  * to its end without an await.
  */
 import assert from 'node:assert';
@@ -70,10 +70,10 @@ export class Drive {
   #received: readonly LogEntry[] = [];
   /** Hard states that storage has accepted and not written yet. */
   #hardStatesInFlight = 0;
-  /** Messages that wait for the last of them. */
+  /** Messages that wait until the last hard state is written. */
   #afterHardState: Message[] = [];
   #isStopped = false;
-  /** As last reported. */
+  /** The tick rate that was last reported. */
   #pace: TickRate = 'ticks';
 
   constructor(parts: DriveParts) {
@@ -95,8 +95,8 @@ export class Drive {
   }
 
   /**
-   * An entry that this leader proposed, in the order of proposing. It is pending at once, since a duplicate may follow
-   * in the same turn.
+   * Accepts an entry that this leader proposed, in the order of proposing. It becomes pending at once, since a
+   * duplicate may follow in the same round.
    */
   accept(entry: LogEntry, waiter: CommitWaiter | undefined): void {
     this.#proposed.push(entry);
@@ -126,7 +126,7 @@ export class Drive {
         this.#turn(ready);
       }
     } catch (error) {
-      // The turn was carried out only in part, so nothing may follow it.
+      // The Ready was carried out only in part, so nothing may follow it.
       this.stopFor(error);
     } finally {
       this.#isRunning = false;
@@ -143,7 +143,7 @@ export class Drive {
   #turn(ready: Ready): void {
     // Storage accepts the term before entries of that term, and writes in the order of accepting.
     if (ready.hardState !== undefined) this.#saveHardState(ready.hardState);
-    // The cut comes before the entries that replace what was cut.
+    // The truncation comes before the entries that replace the truncated ones.
     if (ready.truncateFrom !== undefined) this.#truncate(ready.truncateFrom);
     if (ready.append !== undefined) this.#append(ready.append.first.index, ready.append.last.index, ready.own);
     // These messages are sent before the flush ends: heartbeats never wait for it, and followers write at the same time
@@ -204,7 +204,7 @@ export class Drive {
 
   #append(first: LogIndex, last: LogIndex, own: readonly OwnEntry[]): void {
     const { log, cache } = this.#parts;
-    // The core makes these entries during an input, and this turn follows at once, so nothing was proposed in between.
+    // The core makes these entries during an input, and this Ready follows at once, so nothing was proposed in between.
     if (own.length > 0 && this.#proposed.length > 0)
       assert.fail(`entries proposed beside those of the core at ${first}`);
     for (const entry of own) this.accept(this.#encodeOwn(entry), undefined);
@@ -222,7 +222,7 @@ export class Drive {
     cache.append(entries);
   }
 
-  /** A no-op, or the second entry of a membership change. */
+  /** Encodes a no-op, or the second entry of a membership change. */
   #encodeOwn({ index, membership }: OwnEntry): LogEntry {
     const { raft, log, nowMs } = this.#parts;
     return encodeEntry(

@@ -1,6 +1,6 @@
 /**
- * Messages of peers on their way to the core: decoded, checked, and dropped where they are invalid or come at the wrong
- * time, since Raft repeats them.
+ * Decodes and checks the messages of peers before the core sees them. It drops those that are invalid or come at the
+ * wrong time, since Raft repeats them.
  *
  * It also compares the chain checksum of the leader with this log's, as soon as both know the entry before the new
  * ones. Equal terms and indexes with different chains mean damage that no other checksum found (R27).
@@ -76,7 +76,7 @@ export class Inbox {
   take(from: string, bytes: Uint8Array): PeerMessage | undefined {
     const { nodeId, log, onTrouble } = this.#parts;
     let received: PeerMessage | TransferMessage;
-    // Only decoding is inside: an invariant that breaks when a message is handled is not the fault of the message.
+    // The try covers only decoding: an invariant that breaks when a message is handled is not the fault of the message.
     try {
       received = isTransferMessage(bytes) ? decodeTransfer(bytes) : decodePeerMessage(bytes, from, nodeId);
     } catch (error) {
@@ -108,10 +108,10 @@ export class Inbox {
     if (message.kind !== 'append') return false;
     if (isInstalling()) return true;
     if (entries.length > 0 && !eligibility.mayTake(false)) {
-      // As at the leader, see AppendQueue.
+      // A follower applies the same rule as the leader; see AppendQueue.
       const isSmall = (): boolean =>
         entries.every(({ header, payload }) => header.kind !== 'batch' || endsStreams(payload));
-      // What it took before the disks were full stands before the entries that free space.
+      // Entries that the leader accepted before the disks filled up precede the entries that free space.
       const isAwaited = (): boolean => entries[0]!.header.index > message.commit && eligibility.isMajorityFull;
       if (!(eligibility.mayTake(true) && (isSmall() || isAwaited()))) return true;
     }
@@ -120,8 +120,8 @@ export class Inbox {
 
   /**
    * Whether the two logs differ at an index and term that both have, as far as the message shows. Entries are appended
-   * or cut only above the commit index, where the chain of this log is in memory. So nothing is accepted that does not
-   * follow the entries here, for which storage would end the process.
+   * or truncated only above the commit index, where the chain of this log is in memory. So nothing is accepted that
+   * does not follow the entries here, for which storage would end the process.
    */
   #differs({ from, previous }: Append, entries: readonly LogEntry[], previousChain: ChainSum | undefined): boolean {
     if (previousChain !== undefined && this.#isOther(previous, previousChain, from)) return true;

@@ -1,5 +1,5 @@
 /**
- * Commands for a state machine that arrive in one turn of the event loop share an entry: each costs some bytes in the
+ * Commands for a state machine that arrive in one event-loop tick share an entry: each costs some bytes in the
  * log, and no flush of its own.
  */
 import { encodeControl } from '../state/control.ts';

@@ -5,7 +5,7 @@
 import type { Log } from '../../../storage/index.ts';
 import type { Reservation, SnapshotPace } from '../snapshots/snapshot-pace.ts';
 
-/** So few bytes are counted and sent at once: a learner that has caught up must not queue behind other backlogs. */
+/** Up to this many bytes are counted but not delayed: a caught-up learner must not queue behind other backlogs. */
 const UNDELAYED_BYTES = 4096;
 /** Free bytes are saved up to this amount, which limits the burst after a pause. */
 const FREE_BYTES_MAX = 8 * 1024 * 1024;
@@ -13,7 +13,7 @@ const FREE_BYTES_MAX = 8 * 1024 * 1024;
 export class LearnerPace {
   readonly #pace: SnapshotPace;
   readonly #log: Pick<Log, 'bytes'>;
-  /** By learner: the size of the log at the last send, and the growth that it has not used. */
+  /** Maps each learner to the size of the log at the last send, and to the growth that it has not used. */
   readonly #accounts = new Map<string, { readonly logBytes: number; readonly freeBytes: number }>();
 
   constructor(pace: SnapshotPace, log: Pick<Log, 'bytes'>) {

@@ -36,16 +36,14 @@ import type { Membership, Message, NodeId } from '../../raft/index.ts';
 import { decodeMembershipEntry } from '../state/control.ts';
 import { parseMembershipText } from '../state/membership-text.ts';
 
-/** A message with the bytes that came beside it. */
+/** A decoded message, with the entries or the snapshot that it carried. */
 export interface PeerMessage {
   readonly message: Message;
-  /** With 'append': the verified entries. Empty otherwise. */
+  /** The verified entries of an 'append'. It is empty for other messages. */
   readonly entries: readonly LogEntry[];
-  /**
-   * With 'append': the sender's chain checksum up to message.previous. Always there with entries; a probe may lack it.
-   */
+  /** The sender's chain checksum up to `message.previous`. An 'append' with entries always has it; a probe may not. */
   readonly previousChain: ChainSum | undefined;
-  /** With 'snapshot': the state itself. */
+  /** The state that a 'snapshot' message carries. */
   readonly snapshot: Snapshot | undefined;
 }
 

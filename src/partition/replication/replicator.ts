@@ -62,7 +62,7 @@ export class Replicator {
 
   readonly #chunks: SnapshotSender;
   readonly #notices: CommitNotices;
-  /** Created for the first learner: most partitions never have one. */
+  /** The pacer is created for the first learner, because most partitions never have one. */
   #learnerPace: LearnerPace | undefined;
 
   constructor(parts: ReplicatorParts) {
@@ -150,7 +150,8 @@ export class Replicator {
 
   /** Sends the snapshot just below the first stored entry, never a later one: the entries that are stored follow it. */
   sendSnapshot(peer: NodeId): void {
-    // A chunk may wait behind chunks for other followers. A new offer would lose the snapshot's turn again and again.
+    // A chunk may wait behind chunks for other followers. A new offer would lose the snapshot's position in the queue
+    // every time.
     if (this.#chunks.isWaiting(peer)) {
       this.#parts.raft.snapshotSent(peer);
       return;
@@ -180,7 +181,7 @@ export class Replicator {
     this.#chunks.onWanted(from, wanted);
   }
 
-  /** Role or term changed: earlier offers are void. */
+  /** Role or term changed: earlier offers no longer count. */
   reset(): void {
     this.#chunks.reset();
     this.#learnerPace = undefined;
@@ -189,8 +190,8 @@ export class Replicator {
 
   #failed(peer: NodeId, error: unknown): void {
     const { raft, run, onReadFailure } = this.#parts;
-    // The entries were trimmed or cut between the request and the read: the core requests them again, from the current
-    // state.
+    // The entries were trimmed or truncated between the request and the read: the core requests them again, from the
+    // current state.
     const isRace =
       error instanceof StorageError &&
       (error.code === 'TRIMMED' || error.code === 'OUT_OF_RANGE' || error.code === 'CLOSED');
@@ -215,7 +216,7 @@ function bytesOf(entries: readonly LogEntry[]): number {
   return bytes;
 }
 
-/** Whether the bytes read are still the entries of the request: the log may have been cut during the read. */
+/** Whether the bytes read are still the entries of the request: the log may have been truncated during the read. */
 function isCurrent(
   metas: readonly { readonly term: number; readonly index: number }[],
   entries: readonly LogEntry[],

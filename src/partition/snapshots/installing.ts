@@ -46,8 +46,8 @@ export class Installing {
   begin(message: InstallSnapshot, snapshot: Snapshot): void {
     const { pending, drive, onTrouble } = this.#parts;
     this.#isRunning = true;
-    // Their entries are removed, and may be committed elsewhere. The entries themselves stay pending until the log is
-    // replaced, since a heartbeat may still commit some of them.
+    // The waiters' entries are removed, and may be committed elsewhere. The entries themselves stay pending until the
+    // log is replaced, since a heartbeat may still commit some of them.
     pending.abandonWaiters();
     this.#replace(snapshot).then(
       (decoded) => this.#installed(message, snapshot, decoded),
@@ -66,8 +66,8 @@ export class Installing {
   }
 
   /**
-   * Decoded before the log is replaced, because from that moment on the state must match the log, without a turn in
-   * between.
+   * The state is decoded before the log is replaced, because from that moment on it must match the log, without
+   * yielding to the event loop in between.
    */
   async #replace(snapshot: Snapshot): Promise<DecodedState> {
     const { log, state, timers } = this.#parts;

@@ -74,7 +74,7 @@ export function encodeTransfer(message: TransferMessage): Uint8Array[] {
     case 'chunk':
       writer.u53(message.position);
       writer.u32(crc32c(message.bytes));
-      // Referenced, not copied: the chunk is a view of the state.
+      // The chunk is a view of the state, and is not copied.
       return [writer.finish(), message.bytes];
     default:
       message satisfies never;

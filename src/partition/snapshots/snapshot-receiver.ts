@@ -17,7 +17,10 @@ export interface SnapshotReceiverParts {
   readonly raft: Pick<Raft, 'id' | 'term' | 'leader' | 'isLeaderGone' | 'needsSnapshot'>;
   readonly incoming: IncomingSnapshot;
   send(peer: NodeId, message: TransferMessage, chunks: readonly Uint8Array[]): boolean;
-  /** The state is complete and sound; or it is not needed, and `snapshot` is undefined. */
+  /**
+   * Passes the message to the core, once the state is complete and intact. If the state is not needed, `snapshot` is
+   * undefined.
+   */
   step(message: InstallSnapshot, snapshot: Snapshot | undefined): void;
   onTrouble(what: string, error: unknown): void;
 }
@@ -26,7 +29,7 @@ export class SnapshotReceiver {
   readonly #parts: SnapshotReceiverParts;
   #offer: SnapshotOffer | undefined;
   #have = 0;
-  /** Work on the file. Messages that arrive meanwhile are dropped, since the leader repeats its offer. */
+  /** The file operation in progress. Messages that arrive meanwhile are dropped, since the leader repeats its offer. */
   #work: Promise<void> | undefined;
   #isClosed = false;
 
@@ -105,7 +108,7 @@ export class SnapshotReceiver {
       .then(work)
       .catch((error: unknown) => {
         if (!(error instanceof StorageError)) throw error;
-        // For example on a full disk. The chunks stay, and the leader repeats its offer.
+        // This happens on a full disk, for example. The chunks stay, and the leader repeats its offer.
         this.#offer = undefined;
         this.#parts.onTrouble('receiving a snapshot failed; it continues with the next offer of the leader', error);
       })

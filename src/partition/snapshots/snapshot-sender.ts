@@ -1,6 +1,6 @@
 /**
  * The leader's side of a snapshot that is sent in chunks (snapshot-codec.ts). It keeps no position: the follower
- * requests each chunk, also after a broken connection or a restart of either side. One chunk is on its way at a time,
+ * requests each chunk, also after a broken connection or a restart of either side. One chunk is in flight at a time,
  * and all of them share the node's rate limit.
  */
 import { crc32c, type Snapshot, type SnapshotKey, sameSnapshot } from '../../../storage/index.ts';
@@ -12,7 +12,7 @@ import { SNAPSHOT_CHUNK_BYTES, type SnapshotPace } from './snapshot-pace.ts';
 export interface SnapshotSenderParts {
   readonly raft: Raft;
   readonly timers: Timers;
-  /** Absent: as fast as the follower requests chunks. */
+  /** The node's rate limit. Without one, chunks are sent as fast as the follower requests them. */
   readonly pace: SnapshotPace | undefined;
   send(peer: NodeId, message: TransferMessage, chunks: readonly Uint8Array[]): boolean;
 }
@@ -27,7 +27,7 @@ interface Transfer {
 
 export class SnapshotSender {
   readonly #parts: SnapshotSenderParts;
-  /** At most one for each follower. */
+  /** The transfer in progress to each follower. */
   readonly #transfers = new Map<NodeId, Transfer>();
 
   constructor(parts: SnapshotSenderParts) {
@@ -48,7 +48,7 @@ export class SnapshotSender {
   offer(message: InstallSnapshot, snapshot: Snapshot): boolean {
     const { index, term, state } = snapshot;
     const known = this.#transfers.get(message.to);
-    // The same snapshot again, for example after a broken connection: its checksum is known.
+    // If the same snapshot is offered again, for example after a broken connection, its checksum is known.
     const isKnown = known?.snapshot === snapshot;
     const key = isKnown ? known.key : { index, term, stateBytes: state.length, stateCrc: crc32c(state) };
     if (!isKnown || known.term !== message.term) {

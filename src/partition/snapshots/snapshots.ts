@@ -3,9 +3,9 @@
  *
  * A snapshot is the state at the last entry of a sealed segment. So the segment can be removed later, and a follower
  * that needs its entries gets exactly the state below the first stored entry. A snapshot is written once everything up
- * to that entry is applied. If the state is further by then, it is made from the previous snapshot by applying the
- * entries in between again, which gives the same result. Large states are encoded and decoded over many turns of the
- * event loop; meanwhile entries are applied and peers are answered.
+ * to that entry is applied. If the state is further by then, it is rebuilt from the previous snapshot by applying the
+ * entries in between again, which gives the same result. Large states are encoded and decoded over many event-loop
+ * ticks; meanwhile entries are applied and peers are answered.
  *
  * Whole segments below the log start are removed, after the snapshot at their end was written and read back.
  */
@@ -45,7 +45,7 @@ interface Due {
 const READ_BYTES = 1024 * 1024;
 
 export type SnapshotOutcome =
-  /** undefined: the log is empty. */
+  /** `snapshot` is undefined if the log is empty. */
   | { readonly kind: 'taken'; readonly snapshot: Snapshot | undefined }
   /**
    * The partition was closed meanwhile, or its node ends after a failed write. It may be open again, or led elsewhere.
@@ -57,9 +57,9 @@ export type SnapshotOutcome =
 
 export class Snapshots {
   readonly #parts: SnapshotParts;
-  /** In ascending order. */
+  /** The segments that wait for their snapshot, in ascending order. */
   #due: Due[] = [];
-  /** The last piece of work: they run one after the other. */
+  /** The latest task. Tasks run one at a time. */
   #work: Promise<void> = Promise.resolve();
   /** The log start at the last trim. */
   #seenLogStart: Offset | undefined;
@@ -87,7 +87,7 @@ export class Snapshots {
     if (this.#trimTarget() > this.#parts.log.firstIndex) this.#queueTrim();
   }
 
-  /** Snapshots after the cut will never be due, since their segments are gone. */
+  /** Snapshots after a truncation point will never be due, since their segments are gone. */
   truncated(from: LogIndex): void {
     this.#drop(this.#due.filter(({ last }) => last.index >= from));
   }
@@ -148,7 +148,7 @@ export class Snapshots {
     const { state } = this.#parts;
     const ready = this.#due.filter(({ last }) => last.index <= state.appliedIndex);
     for (const { last } of ready) {
-      // Taken at once if the state is exactly at that entry, so that it need not be made again later.
+      // The state is frozen at once if it is exactly at that entry, so that it need not be rebuilt later.
       const frozen = state.appliedIndex === last.index ? state.freeze() : undefined;
       this.#enqueue(() => this.#save(last, frozen));
     }

@@ -14,11 +14,11 @@ import { PRODUCER_WINDOW_BATCHES } from '../../protocol/index.ts';
 
 export type BatchWindow = readonly number[];
 
-/** The place of records that are in the log already. */
+/** The position of records that are in the log already. */
 export interface KnownRecords {
-  /** Of the first one. Undefined: the records are not contiguous, or not of one term. */
+  /** The offset of the first record. It is undefined if the records are not contiguous, or not of one term. */
   readonly baseOffset: Offset | undefined;
-  /** Of the entry with the last record, like term and time. */
+  /** The index of the entry that holds the last record. `term` and `appendTimeMs` describe the same entry. */
   readonly index: LogIndex;
   readonly term: number;
   readonly appendTimeMs: number;
@@ -26,7 +26,7 @@ export interface KnownRecords {
 
 const NUMBERS = 6;
 type Numbers = [number, number, number, number, number, number];
-/** Position of the number of records in these: it takes four bytes in a snapshot, the others eight. */
+/** The position of the record count among a batch's numbers. It takes four bytes in a snapshot, the others eight. */
 const RECORDS = 1;
 /** Size of a batch in a snapshot. */
 export const BATCH_BYTES: number = 8 + 4 + 8 + 8 + 8 + 8;

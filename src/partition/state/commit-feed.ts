@@ -12,14 +12,16 @@ export interface FeedWaiter {
 export type WakeReason = 'advanced' | 'closed';
 
 interface Waiting {
-  /** Woken when the cursor is above this. */
+  /** The waiter is woken when the cursor is above this position. */
   readonly position: number;
   readonly wake: (reason: WakeReason) => void;
   isCancelled: boolean;
 }
 
 export class CommitFeed {
-  /** Replaced at each advance: a long-lived set that changes fills V8's old space with its tables. */
+  /**
+   * The set is replaced at each advance, because a long-lived set that changes fills V8's old space with its tables.
+   */
   #waiting = new Set<Waiting>();
   #isClosed = false;
 
@@ -55,7 +57,7 @@ export class CommitFeed {
     for (const each of due) if (!each.isCancelled) each.wake('advanced');
   }
 
-  /** Wakes all waiters for good: the partition is closed or deleted. */
+  /** Wakes all waiters permanently: the partition is closed or deleted. */
   close(): void {
     this.#isClosed = true;
     for (const waiting of this.#waiting) {

@@ -12,7 +12,7 @@
  *   {"v":1,"kind":"fence"}
  *   {"v":1,"kind":"machine","command":{...}}
  *
- * Commands of all other state machines are bytes, and those that arrive in one turn of the event loop share an entry:
+ * Commands of all other state machines are bytes, and those that arrive in one event-loop tick share an entry:
  *
  *   u8 2, then for each command: u32 length, bytes
  *
@@ -49,7 +49,7 @@ const COMMANDS = 2;
 
 export function encodeControl(control: Control): Uint8Array {
   if (control.kind === 'commands') return encodeCommands(control.commands);
-  // A committed entry is read by every replica for ever, and one that cannot be read would stop them all.
+  // A committed entry is read by every replica forever, and one that cannot be read would stop them all.
   if (control.kind === 'trim' || control.kind === 'compacted')
     assert.ok(isOffset(control.before), `${control.kind} before ${control.before}`);
   return Buffer.from(JSON.stringify({ v: VERSION, ...control }), 'utf8');
@@ -119,7 +119,7 @@ function fieldsOf(payload: Uint8Array, what: string): Record<string, unknown> {
 
 export interface MembershipEntry {
   readonly membership: Membership;
-  /** A command for the state machine; only in the first entry of a cluster. */
+  /** The bootstrap command for the state machine. Only the first entry of a cluster has one. */
   readonly birth: unknown;
 }
 

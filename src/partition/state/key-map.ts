@@ -3,7 +3,7 @@
  * hash (MurmurHash3 x86_128): with 2^32 keys, the chance that any two have the same hash is below 2^-64. The hash need
  * not be secret: a client that can write a key with the same hash can also write the key itself.
  *
- * A slot takes 24 bytes, and three quarters of the slots may be used: 32 bytes a key.
+ * A slot takes 24 bytes, and three quarters of the slots may be used: 32 bytes per key.
  */
 import assert from 'node:assert';
 
@@ -13,7 +13,7 @@ const LOAD_MAX = 0.75;
 const FREE = 0;
 
 export class KeyMap {
-  /** Four words a slot. */
+  /** The hashes of the keys, four words per slot. */
   readonly #hashes: Uint32Array;
   readonly #offsets: Float64Array;
   readonly #mask: number;
@@ -39,7 +39,7 @@ export class KeyMap {
     return this.#size + count <= this.#sizeMax;
   }
 
-  /** Notes a record; the highest offset of a key counts. False: the key is new and the table is full. */
+  /** Records an offset for a key; the highest offset of a key counts. False: the key is new and the table is full. */
   put(key: Uint8Array, offset: number): boolean {
     const slot = this.#slotOf(key);
     if (this.#offsets[slot] === FREE) {
@@ -51,7 +51,7 @@ export class KeyMap {
     return true;
   }
 
-  /** The highest noted offset of a key. */
+  /** The highest recorded offset of a key. */
   latest(key: Uint8Array): number | undefined {
     const stored = this.#offsets[this.#slotOf(key)]!;
     return stored === FREE ? undefined : stored - 1;

@@ -86,7 +86,7 @@ export class PartitionState {
     return this.#compactedByAll;
   }
 
-  /** Markers of streams count from there on. Undefined: no entry of the log began streams. */
+  /** The offset from which stream markers count. It is undefined if no entry of the log has enabled streams. */
   get streamsFrom(): Offset | undefined {
     return this.#streamsFrom;
   }
@@ -185,7 +185,9 @@ export class PartitionState {
     return readHead(new ByteReader(bytes)).membership;
   }
 
-  /** The current state, to be encoded over as many turns as needed. Later entries do not change it. */
+  /**
+   * Captures the current state, to be encoded over as many event-loop ticks as needed. Later entries do not change it.
+   */
   freeze(): FrozenState {
     const [logStart, compactedByAll, membership] = [this.#logStart, this.#compactedByAll, this.#membership];
     const [streamsFrom, keyCheckAtMs] = [this.#streamsFrom, this.#keyCheckAtMs];
@@ -207,7 +209,7 @@ export class PartitionState {
         if (keyCheckAtMs !== undefined) head.u53(keyCheckAtMs);
         head.text(membership === undefined ? '' : JSON.stringify(membership));
         const start = head.finish();
-        // With the exact size, since a writer that grows copies megabytes at once.
+        // The writer gets the exact size, since a writer that grows copies megabytes at once.
         const writer = new ByteWriter(start.length + producers.bytes + BLOB_LENGTH_BYTES + machine.length);
         writer.raw(start);
         yield* producers.encode(writer);

@@ -9,19 +9,20 @@ import type { EntryHeader, LogEntry, LogIndex, Offset, ProducerTuple } from '../
 import type { MembershipEntry } from '../../raft/index.ts';
 import { decodeMembershipEntry } from './control.ts';
 
-/** One of the two is called, once. */
+/** Waits for the fate of an entry. Exactly one of the two methods is called, once. */
 export interface CommitWaiter {
   /** The entry is committed and applied here; `result` is that of the state machine. */
   applied(header: EntryHeader, result: unknown): void;
   /**
-   * The entry was cut from this log, or this replica stopped leading: whether the entry will be committed is unknown.
+   * The entry was truncated from this log, or this replica stopped leading: whether the entry will be committed is
+   * unknown.
    */
   lost(): void;
 }
 
 export interface PendingEntry {
   readonly header: EntryHeader;
-  /** Kept for entries that need it when they are applied: control and membership. Empty for batches. */
+  /** The payload of a control or membership entry, which needs it when it is applied. It is empty for batches. */
   readonly payload: Uint8Array;
   waiters: CommitWaiter[] | undefined;
 }

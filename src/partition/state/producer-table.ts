@@ -8,7 +8,7 @@
  * the remaining headers. Nothing here reads a clock: producers expire by append times alone.
  *
  * Each producer has one row. Rows are never changed, only replaced, so a list of the rows is a consistent view for a
- * snapshot that is encoded over many turns.
+ * snapshot that is encoded over many event-loop ticks.
  *
  *   producer table   u8 version (1)   u32 rows   rows, least recently appended first
  *   row              16B id   u32 epoch   u53 next sequence   u53 last append time   batches (batch-window.ts)
@@ -50,13 +50,13 @@ export type ProducerVerdict =
   | { readonly kind: 'new' }
   /**
    * The first `knownCount` records are in the log already, committed or not; the others are to be appended. `found` is
-   * undefined if their place is no longer remembered.
+   * undefined if their position is no longer remembered.
    */
   | {
       readonly kind: 'known';
       readonly knownCount: number;
       readonly found: KnownRecords | undefined;
-      /** The one that the producer uses next. */
+      /** The producer's next sequence number. */
       readonly nextSequence: number;
     }
   | { readonly kind: 'fenced'; readonly epoch: number }
@@ -66,14 +66,15 @@ const STATE_VERSION = 1;
 const HEAD_BYTES = 1 + 4;
 const ROW_BYTES = 16 + 4 + 8 + 8 + 1;
 /**
- * Reading or writing a row takes one to three microseconds, so a piece takes a few milliseconds: far less than a
+ * Reading or writing a row takes one to three microseconds, so a chunk takes a few milliseconds: far less than a
  * heartbeat.
  */
 export const ROWS_PER_PIECE: number = 1_000;
 
 export class ProducerTable {
   /**
-   * Least recently appended first. The order is part of the replicated state, because the oldest producers are evicted.
+   * The committed rows, least recently appended first. The order is part of the replicated state, because the oldest
+   * producers are evicted.
    */
   #committed = new ProducerRows();
   #overlay = new Map<string, Overlay>();
@@ -96,7 +97,7 @@ export class ProducerTable {
     const { nextSequence, batches } = state;
     if (sequence === nextSequence) return { kind: 'new' };
     if (sequence > nextSequence) return { kind: 'gap', expected: nextSequence };
-    // Everything below the next one is known, in whatever batch it comes again.
+    // Every record below the next sequence number is known, in whatever batch it is resent.
     const end = Math.min(sequence + count, nextSequence);
     return { kind: 'known', knownCount: end - sequence, found: findRecords(batches, sequence, end), nextSequence };
   }
@@ -124,7 +125,7 @@ export class ProducerTable {
     }
   }
 
-  /** The end of the log was cut off. `remaining`: the entries that are left and not applied, in order. */
+  /** The log was truncated. `remaining`: the entries that are left and not applied, in order. */
   truncated(remaining: Iterable<EntryHeader>): void {
     this.#overlay.clear();
     for (const header of remaining) this.appended(header);

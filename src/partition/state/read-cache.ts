@@ -14,7 +14,7 @@ export interface ReadBatch {
 
 interface Kept {
   readonly read: ReadBatch;
-  /** How often the log had lost records before the read. */
+  /** The log's count of rewrites before the read (see TailCache.rewrites). */
   readonly rewrites: number;
 }
 
@@ -24,7 +24,7 @@ const OVERHEAD_BYTES = 512;
 
 export class ReadCache {
   readonly #bytesMax: number;
-  /** By any object that stands for the log, and by an offset in the batch. */
+  /** The younger generation, keyed by any object that stands for the log, and by an offset in the batch. */
   #young = new WeakMap<object, Map<Offset, Kept>>();
   #old = this.#young;
   #bytes = 0;
@@ -33,7 +33,7 @@ export class ReadCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** @param rewrites How often the log has lost records by now. */
+  /** Returns a batch unless the log was rewritten since. @param rewrites The log's current count of rewrites. */
   get(log: object, offset: Offset, rewrites: number): ReadBatch | undefined {
     const young = this.#young.get(log)?.get(offset);
     const kept = young ?? this.#old.get(log)?.get(offset);
@@ -42,7 +42,7 @@ export class ReadCache {
     return kept.read;
   }
 
-  /** @param rewrites From before the read. */
+  /** Caches a batch if it is small. @param rewrites The log's count of rewrites before the read. */
   add(log: object, offset: Offset, read: ReadBatch, rewrites: number): void {
     if (read.batch.length <= BATCH_BYTES_MAX) this.#keep(log, offset, { read, rewrites });
   }

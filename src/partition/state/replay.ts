@@ -1,8 +1,8 @@
 /**
  * Replays a log from its latest snapshot to its end: entries that are known to be committed are applied, the others are
  * pending. Damaged entries are first repaired from peers, for as long as that takes, since a replica that does not know
- * its own log must not vote or acknowledge (R19). Meanwhile it supplies its sound entries to others, so that a group
- * recovers from damage at different places on every replica.
+ * its own log must not vote or acknowledge (R19). Meanwhile it supplies its intact entries to others, so that a group
+ * recovers from damage at different positions on every replica.
  */
 
 import { type Log, type LogEntry, type LogIndex, StorageError } from '../../../storage/index.ts';
@@ -13,7 +13,7 @@ import type { PartitionState } from './partition-state.ts';
 import { PendingEntries } from './pending-entries.ts';
 
 const READ_BYTES = 1024 * 1024;
-/** Between two attempts to find a peer that has the entry. */
+/** The delay between two attempts to find a peer that has the entry. */
 const RETRY_MS = 500;
 
 export interface ReplayParts {
@@ -59,8 +59,8 @@ async function learnTerms(parts: ReplayParts): Promise<void> {
 }
 
 /**
- * The first of the consecutive damaged entries up to one whose term is a guess. That one may have to be cut off, and
- * after a damaged entry the log does not know how to end.
+ * Returns the start of the run of damaged entries that reaches one whose term is a guess. The log may have to be
+ * truncated at that entry, and it cannot end right after a damaged one.
  */
 function damagedUpToGuess(log: Log): LogIndex | undefined {
   let first: LogIndex | undefined;
@@ -93,7 +93,7 @@ async function readSound(parts: ReplayParts, from: LogIndex): Promise<LogEntry[]
       // An entry that fails again right after its repair must wait, like one that no peer could supply.
       const isRepaired = repaired !== error.index && (await entryRepair.repair(error.index));
       repaired = isRepaired ? error.index : undefined;
-      // The repair may have cut the log at this entry (entry-repair.ts).
+      // The repair may have truncated the log at this entry (entry-repair.ts).
       if (isRepaired && from > log.lastIndex) return [];
       if (isRepaired) continue;
       await waitForPeers(parts, error.index);

@@ -18,13 +18,13 @@ export function cachedBytes(entry: LogEntry): number {
 
 /** Limits the bytes of all tail caches of a node. */
 export class CacheBudget {
-  /** Has memory of its own: a quarter of that of the tail caches. */
+  /** The cache of batches read from disk. It has its own budget, a quarter of that of the tail caches. */
   readonly fromDisk: ReadCache;
   readonly #bytesMax: number;
   #bytes = 0;
-  /** Least recently appended first. */
+  /** The tail caches, least recently appended first. */
   readonly #caches = new Set<TailCache>();
-  /** The last of them. */
+  /** The last cache in #caches. */
   #newest: TailCache | undefined;
 
   constructor(bytesMax: number) {
@@ -39,7 +39,8 @@ export class CacheBudget {
   /** `cache` grew by `bytes`. */
   grew(cache: TailCache, bytes: number): void {
     this.#bytes += bytes;
-    // Only when the order changes: a set that changes with each append fills V8's old space with its tables.
+    // The set is touched only when the order changes: a set that changes with each append fills V8's old space with its
+    // tables.
     if (this.#newest !== cache) {
       this.#caches.delete(cache);
       this.#caches.add(cache);
@@ -138,22 +139,22 @@ export class TailCache {
     if (this.#entries.length <= this.#head) this.#reset();
   }
 
-  /** How often the log lost records: entries that were read before may still have them. */
+  /** How often records were removed from the log. Entries that were read before a removal may still contain them. */
   get rewrites(): number {
     return this.#rewrites;
   }
 
-  /** A batch that was read from disk lately. */
+  /** Returns a batch that was recently read from disk. */
   readBefore(offset: Offset): ReadBatch | undefined {
     return this.#budget.fromDisk.get(this, offset, this.#rewrites);
   }
 
-  /** @param rewrites From before the read. */
+  /** Caches a batch that was read from disk. @param rewrites The value of `rewrites` before the read. */
   wasRead(offset: Offset, read: ReadBatch, rewrites: number): void {
     this.#budget.fromDisk.add(this, offset, read, rewrites);
   }
 
-  /** Drops the entries up to `index`, which lost records. */
+  /** Drops the entries up to `index`, from which records were removed. */
   dropUpTo(index: LogIndex): void {
     this.#rewrites += 1;
     for (let first = this.firstIndex; first !== undefined && first <= index; first = this.firstIndex) this.dropOldest();

@@ -28,7 +28,7 @@ export class VotingEligibility {
     return this.#isDivergent;
   }
 
-  /** The core still assumes damage that is gone, since a trim or a cut removes it without a repair. */
+  /** The core still assumes damage that is gone, since a trim or a truncation removes it without a repair. */
   get isStale(): boolean {
     return this.#sawDamage && this.#log.damage.length === 0;
   }
@@ -63,7 +63,7 @@ export class VotingEligibility {
     const isTailSound = !this.#isDivergent && !damage.some(({ where }) => where === 'tail');
     this.#raft.setMayVote(isTailSound);
     const isWhole = isTailSound && damage.length === 0;
-    // First of all: an entry that the log refuses would end the process.
+    // The core must learn this first: an entry that the log refuses would end the process.
     this.#raft.setMayAppend(!this.#log.isFull);
     this.#raft.setMayCampaign(isWhole && !this.#isResigned && this.#diskSpace.mayLead(this.#log.groupId));
   }

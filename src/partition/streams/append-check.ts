@@ -1,7 +1,7 @@
 /**
  * Checks an append at the leader against the streams in its log. The whole log counts, committed or not: if the new
  * entry is committed, everything before it is too. But no refusal may rest on a record that can still vanish, so it is
- * given once that record is committed.
+ * sent once that record is committed.
  */
 import type { Offset } from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
@@ -10,23 +10,23 @@ import type { StreamIndex } from './stream-index.ts';
 import { mayHaveMarkers, visitStreams } from './stream-records.ts';
 
 /**
- * What a stream must be: of this version, which is the offset of its last record; new; or the one that began there, and
- * has no marker behind `marked`.
+ * The condition of an append. The stream must have this version, which is the offset of its last record; or be new; or
+ * be the stream that began at `began`, with no marker after `marked`.
  */
 export type WantedVersion = Offset | 'new' | { readonly began: Offset; readonly marked?: Offset | undefined };
 
 export type StreamRefusal =
-  /** `at`: which records of the batch, from 0. */
+  /** `at` lists the refused records by their index in the batch. */
   | { readonly kind: 'stream-closed'; readonly at: readonly number[] }
   | { readonly kind: 'version'; readonly actual: Offset | undefined }
   /** A version is compared for records of one stream only. */
   | { readonly kind: 'many-streams' }
-  /** The node has no memory for another stream. `at`: the records of new ones. */
+  /** The node has no memory for another stream. `at` lists the records of new streams. */
   | { readonly kind: 'streams-full'; readonly at: readonly number[] };
 
 export interface Refused {
   readonly refusal: StreamRefusal;
-  /** The refusal is right if this record is. Undefined: it rests on none. */
+  /** The offset of the record that the refusal depends on, or undefined if it depends on none. */
   readonly by: Offset | undefined;
 }
 
@@ -67,7 +67,7 @@ export function refusalOf(
   const row = streams.row(name, logStart);
   const actual = row === undefined || row.isDeleted ? undefined : row.version;
   if (typeof wanted === 'object') {
-    // What is known of a beginning that was trimmed, or is too far back for its row, may be wrong.
+    // The start of a stream may be known wrongly if it was trimmed, or lies too far back to fit into the row.
     const isSame = actual !== undefined && (row!.first === wanted.began || row!.first < logStart);
     if (isSame && (wanted.marked === undefined || !streams.isMarkedBehind(name, wanted.marked))) return undefined;
   } else if (actual === (wanted === 'new' ? undefined : wanted)) return undefined;
@@ -82,7 +82,7 @@ function isSame(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }
 
-/** The leader has not written an offset into it yet. */
+/** Returns the base offset that the batch arrived with. The leader has not assigned the real one yet. */
 function firstOffsetOf(batch: Uint8Array): Offset {
   return Number(new DataView(batch.buffer, batch.byteOffset).getBigInt64(0));
 }

@@ -1,18 +1,18 @@
 /**
  * Erases the records of deleted and trimmed streams from the log of one replica. A record that deletes a stream stays,
- * and so does the last one that trims it, so that every replica, whenever it gets the log, knows which records are to
- * go. Below, a trim is a deletion too.
+ * and so does the last one that trims it, so that every replica, whenever it gets the log, knows which records to
+ * remove. Below, a trim is a deletion too.
  *
  * One pass: the names that were deleted since the last one go into a table, with the offset below which their records
- * are to go. Then the segments that may hold their records are rewritten without them. What a batch loses leaves a gap
- * in its offsets, as after key compaction.
+ * are to be removed. Then the segments that may hold their records are rewritten without them. What a batch loses
+ * leaves a gap in its offsets, as after key compaction.
  *
  * Why nothing comes back:
  *   - Each rewritten segment is durable before it replaces the old one, whose file is removed then (rewrite.ts). After
  *     a crash in between, the next start removes the one that is not listed. Progress is kept in memory only, so an
  *     interrupted pass begins again.
  *   - `cleanOffset` moves once a pass is complete. The leader records in the log what all replicas have reached, in two
- *     rounds (node/compaction.ts). A replica that is away holds this up. It gets the deletions with the log, and erases
+ *     rounds (node/compaction.ts). A replica that is down delays this. It gets the deletions with the log, and erases
  *     its own copy.
  *   - Below that recorded offset no replica has such a record, so none can supply one. Above it, an entry that a peer
  *     supplied may hold one: reset() makes the next pass begin there.
@@ -45,12 +45,12 @@ export interface ErasePolicy {
   readonly eraseMs: number;
 }
 
-/** A pass begins when the oldest deletion has waited for this share of the time. The rest is for the pass. */
+/** A pass begins when the oldest deletion has waited for this fraction of `eraseMs`. The rest is for the pass. */
 const DUE_SHARE = 1 / 2;
 
 export class Eraser {
   readonly #parts: EraserParts;
-  /** The records of all streams that were deleted below it are gone. */
+  /** The records of all streams that were deleted below this offset are gone. */
   #done: Offset;
   /** The oldest deletion that waits. */
   #oldest: { readonly offset: Offset; readonly appendTimeMs: number } | undefined;
@@ -80,7 +80,7 @@ export class Eraser {
     return this.#next ?? state.highWatermark;
   }
 
-  /** Whether this replica has erased more than all have, as far as the log says. */
+  /** Whether this replica has erased past `compactedByAll`. */
   get isAhead(): boolean {
     const { streams, state } = this.#parts;
     return (streams.whole?.nextDeletion(state.compactedByAll) ?? Number.POSITIVE_INFINITY) < this.cleanOffset;
@@ -105,7 +105,7 @@ export class Eraser {
     if (this.#oldest?.offset !== offset) {
       const entry = await this.#entryAt(offset).catch(whenReadable);
       if (entry === undefined) return false;
-      // A clock that was ahead may have left a time that comes in years.
+      // A clock that was ahead may have left an append time that is years in the future.
       this.#oldest = { offset, appendTimeMs: Math.min(entry.header.appendTimeMs, nowMs) };
     }
     return this.#oldest.appendTimeMs + eraseMs * DUE_SHARE <= nowMs;
@@ -140,7 +140,7 @@ export class Eraser {
     const isStaying = (record: KeyedRecord): boolean => {
       const { key, offset } = record;
       if (offset < index.markersFrom) return false;
-      // What a stream is may be said where it begins.
+      // The marker that begins a stream may hold its metadata, so it stays.
       return markOf(record) === MARKS.delete || index.row(key!, 0, state.highWatermark)?.first === offset;
     };
     let opaqueBatches = 0;
@@ -156,14 +156,14 @@ export class Eraser {
     const thinned = await thinSegments({ log, segments, segmentBytes, keep, pace });
     if (thinned === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
     if (this.#resets !== resets) return { kind: 'given-up', why: 'entries came back from peers meanwhile' };
-    // Followers get entries from there.
+    // Followers get entries from the cache, so it must not keep the erased records.
     cache.dropUpTo(segments.at(-1)?.lastIndex ?? 0);
     this.#done = end;
     const isComplete = this.#next === undefined;
     return { kind: 'done', ...thinned, opaqueBatches, isComplete };
   }
 
-  /** Notes the names of deleted streams as far as they fit. @returns the offset behind the last one. */
+  /** Adds the names of deleted streams to the map while they fit. @returns the offset after the last deletion added. */
   async #noteNames(deletions: readonly Offset[], map: KeyMap, pace: PassRun['pace']): Promise<Offset> {
     let [noted, isFull] = [0, false];
     while (noted < deletions.length) {
@@ -191,20 +191,23 @@ export class Eraser {
   }
 }
 
-/** Damage is repaired elsewhere, disk space returns, a trim or a close is no failure: a later attempt succeeds. */
+/**
+ * Rethrows all but transient errors. Damage is repaired elsewhere, disk space returns, and a trim or a close is not a
+ * failure, so a later attempt succeeds.
+ */
 function whenReadable(error: unknown): undefined {
   if (!(error instanceof StorageError) || error.code === 'FLUSH_FAILED') throw error;
 }
 
-/** The first offset that a deletion leaves. */
+/** The first offset that a deletion or trim keeps. */
 function endOf(deletion: KeyedRecord): Offset {
   return markOf(deletion) === MARKS.delete ? deletion.offset : trimmedBefore(deletion);
 }
 
 /**
- * A batch without records of streams that were deleted behind them. Undefined: it cannot be read. Then its records are
- * part of no stream.
- * @param isStaying Whether a record without a value stays all the same.
+ * Returns the batch without the records of streams that were deleted later. Returns undefined if it cannot be decoded;
+ * its records are then part of no stream.
+ * @param isStaying Whether a record without a value is kept nevertheless.
  */
 function withoutDeleted(
   batch: Uint8Array,

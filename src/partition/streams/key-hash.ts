@@ -1,13 +1,13 @@
 /**
- * Names streams by a hash of their key: HalfSipHash-2-4 with 64 bits. A secret keys it, so that no client can craft
- * keys with the same hash. Among a million streams any two have the same one with a chance of 1 to 40 million; they
- * would share their version, but never their records.
+ * Identifies streams by a hash of their key: HalfSipHash-2-4 with 64 bits. A secret keys it, so that no client can
+ * craft keys with the same hash. Among a million streams any two have the same one with a chance of 1 in 40 million;
+ * they would share their version, but never their records.
  */
 
-/** Two words that are never sent anywhere. */
+/** The key of the hash function: two words that are never sent anywhere. */
 export type HashSecret = readonly [number, number];
 
-/** Never all zeros. */
+/** The two words of a hash. They are never both zero. */
 export interface KeyHash {
   a: number;
   b: number;
@@ -16,7 +16,7 @@ export interface KeyHash {
 /** Rounds after the last word: four for each half of the hash. */
 const FINAL_ROUNDS = 8;
 
-/** @param start Of the key, if it is a part of `bytes`. */
+/** Hashes a key into `into`. @param start The position of the key, if it is only a part of `bytes`. */
 export function hashKey(
   [k0, k1]: HashSecret,
   bytes: Uint8Array,
@@ -24,7 +24,7 @@ export function hashKey(
   start = 0,
   length: number = bytes.length,
 ): void {
-  // Local variables and one copy of the round: this runs for each record, and so twice as fast as with functions.
+  // This runs for each record. With local variables and one copy of the round, it is twice as fast as with functions.
   let v0 = k0;
   let v1 = k1 ^ 0xee;
   let v2 = 0x6c796765 ^ k0;

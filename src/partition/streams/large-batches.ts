@@ -23,7 +23,7 @@ import type { ReadBatch } from '../state/read-cache.ts';
 /** Smaller batches are read as a whole. */
 const BATCH_BYTES_MIN = 64 * 1024;
 const PART_BYTES = 16 * 1024;
-/** Some 2 KB each, at most. */
+/** The limit on remembered batches. Each takes at most about 2 KB. */
 const BATCHES_MAX = 2_048;
 /** Words for each part: its first offset, where it begins and ends, its records, and its checksum. */
 const WORDS = 5;
@@ -39,7 +39,7 @@ interface LargeBatch {
 
 export class LargeBatches {
   readonly #log: Pick<Log, 'locatePayload' | 'readUnchecked'>;
-  /** By offset. */
+  /** The remembered batches, sorted by offset. */
   #batches: LargeBatch[] = [];
 
   constructor(log: Pick<Log, 'locatePayload' | 'readUnchecked'>) {
@@ -62,8 +62,8 @@ export class LargeBatches {
   }
 
   /**
-   * A part of the batch with the first of these offsets: it has all of them that are in the batch. Undefined: it is not
-   * known, or not as it was.
+   * Reads those parts of the batch with the first offset that contain any of the offsets. Returns undefined if the
+   * batch is not known, or has changed.
    */
   async read(offsets: readonly Offset[]): Promise<ReadBatch | undefined> {
     const known = this.#find(offsets[0]!);
@@ -102,7 +102,7 @@ export class LargeBatches {
     return batch !== undefined && offset < batch.nextOffset ? batch : undefined;
   }
 
-  /** How many begin below an offset. */
+  /** Returns how many of the batches begin below an offset. */
   #below(offset: Offset): number {
     let [low, high] = [0, this.#batches.length];
     while (low < high) {

@@ -1,7 +1,7 @@
 /**
  * The streams of one replica's log: the index that follows the log, and the work that completes it in the background.
  *
- * A topic that was created with streams has a whole index before its log is open. In a topic that was switched, an
+ * A topic that was created with streams has a complete index before its log is open. In a topic that was switched, an
  * entry of the log begins the streams (state/control.ts). From that entry on markers count, and each replica follows
  * the new records at once. So every leader can check an append against all streams that may be closed, whenever it was
  * elected or started. The older records are read meanwhile. Once they are there, the index serves readers.
@@ -29,40 +29,43 @@ export interface LogStreamsParts extends LogReadParts {
   readonly env: Env;
   /** See PlaceFiles. */
   readonly span: number;
-  /** The topic was created with streams, and markers count from there on. Undefined: the log says that. */
+  /** The offset from which markers count, if the topic was created with streams. Otherwise the log says so. */
   readonly createdFrom: Offset | undefined;
   onTrouble(what: string, error: unknown): void;
 }
 
-/** Records that go from one index into another without a turn for others: some 2 ms. */
+/** The number of records copied between indexes before yielding to the event loop. They take about 2 ms. */
 const COPIED_PER_TURN = 10_000;
-/** After a failure, such as a full disk, and while an entry is missing. */
+/** The delay before a retry after a failure, such as a full disk, and while an entry is missing. */
 const PAUSE_MS = 10_000;
 
 export class LogStreams {
   readonly #parts: LogStreamsParts;
   #index: StreamIndex | undefined;
-  /** It has every record that the log has. */
+  /** Whether the index has every record of the log. */
   #isWhole = false;
-  /** It will take the place of the other one. */
+  /** The complete index that is being built, and will replace #index. */
   #made: StreamIndex | undefined;
-  /** The entry that began the streams, if it came since this replica was opened: it may be cut. */
+  /** The entry that began the streams, if it came since this replica was opened: it may be truncated. */
   #begunAt: LogIndex | undefined;
   /** A damaged entry that the index lacks. */
   #gap: LogIndex | undefined;
-  /** The node had no memory for all streams of the log. It only follows which ones are closed, until the next start. */
+  /**
+   * The node had no memory for all streams of the log. The index only tracks which ones are closed, until the next
+   * start.
+   */
   #isTooLarge = false;
   #work: Promise<void> | undefined;
   #pause: TimerHandle | undefined;
   #isClosed = false;
   /** The end of what was committed when forgetDeleted() was last called. */
   #seen: Offset = 0;
-  /** What was deleted below it was gone from all replicas at that time. */
+  /** The records of streams deleted below `before` were gone from all replicas at `sinceMs`. */
   #erased = { before: 0, sinceMs: 0 };
   /** The append time of a key check that is announced in the log, and perhaps not applied yet. */
   #keyCheckAtMs: number | undefined;
 
-  /** @param pending What is in the log and not applied. */
+  /** Opens the streams of a log. @param pending The entries that are in the log and not applied. */
   static async open(parts: LogStreamsParts, pending: PendingEntries): Promise<LogStreams> {
     const streams = new LogStreams(parts);
     const begin = parts.state.streamsFrom === undefined ? pending.find(beginsStreams) : undefined;
@@ -75,12 +78,12 @@ export class LogStreams {
     this.#parts = parts;
   }
 
-  /** Has at least the records since the streams began. Undefined: the log has no streams. */
+  /** An index with at least the records since the streams began, or undefined if the log has no streams. */
   get followed(): StreamIndex | undefined {
     return this.#index;
   }
 
-  /** Undefined: the log has no streams, or the index is not complete. */
+  /** The complete index. It is undefined if the log has no streams, or the index is not complete yet. */
   get whole(): StreamIndex | undefined {
     return this.#isWhole ? this.#index : undefined;
   }
@@ -112,7 +115,7 @@ export class LogStreams {
       this.#isWhole = this.#gap === undefined;
       return;
     }
-    // Few records came since then. The older ones are read once this replica takes part.
+    // Few records were appended since the streams began. The older ones are read once this replica is running.
     const index = this.#emptyIndex(from, secret);
     await parts.read(from, Number.POSITIVE_INFINITY, (batch) => {
       index.append(batch, from);
@@ -138,10 +141,10 @@ export class LogStreams {
   }
 
   /**
-   * Forgets deleted streams, so that they take no memory. They are described for a while after their records are gone
-   * everywhere, and their readers have time to receive the end.
+   * Forgets deleted streams, so that they take no memory. They can be described for a while after their records are
+   * gone everywhere, and their readers have time to receive the end.
    * @param isShort The node has little memory left for streams: only the readers count.
-   * @param keptMs How long the others are described.
+   * @param keptMs How long a stream can otherwise be described.
    */
   forgetDeleted(isShort: boolean, keptMs: number): void {
     const index = this.whole;
@@ -158,7 +161,7 @@ export class LogStreams {
     if (before > 0) this.#run(() => index.forgetDeleted(before, compactedByAll));
   }
 
-  /** @param isFull The node has no memory for more streams. */
+  /** Applies the memory limit. @param isFull The node has no memory for more streams. */
   limit(isFull: boolean): void {
     if (this.#isWhole) this.#index!.isFull = isFull;
     else if (isFull && this.#made !== undefined) this.#isTooLarge = true;
@@ -180,7 +183,7 @@ export class LogStreams {
     }
   }
 
-  /** The log was cut: the entries from `from` on are gone, and its next record gets the offset `end`. */
+  /** The log was truncated: the entries from `from` on are gone, and its next record gets the offset `end`. */
   cut(from: LogIndex, end: Offset): void {
     if (this.#begunAt === undefined || from > this.#begunAt) {
       this.#index?.cut(end);
@@ -218,7 +221,7 @@ export class LogStreams {
     if (index !== undefined) this.#run(() => index.trim(state.logStart, log.firstOffset));
   }
 
-  /** Begins the work that is due: completing the index, or moving places into files. */
+  /** Begins the work that is due: completing the index, or moving index entries into files. */
   keep(): void {
     const index = this.#index;
     if (index === undefined || this.#work !== undefined || this.#pause !== undefined) return;
@@ -232,13 +235,13 @@ export class LogStreams {
     }
     const { createdFrom, state, entryRepair } = this.#parts;
     const from = createdFrom ?? state.streamsFrom;
-    // The entry that begins the streams may still be cut.
+    // The entry that begins the streams may still be truncated.
     if (from === undefined) return;
     if (this.#gap !== undefined && entryRepair.mayReturn(this.#gap)) this.#rest();
     else this.#run(() => this.#complete(index, from));
   }
 
-  /** One piece of work at a time. */
+  /** Runs one task at a time, and skips `work` if another one is running. */
   #run(work: () => Promise<void>): void {
     if (this.#work !== undefined || this.#isClosed) return;
     this.#work = work()
@@ -251,7 +254,7 @@ export class LogStreams {
       });
   }
 
-  /** Places stay in memory, and files where they are, until the next attempt. */
+  /** Handles a failed task. Index entries stay in memory, and files are left as they are, until the next attempt. */
   #failed(error: unknown): void {
     if (this.#isClosed) return;
     if (this.#isTooLarge) {
@@ -265,7 +268,7 @@ export class LogStreams {
     this.#parts.onTrouble('keeping the index of streams failed; retrying', error);
   }
 
-  /** Else each committed entry would lead to another attempt. */
+  /** Delays the next attempt. Otherwise each committed entry would cause one. */
   #rest(): void {
     this.#pause ??= this.#parts.env.timers.after(PAUSE_MS, () => {
       this.#pause = undefined;
@@ -273,7 +276,7 @@ export class LogStreams {
     });
   }
 
-  /** Moves places into files while an index is made: else a long log would fill the memory. */
+  /** Moves index entries into files while an index is built. Otherwise a long log would fill the memory. */
   #stored(index: StreamIndex): Promise<void> | undefined {
     // A file must have all records of its range.
     if (!index.isStoreDue || this.#gap !== undefined || this.#pause !== undefined) return undefined;
@@ -281,8 +284,8 @@ export class LogStreams {
   }
 
   /**
-   * Makes a whole index beside the one that follows the log: from the log what is committed now, the rest from the
-   * other index, which has it in memory.
+   * Builds a complete index while the other one keeps following the log. What is committed now is read from the log,
+   * and the rest is copied from the other index, which has it in memory.
    */
   async #complete(followed: StreamIndex, from: Offset): Promise<void> {
     const { state, env } = this.#parts;
@@ -306,7 +309,7 @@ export class LogStreams {
         await new Promise<void>((resolve) => env.timers.soon(resolve));
       }
       this.#expectWanted(followed);
-      // From here to the end in one turn, so that nothing is appended or cut in between.
+      // The rest runs without an await, so that nothing is appended or truncated in between.
       made.copy(followed, next);
       made.committed(state.highWatermark);
       this.#index = made;

@@ -1,4 +1,4 @@
-/** Makes the index by stream of a log: from its files, then from the log behind them. */
+/** Builds the stream index of a log, first from its index files, then from the records after them. */
 import { isStorageError, type Log, type LogEntry, type LogIndex, type Offset } from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
 import type { EntryRepair } from '../repair/entry-repair.ts';
@@ -6,21 +6,24 @@ import type { HashSecret } from './key-hash.ts';
 import { PlaceFiles, type PlaceFilesParts } from './place-files.ts';
 import { StreamIndex } from './stream-index.ts';
 
-/** Small: others wait while these records are indexed. */
+/** Reads are small, because the event loop is blocked while their records are indexed. */
 const READ_BYTES = 256 * 1024;
 
 export interface IndexOptions {
-  /** Of the hashes. Files with another one are made again. Absent: that of the files, or else a new one. */
+  /**
+   * The secret of the hashes. Files with a different one are rebuilt. It defaults to that of the files, or to a new
+   * one.
+   */
   readonly secret?: HashSecret | undefined;
-  /** Records from there on are left out. Absent: none is. */
+  /** Records from this offset on are left out. By default all are indexed. */
   readonly to?: Offset;
-  /** Records below it are never cut. */
+  /** Records below this offset are never truncated. */
   readonly committed?: Offset;
   /** Called after each batch. The index waits for the result. */
   readonly onGrown?: (index: StreamIndex) => Promise<void> | undefined;
 }
 
-/** What the files have, then the log from there on. */
+/** Loads the index files, then indexes the log from where they end. */
 export async function indexOf(
   parts: PlaceFilesParts,
   logStart: Offset,
@@ -31,7 +34,7 @@ export async function indexOf(
   const { index, from } = await loaded(parts, logStart, makeSecret, secret);
   try {
     await parts.read(from, to, (batch) => {
-      // All that is before this batch is in the index.
+      // Everything before this batch is in the index.
       index.committed(Math.min(readBatchHeader(batch).baseOffset, committed));
       index.append(batch, from, to);
       return onGrown?.(index);
@@ -59,7 +62,7 @@ async function loaded(
     } catch (error) {
       await index.close();
       if (!isStorageError(error, 'CORRUPT') || error.file === undefined) throw error;
-      // What it had is read from the log.
+      // The contents of the damaged file are read from the log instead.
       await parts.disk.remove(error.file);
     }
   }
@@ -72,7 +75,7 @@ export interface LogReadParts {
 
 /**
  * Calls `visit` for each batch with offsets in [from, to), and waits for its result.
- * @param onGap Called for an entry that is damaged, and that a peer may still supply; then the read goes on behind it.
+ * @param onGap Called for an entry that is damaged, and that a peer may still supply; then the read continues after it.
  *   Absent: the read fails.
  */
 export async function readLog(
@@ -95,7 +98,7 @@ export async function readLog(
           if (onGap === undefined) throw error;
           onGap(error.index);
         }
-        // No replica has it. Its records cannot be read, so that the index needs no place for them.
+        // No replica supplied the entry. Its records cannot be read, so the index skips them.
         next = behindDamage(log, error.index);
       }
       continue;

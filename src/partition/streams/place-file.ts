@@ -1,15 +1,15 @@
 /**
- * The places of one or more ranges of offsets in a file, sorted by the hash of their streams. Whoever looks for a
- * stream reads one block when it is not there, and two when it is. Blocks have 4 KiB and begin with a CRC-32C of their
- * rest:
+ * An index file: the index entries of one or more ranges of offsets, sorted by the hash of their streams. A lookup
+ * reads one block if the stream is absent, and two if it is present. Blocks have 4 KiB and begin with a CRC-32C of
+ * their rest:
  *
- *   header    magic, secret of the hashes, first and last offset, numbers of streams and places, where the parts begin
- *   streams   16 bytes each: 64 bits of the hash, number of the first place, number of places
- *   places    4 bytes each: distance to the first offset of the file, with the mark in the two highest bits
+ *   header    magic, secret of the hashes, first and last offset, numbers of streams and entries, where the parts begin
+ *   streams   16 bytes each: 64 bits of the hash, number of the first entry, number of entries
+ *   entries   4 bytes each: distance to the first offset of the file, with the mark in the two highest bits
  *   fences    the first word of the hash of each block of streams; they stay in memory
  *   trims     24 bytes each (trims.ts)
  *
- * A file is derived from the log. It is never changed, and one that fails a check is made again.
+ * A file is derived from the log. It is never changed, and one that fails a check is rebuilt.
  */
 import { crc32c, type Disk, type File, type Offset, StorageError } from '../../../storage/index.ts';
 import type { HashSecret, KeyHash } from './key-hash.ts';
@@ -24,14 +24,14 @@ const WORDS_PER_BLOCK = (BLOCK_BYTES - CRC_BYTES) / 4;
 const MAGIC = 0x3253444c;
 const MARK_SHIFT = 30;
 const DISTANCE_MASK = 2 ** MARK_SHIFT - 1;
-/** Offsets that a file may span. */
+/** The most offsets that a file may span. */
 export const FILE_SPAN_MAX: number = 2 ** MARK_SHIFT;
 
-/** A place as a word of a file that begins at `from`. */
+/** Encodes an index entry as a word of a file that begins at `from`. */
 export function wordOf(offset: Offset, from: Offset, mark: Mark): number {
   return ((offset - from) | (mark << MARK_SHIFT)) >>> 0;
 }
-/** Read in order at a time. */
+/** The number of blocks per sequential read. */
 const CHUNK_BLOCKS = 64;
 const TRIMS_PER_CHUNK = (CHUNK_BLOCKS * WORDS_PER_BLOCK) / TRIM_WORDS;
 
@@ -45,11 +45,11 @@ export function markOf(word: number): Mark {
 
 export interface FileRange {
   readonly from: Offset;
-  /** Behind the last offset. */
+  /** The offset after the last one. */
   readonly to: Offset;
 }
 
-/** A stream in a file: the number of its first place, and how many it has. */
+/** A stream in a file: the number of its first index entry, and how many it has. */
 interface StreamPlaces {
   readonly start: number;
   readonly count: number;
@@ -59,7 +59,7 @@ interface Layout extends FileRange {
   readonly secret: HashSecret;
   readonly streams: number;
   readonly places: number;
-  /** Blocks before the places. Those that were kept free for streams were never written, and take no space. */
+  /** The number of blocks before the entries. Blocks reserved for streams but never written take no space. */
   readonly placesAt: number;
   readonly fencesAt: number;
   readonly trimsAt: number;
@@ -72,7 +72,7 @@ export class PlaceFile implements FileRange {
   readonly #file: File;
   readonly #layout: Layout;
   readonly #fences: Uint32Array;
-  /** Markers before each block of places of a long stream, by the number of its first place. */
+  /** Caches #markersByBlock() for long streams, keyed by the number of the stream's first entry. */
   readonly #markersBefore = new Map<number, Uint32Array>();
 
   private constructor(path: string, file: File, bytes: number, layout: Layout, fences: Uint32Array) {
@@ -83,7 +83,7 @@ export class PlaceFile implements FileRange {
     this.#fences = fences;
   }
 
-  /** @throws StorageError CORRUPT when the file is no complete one of this version. */
+  /** @throws StorageError CORRUPT when the file is incomplete or of another version. */
   static async open(disk: Disk, path: string): Promise<PlaceFile> {
     const file = await disk.open(path, 'read');
     try {
@@ -125,7 +125,7 @@ export class PlaceFile implements FileRange {
     return this.#file.close();
   }
 
-  /** The places of a stream behind an offset, the first `max` of them. */
+  /** Returns the first `max` index entries of a stream after an offset. */
   async find({ a, b }: KeyHash, after: Offset, max: number): Promise<readonly Place[]> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return [];
@@ -143,7 +143,7 @@ export class PlaceFile implements FileRange {
     return found;
   }
 
-  /** The last place of a stream between two offsets, both excluded. @param isRecord It is no marker. */
+  /** Returns the last entry of a stream between two offsets, both excluded. @param isRecord Skips markers. */
   async findLast({ a, b }: KeyHash, after: Offset, before: Offset, isRecord: boolean): Promise<Place | undefined> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return undefined;
@@ -160,7 +160,7 @@ export class PlaceFile implements FileRange {
     return undefined;
   }
 
-  /** How many places of a stream between two offsets, both excluded, are no markers. */
+  /** Counts the entries of a stream between two offsets, both excluded, that are not markers. */
   async countRecords({ a, b }: KeyHash, after: Offset, before: Offset): Promise<number> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return 0;
@@ -169,15 +169,15 @@ export class PlaceFile implements FileRange {
     return end - start - ((await this.#countMarkers(row, end)) - (await this.#countMarkers(row, start)));
   }
 
-  /** In order. */
+  /** Returns the wanted markers of a stream, in order. */
   async findMarkers({ a, b }: KeyHash, { after, before, max }: WantedMarkers): Promise<readonly Place[]> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return [];
     const counts = await this.#markersByBlock(row);
-    /** By block, the last one first. */
+    /** The markers of each block, last block first. */
     const found: Place[][] = [];
     for (let [block, left] = [counts.length - 1, max]; block >= 0 && left > 0; block -= 1) {
-      // The last block is not whole, and not counted.
+      // Blocks without markers are skipped. The last block is partial and has no count, so it is always read.
       if (counts[block + 1] === counts[block]) continue;
       const first = block * WORDS_PER_BLOCK;
       const words = await this.#words(row.start + first, Math.min(row.count - first, WORDS_PER_BLOCK));
@@ -192,7 +192,7 @@ export class PlaceFile implements FileRange {
     return found.reverse().flat().slice(-max);
   }
 
-  /** Markers of a stream before one of its places. */
+  /** Counts the markers of a stream before one of its entries. */
   async #countMarkers(row: StreamPlaces, end: number): Promise<number> {
     const blocks = Math.floor((end - row.start) / WORDS_PER_BLOCK);
     const first = row.start + blocks * WORDS_PER_BLOCK;
@@ -200,7 +200,7 @@ export class PlaceFile implements FileRange {
     return counts[blocks]! + (first === end ? 0 : markersIn(await this.#words(first, end - first)));
   }
 
-  /** Markers of a stream before each of its blocks. A file never changes, so that a long stream is counted once. */
+  /** Counts the markers of a stream before each of its blocks. A file never changes, so the result is cached. */
   async #markersByBlock({ start, count }: StreamPlaces): Promise<Uint32Array> {
     const known = this.#markersBefore.get(start);
     if (known !== undefined) return known;
@@ -223,7 +223,7 @@ export class PlaceFile implements FileRange {
     return new Runs(this.#file, this.path, this.#layout);
   }
 
-  /** The trims, as wordsOfTrims() makes them, a bounded part at a time. */
+  /** Yields the trims as wordsOfTrims() encodes them, in bounded chunks. */
   async *trims(): AsyncGenerator<Uint32Array> {
     const { trims, trimsAt } = this.#layout;
     for (let first = 0; first < trims; first += TRIMS_PER_CHUNK) {
@@ -232,7 +232,7 @@ export class PlaceFile implements FileRange {
     }
   }
 
-  /** The number of the first place of a stream at an offset or behind it. */
+  /** Returns the number of a stream's first entry at or after an offset. */
   async #placeAt(row: StreamPlaces, offset: Offset): Promise<number> {
     const end = row.start + row.count;
     if (offset <= this.from) return row.start;
@@ -243,7 +243,7 @@ export class PlaceFile implements FileRange {
     return low + (at < 0 ? words.length : at);
   }
 
-  /** At most a block of places before the first one of a stream at an offset or behind it. */
+  /** Returns the number of an entry at most one block before a stream's first entry at or after an offset. */
   async #near({ start, count }: StreamPlaces, offset: Offset): Promise<number> {
     let low = start;
     for (let high = start + count; high - low > WORDS_PER_BLOCK; ) {
@@ -259,7 +259,7 @@ export class PlaceFile implements FileRange {
     const fences = this.#fences;
     let low = 0;
     let high = fences.length;
-    // The last block whose first hash is below; streams that share the first word may begin in the one before.
+    // Finds the last block whose first hash is smaller, since streams that share the first word may begin in it.
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (fences[middle]! < a) low = middle + 1;
@@ -294,8 +294,8 @@ function markersIn(words: Uint32Array): number {
 }
 
 /**
- * Goes through the places of a file by runs: neighbours of one stream. It reads a bounded part of the file at a time,
- * and makes no object for a run, since there are millions.
+ * Iterates over the entries of a file by runs, which are adjacent entries of one stream. It reads the file in bounded
+ * chunks, and allocates no object per run, since there are millions.
  */
 export class Runs implements FileRange {
   readonly from: Offset;
@@ -314,10 +314,10 @@ export class Runs implements FileRange {
   #rows: DataView = new DataView(new ArrayBuffer(0));
   #rowsFrom = 0;
   #row = 0;
-  /** As above, for `words`. */
+  /** The same for `words`: the numbers of the first entry that was read, and of the next one. */
   #wordsFrom = 0;
   #place = 0;
-  /** Places of this stream behind the run. */
+  /** The number of this stream's entries after the run. */
   #left = 0;
 
   constructor(file: File, path: string, layout: Layout) {
@@ -328,7 +328,7 @@ export class Runs implements FileRange {
     this.#layout = layout;
   }
 
-  /** Moves to the next run. False: there is none. A promise: a part of the file is read first. */
+  /** Moves to the next run, and returns false if there is none. It returns a promise if it must read the file first. */
   next(): boolean | Promise<boolean> {
     if (this.#left === 0) {
       if (this.#row === this.#layout.streams) return false;
@@ -358,7 +358,7 @@ export class Runs implements FileRange {
   async #readWords(): Promise<boolean> {
     const { places, placesAt } = this.#layout;
     const count = Math.min(CHUNK_BLOCKS * WORDS_PER_BLOCK, places - this.#place);
-    // A row that names more places than there are would have no end.
+    // A row that claims more entries than there are would cause an endless loop.
     if (count <= 0) throw new StorageError('CORRUPT', 'a stream has places behind the last one', { file: this.#path });
     this.words = await readWords(this.#file, this.#path, placesAt + this.#place / WORDS_PER_BLOCK, count);
     this.#wordsFrom = this.#place;
@@ -366,13 +366,13 @@ export class Runs implements FileRange {
   }
 }
 
-/** Of a stream in the contents of blocks. */
+/** Returns the byte position of a stream's row in the contents of blocks. */
 function rowAt(stream: number): number {
   const block = Math.floor(stream / STREAMS_PER_BLOCK);
   return block * (BLOCK_BYTES - CRC_BYTES) + (stream % STREAMS_PER_BLOCK) * STREAM_BYTES;
 }
 
-/** Writes a file from places that come in the order of their streams' hashes, and of their offsets. */
+/** Writes a file from index entries that come in the order of their streams' hashes, and of their offsets. */
 export class PlaceFileWriter {
   readonly #file: File;
   readonly #range: FileRange;
@@ -383,12 +383,12 @@ export class PlaceFileWriter {
   readonly #fences: number[] = [];
   #streamCount = 0;
   #placeCount = 0;
-  /** The stream of the last place, and how many it has. */
+  /** The hash of the last entry's stream, and the number of its entries. */
   #a = 0;
   #b = 0;
   #ownCount = 0;
 
-  /** @param streamsMax At least as many as will come. */
+  /** @param streamsMax An upper bound on the number of streams in the file. */
   constructor(file: File, range: FileRange, secret: HashSecret, streamsMax: number) {
     this.#file = file;
     this.#range = range;
@@ -398,7 +398,7 @@ export class PlaceFileWriter {
     this.#places = new BlockWriter(file, this.#placesAt);
   }
 
-  /** @param word From wordOf(), for the first offset of this file. */
+  /** Adds an entry. @param word The result of wordOf(), relative to the first offset of this file. */
   add(a: number, b: number, word: number): void {
     if (a !== this.#a || b !== this.#b) {
       this.#endStream();
@@ -409,7 +409,7 @@ export class PlaceFileWriter {
     this.#ownCount += 1;
   }
 
-  /** Writes what has come to the file. To be called every few thousand places. */
+  /** Writes the buffered blocks to the file. To be called every few thousand entries. */
   async write(): Promise<void> {
     await this.#streams.write();
     await this.#places.write();
@@ -426,7 +426,7 @@ export class PlaceFileWriter {
     if (this.#streamCount % STREAMS_PER_BLOCK === 0) this.#streams.endBlock();
   }
 
-  /** Durable when it resolves. @param trims Of PlaceFile.trims(). */
+  /** Completes the file, which is durable when this resolves. @param trims Words as PlaceFile.trims() yields them. */
   async finish(trims: AsyncIterable<Uint32Array> | Iterable<Uint32Array>): Promise<void> {
     this.#endStream();
     await this.#streams.end();
@@ -457,7 +457,7 @@ export class PlaceFileWriter {
   }
 }
 
-/** Words in blocks with a checksum each, one behind the other. */
+/** Writes words into consecutive blocks, each with a checksum. */
 class BlockWriter {
   readonly #file: File;
   #block: number;
@@ -497,7 +497,7 @@ class BlockWriter {
     await this.#file.write(position, [bytes]);
   }
 
-  /** @returns the block behind the last one. */
+  /** Writes the rest. @returns the number of the block after the last one. */
   async end(): Promise<number> {
     this.endBlock();
     if (this.#at > this.#bytes.length) this.#grow();
@@ -521,7 +521,7 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** The contents of blocks, one behind the other. @throws StorageError CORRUPT */
+/** Reads blocks, and concatenates their contents. @throws StorageError CORRUPT */
 async function readBlocks(file: File, path: string, first: number, count: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(count * BLOCK_BYTES);
   const read = await file.read(first * BLOCK_BYTES, bytes);
@@ -538,7 +538,7 @@ async function readBlocks(file: File, path: string, first: number, count: number
   return body;
 }
 
-/** `count` words, from the first one of a block on. */
+/** Reads `count` words, starting at the first word of a block. */
 async function readWords(file: File, path: string, block: number, count: number): Promise<Uint32Array> {
   const words = new Uint32Array(count);
   for (let first = 0; first < count; first += CHUNK_BLOCKS * WORDS_PER_BLOCK) {

@@ -1,6 +1,7 @@
 /**
- * The files of older places, `<from>-<to>.streams` in the directory of the log. One is written for each full range.
- * Eight neighbours become one, and eight of those again, so that a search reads few files however long the log is.
+ * The files that hold older index entries, `<from>-<to>.streams` in the directory of the log. One is written for each
+ * full range. Eight adjacent files are merged into one, and eight of those again, so that a search reads few files
+ * however long the log is.
  */
 import { type Disk, isStorageError, type Offset } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
@@ -23,7 +24,7 @@ import { type Trim, trimsIn, wordsOfTrims } from './trims.ts';
 const JOINED = 8;
 const NAME = /^(\d+)-(\d+)\.streams$/;
 const UNFINISHED = '.tmp';
-/** Places that are read or written without a turn for others: some 1 ms. */
+/** The number of entries read or written before yielding to the event loop. They take about 1 ms. */
 const PLACES_PER_TURN = 10_000;
 const DIGIT_BITS = 16;
 
@@ -31,18 +32,18 @@ export interface PlaceFilesParts {
   readonly disk: Disk;
   readonly directory: string;
   readonly timers: Pick<Timers, 'soon'>;
-  /** Offsets of a range, and so of the shortest file. */
+  /** The number of offsets in a range, and so in the shortest file. */
   readonly span: number;
-  /** Records before it are no markers, whatever their headers say. Absent: all may be. */
+  /** Records before this offset are not markers, whatever their headers say. If it is absent, any record may be one. */
   readonly markersFrom?: Offset | undefined;
   /**
    * Calls `visit` for each batch of the log with offsets in [from, to), and waits for its result. A damaged file is
-   * made again from them.
+   * rebuilt from them.
    */
   read(from: Offset, to: Offset, visit: (batch: Uint8Array) => Promise<void> | undefined): Promise<void>;
 }
 
-/** As visitStreams(), without records that only look like markers. They are part of no stream. */
+/** Like visitStreams(), but skips records that only look like markers. They are part of no stream. */
 export function visitPlaces(
   batch: Uint8Array,
   { markersFrom = 0 }: Pick<PlaceFilesParts, 'markersFrom'>,
@@ -55,12 +56,12 @@ export function visitPlaces(
 
 export class PlaceFiles {
   readonly #parts: PlaceFilesParts;
-  /** Oldest first, without gaps. */
+  /** The files, oldest first and without gaps. */
   #files: readonly PlaceFile[];
   #dropped: readonly PlaceFile[] = [];
-  /** They may read files that are replaced meanwhile. */
+  /** The running searches. They may still read files that have been replaced. */
   readonly #searches = new Set<Promise<unknown>>();
-  /** The last change of the files: there is one at a time. */
+  /** The latest change of the files. Changes run one at a time. */
   #change: Promise<unknown> = Promise.resolve();
 
   private constructor(parts: PlaceFilesParts, files: readonly PlaceFile[]) {
@@ -69,8 +70,9 @@ export class PlaceFiles {
   }
 
   /**
-   * Opens the files that belong together, from the start of the log on. Others are removed: what they had is read from
-   * the log again. @param secret Files with another one do not belong. Undefined: the first file decides.
+   * Opens the files that form a contiguous sequence from the start of the log. Others are removed, and their contents
+   * are read from the log again.
+   * @param secret Files with a different secret are removed too. By default the first file decides.
    */
   static async open(parts: PlaceFilesParts, logStart: Offset, secret?: HashSecret): Promise<PlaceFiles> {
     const { disk, directory, span } = parts;
@@ -79,7 +81,7 @@ export class PlaceFiles {
       const [, from, to] = NAME.exec(name) ?? [];
       return from === undefined ? [] : [{ name, from: Number(from), to: Number(to) }];
     });
-    // Of two that begin at one place, the longer one was made of the shorter.
+    // If two files begin at the same offset, the longer one was merged from the shorter one.
     ranges.sort((x, y) => x.from - y.from || y.to - x.to);
     const files: PlaceFile[] = [];
     const useless = names.filter((name) => name.endsWith(`.streams${UNFINISHED}`));
@@ -99,7 +101,7 @@ export class PlaceFiles {
     return new PlaceFiles(parts, files);
   }
 
-  /** For an index that has nothing in files yet. */
+  /** Returns an empty set of files, for an index that has stored nothing yet. */
   static none(parts: PlaceFilesParts): PlaceFiles {
     return new PlaceFiles(parts, []);
   }
@@ -121,7 +123,7 @@ export class PlaceFiles {
     return this.#files[0]?.secret;
   }
 
-  /** Behind the last offset in a file; undefined: there is none. */
+  /** The offset at which the last file ends, or undefined if there are no files. */
   get to(): Offset | undefined {
     return this.#files.at(-1)?.to;
   }
@@ -130,7 +132,7 @@ export class PlaceFiles {
     return this.#files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Calls `visit` for each run of places in each file, oldest file first. */
+  /** Calls `visit` for each run of entries in each file, oldest file first. */
   async each(visit: (run: Runs) => void): Promise<void> {
     const turns = new Turns(this.#parts.timers);
     for (const file of this.#files) {
@@ -152,7 +154,7 @@ export class PlaceFiles {
     }
   }
 
-  /** What the record at an offset does to its stream, as the log says. Undefined: it cannot be read, or is in none. */
+  /** Reads the mark of the record at an offset from the log. Undefined: it cannot be read, or is in no stream. */
   async markAt(offset: Offset): Promise<Mark | undefined> {
     let found: Mark | undefined;
     await this.#parts.read(offset, offset + 1, (batch) => {
@@ -164,12 +166,12 @@ export class PlaceFiles {
     return found;
   }
 
-  /** Places of a stream between two offsets, both excluded: the first `max` of them. */
+  /** Returns the first `max` entries of a stream between two offsets, both excluded. */
   find(hash: KeyHash, after: Offset, before: Offset, max: number): Promise<readonly Place[]> {
     return this.#search(() => this.#find(hash, after, before, max));
   }
 
-  /** The last place of a stream between two offsets, both excluded. @param isRecord It is no marker. */
+  /** Returns the last entry of a stream between two offsets, both excluded. @param isRecord Skips markers. */
   findLast(hash: KeyHash, after: Offset, before: Offset, isRecord: boolean): Promise<Place | undefined> {
     return this.#search(async () => {
       for (const file of this.#files.toReversed()) {
@@ -181,7 +183,7 @@ export class PlaceFiles {
     });
   }
 
-  /** How many places of a stream between two offsets, both excluded, are no markers. */
+  /** Counts the entries of a stream between two offsets, both excluded, that are not markers. */
   countRecords(hash: KeyHash, after: Offset, before: Offset): Promise<number> {
     return this.#search(async () => {
       let count = 0;
@@ -192,7 +194,7 @@ export class PlaceFiles {
     });
   }
 
-  /** In order. */
+  /** Returns the wanted markers of a stream, in order. */
   findMarkers(hash: KeyHash, { after, before, max }: WantedMarkers): Promise<readonly Place[]> {
     return this.#search(async () => {
       const found: (readonly Place[])[] = [];
@@ -207,12 +209,12 @@ export class PlaceFiles {
     });
   }
 
-  /** As each(), beside changes of the files. Some runs may be visited twice. */
+  /** Like each(), but may run concurrently with changes of the files. Some runs may be visited twice. */
   search(visit: (run: Runs) => void): Promise<void> {
     return this.#search(() => this.each(visit));
   }
 
-  /** Makes a damaged file again, and searches once more. */
+  /** Runs a search. If it finds a damaged file, it rebuilds the file and searches again. */
   async #search<T>(begin: () => Promise<T>): Promise<T> {
     for (let mended: string | undefined; ; ) {
       const search = begin();
@@ -220,7 +222,7 @@ export class PlaceFiles {
       try {
         return await search;
       } catch (error) {
-        // A file that fails again although it is new: the disk is to blame.
+        // If a file fails again right after it was rebuilt, the disk is at fault.
         if (!isStorageError(error, 'CORRUPT') || error.file === mended) throw error;
         mended = error.file;
       } finally {
@@ -241,7 +243,7 @@ export class PlaceFiles {
     return found;
   }
 
-  /** Writes a file for a range behind the last one. */
+  /** Writes a file for a range after the last one. */
   add(range: Places, secret: HashSecret): Promise<void> {
     return this.#inTurn(async () => this.#replace([], [await this.#store(range, secret)]));
   }
@@ -261,8 +263,8 @@ export class PlaceFiles {
   }
 
   /**
-   * Joins neighbours, until no eight of them are left.
-   * @param forgotten What was deleted below it is left out.
+   * Merges adjacent files until no full group of them is left.
+   * @param forgotten Streams that were deleted below this offset are left out.
    */
   join(forgotten: Offset = 0): Promise<void> {
     return this.#inTurn(async () => {
@@ -285,10 +287,10 @@ export class PlaceFiles {
     );
   }
 
-  /** Makes a damaged file again from the log: one for each range, which are joined later. */
+  /** Rebuilds a damaged file from the log, as one file per range. They are merged later. */
   async #mend(path: string | undefined): Promise<void> {
     const damaged = this.#files.find((file) => file.path === path);
-    // Replaced meanwhile.
+    // The file was replaced meanwhile.
     if (damaged === undefined) return;
     const { secret } = damaged;
     const made: PlaceFile[] = [];
@@ -311,12 +313,12 @@ export class PlaceFiles {
 
   #inTurn(change: () => Promise<void>): Promise<void> {
     const changed = this.#change.then(change);
-    // Its caller gets the failure; the next one begins all the same.
+    // The caller gets the failure, and the next change runs regardless.
     this.#change = changed.catch(() => undefined);
     return changed;
   }
 
-  /** Neighbours that fill a longer range, the shortest one first. */
+  /** Returns adjacent files that fill a longer range, preferring the shortest such range. */
   #joinable(): readonly PlaceFile[] | undefined {
     for (let span = this.span * JOINED; span <= FILE_SPAN_MAX; span *= JOINED) {
       for (const { to: end } of this.#files) {
@@ -328,7 +330,7 @@ export class PlaceFiles {
     return undefined;
   }
 
-  /** Writes the places of several files, oldest first, by stream. */
+  /** Merges the entries of several files, given oldest first, by stream. */
   async #merge(files: readonly PlaceFile[], writer: PlaceFileWriter, forgotten: Offset): Promise<void> {
     const { from } = files[0]!;
     const turns = new Turns(this.#parts.timers);
@@ -340,7 +342,7 @@ export class PlaceFiles {
     let [lastA, lastB, deletedAt] = [-1, -1, -1];
     while (left.length > 0) {
       let least = left[0]!;
-      // Of the same stream, the oldest file comes first, with all runs that it has.
+      // Within one stream, the oldest file comes first, with all its runs.
       for (const runs of left) if (runs.a < least.a || (runs.a === least.a && runs.b < least.b)) least = runs;
       const { a, b, words, start, end } = least;
       if (a !== lastA || b !== lastB) {
@@ -368,7 +370,7 @@ export class PlaceFiles {
     });
   }
 
-  /** The log was replaced: nothing in the files is true any more. They are removed later. */
+  /** The log was replaced: the files are obsolete. They are removed later. */
   drop(): void {
     this.#dropped = [...this.#dropped, ...this.#files];
     this.#files = [];
@@ -415,12 +417,12 @@ export class PlaceFiles {
     if (old.length > 0) await Promise.allSettled(this.#searches);
     for (const file of old) {
       await file.close();
-      // One that was made again has the same name.
+      // A rebuilt file has the same name as the old one.
       if (!this.#files.some(({ path }) => path === file.path)) await this.#parts.disk.remove(file.path);
     }
   }
 
-  /** The streams of a range by hash: a radix sort, since a comparison for each of 262,144 records would take longer. */
+  /** Sorts the entries of a range by hash. It uses a radix sort, since comparing 262,144 records would take longer. */
   async #sorted(range: Places): Promise<SortedPlaces> {
     const hashes = [new Uint32Array(this.span), new Uint32Array(this.span)] as const;
     const words = new Uint32Array(this.span);
@@ -456,14 +458,14 @@ async function* trimsOf(files: readonly PlaceFile[]): AsyncGenerator<Uint32Array
   for (const file of files) yield* file.trims();
 }
 
-/** `order`: which place comes first, and so on. */
+/** `order` lists the positions in `hashes` and `words` in sorted order. */
 interface SortedPlaces {
   readonly hashes: readonly [Uint32Array, Uint32Array];
   readonly words: Uint32Array;
   readonly order: Uint32Array;
 }
 
-/** Counts the work that was done since others had a turn. */
+/** Counts the work done since the last yield to the event loop. */
 class Turns {
   readonly #timers: PlaceFilesParts['timers'];
   #left = PLACES_PER_TURN;

@@ -1,6 +1,6 @@
 /**
- * Where the records of streams are, for a range of offsets, in memory: a slot for each offset, with the hash of the
- * record's stream and the distance to the stream's record before it. 12 bytes a record.
+ * The index entries of one range of offsets, in memory. Each offset has a slot of 12 bytes, with the hash of the
+ * record's stream and the distance to the stream's previous record.
  *
  * Ranges are aligned: one begins at each multiple of their span.
  */
@@ -8,12 +8,13 @@ import type { Offset } from '../../../storage/index.ts';
 import type { KeyHash } from './key-hash.ts';
 import type { Trim } from './trims.ts';
 
-/** Offsets of a range. Tests use shorter ones. */
+/** The number of offsets in a range. Tests use shorter ranges. */
 export const SPAN: number = 2 ** 18;
 
 /**
- * What a record does to its stream, beside being one. A trim is no place: it is kept by itself (trims.ts). One that
- * clears the stream is a place too. Places have two bits for it: those above `other` are marked as that.
+ * What a record does to its stream, besides belonging to it. A trim has no index entry, and is kept separately
+ * (trims.ts). A trim that clears the stream has an entry too. Entries have two bits for the mark, so marks above
+ * `other` are stored as `other`.
  */
 export const MARKS = { none: 0, close: 1, delete: 2, other: 3, create: 4, trim: 5, clear: 6 } as const;
 export type Mark = (typeof MARKS)[keyof typeof MARKS];
@@ -23,28 +24,30 @@ export interface Place {
   readonly mark: Mark;
 }
 
-/** The last markers of a stream between two offsets, both excluded: at most `max`. */
+/** Selects the last markers of a stream between two offsets, both excluded: at most `max`. */
 export interface WantedMarkers {
   readonly after: Offset;
   readonly before: Offset;
   readonly max: number;
 }
 
-/** Two zeros as hash mark a free slot. */
+/** The number of words per slot. A hash of two zeros marks a free slot. */
 const WORDS = 3;
 const SLOTS_MIN = 1_024;
-/** The distance stands above the mark. 0: there is no record before. */
+/**
+ * The third word holds the distance above the bits of the mark. A distance of 0 means that there is no previous record.
+ */
 const MARK_BITS = 2;
 const DISTANCE_MAX = 2 ** 30 - 1;
 
 export class Places {
   readonly from: Offset;
-  /** Behind its last offset. */
+  /** The offset after the last one of the range. */
   readonly to: Offset;
   #slots = new Int32Array(SLOTS_MIN * WORDS);
-  /** Behind the last slot in use. */
+  /** The slot after the last one in use. */
   #end = 0;
-  /** Records whose stream rested for longer than a slot can say, by offset, with the record before. */
+  /** Maps a record's offset to that of its stream's previous record, if the distance does not fit into a slot. */
   readonly #far = new Map<Offset, Offset>();
   readonly #trims: Trim[] = [];
 
@@ -57,7 +60,7 @@ export class Places {
     return this.#slots.byteLength;
   }
 
-  /** @param before The record before it in its stream; undefined: none. */
+  /** Adds a record. @param before The previous record of its stream, if there is one. */
   add(offset: Offset, { a, b }: KeyHash, before: Offset | undefined, mark: Mark): void {
     const slot = offset - this.from;
     if (slot * WORDS >= this.#slots.length) this.#grow(slot);
@@ -79,13 +82,13 @@ export class Places {
     this.#trims.push(trim);
   }
 
-  /** The words of the hash; zeros: no record of a stream is there. */
+  /** Returns the words of the hash at an offset, or zeros if no stream has a record there. */
   hashAt(offset: Offset): readonly [number, number] {
     const at = (offset - this.from) * WORDS;
     return [this.#slots[at] ?? 0, this.#slots[at + 1] ?? 0];
   }
 
-  /** Behind the last record. */
+  /** The offset after the last record. */
   get end(): Offset {
     return this.from + this.#end;
   }
@@ -120,7 +123,7 @@ export class Places {
     }
   }
 
-  /** Calls `visit` for the places of one stream from `first` on and below `end`. @returns false once `visit` does. */
+  /** Calls `visit` for the entries of one stream from `first` on and below `end`. @returns false once `visit` does. */
   visitStream({ a, b }: KeyHash, first: Offset, end: Offset, visit: (offset: Offset, mark: Mark) => boolean): boolean {
     const slots = this.#slots;
     const slotsEnd = Math.min(this.#end, end - this.from);

@@ -1,23 +1,23 @@
 /**
- * Wakes the readers that wait for the next record of a stream. Each committed record costs one look into a table,
- * however many readers there are, and the readers of other streams sleep on.
+ * Wakes the readers that wait for the next record of a stream. Each committed record costs one table lookup,
+ * however many readers there are, and the readers of other streams are not woken.
  */
 import type { Offset } from '../../../storage/index.ts';
 import type { FeedWaiter, WakeReason } from '../state/commit-feed.ts';
 import type { KeyHash } from './key-hash.ts';
 
-/** @param record The record that it waited for. Undefined: there is none, or it was there already. */
+/** @param record The offset of the awaited record. It is undefined if there is none, or if it existed already. */
 export type StreamWake = (reason: WakeReason, record?: Offset) => void;
 
-/** One object for each reader, since there may be tens of thousands that wait for a long time. */
+/** A waiting reader. It takes a single object, since tens of thousands may wait for a long time. */
 class Waiting implements FeedWaiter {
   readonly #feed: StreamFeed;
   readonly a: number;
   readonly b: number;
-  /** Woken by a record behind this one. */
+  /** The reader is woken by a record after this offset. */
   readonly after: Offset;
   readonly wake: StreamWake;
-  /** Another one with the same first word. */
+  /** The next reader whose hash has the same first word. */
   next: Waiting | undefined;
 
   constructor(feed: StreamFeed, { a, b }: KeyHash, after: Offset, wake: StreamWake) {
@@ -34,7 +34,7 @@ class Waiting implements FeedWaiter {
 }
 
 export class StreamFeed {
-  /** By the first word of the hash: the latest one, which knows those before it. */
+  /** Linked lists of readers, newest first, keyed by the first word of the hash. */
   readonly #waiting = new Map<number, Waiting>();
   #isClosed = false;
 
@@ -73,7 +73,7 @@ export class StreamFeed {
     for (const { wake } of all) wake(reason);
   }
 
-  /** Removes some of those with the same first word. @returns them, the one that has waited longest first. */
+  /** Removes the matching readers from one list. @returns them, the one that has waited longest first. */
   #take(a: number, isTaken: (waiting: Waiting) => boolean): readonly Waiting[] {
     const taken: Waiting[] = [];
     let latest: Waiting | undefined;

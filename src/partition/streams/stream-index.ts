@@ -1,10 +1,10 @@
 /**
- * The index by stream of one replica: which streams there are, and where their records are. It follows the log record
+ * The stream index of one replica: which streams there are, and where their records are. It follows the log record
  * by record, committed or not, so that a leader can check an append against everything before it. It is derived: each
- * replica makes its own from its log, and nothing of it is replicated.
+ * replica builds its own from its log, and nothing of it is replicated.
  *
- * A table has a row for each stream. Places (places.ts) link each newer record to the one before it in its stream;
- * older ones lie in files (place-files.ts).
+ * A table has a row for each stream. Index entries (places.ts) link each newer record to the one before it in its
+ * stream; older ones are in files (place-files.ts).
  */
 import assert from 'node:assert';
 import type { Offset } from '../../../storage/index.ts';
@@ -20,7 +20,7 @@ import { type NewestRecord, NewestRecords, newRow, type StreamRow, StreamTable }
 import { type Trim, Trims } from './trims.ts';
 
 export interface KnownStream extends StreamRow {
-  /** The offset of its last record, also of one that was trimmed. */
+  /** The offset of its last record, even if that record was trimmed. */
   readonly version: Offset;
 }
 
@@ -29,16 +29,16 @@ export interface PlannedTrim {
   readonly isAll: boolean;
 }
 
-/** Records of a stream: behind one offset, and up to another. */
+/** The records of a stream after one offset, up to and including another. */
 interface Extent {
   readonly hash: KeyHash;
   readonly behind: Offset;
   readonly last: Offset;
-  /** Those in memory are at or behind it. */
+  /** The entries in memory are at or after this offset. */
   readonly stored: Offset;
 }
 
-/** Bytes of its parts, and how many streams there are. */
+/** The number of streams in an index, and the bytes of its parts. */
 export interface StreamIndexSize {
   readonly streams: number;
   readonly table: number;
@@ -46,14 +46,14 @@ export interface StreamIndexSize {
   readonly files: number;
 }
 
-/** Also how many deleted streams have records that are still to be erased. */
+/** Adds the number of deleted streams whose records are still to be erased. */
 export interface StreamsSize extends StreamIndexSize {
   readonly toErase: number;
 }
 
-/** Streams that are looked up for a list at a time. */
+/** The number of streams that a listing looks up at a time. */
 const LISTED = 10_000;
-/** Places of a stream that are followed one by one. With more of them it is faster to look at all of a range. */
+/** The most entries of a stream that are followed link by link. Beyond that, scanning whole ranges is faster. */
 const FOLLOWED_MAX = 1_000;
 const NOT_LISTED = { from: -1, end: -1, records: [] };
 
@@ -63,16 +63,16 @@ export class StreamIndex {
   #table = new StreamTable();
   /** Ranges that are in no file, oldest first. */
   #ranges: Places[] = [];
-  /** Rows before a record that did more than to move `last`, until it is committed. Undefined: there was none. */
+  /** The previous row for each uncommitted record that changed more than `last`, or undefined if there was no row. */
   readonly #before = new Map<Offset, StreamRow | undefined>();
   #trims = new Trims();
   /** Offsets of the records that delete or trim a stream, in order. */
   #deletions: Offset[] = [];
-  /** Streams that were deleted below it are not in the table, or not in new files. */
+  /** Streams deleted below #forgotten are not in the table. Those deleted below #leftOut are not in new files. */
   #forgotten: Offset = 0;
   #leftOut: Offset = 0;
   readonly #feed = new StreamFeed();
-  /** Everything below it is committed. */
+  /** Everything below this offset is committed. */
   #committed: Offset = 0;
   readonly #hash: KeyHash = { a: 0, b: 0 };
   #hasClosed = false;
@@ -88,7 +88,7 @@ export class StreamIndex {
     this.#files = files;
   }
 
-  /** Follows the files. What the log has behind them is to be appended after that. */
+  /** Loads the files. The caller then appends the log's records that come after them. */
   async load(logStart: Offset): Promise<void> {
     const reopened = new Map<Offset, KeyHash>();
     await this.#files.each((run) => this.#load(run, logStart, reopened));
@@ -105,8 +105,9 @@ export class StreamIndex {
   }
 
   /**
-   * @param reopened Gets the markers that may have begun a closed stream anew, because all before them was trimmed.
-   *   Files do not say that.
+   * Loads one run.
+   * @param reopened Collects the markers that may have restarted a closed stream, because everything before them was
+   * trimmed. The files do not record that.
    */
   #load({ a, b, words, start, end, from }: Runs, logStart: Offset, reopened: Map<Offset, KeyHash>): void {
     const [hash, row] = [this.#hash, this.#row];
@@ -127,7 +128,7 @@ export class StreamIndex {
     this.#table.set(hash, row);
   }
 
-  /** For work on many streams: everybody else has a turn. */
+  /** Yields to the event loop, for work on many streams. */
   nextTurn(): Promise<void> {
     return new Promise((resolve) => this.#files.timers.soon(resolve));
   }
@@ -151,7 +152,7 @@ export class StreamIndex {
     return this.#secret;
   }
 
-  /** Records before it are no markers, whatever their headers say. */
+  /** The offset from which markers count. Earlier records are not markers, whatever their headers say. */
   get markersFrom(): Offset {
     return this.#files.markersFrom ?? 0;
   }
@@ -214,7 +215,7 @@ export class StreamIndex {
     return range;
   }
 
-  /** The log was cut: its next record gets the offset `end`. */
+  /** The log was truncated: its next record gets the offset `end`. */
   cut(end: Offset): void {
     this.#cuts += 1;
     this.#listed = NOT_LISTED;
@@ -244,7 +245,7 @@ export class StreamIndex {
     this.#table.set(hash, row);
   }
 
-  /** Everything below `end` is committed, and never cut. */
+  /** Everything below `end` is committed, and never truncated. */
   committed(end: Offset): void {
     if (!this.#feed.isEmpty) this.#wake(end);
     this.#committed = end;
@@ -261,12 +262,12 @@ export class StreamIndex {
     }
   }
 
-  /** Calls `wake` once, when a record of the stream behind `after` is committed. */
+  /** Calls `wake` once, when a record of the stream after `after` is committed. */
   watch(key: Uint8Array, after: Offset, wake: StreamWake): FeedWaiter {
     const hash = { a: 0, b: 0 };
     hashKey(this.#secret, key, hash);
     const row = newRow();
-    // Committed between the caller's read and this call, even if the stream has newer records that are not.
+    // A record may have been committed since the caller's read, even if the stream has newer ones that are not.
     const isKnown = this.#table.get(hash, row) && this.#goBack(row, this.#committed);
     if (isKnown && row.last > after && row.last < this.#committed) {
       wake('advanced');
@@ -275,7 +276,7 @@ export class StreamIndex {
     return this.#feed.watch(hash, after, wake);
   }
 
-  /** Undefined: there is no such stream, or none any more. @param end As for newest(). */
+  /** Returns the row of a stream, or undefined if it does not exist, or no longer does. @param end See newest(). */
   row(key: Uint8Array, logStart: Offset, end: Offset = Number.POSITIVE_INFINITY): KnownStream | undefined {
     const row = newRow();
     hashKey(this.#secret, key, this.#hash);
@@ -284,7 +285,7 @@ export class StreamIndex {
     return { ...row, version: clearing === undefined ? row.last : clearing.first - 1 };
   }
 
-  /** Whether the stream has a marker behind an offset, or may have: only records in memory are looked at. */
+  /** Whether the stream has or may have a marker after an offset. Only records in memory are examined. */
   isMarkedBehind(key: Uint8Array, after: Offset): boolean {
     hashKey(this.#secret, key, this.#hash);
     const row = this.#row;
@@ -306,9 +307,10 @@ export class StreamIndex {
   }
 
   /**
-   * What a trim below an offset does: the first offset that it leaves, and whether it leaves no record. Undefined:
-   * nothing. Behind the last hidden record, so that a reader that had all of them misses nothing. @param end As for
-   * newest().
+   * Plans a trim below an offset: the first offset that it keeps, and whether it keeps no record. Returns undefined if
+   * it would hide nothing. The first offset directly follows the last hidden record, so that a reader that has read all
+   * of them misses nothing.
+   * @param end See newest().
    */
   async planTrim(key: Uint8Array, logStart: Offset, before: Offset, end: Offset): Promise<PlannedTrim | undefined> {
     const after = Math.max(logStart, this.firstOf(key)) - 1;
@@ -324,7 +326,7 @@ export class StreamIndex {
     return offset === undefined ? undefined : { first: offset + 1, isAll: offset === last };
   }
 
-  /** How many records a stream has behind an offset, without its markers. @param end As for newest(). */
+  /** Counts the records of a stream after an offset, without its markers. @param end See newest(). */
   async countRecords(key: Uint8Array, after: Offset, end: Offset): Promise<number> {
     const extent = this.#extent(key, after, end);
     if (extent === undefined) return 0;
@@ -336,7 +338,7 @@ export class StreamIndex {
     return count + (await this.#files.countRecords(extent.hash, extent.behind, extent.stored));
   }
 
-  /** Markers of a stream, in order. @param end As for newest(). */
+  /** Returns the wanted markers of a stream, in order. @param end See newest(). */
   async markers(key: Uint8Array, { after, before, max }: WantedMarkers, end: Offset): Promise<readonly Place[]> {
     const extent = this.#extent(key, after, end);
     if (extent === undefined) return [];
@@ -351,7 +353,7 @@ export class StreamIndex {
     return [...(await this.#files.findMarkers(hash, older)), ...recent];
   }
 
-  /** The places of a stream, from the last one back. @param end As for newest(). */
+  /** Yields the offsets of a stream's entries, from the last one back. @param end See newest(). */
   async *backwards(key: Uint8Array, end: Offset): AsyncGenerator<Offset> {
     const extent = this.#extent(key, -1, end);
     if (extent === undefined) return;
@@ -368,17 +370,17 @@ export class StreamIndex {
     return this.#deletions.slice(placeIn(this.#deletions, from), placeIn(this.#deletions, to));
   }
 
-  /** How many they are. */
+  /** Counts the records in [from, to) that delete or trim a stream. */
   countDeletions(from: Offset, to: Offset): number {
     return placeIn(this.#deletions, to) - placeIn(this.#deletions, from);
   }
 
-  /** The first record at or behind an offset that deletes or trims a stream. Undefined: there is none. */
+  /** The first record at or after an offset that deletes or trims a stream. Undefined: there is none. */
   nextDeletion(from: Offset): Offset | undefined {
     return this.#deletions[placeIn(this.#deletions, from)];
   }
 
-  /** The record that last deleted or trimmed the stream, however it went on. Undefined: none that the log still has. */
+  /** The record that last deleted or trimmed the stream, whatever followed. Undefined: the log no longer has one. */
   async lastDeletion(key: Uint8Array): Promise<Offset | undefined> {
     const hash = { a: 0, b: 0 };
     hashKey(this.#secret, key, hash);
@@ -387,8 +389,9 @@ export class StreamIndex {
   }
 
   /**
-   * The record that deletes the stream behind an offset. A reader that has all before that receives it, also when the
-   * name is used again. @param end As for newest().
+   * Returns the record that deletes the stream after an offset. A reader that has read everything before it receives
+   * it, even if the name was reused.
+   * @param end See newest().
    */
   async deletionBehind(key: Uint8Array, after: Offset, end: Offset): Promise<Offset | undefined> {
     const hash = { a: 0, b: 0 };
@@ -403,7 +406,7 @@ export class StreamIndex {
     const row = newRow();
     if (!this.#table.get(hash, row)) return undefined;
     if (row.isDeleted) return row.last;
-    // It would be the one before the first that can be read.
+    // A deletion would be the record just before the first readable one.
     const recent = this.#rangeWith(row.first)?.before(row.first);
     const mark = recent === undefined ? undefined : this.#rangeWith(recent)?.markAt(recent);
     if (mark !== undefined) return mark === MARKS.delete ? recent : undefined;
@@ -412,13 +415,14 @@ export class StreamIndex {
   }
 
   /**
-   * Offsets of the newest record of each stream, newest first. @param end Records from there on do not count: they are
-   * not committed, or came after a list began. Of these only records that are still in memory are looked at.
+   * Returns the offset of the newest record of each stream, newest first.
+   * @param end Records from this offset on do not count: they are not committed, or came after a listing began. Only
+   * those of them that are still in memory are examined.
    */
   async newest(before: Offset, max: number, end: Offset): Promise<readonly Offset[]> {
     const found: Offset[] = [];
     let next = Math.min(before, end);
-    // A short table takes less time than the places in memory.
+    // Scanning a small table takes less time than scanning the entries in memory.
     for (let left = LISTED; this.#table.size > LISTED && found.length < max; left -= 1) {
       const range = this.#rangeWith(next - 1);
       if (range === undefined) break;
@@ -442,7 +446,7 @@ export class StreamIndex {
     return found;
   }
 
-  /** Whether the record, and none between it and `end`, is the last one of its stream. */
+  /** Whether the record is the last one of its stream below `end`. */
   #isNewest({ a, b, last }: NewestRecord, end: Offset): boolean | Promise<boolean> {
     const [hash, row] = [{ a, b }, newRow()];
     if (!this.#table.get(hash, row) || !this.#goBack(row, end) || row.isDeleted) return false;
@@ -450,7 +454,7 @@ export class StreamIndex {
     return this.#files.findLast(hash, last, end, false).then((newer) => newer === undefined);
   }
 
-  /** The newest records below an offset and some above it, as they were at an earlier page or are now. */
+  /** Returns the newest records below an offset, and perhaps some above it, from an earlier page or from the table. */
   async #listedBelow(before: Offset, end: Offset): Promise<readonly NewestRecord[]> {
     const { from, records } = this.#listed;
     if (before <= from && this.#listed.end === end && (records.length < LISTED || records.at(-1)!.last < before))
@@ -462,14 +466,14 @@ export class StreamIndex {
       const all = [...found, ...(await this.#movedBelow(before, end))];
       found = all.sort((x, y) => y.last - x.last).slice(0, LISTED);
     }
-    // A cut makes an older record the newest one of its stream.
+    // A truncation makes an older record the newest one of its stream.
     if (cuts === this.#cuts) this.#listed = { from: before, end, records: found };
     return found;
   }
 
   /**
-   * Of streams whose records from `end` on are in files by now: only files know the one before these. Each file gives
-   * its last one, also when a later file has another.
+   * Returns the newest records of streams whose records from `end` on have moved to files, since only the files know
+   * the record before those. Each file contributes its last one, even if a later file has another.
    */
   async #movedBelow(before: Offset, end: Offset): Promise<readonly NewestRecord[]> {
     const found = new NewestRecords(LISTED);
@@ -492,10 +496,10 @@ export class StreamIndex {
   }
 
   /**
-   * Where a stream's records behind an offset are, the first `max` of them, in order. Another stream may have the same
+   * Returns the first `max` index entries of a stream after an offset, in order. Another stream may have the same
    * hash, so the caller compares the keys.
    *
-   * @param end As for newest(): a deletion that may still vanish hides nothing.
+   * @param end See newest(). A deletion that may still vanish hides nothing.
    */
   async places(
     key: Uint8Array,
@@ -506,7 +510,7 @@ export class StreamIndex {
     const extent = this.#extent(key, after, end);
     if (extent === undefined) return [];
     const { hash, last, behind } = extent;
-    // First those in memory: a range may move to a file during the search there.
+    // The entries in memory are collected first, because a range may move to a file while the files are searched.
     const recent: Place[] = [];
     this.#visitRecent(extent, (offset, mark) => {
       recent.push({ offset, mark });
@@ -516,7 +520,7 @@ export class StreamIndex {
     return [...stored, ...recent.slice(0, max - stored.length)];
   }
 
-  /** Where a stream's records behind an offset are. Undefined: it has none there. */
+  /** Returns the extent of a stream's records after an offset, or undefined if it has none there. */
   #extent(key: Uint8Array, after: Offset, end: Offset): Extent | undefined {
     const hash = { a: 0, b: 0 };
     hashKey(this.#secret, key, hash);
@@ -527,12 +531,12 @@ export class StreamIndex {
     return { hash, last, behind: Math.max(after, first - 1), stored };
   }
 
-  /** Makes the row what it was before the record at `end`. False: there was none. */
+  /** Rewinds the row to its state before the record at `end`. Returns false if the stream did not exist then. */
   #goBack(row: StreamRow, end: Offset): boolean {
     for (let at = this.#ranges.length - 1; row.last >= end; ) {
       const { last } = row;
       while (at >= 0 && this.#ranges[at]!.from > last) at -= 1;
-      // Files have only what is committed, also while a node that has just started does not know that.
+      // Files have only what is committed, even while a node that has just started does not know that.
       if (at < 0) return true;
       if (!this.#before.has(last)) {
         const before = this.#ranges[at]!.before(last);
@@ -544,7 +548,7 @@ export class StreamIndex {
     return true;
   }
 
-  /** Calls `visit` for the places in memory, in order, until it returns false. */
+  /** Calls `visit` for the entries in memory, in order, until it returns false. */
   #visitRecent({ hash, last, behind }: Extent, visit: (offset: Offset, mark: Mark) => boolean): void {
     const few: Place[] = [];
     for (let offset: Offset | undefined = last; offset !== undefined && offset > behind; ) {
@@ -572,7 +576,7 @@ export class StreamIndex {
     return range !== undefined && range.to <= this.#committed;
   }
 
-  /** Moves such ranges into files. One call at a time. */
+  /** Moves fully committed ranges into files. Calls must not overlap. */
   async store(): Promise<void> {
     while (this.isStoreDue) {
       const range = this.#ranges[0]!;
@@ -593,7 +597,7 @@ export class StreamIndex {
   }
 
   /**
-   * Forgets streams that were deleted below an offset, in memory now and in files when they are joined.
+   * Forgets streams that were deleted below an offset, in memory now and in files when they are merged.
    * @param erasedBefore No replica has any of the records that were deleted below it.
    */
   async forgetDeleted(before: Offset, erasedBefore: Offset): Promise<void> {
@@ -629,13 +633,13 @@ export class StreamIndex {
     this.#trims = new Trims();
     this.#deletions = [];
     this.#files.drop();
-    // The snapshot may stand for records that they waited for. They look again, and find that these are not here.
+    // The snapshot may stand for records that readers waited for. They read again, and find that these are gone.
     this.#feed.wakeAll('advanced');
   }
 
   /**
-   * Rows of streams that ended below the start of the log go.
-   * @param firstOffset Of the log, whose oldest segment may begin below its start.
+   * Removes the rows of streams that ended below the log start.
+   * @param firstOffset The first stored offset of the log, whose oldest segment may begin below the log start.
    */
   async trim(logStart: Offset, firstOffset: Offset = logStart): Promise<void> {
     this.#deletions = this.#deletions.slice(placeIn(this.#deletions, firstOffset));
@@ -646,7 +650,7 @@ export class StreamIndex {
   }
 }
 
-/** What a further record makes of a stream's row. */
+/** Updates a stream's row for one more record. */
 function follow(row: StreamRow, isKnown: boolean, offset: Offset, mark: Mark): void {
   const isNew = isFirst(row, isKnown, mark);
   row.isDeleted = mark === MARKS.delete;
@@ -656,14 +660,14 @@ function follow(row: StreamRow, isKnown: boolean, offset: Offset, mark: Mark): v
 }
 
 /**
- * Whether the record begins the stream, or deletes it. A leader takes nothing to read into a closed stream until its
- * end is trimmed, so what follows begins it anew.
+ * Whether the record begins the stream, or deletes it. A leader accepts no readable record for a closed stream until
+ * its end is trimmed, so what follows begins the stream again.
  */
 function isFirst({ isDeleted, isClosed }: StreamRow, isKnown: boolean, mark: Mark): boolean {
   return !isKnown || isDeleted || mark === MARKS.delete || mark === MARKS.create || (isClosed && mark < MARKS.delete);
 }
 
-/** How many of the offsets are below one. */
+/** Returns how many of the sorted offsets are below `offset`. */
 function placeIn(offsets: readonly Offset[], offset: Offset): number {
   let [low, high] = [0, offsets.length];
   while (low < high) {

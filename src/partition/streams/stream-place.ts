@@ -1,6 +1,6 @@
 /**
- * Where the streams of a topic lie: a reader finds a stream by the hash of its name, so a record of it in any other
- * partition would be in no stream.
+ * Checks that records are in the partition of their stream. A reader finds a stream by the hash of its name, so a
+ * record in any other partition would be in no stream.
  */
 import { partitionOfKey } from '../../protocol/index.ts';
 import { isStreamName, visitWhole } from './stream-records.ts';
@@ -11,15 +11,15 @@ export const KEY_CHECK_MS = 60_000;
 /** A partition of a topic with streams. */
 export interface StreamPlace {
   readonly partition: number;
-  /** How many the topic has. */
+  /** The number of partitions of the topic. */
   readonly partitions: number;
 }
 
 export interface Misplaced {
   readonly kind: 'misplaced';
-  /** Which records of the batch, from 0. */
+  /** The indexes of the misplaced records in the batch. */
   readonly at: readonly number[];
-  /** Where the first one belongs. */
+  /** The partition where the first of them belongs. */
   readonly partition: number;
 }
 
@@ -28,7 +28,7 @@ export function misplacedIn(batch: Uint8Array, { partition, partitions }: Stream
   if (partitions === 1) return undefined;
   const at: number[] = [];
   let [index, first] = [0, 0];
-  // Nothing of a batch that cannot be read is in a stream.
+  // The records of a batch that cannot be decoded are in no stream.
   const isWhole = visitWhole(batch, ({ key }) => {
     const right = key === undefined || !isStreamName(key) ? partition : partitionOfKey(key, partitions);
     if (right !== partition) {

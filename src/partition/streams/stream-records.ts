@@ -1,4 +1,4 @@
-/** Streams as the records of a batch show them: by the key, and for a marker by its header. */
+/** Finds the streams in a batch: a record's key names its stream, and a header makes it a marker. */
 
 import type { Offset } from '../../../storage/index.ts';
 import {
@@ -50,12 +50,12 @@ export function visitWhole(batch: Uint8Array, visit: (record: KeyedRecord) => vo
   return true;
 }
 
-/** Calls `visit` for each record of a stream. Nothing of a batch that cannot be read, or is compressed, is in one. */
+/** Calls `visit` for each record that is in a stream. A malformed or compressed batch has no such records. */
 export function visitStreams(
   batch: Uint8Array,
   visit: (offset: Offset, key: Uint8Array, mark: Mark, record: KeyedRecord) => void,
 ): void {
-  // Of one that is malformed at its end no record counts.
+  // If a batch is malformed at its end, none of its records count.
   if (!WHOLE.has(batch) && !visitWhole(batch, () => undefined)) return;
   visitKeys(batch, (record) => {
     const { offset, key } = record;
@@ -63,12 +63,12 @@ export function visitStreams(
   });
 }
 
-/** Few batches have the header of markers, so that most are only searched. */
+/** Searches the bytes for the marker header. Few batches have it, so most need not be decoded. */
 export function mayHaveMarkers(batch: Uint8Array): boolean {
   return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MARKER_HEADER);
 }
 
-/** Whether all its records close, trim or delete streams: it is small, and lets go of more than it adds. */
+/** Whether all records of a batch close, trim or delete streams. Such a batch is small, and frees more than it adds. */
 export function endsStreams(batch: Uint8Array): boolean {
   let markers = 0;
   if (mayHaveMarkers(batch)) {
@@ -90,7 +90,7 @@ export function markOf(record: KeyedRecord): Mark {
   return marker === undefined ? MARKS.none : (MARK_OF[marker] ?? MARKS.other);
 }
 
-/** The first offset that a trim leaves. It hides nothing behind itself. */
+/** The first offset that a trim keeps. A trim hides nothing after itself. */
 export function trimmedBefore(trim: KeyedRecord): Offset {
   return Math.min(firstLeftBy(trim), trim.offset);
 }

@@ -1,8 +1,8 @@
 /**
  * One row for each stream of a partition: where its records begin and end, and whether it is closed. Open addressing
- * over typed arrays, outside of V8's heap: 20 bytes a row, about 30 with the free ones.
+ * over typed arrays, outside of V8's heap: 20 bytes per row, about 30 with the free ones.
  *
- * The rows lie in 256 parts, each of which grows by itself, so that no append waits for a large copy.
+ * The rows are in 256 parts, each of which grows by itself, so that no append waits for a large copy.
  */
 import type { Pieces } from '../../base/pieces.ts';
 import type { KeyHash } from './key-hash.ts';
@@ -10,7 +10,7 @@ import type { KeyHash } from './key-hash.ts';
 export interface StreamRow {
   /** Offset of its newest record, committed or not. */
   last: number;
-  /** Offset of the first one that can be read. */
+  /** Offset of its first record that can be read. */
   first: number;
   isClosed: boolean;
   /** Its newest record deletes it. */
@@ -26,7 +26,7 @@ export interface NewestRecord extends KeyHash {
 export class NewestRecords {
   readonly #max: number;
   #found: NewestRecord[] = [];
-  /** Older ones do not count. */
+  /** Records below this offset are too old to be among the newest. */
   least = 0;
 
   constructor(max: number) {
@@ -41,7 +41,7 @@ export class NewestRecords {
     this.least = this.#found.at(-1)!.last;
   }
 
-  /** The newest one first. */
+  /** Returns the records, newest first. */
   inOrder(): readonly NewestRecord[] {
     return this.#found.sort((x, y) => y.last - x.last).slice(0, this.#max);
   }
@@ -49,7 +49,7 @@ export class NewestRecords {
 
 const PARTS = 256;
 const PARTS_PER_PIECE = 16;
-/** Two of the hash, two of the last offset with the flags, one of the distance to the first. */
+/** Words per row: two for the hash, two for the last offset and the flags, one for the distance to the first offset. */
 const WORDS = 5;
 const ROWS_MIN = 8;
 const LOAD_MAX = 0.85;
@@ -58,7 +58,7 @@ const GROWTH = 1.5;
 const HIGH_BITS = 21;
 const [USED, CLOSED, DELETED] = [1 << 31, 1 << 30, 1 << 29];
 const TWO_32 = 2 ** 32;
-/** The distance does not fit: the first record is found by a search from the start of the log. */
+/** Marks a distance that does not fit: the first record is found by a search from the start of the log. */
 const FAR = TWO_32 - 1;
 
 const NO_ROWS = new Int32Array(0);
@@ -122,7 +122,7 @@ export class StreamTable {
     if (rows[free + 3] === 0) return;
     part.size -= 1;
     this.#size -= 1;
-    // Rows behind it that would have stood here, if it had been free, move up: no marks of deleted rows are needed.
+    // Later rows move up if they would have used this slot had it been free, so deleted rows need no tombstones.
     for (let at = next(rows, free); rows[at + 3] !== 0; at = next(rows, at)) {
       const home = homeOf(rows, rows[at + 1]!);
       const isBetween = free <= at ? home > free && home <= at : home > free || home <= at;
@@ -176,8 +176,9 @@ export class StreamTable {
   }
 
   /**
-   * The streams with the newest records below an offset, newest first: at most `max`. A part of the table at a time.
-   * @param settle Changes a row to what counts of it. False: nothing.
+   * The streams with the newest records below an offset, newest first: at most `max`. It scans a part of the table at a
+   * time.
+   * @param settle Rewinds a row to the state that counts. It returns false if the stream does not count.
    */
   *newest(before: number, max: number, settle: (row: StreamRow) => boolean): Pieces<readonly NewestRecord[]> {
     const row = newRow();
@@ -211,8 +212,8 @@ function read(rows: Int32Array, at: number, into: StreamRow): void {
 }
 
 /**
- * By the second word of the hash: the first one chooses the part. Files have the streams in its order, and would fill
- * the beginning of a table that is still short.
+ * Returns the preferred slot, by the second word of the hash. The first word chooses the part. Files are sorted by it,
+ * so loading them would crowd the beginning of a table that is still small.
  */
 function homeOf(rows: Int32Array, b: number): number {
   return Math.floor(((b >>> 0) / TWO_32) * (rows.length / WORDS)) * WORDS;
@@ -236,7 +237,7 @@ function grow(part: Part): void {
   part.rows = rebuilt(rows, used).rows;
 }
 
-/** The rows at these places, with room for more. */
+/** Copies the rows at these positions into a new part, with room for more. */
 function rebuilt(rows: Int32Array, used: readonly number[]): Part {
   const made = new Int32Array(Math.max(ROWS_MIN, Math.ceil((used.length / LOAD_MAX) * GROWTH)) * WORDS);
   for (const at of used) {

@@ -1,7 +1,7 @@
 /**
  * Where the trimmed streams of a partition begin. A trim is a marker in the log. It hides records once it is committed:
- * until then it may vanish. Trims are no places of their streams, so that they do not change a version. Only one that
- * leaves nothing is (protocol/streams.ts).
+ * until then it may vanish. Trims have no index entries, so they do not change a stream's version. Only a trim that
+ * leaves nothing has one (protocol/streams.ts).
  */
 import type { Offset } from '../../../storage/index.ts';
 import type { Pieces } from '../../base/pieces.ts';
@@ -9,13 +9,13 @@ import type { KeyHash } from './key-hash.ts';
 import { newRow, StreamTable } from './stream-table.ts';
 
 export interface Trim extends KeyHash {
-  /** Of the marker. */
+  /** The offset of the marker. */
   readonly offset: Offset;
-  /** The first offset that it leaves. */
+  /** The first offset that the trim keeps. */
   readonly first: Offset;
 }
 
-/** Of a trim in a file: the hash, and two for each offset. */
+/** Words per trim in a file: two for the hash, and two for each offset. */
 export const TRIM_WORDS = 6;
 const TWO_32 = 2 ** 32;
 
@@ -35,11 +35,13 @@ export function* trimsIn(words: Uint32Array): Generator<Trim> {
 }
 
 export class Trims {
-  /** `last`: the marker; `first`: what it leaves. */
+  /**
+   * The committed trims. In a row, `last` is the offset of the marker, and `first` is the first offset that it keeps.
+   */
   readonly #table = new StreamTable();
-  /** Those whose marker is too far behind for the table, by hash. */
+  /** The first kept offset by hash, where its distance to the marker does not fit into the table. */
   readonly #far = new Map<string, Offset>();
-  /** Not committed yet, in order. */
+  /** The uncommitted trims, in order. */
   #pending: Trim[] = [];
 
   get bytes(): number {
@@ -62,7 +64,7 @@ export class Trims {
     this.#pending = this.#pending.filter(({ offset }) => offset >= end);
   }
 
-  /** Notes one that is committed. They come in order. */
+  /** Records a committed trim. Trims must be passed in order. */
   settle(trim: Trim): void {
     const { offset: last, first } = trim;
     if (first < this.firstOf(trim)) return;
@@ -71,13 +73,13 @@ export class Trims {
     else this.#far.set(nameOf(trim), first);
   }
 
-  /** Records of the stream below it are hidden. */
+  /** Returns the offset below which the records of a stream are hidden. */
   firstOf(hash: KeyHash): Offset {
     const far = this.#far.size === 0 ? undefined : this.#far.get(nameOf(hash));
     return far ?? this.#row(hash)?.first ?? 0;
   }
 
-  /** The last marker. Undefined: none is committed. */
+  /** Returns the offset of a stream's last committed trim, if there is one. */
   lastOf(hash: KeyHash): Offset | undefined {
     return this.#row(hash)?.last;
   }
@@ -91,8 +93,8 @@ export class Trims {
   }
 
   /**
-   * Those whose marker is below an offset hide nothing that is there.
-   * @param isKept Whether that is wrong for a stream. Absent: for none.
+   * Forgets the trims whose marker is below an offset, since they hide nothing that is still stored.
+   * @param isKept Whether a stream's trim is still needed. By default none is.
    */
   *deleteBelow(offset: Offset, isKept: (hash: KeyHash) => boolean = () => false): Pieces<void> {
     yield* this.#table.deleteBelow(offset, (_, hash) => isKept(hash));
