@@ -1,6 +1,6 @@
 /**
  * Runs key compaction, and the erasing of deleted streams, on one node: chooses the next partition and limits the
- * speed. One pass runs at a time, at a limited number of bytes a second, and each replica cleans its own log. The
+ * speed. One pass runs at a time, at a limited number of bytes per second, and each replica cleans its own log. The
  * leader requests the progress of the other replicas and records in the log what all have reached: only below that
  * offset may tombstones be removed (partition/compactor.ts), and are the records of deleted streams gone
  * (streams/eraser.ts).
@@ -90,7 +90,7 @@ export class CompactionDriver {
     const nowMs = env.clock.monotonicMs();
     this.#isRunning = true;
     try {
-      // Round robin, because a partition whose tombstones expire steadily is due again after each pass.
+      // The order is round robin, because a partition whose tombstones expire steadily is due again after each pass.
       const cleaned = [...this.#cleaned()];
       const next = cleaned.findIndex(({ partition }) => partition.groupId === this.#lastGroup) + 1;
       for (const { partition, policy } of [...cleaned.slice(next), ...cleaned.slice(0, next)]) {
@@ -98,7 +98,7 @@ export class CompactionDriver {
         if ((this.#waits.get(groupId) ?? 0) > nowMs || !(await cleaner.isDue(policy, env.clock.nowMs()))) continue;
         this.#lastGroup = groupId;
         await this.#compact(partition, policy);
-        // Other partitions may be due as well: the next tick looks again.
+        // Other partitions may be due as well: the next tick checks again.
         this.#lookDueMs = 0;
         return;
       }
@@ -135,13 +135,13 @@ export class CompactionDriver {
     env.logger.info({ group: groupId, ...outcome }, 'compaction was interrupted; retrying later');
   }
 
-  /** Waits for the time that these bytes take at the allowed rate, at least until the end of this turn. */
+  /** Waits for the time that these bytes take at the allowed rate, at least until the end of this event-loop tick. */
   #pace(bytes: number): Promise<void> {
     const delayMs = (1_000 * bytes) / this.#parts.bytesPerSecond;
     return new Promise((resolve) => this.#parts.env.timers.after(delayMs, resolve));
   }
 
-  /** For each cleaned partition that this node leads: records new progress of all replicas in its log. */
+  /** Records new progress of all replicas in the log of each cleaned partition that this node leads. */
   async #reportProgress(): Promise<void> {
     this.#isReporting = true;
     try {

@@ -12,7 +12,7 @@ const PROBE_MS = 10;
 const LATE_MS = 4;
 /** Probing ends when nothing was copied for this long. */
 const IDLE_MS = 1_000;
-/** The smallest share of the limit, at which a run also starts. */
+/** The smallest fraction of the limit, at which a run also starts. */
 const SHARE_MIN = 1 / 32;
 /** The share doubles in about 50 punctual probes, and halves with each late one. */
 const GROWTH = 1.014;

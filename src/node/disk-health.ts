@@ -35,7 +35,7 @@ export interface DiskHealthParts {
   isFullAt(node: string): boolean | undefined;
   /** Whether another node is up and takes leaderships. */
   canLead(node: string): boolean;
-  /** isFitToLead changed. */
+  /** Called when isFitToLead changed. */
   onChange(): void;
 }
 
@@ -43,15 +43,15 @@ export interface DiskHealthParts {
 interface Retry {
   /** Why the last attempt failed. */
   cause: Error | undefined;
-  /** Undefined during an attempt. */
+  /** The pause before the next attempt. It is undefined during an attempt. */
   pause: { readonly timer: TimerHandle; end(): void } | undefined;
 }
 
 const MEASURE_MS = 1_000;
 const RETRY_MS = 500;
-/** Between two attempts to fill the reserve. */
+/** The delay between two attempts to fill the reserve. */
 const REFILL_MS = 5_000;
-/** Additional free space that is needed to leave a level, as a share of its limit. */
+/** Additional free space that is needed to leave a level, as a fraction of its limit. */
 const MARGIN_SHARE = 0.1;
 const LEVELS: Readonly<Record<SpaceLevel, number>> = { ok: 0, low: 1, full: 2 };
 
@@ -65,7 +65,7 @@ export class DiskHealth implements DiskSpace {
   #isMeasuring = false;
   /** Open logs whose last write found no space. */
   readonly #fullLogs = new Set<number>();
-  /** By group. The work of one group runs one after the other. */
+  /** The work that is being retried, by group. The tasks of one group run one at a time. */
   readonly #retries = new Map<number, Retry>();
   /** Groups without a leader at the last measurement. */
   #leaderless: ReadonlySet<number> = new Set();
@@ -87,7 +87,7 @@ export class DiskHealth implements DiskSpace {
     return this.#level === 'full';
   }
 
-  /** As last measured. */
+  /** The disk space at the last measurement. */
   get space(): { readonly freeBytes: number; readonly totalBytes: number } {
     return this.#space;
   }
@@ -115,7 +115,7 @@ export class DiskHealth implements DiskSpace {
     return !this.isFull && !this.flushes.isSlow;
   }
 
-  /** For the health checks. */
+  /** Describes the free space for the health checks. */
   get spaceDetail(): string {
     if (this.isFull) return 'no space for appends; reads continue';
     return this.#level === 'low' ? 'has little free space' : 'has free space';
@@ -149,7 +149,7 @@ export class DiskHealth implements DiskSpace {
       metrics.set('logdrive_disk_free_bytes', freeBytes);
       metrics.set('logdrive_disk_total_bytes', totalBytes);
       const level = this.#levelAt(freeBytes, totalBytes);
-      // The reserve was used up.
+      // The reserve was used up, so the disk counts as full until it is refilled.
       const isStillFull = this.isFull && level !== 'full' && !(await this.#refillReserve());
       this.#setLevel(isStillFull ? 'full' : level, freeBytes);
     } finally {
@@ -157,7 +157,10 @@ export class DiskHealth implements DiskSpace {
     }
   }
 
-  /** With a quota, only an attempt shows whether there is space again, and it takes what trims need for a moment. */
+  /**
+   * Tries to refill the reserve. With a quota only an attempt shows whether there is space again, and the attempt
+   * briefly takes the space that trims need.
+   */
   async #refillReserve(): Promise<boolean> {
     const { env, directory } = this.#parts.dependencies;
     const nowMs = env.clock.monotonicMs();
@@ -217,7 +220,7 @@ export class DiskHealth implements DiskSpace {
     const { logger } = this.#parts.dependencies.env;
     if (isFull) {
       this.#fullLogs.add(groupId);
-      // At the next tick: producers must not use up what was reserved for trims.
+      // The next tick measures again, because producers must not use up what was reserved for trims.
       this.#dueMs = 0;
       logger.warn({ group: groupId, err: cause }, 'cannot write to a log; retrying');
     } else {

@@ -4,7 +4,7 @@
  */
 const MESSAGES_PER_GROUP_MAX = 16;
 const GROUPS_MAX = 1_024;
-/** For all groups together: early messages are votes and no-ops. Larger messages are sent again. */
+/** The limit for all groups together. Early messages are votes and no-ops; larger ones are sent again. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
 export interface EarlyMessage {
@@ -24,7 +24,7 @@ export class EarlyMessages {
     const kept = this.#groups.get(groupId);
     const hasRoom = kept === undefined ? this.#groups.size < GROUPS_MAX : kept.length < MESSAGES_PER_GROUP_MAX;
     if (!hasRoom || this.#bytes + bytes.length > BYTES_MAX) return;
-    // A copy, so that a small message does not keep the large frame in memory that it came in.
+    // The bytes are copied, so that a small message does not keep the large frame in memory that it came in.
     const message = { from, bytes: new Uint8Array(bytes) };
     if (kept === undefined) this.#groups.set(groupId, [message]);
     else kept.push(message);
@@ -41,7 +41,7 @@ export class EarlyMessages {
 
   /**
    * The connection to that node broke, which groups that are not open do not notice. A group that is opened later would
-   * take the old message for that of a live leader, and follow it for ever.
+   * take the old message for that of a live leader, and follow it forever.
    */
   dropFrom(peer: string): void {
     for (const groupId of [...this.#groups.keys()]) {

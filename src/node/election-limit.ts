@@ -5,10 +5,10 @@
  * leader by then.
  *
  * The partition that has waited longest comes first. Otherwise hundreds of partitions without a majority, which
- * campaign in vain, would take every turn from a partition that is ticked after them.
+ * campaign in vain, would take every slot from a partition that is ticked after them.
  */
 
-/** A thousand a second, which is more than a node can elect. */
+/** This allows a thousand campaigns per second, which is more than a node can complete. */
 const CAMPAIGNS_A_TICK = 10;
 
 export class ElectionLimit {

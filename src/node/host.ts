@@ -43,7 +43,7 @@ import { TickRates } from './tick-rates.ts';
  */
 type Hosted =
   | { readonly kind: 'open'; readonly partition: Partition }
-  /** Opening may wait for peers to supply damaged entries. Meanwhile its sound entries are supplied to them. */
+  /** Opening may wait for peers to supply damaged entries. Meanwhile its intact entries are supplied to them. */
   | { readonly kind: 'opening'; log: RecoveringLog | undefined }
   | { readonly kind: 'broken'; readonly error: Error };
 
@@ -72,12 +72,12 @@ export class Host {
   readonly #events: HostEvents;
   readonly #currentCatalog = new CurrentCatalog();
   readonly #hosted = new Map<number, Hosted>();
-  /** The last piece of work of each group: opening, closing and removing run one after the other. */
+  /** The latest task of each group. Opening, closing and removing run one at a time. */
   readonly #work = new Map<number, Promise<void>>();
   readonly #tickRates: TickRates<Partition>;
   readonly #machineLeaders = new MachineLeaders();
   readonly #earlyMessages = new EarlyMessages();
-  /** By group: the worst entry that is damaged here and that no peer supplied yet. */
+  /** Each group's worst entry that is damaged here and that no peer supplied yet. */
   readonly #lostEntries = new Map<number, LostEntry>();
   readonly #electionLimit = new ElectionLimit();
   readonly #orphanedLogs: OrphanedLogs;
@@ -137,7 +137,7 @@ export class Host {
     return hosted?.kind === 'opening' ? hosted.log?.soundPart : this.get(groupId);
   }
 
-  /** One entry, for a peer whose copy is damaged. Undefined: this node cannot supply it. */
+  /** Reads one entry for a peer whose copy is damaged. Undefined: this node cannot supply it. */
   async readEntry(groupId: number, wanted: WantedEntry): Promise<OneSupply> {
     const hosted = this.#hosted.get(groupId);
     if (hosted?.kind === 'open') return hosted.partition.damage.supply(wanted);
@@ -213,7 +213,7 @@ export class Host {
     return open - this.#tickRates.awake;
   }
 
-  /** Of the indexes by stream of all open partitions. */
+  /** The total size of the stream indexes of all open partitions. */
   get streamsSize(): StreamsSize {
     const sum = { streams: 0, table: 0, places: 0, files: 0, toErase: 0 };
     for (const { streamsSize } of this.open()) {
@@ -223,7 +223,7 @@ export class Host {
     return sum;
   }
 
-  /** Refuses new streams while the tables of those there are take as much memory as they may. */
+  /** Refuses new streams while the stream tables are at their memory limit. */
   limitStreams(tableBytes: number): void {
     const { streamsBytesMax = Number.POSITIVE_INFINITY, eraseMs = ERASE_MS } = this.#options;
     const isFull = tableBytes >= streamsBytesMax;
@@ -240,7 +240,7 @@ export class Host {
 
   /**
    * `peer` reported all partitions that it leads: a replica that follows it in any other one has no leader. Without a
-   * list: it was silent, is connected again, and its list will follow; until then it probably still leads the same
+   * list, the peer was silent and has reconnected. Its list will follow; until then it probably still leads the same
    * ones.
    */
   peerLeads(peer: string, led?: ReadonlyMap<number, number>): void {
@@ -281,7 +281,7 @@ export class Host {
     return this.#open(CATALOG_GROUP, []);
   }
 
-  /** Those of these groups of which this node has no file, and none that is being created or removed. */
+  /** Returns those of the groups that have no files on this node, and none that are being created or removed. */
   async vacantAmong(groups: readonly number[]): Promise<number[]> {
     const isIdle = (groupId: number): boolean => !this.#hosted.has(groupId) && !this.#work.has(groupId);
     const idle = groups.filter(isIdle);
@@ -327,7 +327,7 @@ export class Host {
     await Promise.all([...this.open()].map((partition) => partition.close()));
   }
 
-  /** @param lost Why the log on the disk must be set aside instead of opened. */
+  /** Opens a group. @param lost Why the log on the disk must be set aside instead of opened. */
   #open(groupId: number, voters: readonly string[], lost?: Error): Promise<void> {
     const opening: Hosted = { kind: 'opening', log: undefined };
     this.#hosted.set(groupId, opening);
@@ -340,7 +340,7 @@ export class Host {
     const open = async (): Promise<void> => {
       if (isGivenUp()) return;
       if (lost !== undefined && isToGo) await this.#setLogAside(groupId, lost);
-      // Only once. Later attempts, for example after a full disk, open the new log.
+      // The log is set aside only once. Later attempts, for example after a full disk, open the new log.
       isToGo = false;
       if (mayBeReturning) await this.#markIfNew(groupId);
       const newMachine = (): Catalog | undefined =>
@@ -381,8 +381,8 @@ export class Host {
   }
 
   /**
-   * No other replica could take it back. The catalog's present placement counts, since others may have replaced the
-   * initial replicas.
+   * Whether this is the only replica, so that no other one could readmit it. The catalog's current placement counts,
+   * since others may have replaced the initial replicas.
    */
   #isAlone(groupId: number, founders: readonly string[]): boolean {
     return (this.catalog.replicasOf(groupId) ?? this.#votersOf(founders)).length === 1;
@@ -552,7 +552,7 @@ export class Host {
     });
   }
 
-  /** @param isGivenUp Whether work that waits for disk space was cancelled. */
+  /** Queues work for a group. @param isGivenUp Whether work that waits for disk space was canceled. */
   #enqueue(groupId: number, work: () => Promise<void>, isGivenUp = (): boolean => this.#isClosed): Promise<void> {
     const before = this.#work.get(groupId) ?? Promise.resolve();
     const after = before
@@ -579,7 +579,7 @@ export class Host {
   }
 }
 
-/** @param voters Of a log without a membership entry. */
+/** @param voters The voters of a log that has no membership entry. */
 function partitionOptions(
   options: BrokerOptions,
   voters: readonly string[],

@@ -14,31 +14,31 @@ export interface InternalLog {
   isLeading(): Promise<boolean>;
 }
 
-/** The same of a partition with records. */
+/** The leader's log of a partition that also holds records. */
 export interface TopicLog extends InternalLog {
   readonly reads: Pick<Reads, 'read' | 'watch' | 'tail' | 'earliest' | 'rewrites' | 'markersFrom'>;
 }
 
-/** The same of a partition whose records are in streams. */
+/** The leader's log of a partition whose records are in streams. */
 export interface StreamLog extends TopicLog {
   readonly reads: TopicLog['reads'] & Pick<Reads, 'streamRow' | 'offsetsOf' | 'offsetOfTime' | 'hasStreams'>;
-  /** As Partition.append(), into any partition. */
+  /** Like Partition.append(), but the records need not be in the partition of their stream. */
   append(batch: Uint8Array, header: BatchHeader, producer: ProducerTuple | undefined): Promise<AppendOutcome>;
-  /** As Partition.checkProducer(). */
+  /** See Partition.checkProducer(). */
   checkProducer(producer: ProducerTuple): ProducerVerdict;
   /** Deletes all records below an offset. */
   trim(before: number): Promise<AppendOutcome>;
 }
 
-/** The state machine that the partitions of users' topics have, beside their records. */
+/** The state machine that the partitions of users' topics have, besides their records. */
 export interface TopicMachine {
   createMachine(): StateMachine;
-  /** As InternalTopic.lead(). */
+  /** See InternalTopic.lead(). */
   lead(groupId: number, machine: StateMachine, log: TopicLog): () => void;
 }
 
 export interface InternalTopic {
-  /** Begins with a dot, which no name of a user's topic does. */
+  /** The name begins with a dot, which no name of a user's topic does. */
   readonly name: string;
   readonly partitions: number;
   /** The feature level that came with its machine. */
@@ -49,7 +49,7 @@ export interface InternalTopic {
   /**
    * Begins the leader's side of one partition: this node leads it, and everything committed before is applied to
    * `machine`.
-   * @returns what ends it: another node leads, or this one stops.
+   * @returns the function that ends it, called when another node leads or this one stops.
    */
   lead(partition: number, machine: StateMachine, log: StreamLog): () => void;
 }
@@ -78,7 +78,7 @@ export function logOfTerm(partition: Partition): StreamLog {
 export class MachineLeaders {
   readonly #ends = new Map<number, () => void>();
 
-  /** @param begin Undefined: this node leads the group no more. */
+  /** Ends the leader's side of a group, and begins a new one. @param begin Undefined if this node no longer leads. */
   changed(groupId: number, begin: (() => () => void) | undefined): void {
     this.#ends.get(groupId)?.();
     this.#ends.delete(groupId);

@@ -116,7 +116,10 @@ export class LeadershipTransfer {
     return partition.membership.voters.filter((node) => node !== nodeId && partition.isInStep(node));
   }
 
-  /** @param round Increases, so that another successor gets its turn after one that does not take over. */
+  /**
+   * Offers the leadership to a successor.
+   * @param round Increases, so that one that does not take over is skipped next time.
+   */
   #offer(partition: Partition, successors: readonly string[], round: number): void {
     const successor = successors[round % successors.length];
     if (successor !== undefined) partition.transferTo(successor);

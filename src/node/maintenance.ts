@@ -36,7 +36,7 @@ const BALANCE_RETRY_MS_MIN = 4_000;
 const BALANCE_RETRY_MS_MAX = 300_000;
 /** A peer gets its leaderships back after it has been up for this long, so that a flapping node does not move them. */
 const SETTLED_MS = 3_000;
-/** The rules of the catalog, which is no topic: its snapshot holds its whole state. */
+/** The rules of the catalog, which is not a topic: its snapshot holds its whole state. */
 const CATALOG: Pick<CatalogTopic, 'retention' | 'compaction' | 'wasSwitched'> = {
   retention: { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined },
   compaction: undefined,

@@ -19,7 +19,7 @@ export interface PackingParts {
 }
 
 const PERIODS = { lookMs: 2_000, retryMs: 60_000 };
-/** Share of the rate of compaction. The codec runs on the event loop, and by default uses about 5 % of it. */
+/** Packing's fraction of the compaction rate. The codec runs on the event loop, and by default uses about 5 % of it. */
 const RATE_SHARE = 1 / 8;
 /** Partitions that are examined in one tick. */
 const PARTITIONS_PER_TICK = 100;
@@ -102,7 +102,7 @@ export class Packing {
     }
   }
 
-  /** Waits for the time that these bytes take at the allowed rate, at least until the end of this turn. */
+  /** Waits for the time that these bytes take at the allowed rate, at least until the end of this event-loop tick. */
   async #pace(bytes: number): Promise<void> {
     const { env, options, isOverloaded } = this.#parts;
     const delayMs = (1_000 * bytes) / (RATE_SHARE * options.compactionBytesPerSecond);

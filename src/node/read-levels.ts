@@ -98,7 +98,7 @@ export class ReadLevels {
     return level;
   }
 
-  /** The read index of the known leader, by a round that begins now. One attempt. @throws LogError */
+  /** Requests the read index from the known leader, by a round that begins now. It does not retry. @throws LogError */
   async requestReadIndex(groupId: number, waitMs: number): Promise<AnswerOf<'read-index'>> {
     await this.#parts.routes.waitForLeader(groupId, waitMs);
     return this.#ask({ groupId, mayLease: false }, READ_LEVEL_MS);
@@ -136,7 +136,10 @@ export class ReadLevels {
     return this.#nextCatalogRound;
   }
 
-  /** On the leader itself. @throws LogError NOT_LEADER if it does not lead, or is replaced before the confirmation. */
+  /**
+   * Confirms the read index on the leader itself.
+   * @throws LogError NOT_LEADER if it does not lead, or is replaced before the confirmation.
+   */
   async readIndexHere({ groupId, mayLease }: CallOf<'read-index'>): Promise<AnswerOf<'read-index'>> {
     const partition = this.#parts.host.get(groupId);
     const outcome = await partition?.readIndex(mayLease);
@@ -156,7 +159,10 @@ export class ReadLevels {
     return (await routes.unlessLedByOther(call.groupId, leader, asked)).head;
   }
 
-  /** The read index of a leader, by a round that begins now. Repeated while leaders change. @throws LogError */
+  /**
+   * Requests the read index from the leader, by a round that begins now, and retries while leaders change.
+   * @throws LogError
+   */
   async confirmedIndex(route: Route, mayLease: boolean, deadlineMs: number): Promise<AnswerOf<'read-index'>> {
     const { env, routes } = this.#parts;
     const { groupId } = route.partition;

@@ -41,7 +41,7 @@ const PERIOD_MS = 100;
 
 export class Reassignment {
   readonly #parts: ReassignmentParts;
-  /** Commands to the catalog without an answer yet, as JSON: each is sent once at a time. */
+  /** Commands to the catalog without an answer yet, as JSON: none is sent again while it is in flight. */
   readonly #unanswered = new Set<string>();
   #dueMs = 0;
   /** The moves that this node leads, by group: how far each is, and since when. */
@@ -114,7 +114,7 @@ export class Reassignment {
     }
   }
 
-  /** @param of The group whose membership is the reason. */
+  /** Sends a command to the catalog. @param of The group whose membership is the reason for it. */
   #notifyCatalog(command: CatalogCommand, of: number): void {
     const text = JSON.stringify(command);
     if (this.#unanswered.has(text)) return;
@@ -142,7 +142,7 @@ function advance(partition: Partition, voters: readonly string[]): boolean {
     return false;
   }
   if (isSame(membership, { voters, votersOutgoing: [], learners: [] })) return true;
-  // Refused while a learner has not caught up, and repeated until it has.
+  // The change is refused while a learner has not caught up, and repeated until it has.
   partition.membership.change({ voters, learners: [] });
   return false;
 }

@@ -1,6 +1,6 @@
 /**
- * Sends and answers the requests of replicas that lost what they may have promised. Replicas of this node request their
- * leader to take them back; leaders on this node notify followers whose disks lost acknowledged entries (R19, R21).
+ * Sends and answers the requests of replicas that lost what they may have promised. Replicas of this node ask their
+ * leader to readmit them; leaders on this node notify followers whose disks lost acknowledged entries (R19, R21).
  * src/partition/repair/rejoining.ts and docs/raft.md, "Rejoining", explain the steps and why they are safe.
  */
 
@@ -35,7 +35,7 @@ const CALL_TIMEOUT_MS = 10_000;
 interface Requested {
   readonly marker: string;
   readonly term: number;
-  /** Once it is applied here and the marker was not seen, a snapshot has replaced that entry. */
+  /** The index of that entry. If it is applied here and the marker was not seen, a snapshot has replaced the entry. */
   readonly index: number;
 }
 
@@ -51,10 +51,10 @@ export class Rejoins {
     },
   );
   readonly #parts: RejoinsParts;
-  /** By group. */
+  /** The last answered request of each group. */
   readonly #requested = new Map<number, Requested>();
   readonly #requesting = new Set<number>();
-  /** By group: followers that have yet to learn of their loss. */
+  /** The followers of each group that have yet to learn of their loss. */
   readonly #toNotify = new Map<number, Set<string>>();
   #dueMs = 0;
 
@@ -103,7 +103,7 @@ export class Rejoins {
     const leader = partition.leader ?? leaders.get(groupId)?.leader;
     if (leader === undefined || this.#requesting.has(groupId)) return;
     const requested = this.#requested.get(groupId);
-    // The entry is on its way. The request is repeated if it does not arrive, or under another leader.
+    // The entry is in flight. The request is repeated if it does not arrive, or under another leader.
     if (requested?.marker === marker && requested.term === term && requested.index > partition.status.appliedIndex)
       return;
     this.#requesting.add(groupId);
@@ -136,7 +136,7 @@ export class Rejoins {
     if (lost.size === 0) this.#toNotify.delete(groupId);
   }
 
-  /** A replica on another node requests this leader to take it back. */
+  /** A replica on another node asks this leader to readmit it. */
   async #onRejoin(from: string, { groupId, marker }: CallOf<'rejoin'>): Promise<AnswerOf<'rejoin'>> {
     const partition = this.#parts.host.get(groupId);
     if (partition?.isReadyLeader !== true) throw new LogError('NOT_LEADER');
@@ -145,7 +145,7 @@ export class Rejoins {
     }
     const outcome = await partition.rejoining.propose(from, marker);
     if (outcome.kind !== 'appended') throw new LogError('NOT_YET', 'The log does not accept the marker at the moment.');
-    // Committed by now, as the requesting replica relies on.
+    // The entry is committed by now, which the requesting replica relies on.
     return { index: outcome.index };
   }
 

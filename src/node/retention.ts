@@ -3,7 +3,7 @@
  * its records can be removed. Pure functions; maintenance.ts calls them and acts.
  *
  * Only whole sealed segments are removed. A segment is sealed when it is full. Two kinds never fill up and would stay
- * for ever: segments with old records only, in an idle topic with a maximum age, and segments without readable records,
+ * forever: segments with old records only, in an idle topic with a maximum age, and segments without readable records,
  * which hold the no-ops of new leaders, trims, or records below the log start.
  */
 import type { Compaction, Retention } from '../protocol/index.ts';
@@ -20,8 +20,8 @@ export interface SegmentView {
 /** An active segment without a readable record is sealed at this size: the most that an idle partition keeps. */
 export const HOUSEKEEPING_BYTES_MAX: number = 1024 * 1024;
 /**
- * The active segment is sealed when its first record reaches this share of the maximum age. So a record outlives that
- * age by no more than this share, and a slow topic has only a few segments.
+ * The active segment is sealed when its first record reaches this fraction of the maximum age. So a record outlives
+ * that age by no more than this fraction, and a slow topic has only a few segments.
  */
 const AGE_SHARE = 1 / 4;
 
@@ -39,7 +39,7 @@ export function trimTarget(
   const { maxBytes, maxAgeMs, maxRecords, settled } = retention;
   let isKnown = false;
   let kept: number | undefined;
-  // Asked for only when a segment is due.
+  // firstUnsettled() is called only when a segment is due.
   const isNeeded = (end: number): boolean => {
     if (!isKnown) kept = firstUnsettled?.();
     isKnown = true;
@@ -75,7 +75,7 @@ export function isSealDue(active: SegmentView, { logStart, retention, compaction
   const isReadable = active.nextOffset > Math.max(active.firstOffset, logStart);
   if (!isReadable) return active.bytes >= HOUSEKEEPING_BYTES_MAX;
   // Compaction covers sealed segments only: without this a slow topic would keep all records of a key, and its
-  // tombstones, for ever.
+  // tombstones, forever.
   const ageMs = Math.min(retention.maxAgeMs ?? Infinity, compaction?.tombstoneRetentionMs ?? Infinity);
   return active.firstAppendTimeMs + ageMs * AGE_SHARE < nowMs;
 }

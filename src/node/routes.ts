@@ -65,18 +65,18 @@ export class Routes {
     this.expectMember();
     const catalog = this.#host.catalog;
     const topic = 'name' in ref ? catalog.topic(ref.name) : catalog.topicById(ref.id);
-    // The others hold nothing for clients.
+    // Other internal topics hold nothing for clients.
     const isOpen = topic !== undefined && [AUDIT_TOPIC, SCHEDULES_TOPIC].includes(topic.name);
     if (topic !== undefined && (isOpen || !isInternalName(topic.name))) return topic;
     throw this.unknownTopic(ref);
   }
 
-  /** Undefined: there is no such topic. */
+  /** Returns the name of a topic, or undefined if there is no such topic. */
   nameOf(topicId: number): string | undefined {
     return this.#host.catalog.topicById(topicId)?.name;
   }
 
-  /** Also for a topic that the caller may not know of. */
+  /** The error for a topic that does not exist, or that the caller may not know of. */
   unknownTopic(ref: TopicRef): LogError {
     // A catalog that is catching up, or was lost and is being replaced, lacks committed changes.
     if (this.#host.get(CATALOG_GROUP)?.status.hasCaughtUp !== true)
@@ -165,7 +165,7 @@ export class Routes {
     }
   }
 
-  /** Where that client reaches another node. */
+  /** Returns the URL at which this client reaches another node. */
   clientUrl(node: string, client: { readonly isTls?: boolean }): string | undefined {
     return urlFor(
       client,
@@ -207,7 +207,7 @@ export class Routes {
     if (isOnlyOneBroken || this.#host.lostEntry(groupId)?.unreachable.length === 0) throw this.stoppage(route)!;
   }
 
-  /** For a request that waited for the leader of this group. */
+  /** The error for a request that waited in vain for the leader of this group. */
   withoutLeader(groupId: number): LogError {
     const { catalog } = this.#host;
     const topic = catalog.topicOfGroup(groupId);
@@ -218,7 +218,7 @@ export class Routes {
     return this.noLeader(`${what} (${replicas.join(', ')}).`, { topic: topic.name, partition });
   }
 
-  /** For a read that found no replica. */
+  /** The error for a read that found no replica. */
   withoutReplica({ topic, partition: { partition, replicas } }: Route): LogError {
     const what = `No replica of partition ${partition} of topic "${topic.name}" can be reached (${replicas.join(', ')}).`;
     return this.noLeader(what, { topic: topic.name, partition });

@@ -1,6 +1,6 @@
 /**
- * Reads all sealed segments of this node again and again, one partition after the other, at a limited number of bytes a
- * second (storage/log/scrub.ts). Damage that it finds is repaired from peers by the next run of maintenance.ts.
+ * Reads all sealed segments of this node again and again, one partition after the other, at a limited number of bytes
+ * per second (storage/log/scrub.ts). Damage that it finds is repaired from peers by the next run of maintenance.ts.
  */
 import type { Env } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
@@ -16,7 +16,7 @@ export interface ScrubberParts {
 export interface ScrubOptions {
   /** Shortest time between the starts of two rounds. 0: no scrubbing. */
   readonly periodMs: number;
-  /** For all partitions of the node together. */
+  /** The read rate for all partitions of the node together. */
   readonly bytesPerSecond: number;
 }
 
@@ -28,7 +28,7 @@ const FIRST_ROUND_MS = 60_000;
 
 export class Scrubber {
   readonly #parts: ScrubberParts;
-  /** Monotonic. */
+  /** The monotonic time at which the next round is due. */
   #dueMs: number;
   #isRunning = false;
 
@@ -53,7 +53,7 @@ export class Scrubber {
     const { env, metrics, host } = this.#parts;
     const startedMs = env.clock.monotonicMs();
     let damages = 0;
-    // A copy: partitions that open during the round belong to the next one.
+    // The list is copied: partitions that open during the round belong to the next one.
     for (const partition of [...host.open()]) {
       if (partition.isClosed) continue;
       try {
@@ -72,7 +72,7 @@ export class Scrubber {
     env.logger.info({ tookMs, damages }, 'scrubbed all sealed segments');
   }
 
-  /** Waits for the time that these bytes take at the allowed rate, at least until the end of this turn. */
+  /** Waits for the time that these bytes take at the allowed rate, at least until the end of this event-loop tick. */
   #pace(bytes: number): Promise<void> {
     const { env, metrics, scrub } = this.#parts;
     metrics.add('logdrive_scrub_bytes_total', bytes);

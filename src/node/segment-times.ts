@@ -2,20 +2,22 @@
  * When the records of a segment were appended, for retention. Append times never go back within a partition: after a
  * clock that was years ahead, all later records have its time, and would be kept for years. So a time in the future is
  * replaced by the moment at which this node first saw the segment with records, or sealed. After a restart it begins
- * anew, and keeps records longer, never shorter.
+ * again, and keeps records longer, never shorter.
  */
 import type { Clock } from '../base/env.ts';
 import type { SegmentView } from './retention.ts';
 
-/** By the monotonic clock, so that a correction of the wall clock makes no record older. */
+/**
+ * When a segment was first seen. It uses the monotonic clock, so that correcting the wall clock makes no record older.
+ */
 interface Seen {
   readonly filledMs: number;
-  /** Undefined: it is not sealed. */
+  /** When it was first seen sealed, or undefined if it is not. */
   readonly sealedMs: number | undefined;
 }
 
 export class SegmentTimes {
-  /** By partition, then by the first offset of the segment. Only for partitions with times that lie ahead. */
+  /** The sightings by partition and first offset of the segment. Only partitions with times in the future have any. */
   readonly #seen = new WeakMap<object, ReadonlyMap<number, Seen>>();
 
   of(partition: object, segments: readonly SegmentView[], clock: Clock): readonly SegmentView[] {

@@ -4,7 +4,7 @@
  * flush never ends must not keep leading while others could.
  *
  * Slow: a flush runs for longer than an election timeout, or three flushes took more than half of one within ten
- * seconds. Fast again: neither happened for thirty seconds. Flushes are checked once a tick, so times are as exact as
+ * seconds. Fast again: neither happened for thirty seconds. Flushes are checked once per tick, so times are as exact as
  * ticks. Late ticks do not count against the disk: with a thousand busy groups, nodes would otherwise call their disks
  * slow, and move all leaderships when they have the least time for elections.
  */
@@ -79,7 +79,7 @@ export class SlowDiskDetector {
     return this.flushMs >= this.#stalledMs;
   }
 
-  /** For the health checks. */
+  /** Describes the flushes for the health checks. */
   get detail(): string {
     if (!this.#isSlow) return 'flushes are fast enough';
     if (this.isStalled) return `a flush has been running for ${Math.round(this.flushMs)} ms`;

@@ -1,7 +1,7 @@
 /**
  * Ticks the open partitions of a node as often as each needs it (raft: TickRate): quiescent ones never, leaders of
- * groups with a node-wide heartbeat once a heartbeat, all others at every tick. With a thousand active groups, most of
- * the cost of a tick is to visit each of them.
+ * groups with a node-wide heartbeat once per heartbeat, all others at every tick. With a thousand active groups, most
+ * of the cost of a tick is to visit each of them.
  */
 import type { TickRate } from '../partition/index.ts';
 

@@ -7,7 +7,7 @@
 import type { TimerHandle } from '../base/env.ts';
 import type { BrokerDependencies, BrokerOptions } from './options.ts';
 
-/** A process with too little processor time pauses many times a second, so it is reported at most this often. */
+/** A process with too little processor time pauses many times per second, so it is reported at most this often. */
 const REPORT_EVERY_MS = 10_000;
 
 export interface TickerEvents {
@@ -20,7 +20,7 @@ export class Ticker {
   readonly #dependencies: Pick<BrokerDependencies, 'env' | 'metrics'>;
   readonly #events: TickerEvents;
   readonly #tickMs: number;
-  /** Missed ticks from which on it counts as a pause: fewer than any other node tolerates. */
+  /** The number of missed ticks that counts as a pause. It is less than any other node tolerates. */
   readonly #budgetTicks: number;
   #lastMs = 0;
   /** Pauses since the last report. */
@@ -61,7 +61,7 @@ export class Ticker {
     }
     metrics.add('logdrive_stalls_total');
     this.#report(nowMs, missed * this.#tickMs);
-    // The end of this turn of the event loop: waiting input has been handled by then.
+    // By the end of this event-loop tick, the waiting input has been handled.
     env.timers.soon(() => {
       if (this.#timer === undefined) return;
       this.#events.onStall(missed);

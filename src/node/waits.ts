@@ -19,8 +19,8 @@ export function waitPast(
 }
 
 /**
- * As waitPast(), for a record of one stream.
- * @returns from where to read on: the stream has nothing between `offset` and there.
+ * Like waitPast(), but waits for a record of one stream.
+ * @returns the offset to continue from: the stream has nothing between `offset` and there.
  */
 export async function waitForStream(
   timers: Timers,
@@ -37,7 +37,7 @@ export async function waitForStream(
       wake();
     });
     const cancel = (): void => {
-      // In the same turn, so that no record comes in between.
+      // The tail is read synchronously, so that no record arrives in between.
       from ??= reads.tail;
       waiter.cancel();
     };
@@ -69,7 +69,7 @@ function wait(
     };
     const timer = timers.after(waitMs, done);
     signal?.addEventListener('abort', done, { once: true });
-    // Last, because a closed partition calls back at once.
+    // watch() comes last, because a closed partition calls back at once.
     waiter = watch(done);
   });
 }
