@@ -1,42 +1,46 @@
 /**
  * A replicated state machine: replicas that apply the same entries in the same order hold the same state, byte for byte
- * in a snapshot. So a machine is pure. It reads no clock: times are those of entries. The leader decides and writes
- * down what it decided; applying only does sums on what stands in the entry, so that the leader's rules may change
- * between releases while replicas stay equal.
+ * in a snapshot. So a machine is pure. It reads no clock: times are those of entries. The leader decides and records
+ * its decision; applying only computes with what is in the entry, so that the leader's rules may change between
+ * releases while replicas stay equal.
  */
 import { ByteReader, MalformedBytes } from '../base/byte-fields.ts';
 import type { Pieces } from '../base/pieces.ts';
 
-/** Where a command stands in the log. */
+/** The position of a command in the log. */
 export interface AppliedAt {
   readonly index: number;
-  /** Of the entry: the leader's wall clock, never going back within a partition. */
+  /** The entry's append time: the leader's wall clock, which never decreases within a partition. */
   readonly appendTimeMs: number;
 }
 
 /** A state as it was at one moment. */
 export interface FrozenState {
-  /** The same bytes on every replica, in however many pieces. */
+  /** Produces the same bytes on every replica, however many chunks that takes. */
   encode(): Pieces<Uint8Array>;
 }
 
 export interface StateMachine {
-  /** Set by the catalog alone: the first release understands its state in snapshots, and stops at that of others. */
+  /**
+   * Set by the catalog alone: the first release understands its state in snapshots, and stops at the state of other
+   * machines.
+   */
   readonly isOfFirstRelease?: true;
   /**
    * Applies a command and returns its result, which goes to the node that proposed it. A command that breaks a rule
    * changes nothing.
    * @param command The bytes that were proposed; the catalog's commands are JSON values, as in the first version.
-   * @throws UnsupportedEntry for a command of a newer version, and nothing else: the partition stops, named.
+   * @throws UnsupportedEntry for a command of a newer version, and nothing else: the partition then stops with that
+   * reason.
    */
   apply(command: unknown, at: AppliedAt): unknown;
   /** Records below `logStart` are gone. */
   trimmed?(logStart: number): void;
-  /** The first record that it still needs. Undefined: none. */
+  /** The first record that the machine still needs, if any. */
   readonly keepFrom?: number | undefined;
-  /** Empty bytes stand for the state before the first command. */
+  /** Captures the current state. Empty bytes stand for the state before the first command. */
   freeze(): FrozenState;
-  /** Reads an encoded state piece by piece; the function that comes out replaces the machine's state by it, at once. */
+  /** Decodes a state in chunks. The returned function replaces the machine's state with it in one step. */
   decode(bytes: Uint8Array): Pieces<() => void>;
 }
 
@@ -50,7 +54,7 @@ export class UnsupportedEntry extends Error {
 
 /**
  * Reads a command to its last byte.
- * @param what It, as the error names it.
+ * @param what The name of the command in the error message.
  * @throws UnsupportedEntry for anything that this version does not write.
  */
 export function readWhole<T>(bytes: Uint8Array, what: string, read: (reader: ByteReader) => T): T {

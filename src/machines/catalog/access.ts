@@ -26,16 +26,16 @@ export interface StoredUser {
   readonly rights: Rights;
   readonly quota: Quota;
   readonly tokens: readonly StoredToken[];
-  /** In browsers, the oldest first. Absent: there never were any. */
+  /** The user's browser sessions, oldest first. The field is absent if there never were any. */
   readonly sessions?: readonly StoredSession[] | undefined;
 }
 
-/** Tokens of this subject count no more, if they were issued before. */
+/** Invalidates the tokens of a subject that were issued before a given time. */
 export interface Revocation {
   readonly issuer: string;
   readonly subject: string;
   readonly issuedBeforeMs: number;
-  /** The last such token has expired then, so that the row may go. */
+  /** The time at which the last such token has expired, so that the row can be removed. */
   readonly endsAtMs: number;
 }
 
@@ -48,13 +48,13 @@ export interface AccessState {
 export const NO_ACCESS: AccessState = { users: [], issuers: [], revocations: [] };
 
 export type AccessCommand =
-  /** Makes a user, or replaces rights and quota of one. */
+  /** Creates a user, or replaces the permissions and quota of one. */
   | {
       readonly kind: 'set-user';
       readonly name: string;
       readonly rights: Rights;
       readonly quota: Quota;
-      /** Replace those that it has. Absent: it keeps them. */
+      /** Replaces the user's tokens. If it is absent, the user keeps them. */
       readonly tokens?: readonly StoredToken[] | undefined;
     }
   | { readonly kind: 'delete-user'; readonly name: string }
@@ -115,7 +115,7 @@ function changesBy(
       return kept.length >= TOKENS_PER_USER_MAX ? 'too-many' : withTokens(user, [...kept, command.token]);
     }
     case 'delete-token': {
-      // Never refused: a token that leaked has to go at once.
+      // This is never refused, because a leaked token must be removed at once.
       const kept = user?.tokens.filter(({ id }) => id !== command.id) ?? [];
       if (user !== undefined && kept.length < user.tokens.length) return withTokens(user, kept);
       const sessions = user?.sessions?.filter(({ id }) => id !== command.id) ?? [];
@@ -136,7 +136,7 @@ function changesBy(
     case 'set-issuer': {
       const before = issuers.find(({ name }) => name === command.issuer.name);
       if (before === undefined && issuers.length >= ISSUERS_MAX) return 'too-many';
-      // Two issuers with the same claim: a token would belong to both.
+      // If two issuers had the same claim, a token would belong to both.
       if (issuers.some((other) => other !== before && other.iss === command.issuer.iss)) return 'exists';
       return { issuers: replaced(issuers, before, command.issuer) };
     }
@@ -162,13 +162,13 @@ function changesBy(
   }
 }
 
-/** Those that were made with one of these tokens, as members of a user. */
+/** Returns the user's `sessions` field with only the sessions that were created with one of these tokens. */
 function sessionsWith(tokens: readonly StoredToken[], user: StoredUser | undefined): Pick<StoredUser, 'sessions'> {
   if (user?.sessions === undefined) return {};
   return { sessions: user.sessions.filter(({ madeWith }) => tokens.some(({ id }) => id === madeWith)) };
 }
 
-/** In the same place, so that lists keep their order; undefined: at the end. */
+/** Replaces a row at its position, so that lists keep their order. If `before` is undefined, it appends the row. */
 function replaced<Row>(rows: readonly Row[], before: Row | undefined, row: Row): readonly Row[] {
   return before === undefined ? [...rows, row] : rows.map((other) => (other === before ? row : other));
 }
@@ -207,7 +207,7 @@ const KINDS: Readonly<Record<AccessCommand['kind'], true>> = {
   'revoke-subject': true,
 };
 
-/** Whether a value of one of these kinds has the members that applying it needs. */
+/** Whether a value of one of these kinds has the fields that applying it needs. */
 export function isAccessCommandSound(command: Readonly<Record<string, unknown>>): boolean {
   const { kind, name, id, rights, quota, tokens, token, session, issuer, revocation } = command;
   switch (kind as AccessCommand['kind']) {

@@ -131,7 +131,7 @@ export type CatalogCommand =
 interface CommandTraits {
   /** The feature level that it needs; the first release stops at a command that it does not know. */
   readonly level?: number;
-  /** It places the replicas of new partitions, on `replicas` nodes each, or moves or adds replicas of others. */
+  /** It places the replicas of new partitions, on `replicas` nodes each, or moves or adds replicas of existing ones. */
   readonly places?: 'partitions' | 'replicas';
   /** The command is accepted on a full disk: it frees space, adds disks, or revokes permissions. */
   readonly makesRoom?: true;
@@ -189,7 +189,7 @@ export class Catalog implements StateMachine {
   #index = new TopicIndex();
   /** See MembersApplying. It only saves work, so it is not part of the state. */
   #isPlanned = false;
-  /** Nodes that were drained for a moment, while replicas were placed. Not part of the state. */
+  /** Nodes that are drained temporarily while replicas are placed. They are not part of the state. */
   readonly #passing = new Set<string>();
   /** Grows with each change, so that values derived from the catalog can be updated. */
   #version = 0;
@@ -220,7 +220,7 @@ export class Catalog implements StateMachine {
     return this.#state.members.find((member) => member.id === id);
   }
 
-  /** Whether a node is to be given leaderships: not while it is drained, or on its way out. */
+  /** Whether a node is to be given leaderships: not while it is drained, or leaving. */
   mayLead(id: string): boolean {
     const member = this.node(id);
     return member === undefined || (member.state !== 'leaving' && !member.isDrained);
@@ -231,7 +231,7 @@ export class Catalog implements StateMachine {
     return [...this.#passing].filter((id) => this.node(id)?.state === 'member');
   }
 
-  /** Undefined: no balancing run is on. */
+  /** The current balancing run, if there is one. */
   get balance(): BalanceRun | undefined {
     return this.#state.balance;
   }
@@ -290,7 +290,7 @@ export class Catalog implements StateMachine {
     return this.#state.topics.filter(({ streams, wasSwitched }) => wasSwitched === true && streams !== true);
   }
 
-  /** Where the streams of a partition begin that has had them since it was created; undefined: it has not. */
+  /** The offset at which the streams of a partition begin, if it has had streams since its creation. */
   streamsFromOf(groupId: number): number | undefined {
     const { streams, wasSwitched } = this.#index.byGroup.get(groupId) ?? {};
     return streams === true && wasSwitched !== true ? (this.partitionOf(groupId)?.streamsFrom ?? 0) : undefined;
@@ -320,7 +320,7 @@ export class Catalog implements StateMachine {
     return placed && this.#state.members.map(({ id }) => id).filter((id) => isPlacedOn(placed, id));
   }
 
-  /** Undefined: no group of a topic. */
+  /** Returns the partition of a group, or undefined if the group belongs to no topic. */
   partitionOf(groupId: number): CatalogPartition | undefined {
     return this.#index.byGroup.get(groupId)?.partitions.find((one) => one.groupId === groupId);
   }
@@ -330,13 +330,15 @@ export class Catalog implements StateMachine {
     return groupId < this.#state.nextGroupId;
   }
 
-  /** Whether the group is one of a topic that was deleted: by a committed command. An unknown group is not a deleted
-   *  one, so its log is kept. Group ids are never reused. */
+  /**
+   * Whether the group belonged to a topic that a committed command deleted. An unknown group does not count as deleted,
+   * so its log is kept. Group ids are never reused.
+   */
   isDeleted(groupId: number): boolean {
     return groupId !== CATALOG_GROUP && this.hasAssigned(groupId) && !this.#index.byGroup.has(groupId);
   }
 
-  /** How many groups isDeleted() is true of. */
+  /** The number of groups for which isDeleted() is true. */
   get deletedGroups(): number {
     return this.#state.nextGroupId - (CATALOG_GROUP + 1) - this.#index.byGroup.size;
   }
@@ -478,7 +480,7 @@ export class Catalog implements StateMachine {
     return 'done';
   }
 
-  /** @param given The leader's choice, which counts if these nodes are still members. */
+  /** Places a new partition. @param given The leader's choice, which counts if these nodes are still members. */
   #placed(
     partition: number,
     replicas: number,
@@ -532,7 +534,7 @@ export class Catalog implements StateMachine {
     return 'done';
   }
 
-  /** Whether dead letters that go to topic `from` may end in topic `to`, over the queues of the topics between. */
+  /** Whether dead letters that go to topic `from` can reach topic `to` through the queues of other topics. */
   #deadLettersReach(to: string, from: string): boolean {
     const reached = new Set([from]);
     for (const name of reached) {
@@ -567,7 +569,7 @@ export class Catalog implements StateMachine {
     this.#index.set(changed);
   }
 
-  /** As JSON with every field in one order, a piece for each PIECE_PARTITIONS partitions. */
+  /** Captures the state, to be encoded in chunks as JSON with a fixed order of fields. */
   freeze(): FrozenState {
     const { topics, members, gone } = this.#state;
     // Commands change these lists in place, also before encode() is called. Their elements are never changed.

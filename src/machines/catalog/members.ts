@@ -49,7 +49,7 @@ export type MemberCommand =
       readonly isDrained: boolean;
       /** The cluster drains the node itself, for a short time: see placement.ts. Changes nothing for the members. */
       readonly isPassing?: true;
-      /** Needs BALANCING_LEVEL. */
+      /** The node's replicas move away too. Needs BALANCING_LEVEL. */
       readonly isEmptied?: true;
     }
   | {
@@ -81,12 +81,15 @@ export function placeable(members: readonly CatalogMember[], count: number): rea
   return willing.length >= count ? willing : staying;
 }
 
-/** Hosts the partition, is about to, or was to and may not go before the move is done. */
+/**
+ * Whether the node hosts the partition, is about to, or is a former target that must keep its log until the move is
+ * done.
+ */
 export function isPlacedOn({ replicas, move, formerTargets = [] }: CatalogPartition, node: string): boolean {
   return replicas.includes(node) || move?.to === node || formerTargets.includes(node);
 }
 
-/** The replicas a partition is to end with. */
+/** The replicas that a partition will have after its move. */
 export function replicasAfterMove({ replicas, move }: CatalogPartition): readonly string[] {
   if (move === undefined) return replicas;
   const { from, to } = move;
@@ -191,7 +194,7 @@ function removeNode(
   return 'done';
 }
 
-/** A group cannot drop a live replica if the rest is no majority, so it drops the one on the dead node instead. */
+/** A group cannot drop a live replica if the rest is not a majority, so it drops the one on the dead node instead. */
 function droppingInstead(placed: CatalogPartition, dead: string, index: number): CatalogPartition | undefined {
   return dropsAnother(placed, dead) ? { ...placed, move: { from: dead, to: undefined, id: index } } : undefined;
 }

@@ -16,9 +16,9 @@ export const BALANCING_LEVEL = 10;
 
 export interface WantedMove {
   readonly groupId: number;
-  /** Absent: the partition gets one more replica. */
+  /** The node that loses its replica. If it is absent, the partition gets one more replica. */
   readonly from?: string | undefined;
-  /** Absent: the partition has one replica less. */
+  /** The node that gets a replica. If it is absent, the partition has one replica less. */
   readonly to?: string | undefined;
   /** The catalog index that `to` had applied when it reported that it has no log of the partition. */
   readonly vacantAt?: number | undefined;
@@ -48,7 +48,7 @@ export type MoveCommand =
   /** Starts a run, or changes its rate if `run` has one. Without `run`, ends it. */
   | { readonly kind: 'set-balance'; readonly run?: BalanceRun | undefined };
 
-/** What a command needs beside the state. */
+/** What a command needs besides the state. */
 export interface Applying {
   /** The index of the command's entry. */
   readonly index: number;
@@ -69,13 +69,13 @@ export function isGivingUp(member: CatalogMember | undefined): boolean {
   return member?.state === 'leaving' || member?.isEmptied === true;
 }
 
-/** Whether another move may begin: none is under way, or only one that takes back a canceled move. */
+/** Whether another move may begin: none is under way, or only one that reverts a canceled move. */
 export function isMovable({ move, replicas }: CatalogPartition): boolean {
   return move === undefined || (move.to === undefined && !replicas.includes(move.from!));
 }
 
 /**
- * Takes back the move of a partition. Its target may be a voter by now, so it keeps its log until the group has removed
+ * Reverts the move of a partition. Its target may be a voter by now, so it keeps its log until the group has removed
  * it again, which is a move of its own.
  */
 export function withoutTarget(placed: CatalogPartition, target: string, index: number): CatalogPartition {
@@ -113,7 +113,7 @@ export function applyToMoves(catalog: CatalogMembers, command: MoveCommand, appl
   }
 }
 
-/** 'changed': no item fits the state any more. */
+/** Applies each item. The outcome is 'changed' if no item fits the state any more. */
 function forEach<Item>(items: readonly Item[], apply: (item: Item) => boolean): CatalogOutcome {
   return items.filter(apply).length > 0 ? 'done' : 'changed';
 }

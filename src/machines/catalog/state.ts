@@ -4,8 +4,8 @@
  *
  *   {"v":1,"founding":{...},"nextGroupId":7,"topics":[{"id":12,...},...],"members":[...],"gone":[...]}
  *
- * Once the feature level was raised, version 2 has it as `level` behind the version. The first release stops there.
- * Users and issuers stand at the end as `access`. Absent: there never were any.
+ * Once the feature level was raised, version 2 has it as `level` after the version. The first release stops there.
+ * Users and issuers come last, as `access`, which is absent if there never were any.
  */
 
 import type { Pieces } from '../../base/pieces.ts';
@@ -39,8 +39,10 @@ const VERSION_WITH_LEVEL = 2;
 const ROWS_PER_PIECE = 200;
 const BYTES_PER_PIECE = 64 * 1024;
 
-/** A list that may be long, within the text: what stands before it, behind it, and between two rows. Each has quotation
- *  marks, which JSON escapes in names and other texts, so that it stands nowhere else. */
+/**
+ * Delimits a long list in the JSON: the strings before it, after it, and between two rows. Each contains quotation
+ * marks, which JSON escapes inside strings, so it occurs nowhere else.
+ */
 interface LongList {
   readonly before: string;
   readonly behind: string;
@@ -68,7 +70,7 @@ export function* encodeState(state: CatalogState): Pieces<Uint8Array> {
   return Buffer.from(`${parts.join('')}}`, 'utf8');
 }
 
-/** Without the brackets around them. */
+/** Encodes rows as a JSON array without the enclosing brackets. */
 function* rowsToJson<Row>(rows: readonly Row[], inOrder: (row: Row) => unknown = (row) => row): Pieces<string> {
   const pieces: string[] = [];
   for (let at = 0; at < rows.length; at += ROWS_PER_PIECE) {
@@ -105,7 +107,7 @@ export function* decodeState(bytes: Uint8Array): Pieces<CatalogState> {
   };
 }
 
-/** The rows of a list, and the text without them. */
+/** Parses the rows of a list, and returns them with the remaining JSON. */
 function* takeRows<Row>(text: string, list: LongList): Pieces<{ readonly rows: Row[]; readonly rest: string }> {
   const rows: Row[] = [];
   const before = text.indexOf(list.before);
@@ -122,7 +124,7 @@ function* takeRows<Row>(text: string, list: LongList): Pieces<{ readonly rows: R
   return { rows, rest: text.slice(0, first) + text.slice(end) };
 }
 
-/** JSON leaves out what is undefined: each bound is named here, whatever was written. */
+/** Names every limit, because JSON omits those that are undefined. */
 export function boundsOf(given: Partial<Retention>): Retention {
   const { maxBytes, maxAgeMs, maxRecords, settled, streamIdleMs } = given;
   const bounds = { maxBytes, maxAgeMs, maxRecords };
@@ -133,8 +135,10 @@ export function policyOf(compaction: Compaction | undefined): Compaction | undef
   return compaction === undefined ? undefined : { tombstoneRetentionMs: compaction.tombstoneRetentionMs };
 }
 
-/** Every field, in one order: JSON keeps the order in which fields came and leaves out what is undefined, so that a
- *  replica that was restored would encode the same topic to other bytes than one that never stopped. */
+/**
+ * Requires every field, to be listed in a fixed order. JSON keeps the insertion order and omits undefined fields, so a
+ * restored replica would otherwise encode a topic differently from one that never stopped.
+ */
 type InOrder<T> = Readonly<Record<keyof T, unknown>>;
 
 function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {

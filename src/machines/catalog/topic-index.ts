@@ -7,7 +7,7 @@ export class TopicIndex {
   readonly byGroup: Map<number, CatalogTopic> = new Map();
   /** Replicas by node, including those that are being copied to it. */
   readonly replicas: Map<string, number> = new Map();
-  /** By node: the partitions whose preferred leader it is. */
+  /** The number of partitions whose preferred leader each node is. */
   readonly leaders: Map<string, number> = new Map();
   /** Ids of the topics with a move under way. */
   readonly moving: Set<number> = new Set();

@@ -12,9 +12,9 @@ export interface CatalogMember extends CatalogNode {
   readonly peerAddress: string | undefined;
   /** 'joining': follows the catalog and does not vote in it yet. 'leaving': its replicas move away. */
   readonly state: 'joining' | 'member' | 'leaving';
-  /** Leads nothing and is given no new replicas while others can take them. */
+  /** A drained node leads nothing and gets no new replicas while others can take them. */
   readonly isDrained: boolean;
-  /** While leaving: the node that replaces it. */
+  /** The node that replaces this one while it is leaving. */
   readonly replacedBy: string | undefined;
   /** The node is drained, and its replicas move away too. */
   readonly isEmptied?: true | undefined;
@@ -35,7 +35,7 @@ export interface CatalogMembers {
   topics: CatalogTopic[];
   /** The feature level in force; 0: only what the first release understands was ever written. */
   level: number;
-  /** Undefined: no balancing run is on. */
+  /** The current balancing run, if there is one. */
   balance: BalanceRun | undefined;
 }
 
@@ -55,18 +55,21 @@ export interface BootstrapCall {
 export interface CatalogPartition {
   readonly partition: number;
   readonly groupId: number;
-  /** The first is the preferred leader. */
+  /** The nodes of the replicas. The first is the preferred leader. */
   readonly replicas: readonly string[];
   /** The first replicas, once others have replaced them: the membership at the start of the log. */
   readonly founders?: readonly string[];
   /** The offset of the first record; absent: 0. A restored partition continues the offsets of the saved one. */
   readonly firstOffset?: number;
-  /** A restored partition: only markers of streams from there on count, as in the saved one. Absent: all count. */
+  /** The offset from which stream markers count in a restored partition, as in the saved one. By default all count. */
   readonly streamsFrom?: number;
   readonly move?: CatalogMove | undefined;
   /** Targets of canceled moves. They may be voters by now, so they keep their logs until the present move is done. */
   readonly formerTargets?: readonly string[] | undefined;
-  /** The index of the entry that ended its last move, from BALANCING_LEVEL on. Absent: it left no node that stayed. */
+  /**
+   * The index of the entry that ended its last move, from BALANCING_LEVEL on. It is absent if the partition never left
+   * a node that stayed.
+   */
   readonly movedAt?: number | undefined;
 }
 
@@ -93,23 +96,25 @@ export interface CatalogTopic {
   readonly compaction: Compaction | undefined;
   /** The records of one key are a stream. */
   readonly streams?: true | undefined;
-  /** It had no streams at first: they begin at an entry in the log of each partition. All logs have it once `streams`
-   *  is set. */
+  /**
+   * The topic had no streams at first: they begin at an entry in the log of each partition. All logs have that entry
+   * once `streams` is set.
+   */
   readonly wasSwitched?: true | undefined;
   /** Its work queues. Absent: it has none. */
   readonly queues?: readonly CatalogQueue[] | undefined;
-  /** Absent: it never was a copy. See mirrorOf(). */
+  /** The source of a copy. It is absent if the topic never was one. See mirrorOf(). */
   readonly mirror?: MirrorMark | undefined;
-  /** Absent: it has a single timeline. See historyOf(). */
+  /** The history of timelines. It is absent if there is only one. See historyOf(). */
   readonly timelines?: readonly Timeline[] | undefined;
   /** The mirror is fenced, and the new timeline has not started yet. */
   readonly isPromoting?: true | undefined;
 }
 
 export interface CatalogQueue extends QueueSettings {
-  /** Partitions that the topic had when the queue began: it reads later ones from their first record. */
+  /** The number of partitions when the queue was created. The queue reads later ones from their first record. */
   readonly partitions: number;
-  /** Where it began in each of them, if it was restored. */
+  /** The offset at which the queue began in each of them, if it was restored. */
   readonly firstOffsets?: readonly number[] | undefined;
   /** Set if the queue's jobs were imported: `partitions` in its source. Needs feature level 10. */
   readonly originalPartitions?: number | undefined;
@@ -127,7 +132,7 @@ export type CatalogOutcome =
   | 'cycle'
   /** The command was made for a state that has changed since: another version of a queue, or other replicas. */
   | 'changed'
-  /** Another node is coming or going. */
+  /** Another node is joining or leaving. */
   | 'busy'
   /** A node of that id was removed. */
   | 'used-up'

@@ -6,9 +6,11 @@
 import type { Pieces } from '../../base/pieces.ts';
 import { cheapest, type Item, type Layout, mayMove, move, ofTopic, type Site } from './layout.ts';
 
-/** Even numbers alone fill no disk above this share, so that a disk that was just relieved is not filled again. */
+/**
+ * Evening out the counts fills no disk above this fraction, so that a disk that was just relieved is not filled again.
+ */
 const EVEN_FILL = 0.6;
-/** Replicas that are compared for one move. */
+/** The number of replicas that are compared for one move. */
 const COMPARED = 16;
 
 /** Returns the number of moves. */
@@ -78,11 +80,11 @@ interface Giver {
   cursor: number;
   /** Nodes that can take none of its replicas. */
   readonly refusing: Set<Site>;
-  /** By zone: whether any of its replicas may go there. */
+  /** Caches, for each zone, whether any of its replicas may go there. */
   readonly reaches: Map<number, boolean>;
 }
 
-/** From the fullest node to the emptiest one that can take a replica of it. */
+/** Moves replicas from the fullest node to the emptiest one that can take one of them. */
 function* evenTotals(layout: Layout): Pieces<number> {
   const order = layout.open.map((site): Giver => ({ site, cursor: 0, refusing: new Set(), reaches: new Map() }));
   order.sort((a, b) => b.site.size - a.site.size);

@@ -3,7 +3,7 @@
 export interface PlanNode {
   readonly id: string;
   readonly zone?: string | undefined;
-  /** Absent: the node has a machine of its own. */
+  /** The node's machine. If it is absent, the node has a machine of its own. */
   readonly machine?: string | undefined;
   /** The disk space that its replicas may take, including what they take now. */
   readonly capacityBytes: number;
@@ -19,7 +19,7 @@ export interface PlanNode {
 export interface PlanPartition {
   readonly groupId: number;
   readonly topicId: number;
-  /** As they will be after the move that is under way. The first is the preferred leader. */
+  /** The replicas as they will be after the current move. The first is the preferred leader. */
   readonly replicas: readonly string[];
   readonly replicasWanted: number;
   /** The size of one replica. */
@@ -28,7 +28,7 @@ export interface PlanPartition {
   readonly isMoving?: boolean | undefined;
 }
 
-/** A node. */
+/** A node in the working copy. */
 export interface Site {
   readonly node: PlanNode;
   /** Nodes in the same zone, or on the same machine, have the same number. */
@@ -42,7 +42,7 @@ export interface Site {
   bytes: number;
 }
 
-/** A partition. */
+/** A partition in the working copy. */
 export interface Item {
   readonly of: PlanPartition;
   readonly sites: Site[];
@@ -123,13 +123,13 @@ export function crowding({ sites }: Item, without: Site | undefined, site: Site)
   return sum;
 }
 
-/** Whether a node has no replica of the partition, and would stay below that share of its capacity with one. */
+/** Whether a node has no replica of the partition, and would stay below that fraction of its capacity with one. */
 export function fits(item: Item, to: Site, share: number): boolean {
   const { capacityBytes, isFull } = to.node;
   return to.bytes + item.of.bytes < share * capacityBytes && isFull !== true && !item.sites.includes(to);
 }
 
-/** Whether a replica can move without filling `to` beyond that share, and without coming closer to the others. */
+/** Whether a replica can move without filling `to` beyond that fraction, and without coming closer to the others. */
 export function mayMove(item: Item, from: Site, to: Site, share: number): boolean {
   const isFree = item.of.isMoving !== true && item.sites.includes(from);
   return isFree && fits(item, to, share) && crowding(item, from, to) <= crowding(item, from, from);

@@ -8,7 +8,7 @@ export interface Candidate {
   /** The replicas that it has, and how many of them are preferred leaders. */
   readonly replicas: number;
   readonly leaders: number;
-  /** 0 for a node in good order. A higher one is chosen only when those below it are too few. */
+  /** This is 0 for a healthy node. A node with a higher value is chosen only when those with lower ones are too few. */
   readonly reluctance: number;
 }
 

@@ -4,7 +4,7 @@
  *
  *   1. Required moves: replicas leave nodes that are removed or emptied, and partitions get their number of replicas.
  *
- * Only a balancing run goes on:
+ * Only a balancing run continues with:
  *
  *   2. Replicas that share a zone are separated, then those that share a machine. No later step undoes that.
  *   3. A disk above 80 % gives up its largest replicas, down to 70 %.
@@ -32,9 +32,9 @@ export type { PlanNode, PlanPartition };
 
 export interface PlannedMove {
   readonly groupId: number;
-  /** Absent: a replica is added. */
+  /** The node that loses its replica, or undefined if a replica is added. */
   readonly from: string | undefined;
-  /** Absent: a replica is removed. */
+  /** The node that gets a replica, or undefined if a replica is removed. */
   readonly to: string | undefined;
   readonly bytes: number;
   /** Step 1 asks for it, so it does not need a balancing run. */
@@ -48,13 +48,13 @@ export interface PlannedLoad {
 }
 
 export interface Plan {
-  /** The required ones come first. */
+  /** The moves, required ones first. */
   readonly moves: readonly PlannedMove[];
   /** New preferred leaders, for the replicas as they are after the moves. */
   readonly leaders: readonly { readonly groupId: number; readonly node: string }[];
   /** Required moves that no node can take at the moment. */
   readonly unplaced: number;
-  /** By node. */
+  /** The load of each node before and after the plan. */
   readonly before: ReadonlyMap<string, PlannedLoad>;
   readonly after: ReadonlyMap<string, PlannedLoad>;
 }
@@ -209,12 +209,12 @@ function movesOf({ of: { groupId, bytes }, sites, sitesBefore }: Item): PlannedM
     const isRequired = from === undefined || to === undefined || isGivingUp(from);
     return { groupId, from: from?.node.id, to: to?.node.id, bytes: to === undefined ? 0 : bytes, isRequired };
   };
-  // Within a zone where possible, so that no state in between has two replicas in one zone.
+  // Replicas move within a zone where possible, so that no intermediate state has two replicas in one zone.
   const moves: PlannedMove[] = [];
   const others: Site[] = [];
   for (const from of going) {
     const at = coming.findIndex(({ zone }) => zone === from.zone);
-    // A surplus replica that is down goes first: without a live one instead, the rest might be no majority.
+    // A surplus replica that is down goes first: if a live one went first, the rest might not be a majority.
     if (from.node.isDown === true && !isGivingUp(from)) moves.unshift(between(from, undefined));
     else if (at < 0) others.push(from);
     else moves.push(between(from, coming.splice(at, 1)[0]));
