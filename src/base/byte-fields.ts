@@ -1,6 +1,6 @@
 /**
  * Big-endian reading and writing for small formats: peer messages and snapshot state. Every read is
- * bounds-checked and every u53 is checked to be a safe integer; a breach throws MalformedBytes, which the edge that
+ * bounds-checked and every u53 is checked to be a safe integer; a violation throws MalformedBytes, which the code that
  * received the bytes turns into a refusal.
  */
 import assert from 'node:assert';
@@ -20,7 +20,8 @@ export class ByteWriter {
   #at = 0;
 
   constructor(capacity = 256) {
-    // Out of Node's pool: a message is small and soon gone. Only what was written is ever handed out.
+    // The buffer comes from Node's pool, since messages are small and short-lived. Only written bytes are ever
+    // returned.
     this.#bytes = Buffer.allocUnsafe(capacity);
     this.#view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset, capacity);
   }
@@ -38,7 +39,7 @@ export class ByteWriter {
   }
 
   u53(value: number): void {
-    // Not assert.ok(): its text would be put together for each of the millions of numbers of a large snapshot.
+    // assert.ok() would build its message for each of the millions of numbers in a large snapshot.
     if (!Number.isSafeInteger(value) || value < 0) assert.fail(`not a safe unsigned integer: ${value}`);
     this.#reserve(8);
     this.#view.setUint32(this.#at, Math.floor(value / HIGH));
@@ -46,7 +47,7 @@ export class ByteWriter {
     this.#at += 8;
   }
 
-  /** 7 bits a byte, low bits first: one byte up to 127. */
+  /** Writes 7 bits per byte, low bits first. Values up to 127 take one byte. */
   varint(value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) assert.fail(`not a safe unsigned integer: ${value}`);
     this.#reserve(8);
@@ -84,7 +85,7 @@ export class ByteWriter {
     this.blob(Buffer.from(value, 'utf8'));
   }
 
-  /** What was written; the writer is spent. */
+  /** Returns what was written. The writer must not be used afterwards. */
   finish(): Uint8Array {
     return this.#bytes.subarray(0, this.#at);
   }
@@ -142,7 +143,7 @@ export class ByteReader {
     return Buffer.from(buffer, byteOffset, length).toString('hex');
   }
 
-  /** A view, not a copy. */
+  /** Returns the next `count` bytes as a view, not a copy. */
   raw(count: number): Uint8Array {
     const at = this.#take(count);
     return this.#bytes.subarray(at, at + count);

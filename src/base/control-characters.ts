@@ -1,14 +1,14 @@
-/** Makes text from outside harmless for terminals and logs: control characters are shown, not obeyed. */
+/** Makes untrusted strings safe for terminals and logs by escaping their control characters. */
 
-/** C0, DEL, C1, line and paragraph separators, and the marks that turn text around. */
+/** C0, DEL, C1, line and paragraph separators, and the bidirectional controls. */
 const CONTROLS = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
 
-/** As JSON writes them. The text stays on one line. */
+/** Escapes control characters as JSON does. The result stays on one line. */
 export function escapeControls(text: string): string {
   return text.replace(CONTROLS, escaped);
 }
 
-/** As escapeControls(), but newlines and tabs stay. */
+/** Like escapeControls(), but newlines and tabs stay. */
 export function escapeForTerminal(text: string): string {
   return text.replace(CONTROLS, (found) => (found === '\n' || found === '\t' ? found : escaped(found)));
 }

@@ -1,13 +1,16 @@
 /**
- * The world as the rooms of logdrive see it: time, chance and the log of what happens. Contracts only.
+ * The interfaces for time, randomness and logging.
  *
- * Production fulfils them in src/server/node-env.ts; tests and simulations bring their own, and then the same code
- * runs on simulated time. Nothing else in src or storage may read a clock, roll dice or start a timer.
+ * Production implements them in src/server/node-env.ts; tests and simulations bring their own, and then the same code
+ * runs on simulated time. Nothing else in src or storage may read a clock, draw random numbers or start a timer.
  */
 
-/** Reads of time. Neither call may block. */
+/** The source of time. Neither call may block. */
 export interface Clock {
-  /** Wall-clock time in ms since the epoch. May jump in either direction; it is data (append times), never order. */
+  /**
+   * Wall-clock time in ms since the epoch. May jump in either direction; it is used as data (append times), never for
+   * ordering.
+   */
   nowMs(): number;
   /** Monotonic time in ms from an arbitrary start. Never goes back; used for every deadline and duration. */
   monotonicMs(): number;
@@ -18,17 +21,17 @@ export interface TimerHandle {
   cancel(): void;
 }
 
-/** One-shot and repeating timers, and the end of the current turn. */
+/** One-shot and repeating timers, and the end of the current event-loop tick. */
 export interface Timers {
   /** Calls `fn` once, no sooner than `delayMs` from now. A pending timer does not keep the process alive. */
   after(delayMs: number, fn: () => void): TimerHandle;
   /** Calls `fn` about every `periodMs`; a stall makes calls late, never many at once. */
   every(periodMs: number, fn: () => void): TimerHandle;
-  /** Calls `fn` once, after the input that is already waiting has been handled: the end of this turn. */
+  /** Calls `fn` once, after the input that is already waiting has been handled: at the end of this event-loop tick. */
   soon(fn: () => void): void;
 }
 
-/** Chance. Seeded in tests and simulations. */
+/** The source of randomness. It is seeded in tests and simulations. */
 export interface Random {
   /** A number in [0, 1). */
   next(): number;
@@ -36,7 +39,7 @@ export interface Random {
   bytes(count: number): Uint8Array;
 }
 
-/** Without the names that each log line has by itself. */
+/** The fields of a log line. The names that every line already has are excluded. */
 export type LogFields = Readonly<Record<string, unknown> & Partial<Record<'level' | 'time' | 'msg', never>>>;
 
 /** A structured log. Payload bytes and secrets are never passed to it. */
@@ -45,7 +48,7 @@ export interface Logger {
   info(fields: LogFields, message: string): void;
   warn(fields: LogFields, message: string): void;
   error(fields: LogFields, message: string): void;
-  /** The last words of a process that is about to end. */
+  /** Logs the last message of a process that is about to exit. */
   fatal(fields: LogFields, message: string): void;
   /** A logger that adds `fields` to each line. */
   child(fields: LogFields): Logger;

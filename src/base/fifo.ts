@@ -1,7 +1,7 @@
 /** A first-in, first-out queue in an array, whose shift() does not move the remaining items. */
 export class Fifo<T> {
   #items: (T | undefined)[] = [];
-  /** Index of the oldest. Everything before it is undefined, so that removed items can be collected as garbage. */
+  /** Index of the oldest item. Everything before it is undefined, so that removed items can be collected as garbage. */
   #head = 0;
 
   get length(): number {

@@ -1,23 +1,23 @@
 /**
- * JSON that people and programs send, with its members checked, and records as JSON, both ways. HTTP and the command
+ * Parses and checks incoming JSON, and converts records to and from JSON. HTTP and the command
  * line share it, so that what one of them shows can be sent to the other as it is.
  *
- * The bytes of a record are text in `value` and `key`, or base64 in `valueBase64` and `keyBase64`; what is shown has
- * the second exactly when the bytes are not valid UTF-8. Headers are an object of texts; where that would lose
- * something they are a list of {key, value | valueBase64} instead. Both forms are taken.
+ * The bytes of a record are text in `value` and `key`, or base64 in `valueBase64` and `keyBase64`; output uses base64
+ * exactly when the bytes are not valid UTF-8. Headers are an object of strings; where that would lose something they
+ * are a list of {key, value | valueBase64} instead. Both forms are accepted.
  */
 import { isUtf8 } from 'node:buffer';
 import { type Fields, integerOf, LogError, type NewRecord, objectOf, type RecordHeader } from '../protocol/index.ts';
 
-/** Leaves a byte-order mark out: many editors and shells put one in front. */
+/** This decoder strips a byte-order mark, which many editors and shells prepend. */
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-/** @param what The text, in the message. */
+/** Parses UTF-8 JSON. @param what The name of the input in the error message. */
 export function parseJson(bytes: Uint8Array, what = 'the body'): unknown {
   try {
     return JSON.parse(utf8.decode(bytes));
   } catch {
-    // The parser's own words quote the input, and payload must not come back in errors or reach the log.
+    // The parser's own message quotes the input, and payload must not come back in errors or reach the log.
     const problem = isUtf16(bytes) ? 'is UTF-16: send it as UTF-8' : 'is not valid JSON in UTF-8';
     throw new LogError('INVALID', `${what} ${problem}`);
   }
@@ -36,10 +36,12 @@ interface RecordContent {
 }
 
 const RECORD_MEMBERS = ['value', 'valueBase64', 'key', 'keyBase64', 'headers', 'timestamp'];
-/** Where a record was when it was read. They are taken and not used, so that what was read can be sent again. */
+/**
+ * The position of a record that was read. These fields are accepted and ignored, so that the record can be sent again.
+ */
 const PLACE_MEMBERS = ['topic', 'partition', 'offset', 'appendTime'];
 
-/** @throws LogError INVALID, naming the member and never its content. */
+/** @throws LogError INVALID, naming the field and never its content. */
 export function recordOfJson(json: unknown): NewRecord {
   const fields = objectOf(json, [...RECORD_MEMBERS, ...PLACE_MEMBERS], 'a record');
   const value = bytesOf(fields, 'value');
@@ -53,8 +55,8 @@ export function recordOfJson(json: unknown): NewRecord {
 }
 
 /**
- * Adds what the record holds to `json`, which has its place and times. Spreading objects would take twice as long, and
- * a response has thousands of records.
+ * Adds what the record holds to `json`, which has its position and times. Spreading objects would take twice as long,
+ * and a response has thousands of records.
  */
 export function withContent<T extends object>(json: T, { key, value, headers }: RecordContent): T {
   const members = json as Record<string, unknown>;
@@ -135,9 +137,9 @@ function addBytes(json: Record<string, unknown>, text: string, base64: string, b
 }
 
 function jsonOfHeaders(headers: readonly RecordHeader[]): unknown {
-  // fromEntries defines members, so that a header called __proto__ is one like any other.
+  // fromEntries defines own properties, so a header called __proto__ is treated like any other.
   const texts = Object.fromEntries(headers.map(({ key, value }) => [key, Buffer.from(value).toString('utf8')]));
-  // A key that repeats is there once, and one like "7" comes before the others.
+  // In an object, a repeated key appears once, and a key like "7" moves before the others.
   const names = Object.keys(texts);
   const isPlain = names.length === headers.length && headers.every((h, at) => h.key === names[at] && isUtf8(h.value));
   return isPlain ? texts : headers.map(({ key, value }) => addBytes({ key }, 'value', 'valueBase64', value));

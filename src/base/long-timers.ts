@@ -18,7 +18,7 @@ export function longAfter(after: Timers['after']): Timers['after'] {
   return start;
 }
 
-/** The same for both kinds of timers. */
+/** Makes both one-shot and repeating timers accept any delay. */
 export function longTimers(timers: Pick<Timers, 'after' | 'every'>): Pick<Timers, 'after' | 'every'> {
   const after = longAfter(timers.after);
   return {

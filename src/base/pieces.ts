@@ -5,9 +5,9 @@
  */
 import type { Timers } from './env.ts';
 
-/** Items that are sorted at once. */
+/** The number of items that are sorted in one chunk. */
 const RUN = 5_000;
-/** Items that are merged in one piece. */
+/** The number of items that are merged in one chunk. */
 const MERGED = 50_000;
 
 type Compare<T> = (a: T, b: T) => number;
@@ -32,7 +32,7 @@ export function onePerTick(timers: Pick<Timers, 'soon'>): () => Promise<void> {
   };
 }
 
-/** Sorts a million items. Equal ones keep their order. */
+/** Sorts a long list in chunks. The sort is stable. */
 export function* sortedInPieces<T>(items: readonly T[], compare: Compare<T>): Pieces<T[]> {
   let runs: T[][] = [];
   for (let at = 0; at < items.length; at += RUN) {

@@ -1,4 +1,6 @@
-/** The URL that a text stands for. URL.canParse() of Node.js 20 refuses `ü` in any once it has been called often. */
+/**
+ * Parses a URL, or returns undefined. Once it has been called often, URL.canParse() of Node.js 20 rejects any with `ü`.
+ */
 export function urlIn(text: string): URL | undefined {
   try {
     return new URL(text);

@@ -6,7 +6,7 @@ import type { Env, Logger, Random, TimerHandle } from '../base/env.ts';
 import { PLATFORM_DELAY_MS_MAX } from '../base/long-timers.ts';
 import { SimTime } from './sim-time.ts';
 
-/** Taken when the module is loaded, because a test may replace the global ones by fake timers. */
+/** These are captured when the module loads, because a test may replace the globals with fake timers. */
 const { setImmediate, clearImmediate, setTimeout, clearTimeout } = globalThis;
 const monotonicMs = performance.now.bind(performance);
 const wallClockMs = Date.now;
@@ -14,10 +14,14 @@ const wallClockMs = Date.now;
 /** The last part of a long advance is simulated in steps, so that periodic tasks have caught up when it ends. */
 const STEPWISE_MS = 3_000;
 const STEP_MS = 5;
-/** So is its first part, so that what was under way is done before the jump: the retry of a job that has just
- *  failed. */
+/**
+ * The first part is simulated in steps too, so that work in progress, such as the retry of a job that has just failed,
+ * is done before the jump.
+ */
 const PRESENT_MS = 100;
-/** The duration of a message and of a turn while time is advanced. With 0, a busy client would stop time. */
+/**
+ * The duration of a message and of an event-loop tick while time is advanced. With 0, a busy client would stop time.
+ */
 const HOP_MS = 2;
 /** The resolution of real timers. */
 const TIMER_MS_MIN = 1;
@@ -78,8 +82,10 @@ export class LiveTime {
     };
   }
 
-  /** Advances time by `ms`. Of a long time only both ends are simulated in steps: between them, periodic tasks run
-   *  once. */
+  /**
+   * Advances time by `ms`. Only the two ends of a long advance are simulated in steps: between them, periodic tasks run
+   * once.
+   */
   advance(ms: number): Promise<void> {
     return this.#runAhead(async () => {
       const leapMs = ms - PRESENT_MS - STEPWISE_MS;
@@ -93,7 +99,9 @@ export class LiveTime {
     });
   }
 
-  /** Advances time until the condition holds, for a minute at most. Also what the condition waits for needs time. */
+  /**
+   * Advances time until the condition holds, for a minute at most. Time also advances while the condition is evaluated.
+   */
   until(condition: () => boolean | Promise<boolean>, what: string): Promise<void> {
     return this.#runAhead(async () => {
       const untilMs = this.#time.nowMs + TIMEOUT_MS;
@@ -139,7 +147,7 @@ export class LiveTime {
     try {
       await moved;
     } finally {
-      // Its delay was computed before time was advanced.
+      // The delay of the wake-up was computed before time was advanced.
       this.#wakeUp?.cancel();
       this.#wakeUp = undefined;
       this.#wakeAt(this.#time.nextDueMs);

@@ -184,7 +184,7 @@ export class SimPeers implements Peers {
     this.#network.disconnect(this.#self, id);
   }
 
-  /** Repeated until there is a link or the peer is removed, as for real links. */
+  /** Dials repeatedly until there is a link or the peer is removed, as for real links. */
   #dial(id: string): void {
     if (this.#isDead || !this.#ids.has(id) || this.#links.has(id)) return;
     this.#network.connect(this.#self, id);
@@ -227,7 +227,7 @@ export class SimPeers implements Peers {
   send(to: string, lane: LaneName, groupId: number, chunks: readonly Uint8Array[]): boolean {
     const linkId = this.#links.get(to);
     if (linkId === undefined || this.#isDead) return false;
-    // Copied, because nodes do not share memory.
+    // The bytes are copied, because nodes do not share memory.
     const bytes = Buffer.concat(chunks);
     this.#network.carry(this.#self, to, lane, linkId, (peers) => peers.handler.onMessage(this.#self, groupId, bytes));
     return true;

@@ -6,7 +6,7 @@
 import { DueQueue } from '../base/due-queue.ts';
 import type { TimerHandle } from '../base/env.ts';
 
-/** Taken when the module is loaded, because a test may replace the global ones by fake timers. */
+/** It is captured when the module loads, because a test may replace the globals with fake timers. */
 const { setImmediate } = globalThis;
 
 interface Timer {

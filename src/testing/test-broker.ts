@@ -17,13 +17,16 @@ import { TestNode } from './test-node.ts';
 
 /** Clients retry at once: while a test advances time, days pass in the real time of a usual delay. */
 const RECONNECT = { minDelayMs: 1, maxDelayMs: 20 } as const;
-/** In real time. Scheduled runs and checks of outboxes call the application, whose work may never end. */
+/**
+ * How long advance() waits, in real time, for scheduled runs and outbox checks. They call the application, which may
+ * hang.
+ */
 const SCHEDULED_MS = 2_000;
 
 export interface TestBrokerOptions {
   /** 1 (the default), or 3 for tests of what happens when a node fails. */
   readonly nodes?: 1 | 3;
-  /** True: each node also listens on a free port of 127.0.0.1, for code that connects by itself; see `url`. */
+  /** If true, each node also listens on a free port of 127.0.0.1, for code that connects by itself; see `url`. */
   readonly listen?: boolean;
 }
 
@@ -69,7 +72,7 @@ export async function testBroker(options: TestBrokerOptions = {}): Promise<TestB
     throw error;
   }
   if (broker.consoleUrl !== undefined) {
-    // Not on stdout, which may have the report of the tests.
+    // The URL goes to stderr, because stdout may carry the test report.
     process.stderr.write(`Look at the test broker in a browser: ${broker.consoleUrl}\n`);
   }
   return broker;
@@ -81,7 +84,7 @@ class Cluster implements TestBroker {
   readonly #isListening: boolean;
   readonly #platform: Platform;
   readonly #clients = new Set<Client>();
-  /** Schedules of clients that are at work. */
+  /** The scheduled work of clients that is running now. */
   readonly #scheduled = new Set<Promise<void>>();
   #stopping: Promise<void> | undefined;
 
@@ -89,7 +92,7 @@ class Cluster implements TestBroker {
     const time = this.#time;
     const ids = Array.from({ length: count }, (_, at) => `n${at + 1}`);
     const network = new SimNetwork(time, ids, () => time.hopMs);
-    // Only errors, because a test expects the warnings about nodes that it killed.
+    // Only errors are logged, because a test expects the warnings about nodes that it killed.
     const logger = createLogger({ level: 'error', isPretty: false });
     this.#isListening = isListening;
     this.#nodes = ids.map((id) => new TestNode({ id, ids, time, network, logger, isListening }));
@@ -111,7 +114,7 @@ class Cluster implements TestBroker {
     return this.#isListening ? this.#nodes.map(({ url }) => url).join(',') : undefined;
   }
 
-  /** Of the first node. */
+  /** The URL of the first node's console. */
   get consoleUrl(): string | undefined {
     const url = this.#isListening ? this.#nodes[0]?.url : undefined;
     return url && new URL('/console/', url.replace(/^ws/, 'http')).href;
@@ -144,7 +147,7 @@ class Cluster implements TestBroker {
     await this.#scheduledWork();
   }
 
-  /** What it appends, or runs, needs real time. One that hangs is waited for once. */
+  /** Waits for scheduled work, whose appends and handlers need real time. Work that hangs is waited for only once. */
   async #scheduledWork(): Promise<void> {
     const works = [...this.#scheduled];
     let timer: TimerHandle | undefined;

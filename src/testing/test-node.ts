@@ -10,7 +10,7 @@ import { type Config, configOf, NodeServer, nodeEnv } from '../server/index.ts';
 import type { LiveTime } from './live-time.ts';
 import type { SimNetwork } from './sim-network.ts';
 
-/** Created once, because checking a configuration takes half as long as starting a broker. */
+/** The configuration is created once, because checking a configuration takes half as long as starting a broker. */
 const CONFIG = configOf({ storage: 'memory', bootstrap: true });
 /** A refused link is tried again, because the other node may still be opening its logs. */
 const REDIAL_MS = 10;
@@ -33,7 +33,7 @@ export class TestNode {
   readonly #disk = new MemoryDisk();
   readonly #sockets = new Set<SocketLike>();
   #server: NodeServer | undefined;
-  /** Chosen at the first start and kept, because clients know the address. */
+  /** The port is chosen at the first start and kept, because clients know the address. */
   #port = 0;
 
   constructor(parts: TestNodeParts) {
@@ -41,12 +41,12 @@ export class TestNode {
     this.#parts = parts;
   }
 
-  /** Undefined while it is killed. */
+  /** The running server, or undefined while the node is killed. */
   get server(): NodeServer | undefined {
     return this.#server;
   }
 
-  /** Without a listener, a name that no client resolves. */
+  /** The node's URL. Without a listener, it has a host name that no client can resolve. */
   get url(): string {
     const address = this.#parts.isListening ? `127.0.0.1:${this.#port}` : `${this.id}.in-process.invalid:4437`;
     return `ws://${address}/v1/ws`;
