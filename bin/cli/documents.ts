@@ -8,7 +8,8 @@ import {
   type GroupInfo,
   type GroupSummary,
   type IssuerSettings,
-  type JobInfo,
+  type JobDetails,
+  type ListedJob,
   QUOTA_FIELDS,
   type QueueInfo,
   type QueueSettings,
@@ -71,8 +72,12 @@ export function queueSettingsDocument(queue: QueueSettings): QueueSettings {
   return withFields(queue, QUEUE_FIELDS);
 }
 
-export function jobDocument(job: JobInfo): JobInfo {
-  return withFields(job, ['dueMs', 'deadSinceMs', 'error', 'worker', 'deadLetter']);
+export function jobDocument(job: ListedJob): ListedJob {
+  return withFields(job, ['key', 'dueMs', 'deadSinceMs', 'error', 'worker', 'deadLetter']);
+}
+
+export function jobDetailsDocument(job: JobDetails): JobDetails {
+  return { ...jobDocument(job), ...withFields(job, ['record', 'waitsFor', 'steps', 'missing']) };
 }
 
 export function queueDocument(queue: QueueInfo): QueueInfo {

@@ -98,7 +98,16 @@ function rulesOf(context: ApiContext): Rules {
       hiddenTopic,
       handle: (fields, _, { principal: { rights } }) => queues.setQueue(fields, (name) => mayManage(rights, name)),
     },
-    redriveQueue: { hiddenTopic },
+    redriveQueue: {
+      hiddenTopic,
+      handle: (fields, _signal, caller) => {
+        // These fields reach beyond the queue: into another queue, or into the dead-letter topic.
+        const { to, offset, partition } = fields;
+        if ((to ?? offset ?? partition) !== undefined) caller.expect('manage', namedResources(fields));
+        return queues.operations.redriveQueue!(fields);
+      },
+    },
+    findJobs: { hiddenTopic },
     importJobs: {
       hiddenTopic,
       handle: (fields, _signal, caller) => {

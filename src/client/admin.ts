@@ -11,10 +11,12 @@ import {
   type GroupSummary,
   type IssuerSettings,
   isOperation,
+  type JobDetails,
   type JobInfo,
   type JobState,
   LATER_PER_PAGE_MAX,
   type LaterInfo,
+  type ListedJob,
   type ListedStream,
   LogError,
   type MirrorMark,
@@ -312,6 +314,17 @@ export interface Admin {
   setQueue(topic: string, queue: string, changes: QueueChanges, options?: AdminCallOptions): Promise<QueueInfo>;
   /** The jobs of a queue that are not settled, and its dead letters. */
   listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncIterable<JobInfo>;
+  /** The job with an id, or the first one that findJobs() finds for a key. @throws LogError NOT_FOUND */
+  getJob(
+    topic: string,
+    queue: string,
+    job: string | { readonly key: string },
+    options?: AdminCallOptions,
+  ): Promise<JobDetails>;
+  /** The jobs of a key in any state, the newest of each partition first. It scans the topic as far as you iterate. */
+  findJobs(topic: string, queue: string, key: string, options?: AdminCallOptions): AsyncIterable<ListedJob>;
+  /** Ends the delay of a postponed job. @returns false if the job is not postponed. */
+  runJob(topic: string, queue: string, job: string, options?: AdminCallOptions): Promise<boolean>;
   /**
    * Cancels the job with an id, or all in one state: no worker gets them again. The `signal` of one that runs aborts.
    * @returns how many there were.
@@ -697,6 +710,38 @@ export class ClientAdmin implements Admin {
       for await (const { jobs } of this.#pages('listJobs', { topic, queue, state }, missing, { signal })) yield* jobs;
     }
     expectWhole(missing);
+  }
+
+  async getJob(
+    topic: string,
+    queue: string,
+    job: string | { readonly key: string },
+    options?: AdminCallOptions,
+  ): Promise<JobDetails> {
+    if (typeof job !== 'object') return await this.#run('getJob', { topic, queue, job }, options);
+    checkOptions('getJob()', job, { key: true });
+    for await (const found of this.#findJobs({ topic, queue, key: job.key, max: 1 }, options)) {
+      return await this.getJob(topic, queue, found.job, options);
+    }
+    const what = `Queue "${queue}" has no job with the key ${JSON.stringify(job.key)}.`;
+    throw new LogError('NOT_FOUND', what, { details: { topic } });
+  }
+
+  findJobs(topic: string, queue: string, key: string, options?: AdminCallOptions): AsyncGenerator<ListedJob> {
+    return this.#findJobs({ topic, queue, key }, options);
+  }
+
+  async *#findJobs(fields: FieldsOf<'findJobs'>, options?: AdminCallOptions): AsyncGenerator<ListedJob> {
+    let after: string | undefined;
+    do {
+      const { jobs, next } = await this.#run('findJobs', { ...fields, after }, options);
+      yield* jobs;
+      after = next;
+    } while (after !== undefined);
+  }
+
+  async runJob(topic: string, queue: string, job: string, options?: AdminCallOptions): Promise<boolean> {
+    return (await this.#run('runJob', { topic, queue, job }, options)).records > 0;
   }
 
   async dropJobs(topic: string, queue: string, options: DropOptions): Promise<number> {

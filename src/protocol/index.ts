@@ -14,6 +14,7 @@ export * from './feature-level.ts';
 export * from './fields.ts';
 export * from './frame.ts';
 export * from './groups.ts';
+export type * from './job-details.ts';
 export * from './key-partition.ts';
 export * from './later.ts';
 export * from './limits.ts';

@@ -10,6 +10,7 @@ import type { BalancePlan, BalanceStatus } from './balance.ts';
 import { LogError } from './errors.ts';
 import { checkNames, FIELD_CHECKS, type Fields, type FieldTypes } from './fields.ts';
 import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts';
+import type { FoundJobs, JobDetails } from './job-details.ts';
 import type { LaterList } from './later.ts';
 import type { Decided, PreparedInfo, PreparedList } from './outbox.ts';
 import type { Overview } from './overview.ts';
@@ -26,6 +27,7 @@ export type Permission =
   | 'append'
   | 'read'
   | 'work'
+  | 'redrive'
   | 'manage'
   | 'use'
   | 'prepare'
@@ -97,6 +99,8 @@ interface ResultTypes {
     readonly missing?: readonly MissingPartition[] | undefined;
   };
   readonly jobs: JobList;
+  readonly job: JobDetails;
+  readonly foundJobs: FoundJobs;
   readonly jobExport: JobExport;
   readonly stream: StreamInfo;
   readonly streams: StreamList;
@@ -545,7 +549,7 @@ export const QUEUE_OPERATIONS = {
     http: 'POST /v1/topics/:topic/queues/:queue/redrive',
     status: 200,
     effect: 'once',
-    permission: 'manage',
+    permission: 'redrive',
     fields: {
       topic: 'text',
       queue: 'text',
@@ -571,6 +575,34 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text', queue: 'text', state: 'text', after: 'text?', max: 'count?', partial: 'flag?' },
     result: 'jobs',
     level: 7,
+  },
+  getJob: {
+    http: 'GET /v1/topics/:topic/queues/:queue/jobs/:job',
+    status: 200,
+    effect: 'none',
+    permission: 'work',
+    fields: { topic: 'text', queue: 'text', job: 'text' },
+    result: 'job',
+    level: 10,
+  },
+  findJobs: {
+    http: 'GET /v1/topics/:topic/queues/:queue/search',
+    status: 200,
+    effect: 'none',
+    permission: 'work',
+    fields: { topic: 'text', queue: 'text', key: 'text', after: 'text?', max: 'count?' },
+    secretFields: ['key'],
+    result: 'foundJobs',
+    level: 10,
+  },
+  runJob: {
+    http: 'POST /v1/topics/:topic/queues/:queue/jobs/:job/run',
+    status: 200,
+    effect: 'once',
+    permission: 'work',
+    fields: { topic: 'text', queue: 'text', job: 'text' },
+    result: 'resolved',
+    level: 10,
   },
   dropJobs: {
     http: 'POST /v1/topics/:topic/queues/:queue/drop',

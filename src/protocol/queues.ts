@@ -60,7 +60,9 @@ export interface DeadLetter {
 
 export interface QueuePartitionInfo {
   readonly partition: number;
-  /** Given out and not settled: in the hands of workers, waiting for a retry, or on their way to the dead letters. */
+  /** The number of jobs in each state, as listJobs() lists them. Absent from a node of 0.3.0. */
+  readonly jobs?: JobCounts | undefined;
+  /** Running jobs, jobs that await another delivery, and rejected jobs whose dead letter is not written yet. */
   readonly held: number;
   readonly waiting: number;
   readonly leaving: number;
@@ -88,12 +90,23 @@ export const JOB_STATES = ['waiting', 'running', 'postponed', 'dead'] as const;
  */
 export type JobState = (typeof JOB_STATES)[number];
 
+export type JobCounts = Readonly<Record<JobState, number>>;
+
+/** @param due How many of the jobs in the field `waiting` are due. A leader of 0.3.0 does not tell. */
+export function jobCountsOf({ lag, held, waiting, leaving, dead = 0 }: QueuePartitionInfo, due = 0): JobCounts {
+  return { waiting: lag + due, running: held, postponed: waiting - due, dead: dead + leaving };
+}
+
 /** A job of a queue, as people see it. Its record is in the topic, at this partition and offset. */
 export interface JobInfo {
   /** The `id` that its handler gets. */
   readonly job: string;
   readonly partition: number;
   readonly offset: number;
+  /** The key as UTF-8 text for display: after 200 characters it ends with an ellipsis. */
+  readonly key?: string | undefined;
+  /** The record could not be read, so the job may have a key. */
+  readonly isKeyUnknown?: true | undefined;
   readonly state: JobState;
   /** How often workers began it. */
   readonly deliveries: number;

@@ -88,7 +88,8 @@ test('queues are created, listed, described and deleted', async () => {
   const flags = '--from latest --hold 10s --max-deliveries 3 --backoff 1s,1m --dead-letters failed --rate 50';
   const byKey = '--order key --per-key 2';
   const counts = { held: 0, waiting: 0, leaving: 0, lag: 0, dead: 0, oldestSeconds: 0, donePerSecond: 0 };
-  const partition = { ...counts, firstOpen: 0, blocked: null, stopped: null };
+  const jobs = { waiting: 0, running: 0, postponed: 0, dead: 0 };
+  const partition = { ...counts, jobs, firstOpen: 0, blocked: null, stopped: null };
   const info = {
     ...{ topic: 'orders', ...settings, workers: 0 },
     partitions: [0, 1].map((at) => ({ partition: at, ...partition })),
@@ -100,7 +101,7 @@ test('queues are created, listed, described and deleted', async () => {
   const text = (await logdriveOk(words('queue info orders mails'))).stdout.toString();
   expect(text).toMatch(/^orders\/mails: 0 workers, lag 0 records\n/);
   expect(text).toMatch(/^mails +latest +3 +1s,1m +10s +50\/s +order, 2 at a time +failed$/m);
-  expect(text).toMatch(/^PARTITION +HELD +WAITING +LEAVING +LAG +DEAD$/m);
+  expect(text).toMatch(/^PARTITION +WAITING +RUNNING +POSTPONED +DEAD$/m);
   await logdriveOk(words('queue rm orders mails'));
   const { code, stderr } = await logdrive(words('queue info orders mails'));
   expect([code, stderr]).toEqual([7, expect.stringContaining('QUEUE_NOT_FOUND')]);

@@ -49,6 +49,7 @@ const ALLOWED: Readonly<Record<Permission, readonly string[]>> = {
   append: ['append'],
   read: ['read', 'member'],
   work: ['work'],
+  redrive: ['work', 'manage'],
   manage: ['manage'],
   use: ['member'],
   prepare: ['names', 'member', 'own'],
@@ -97,6 +98,7 @@ const FIELDS = {
   verdict: 'commit',
   mirror: { source: 'eu.example', clusterId: 'eu', topicId: 1, epoch: 1 },
   job: '1-0-0',
+  key: 'none',
   name: 'approval',
   value: true,
 };

@@ -52,7 +52,7 @@ interface PermissionsContext {
 /** How many topics are cached for each permission. */
 const COVERED_MAX = 1_000;
 /** The permissions that change a topic. */
-const CHANGES: readonly Permission[] = ['append', 'work', 'manage'];
+const CHANGES: readonly Permission[] = ['append', 'work', 'redrive', 'manage'];
 const KEY_TEXT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export class Permissions {
@@ -98,6 +98,9 @@ export class Permissions {
       case 'work':
       case 'manage':
         for (const topic of topics) this.#expectOnTopic(permission, topic, rights, resources);
+        break;
+      case 'redrive':
+        for (const topic of topics) if (!this.mayManage(topic)) this.#expectOnTopic('work', topic, rights);
         break;
       case 'use':
         this.#expectName(name, rights);

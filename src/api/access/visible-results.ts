@@ -11,10 +11,11 @@ import {
   type QueueInfo,
   type ResultOf,
   type Rights,
+  stepsTopicOf,
   type TopicInfo,
 } from '../../protocol/index.ts';
 
-type QueueOperation = 'createQueue' | 'setQueue' | 'listQueues' | 'describeQueue';
+type QueueOperation = 'createQueue' | 'setQueue' | 'listQueues' | 'describeQueue' | 'getJob';
 
 export const VISIBLE: {
   readonly [Name in OperationsWith<'find' | 'listed' | 'inspect'> | QueueOperation]: (
@@ -36,6 +37,10 @@ export const VISIBLE: {
       isHidden({ ...queue, topic }, rights) ? { ...queue, deadLetters: HIDDEN_TOPIC } : queue,
     ),
   }),
+  getJob: (job, { admin, read }, { topic }) => {
+    if (admin === true || isCovered(read, stepsTopicOf(topic)) || !job.steps?.length) return job;
+    return { ...job, steps: job.steps.map(({ result: _, isCut: _isCut, ...step }) => step), areResultsHidden: true };
+  },
   listPrepared: (result, rights) => ({
     ...result,
     prepared: result.prepared.filter(({ outbox }) => maySeeAll(rights) || isCovered(rights.names, outbox)),

@@ -6,6 +6,8 @@ import type {
   JobInfo,
   JobRange,
   JobState,
+  JobWait,
+  ListedJob,
   TakeBody,
   TakenRange,
 } from '../../protocol/index.ts';
@@ -16,6 +18,11 @@ export type TakeRequest = Omit<TakeBody, 'kind' | 'topic' | 'partition' | 'queue
 /** A job as the leader of its partition describes it, without the fields that come from the catalog. */
 export interface PartitionJob extends Omit<JobInfo, 'job' | 'partition' | 'deadLetter'> {
   readonly copy?: DeadLetterRef | undefined;
+}
+
+/** A job in any state, with what it waits for. */
+export interface InspectedJob extends Omit<PartitionJob, 'state'>, Pick<ListedJob, 'state'> {
+  readonly waitsFor?: JobWait | undefined;
 }
 
 /** An exported job whose dead letter is named by its Raft group. */
@@ -40,6 +47,8 @@ export interface JobChange {
   readonly reason?: string | undefined;
   readonly olderThanMs?: number | undefined;
   readonly newerThanMs?: number | undefined;
+  /** Reopens a postponed job even if it has no answer. A leader of 0.3.0 always does. */
+  readonly isForced?: boolean | undefined;
   /** The offset at which the scan starts. */
   readonly from: number;
   readonly max: number;
@@ -51,6 +60,7 @@ interface Types {
   readonly jobRange: JobRange;
   readonly jobPage: { readonly state: JobState; readonly from: number; readonly max: number };
   readonly partitionJob: PartitionJob;
+  readonly inspectedJob: InspectedJob;
   readonly jobChange: JobChange;
   readonly exportPage: JobExportPage;
   readonly importPage: Omit<JobExportPage, 'firstOpen' | 'next'>;
@@ -78,6 +88,14 @@ const ROWS = {
     form: 'list',
     fields: { groupId: 'count', queue: 'text', list: 'jobPage' },
     answer: { jobs: 'partitionJob[]' },
+    isRepeatable: true,
+  },
+  // A leader of 0.3.0 takes this call for `describe-queue`, and answers without `jobs`.
+  'inspect-jobs': {
+    method: 'take',
+    form: 'inspect',
+    fields: { groupId: 'count', queue: 'text', inspect: 'count[]' },
+    answer: { jobs: 'inspectedJob[]?' },
     isRepeatable: true,
   },
   'change-jobs': {
@@ -126,6 +144,7 @@ const ROWS = {
       blocked: 'text?',
       stopped: 'text?',
       workers: 'text[]',
+      due: 'count?', // how many of `waiting` are due
       dead: 'count?',
       oldestSeconds: 'number?',
       donePerSecond: 'number?',
@@ -145,6 +164,7 @@ export const QUEUE_CALLS: QueueCalls = defineCalls<typeof ROWS, Types>(ROWS, {
   jobRange: isObject,
   jobPage: isObject,
   partitionJob: isObject,
+  inspectedJob: isObject,
   jobChange: isObject,
   exportPage: isObject,
   importPage: isObject,

@@ -1,6 +1,6 @@
 /** Maps between the ids of jobs and their offsets, through the timelines of their topic. */
 import type { Catalog, CatalogTopic } from '../../machines/index.ts';
-import { historyOf, type JobSource, jobIdOf, timelineAt, timelinesIn } from '../../protocol/index.ts';
+import { historyOf, type JobSource, jobIdOf, LogError, timelineAt, timelinesIn } from '../../protocol/index.ts';
 
 export interface JobPosition {
   readonly partition: number;
@@ -31,6 +31,13 @@ export function findJob(
   // Workers before 0.4.0 use the topic id for every job. It is ambiguous if another cluster has used it as a number.
   const isTopicId = number === topic.id && !history.some((one) => one.number === number && one.clusterId !== clusterId);
   return isTopicId || timelineAt(history, partition, offset).number === number ? { partition, offset } : undefined;
+}
+
+/** Like findJob(). @throws LogError INVALID */
+export function expectJob(catalog: Pick<Catalog, 'clusterId'>, topic: CatalogTopic, id: string): JobPosition {
+  const job = findJob(catalog, topic, id);
+  if (job !== undefined) return job;
+  throw new LogError('INVALID', `Topic "${topic.name}" has no job of this id. The ids are in the list of jobs.`);
 }
 
 /** The ids under which a job may be answered: its own, and the one that workers before 0.4.0 know it by. */

@@ -9,7 +9,6 @@ import {
   answerStreamOf,
   type FieldsOf,
   JOB_STATES,
-  type JobInfo,
   type JobList,
   type JobState,
   LogError,
@@ -23,7 +22,8 @@ import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 import { checkAgeFilter, hasAgeFilter } from './job-changes.ts';
-import { findJob, type JobPosition, jobIdAt } from './job-ids.ts';
+import { expectJob } from './job-ids.ts';
+import { type JobOfPartition, withKeys } from './job-records.ts';
 import { expectQueue } from './settings.ts';
 
 /** How long a running job may take to become postponed after it has begun to wait. */
@@ -87,30 +87,27 @@ export class JobOperations {
     const [wanted, limit] = [parseState(state), Math.min(max, LISTED_MAX)];
     await this.#context.jobsLevel.raise();
     const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS;
-    const jobs: JobInfo[] = [];
+    const rows: JobOfPartition[] = [];
+    let next: string | undefined;
     const missing: MissingPartition[] | undefined = partial ? [] : undefined;
     let { partition: at, from } = parseCursor(after);
-    for (; at < topic.partitions.length; at += 1, from = 0) {
+    for (; at < topic.partitions.length && next === undefined; at += 1, from = 0) {
       const { partition } = topic.partitions[at]!;
-      const call = { queue, list: { state: wanted, from, max: limit - jobs.length } };
+      const call = { queue, list: { state: wanted, from, max: limit - rows.length } };
       const answers = await this.#ask('list-jobs', topic.partitions[at]!, call, deadlineMs, missing);
-      for (const { copy, ...job } of answers.flatMap((answer) => answer.jobs)) {
-        const letters = copy && this.#context.host.catalog.topicOfGroup(copy.group)?.partitions;
-        const letterPartition = letters?.find((other) => other.groupId === copy?.group)?.partition;
-        const deadLetter =
-          letterPartition === undefined ? undefined : { partition: letterPartition, offset: copy!.offset };
-        jobs.push({ job: jobIdAt(topic, partition, job.offset), partition, ...job, deadLetter });
-      }
-      if (jobs.length >= limit) return { jobs, next: `${at}-${jobs.at(-1)!.offset + 1}`, ...missingField(missing) };
+      for (const job of answers.flatMap((answer) => answer.jobs)) rows.push({ partition, job });
+      if (rows.length >= limit) next = `${at}-${rows.at(-1)!.job.offset + 1}`;
     }
-    return { jobs, ...missingField(missing) };
+    const jobs = await withKeys(this.#context, topic, rows);
+    return { jobs, ...(next !== undefined && { next }), ...missingField(missing) };
   }
 
-  /** @throws LogError INVALID */
-  #expectJob(topic: CatalogTopic, id: string): JobPosition {
-    const job = findJob(this.#context.host.catalog, topic, id);
-    if (job !== undefined) return job;
-    throw new LogError('INVALID', `Topic "${topic.name}" has no job of this id. The ids are in the list of jobs.`);
+  /** Ends the delay of a postponed job. A job that sleeps or waits for an answer runs, and then waits again. */
+  async run({ topic: name, queue, job }: FieldsOf<'runJob'>): Promise<ResultOf<'runJob'>> {
+    const topic = this.#context.routes.topic({ name });
+    expectQueue(topic, queue);
+    const wanted = { to: '', state: 'postponed', isForced: true } as const;
+    return { records: (await this.#changeAll(topic, { topic: name, queue, job }, wanted)).records };
   }
 
   /** See askOne(). */
@@ -137,7 +134,7 @@ export class JobOperations {
   async answer({ topic: name, queue, job, name: question, value }: FieldsOf<'answerJob'>): Promise<Answered> {
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
-    const { partition, offset } = this.#expectJob(topic, job);
+    const { partition, offset } = expectJob(this.#context.host.catalog, topic, job);
     await this.#context.jobsLevel.raise();
     const { groupId } = topic.partitions[partition]!;
     // With `max` 0 this only reads the state of the job.
@@ -197,11 +194,11 @@ export class JobOperations {
   async #changeAll(
     topic: CatalogTopic,
     fields: FieldsOf<'dropJobs'>,
-    wanted: Pick<JobChange, 'to' | 'state' | 'copy'>,
+    wanted: Pick<JobChange, 'to' | 'state' | 'copy' | 'isForced'>,
   ): Promise<ResultOf<'dropJobs'>> {
     const { queue, job, count = NUMBER_MAX, reason, olderThanMs, newerThanMs, after, partial = false } = fields;
     await this.#context.jobsLevel.raise();
-    const one = job === undefined ? undefined : this.#expectJob(topic, job);
+    const one = job === undefined ? undefined : expectJob(this.#context.host.catalog, topic, job);
     const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS;
     const missing: MissingPartition[] | undefined = partial ? [] : undefined;
     const isCounted = count < NUMBER_MAX;

@@ -1,7 +1,8 @@
 /** The jobs of a queue in one partition, as operators see them. */
 
-import { type JobState, TIME_MS_MAX, waitingReasonOf } from '../../protocol/index.ts';
-import type { PartitionJob } from './calls.ts';
+import { type JobState, type JobWait, TIME_MS_MAX, waitingReasonOf } from '../../protocol/index.ts';
+import { awaitedIn } from './awaited-names.ts';
+import type { InspectedJob, PartitionJob } from './calls.ts';
 import type { Queue } from './machine/index.ts';
 
 export interface JobsView {
@@ -73,4 +74,42 @@ export function describe({ queue, nameOf }: JobsView, offset: number, state: Job
     error: note?.error || record?.reason || (awaited && waitingReasonOf(awaited)),
     worker: worker ?? (note?.worker || undefined),
   };
+}
+
+/** What keeps the waiting jobs of a partition from running. */
+type Staffing = Pick<Extract<JobWait, { kind: 'worker' }>, 'workers' | 'isPaused'>;
+
+/** Describes a job in any state, with what it waits for. @param offset Below the tail. */
+export function inspect(view: JobsView, offset: number, staffing: Staffing): InspectedJob {
+  const state = stateOf(view, offset);
+  if (state === undefined) return { offset, state: 'completed', deliveries: 0 };
+  const { queue } = view;
+  const job = describe(view, offset, state);
+  if (state === 'waiting') return { ...job, waitsFor: { kind: 'worker', ...staffing, ahead: newBelow(queue, offset) } };
+  if (state !== 'postponed') return job;
+  // Below feature level 10, only the job's note says what it waits for.
+  const names = queue.waits.get(offset) ?? awaitedIn(job.error);
+  const { dueMs: untilMs } = job;
+  return {
+    ...job,
+    waitsFor: names.length > 0 ? { kind: 'answer', names, untilMs } : { kind: 'time', untilMs: untilMs! },
+  };
+}
+
+/** How many records below an offset have never been dispatched. */
+function newBelow({ next, ahead }: Queue, offset: number): number {
+  const dispatched = ahead.runs.reduce(
+    (sum, { first, last }) => sum + Math.max(0, Math.min(last + 1, offset) - first),
+    0,
+  );
+  return Math.max(0, offset - next - dispatched);
+}
+
+/** How many jobs need another delivery and are due. They count as waiting, not as postponed. */
+export function dueCountOf(queue: Queue, nowMs: number): number {
+  let count = queue.postponed.countBefore(nowMs + 1);
+  for (const { worker, reason, dueMs } of queue.open.values()) {
+    if (worker === undefined && reason === undefined && dueMs <= nowMs) count += 1;
+  }
+  return count;
 }

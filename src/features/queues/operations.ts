@@ -13,6 +13,7 @@ import {
   type FieldsOf,
   type Handlers,
   type JobList,
+  jobCountsOf,
   LogError,
   nameProblem,
   type QUEUE_OPERATIONS,
@@ -23,7 +24,9 @@ import {
   topicNameProblem,
 } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
+import { getJob } from './job-details.ts';
 import { JobOperations } from './job-operations.ts';
+import { findJobs } from './job-search.ts';
 import { exportJobs, importJobs } from './job-transfer.ts';
 import { IMPORT_LEVEL } from './machine/index.ts';
 import { changedSettings, differencesOf, expectQueue, newSettings, queueIn, settingsOf } from './settings.ts';
@@ -106,9 +109,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       },
     );
     const workers = new Set(answers.flatMap((answer) => answer.workers));
-    const partitions = answers.map(
-      ({ workers: _workers, tail: _tail, usedAtMs: _usedAtMs, ...partition }) => partition,
-    );
+    const partitions = answers.map(({ workers: _workers, tail: _tail, usedAtMs: _usedAtMs, due, ...partition }) => ({
+      ...partition,
+      jobs: jobCountsOf(partition, due),
+    }));
     return { topic: name, ...settings, workers: workers.size, partitions, ...(missing.length > 0 && { missing }) };
   }
 
@@ -129,6 +133,18 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   listJobs(fields: FieldsOf<'listJobs'>): Promise<JobList> {
     return this.#jobs.list(fields);
+  }
+
+  getJob(fields: FieldsOf<'getJob'>): Promise<ResultOf<'getJob'>> {
+    return getJob(this.#context, fields);
+  }
+
+  findJobs(fields: FieldsOf<'findJobs'>): Promise<ResultOf<'findJobs'>> {
+    return findJobs(this.#context, fields);
+  }
+
+  runJob(fields: FieldsOf<'runJob'>): Promise<ResultOf<'runJob'>> {
+    return this.#jobs.run(fields);
   }
 
   dropJobs(fields: FieldsOf<'dropJobs'>): Promise<ResultOf<'dropJobs'>> {

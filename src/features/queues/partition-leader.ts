@@ -17,7 +17,7 @@ import type { QueueContext } from './context.ts';
 import { DeadJobArchive, readDeadLetter } from './dead-letters/index.ts';
 import { changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand } from './job-export.ts';
-import { type JobsView, jobsOf, stateOf } from './jobs.ts';
+import { dueCountOf, inspect, type JobsView, jobsOf, stateOf } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import {
   ARCHIVE_PREFIX,
@@ -100,7 +100,9 @@ export class PartitionLeader implements Leader {
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
     const oldestSeconds = (await queue.oldestMs()) / 1_000;
     const [{ donePerSecond }, workers, { tail }] = [queue, [...queue.workerIds], this.log.reads];
-    return { ...queue.info(), oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs };
+    const state = this.machine.get(name);
+    const due = state && dueCountOf(state, this.#context.env.clock.nowMs());
+    return { ...queue.info(), due, oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs };
   }
 
   async listJobs(
@@ -110,6 +112,17 @@ export class PartitionLeader implements Leader {
     const leader = this.expectQueue(name);
     if (state === 'dead') await this.#adopt(name);
     return { jobs: jobsOf(this.#viewOf(leader, name), state, from, max) };
+  }
+
+  async inspectJobs(name: string, offsets: readonly number[]): Promise<AnswerOf<'inspect-jobs', QueueCalls>> {
+    const leader = this.expectQueue(name);
+    await this.#adopt(name);
+    // A deposed leader would show a job in a state that it has left, or not at all.
+    if (!(await this.log.isLeading())) throw new LogError('NOT_LEADER');
+    const view = this.#viewOf(leader, name);
+    const isPaused = queueIn(this.#context.host.catalog.topicOfGroup(this.groupId), name)?.paused === true;
+    const staffing = { workers: [...leader.workerIds].length, isPaused };
+    return { jobs: offsets.filter((offset) => offset < view.tail).map((offset) => inspect(view, offset, staffing)) };
   }
 
   async changeJobs(name: string, change: JobChange): Promise<AnswerOf<'change-jobs', QueueCalls>> {
@@ -136,11 +149,10 @@ export class PartitionLeader implements Leader {
             await leader.drop(rangesOf(offsets));
             return offsets.length;
           }
-          // Only answerJob() reopens postponed jobs, one at a time.
+          if (change.isForced === true) return await this.#reopen(leader, offsets, to, name);
+          // answerJob() reopens one postponed job, and only if that waits for a stored answer.
           if (state === 'postponed') return await leader.answered(offsets[0]!);
-          const jobs = await leader.reopen(rangesOf(offsets), to);
-          this.#queues.get(to || name)?.reopened(offsets);
-          return jobs;
+          return await this.#reopen(leader, offsets, to, name);
         },
         reasonIn: async (deadLetter) => {
           const letter = await deadLetters.readRecord(deadLetter);
@@ -150,6 +162,13 @@ export class PartitionLeader implements Leader {
       change,
     );
     return { ...changed, awaits };
+  }
+
+  /** @param to The queue that gets the jobs, or empty for their own, which has this `name`. */
+  async #reopen(leader: QueueLeader, offsets: readonly number[], to: string, name: string): Promise<number> {
+    const jobs = await leader.reopen(rangesOf(offsets), to);
+    this.#queues.get(to || name)?.reopened(offsets);
+    return jobs;
   }
 
   async exportJobs(name: string, from: number): Promise<AnswerOf<'export-jobs', QueueCalls>> {

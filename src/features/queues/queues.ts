@@ -75,6 +75,7 @@ export class Queues implements Feature {
       'close-queue': (leader, { queue, deletedBy }) => leader.closeDeleted(queue, deletedBy),
       'queue-slots': (leader, { queue }) => leader.expectQueue(queue).allocateSlots(),
       'list-jobs': (leader, { queue, list }) => leader.listJobs(queue, list),
+      'inspect-jobs': (leader, { queue, inspect }) => leader.inspectJobs(queue, inspect),
       'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),

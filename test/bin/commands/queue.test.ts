@@ -1,8 +1,10 @@
 /** `logdrive queue`: settings, single jobs and dead letters. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { connect, utf8 } from '../../../src/client/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { node, startNode } from '../../server/support/real-node.ts';
 import { type Finished, logdrive, logdriveOk } from '../../support/command.ts';
+import { eventually } from '../../support/eventually.ts';
 
 beforeAll(async () => {
   await startNode();
@@ -51,4 +53,44 @@ test.each([
 ])('"%s" is refused with the flag and its range', async (line, message) => {
   const { code, stderr } = await logdrive(line.split(' '), { env: { LOGDRIVE_SERVER: node.httpUrl! } });
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+});
+
+test('job shows one job by its id or key, and run ends its backoff', { tags: 'slow' }, async () => {
+  await using client = await connect(node.httpUrl!);
+  const { id: topicId } = await client.admin.createTopic({ name: 'refunds' });
+  await client.admin.ensureQueue({ topic: 'refunds', name: 'pay', steps: true, backoffMs: [3_600_000] });
+  const refunds = client.topic('refunds', utf8);
+  await refunds.append({ key: 'order 7/a', value: 'five euros' });
+  for await (const job of refunds.queue('pay').jobs()) {
+    await job.step('check', () => ({ isValid: true }));
+    await job.retry({ reason: 'the bank is closed' });
+    break;
+  }
+  const id = `${topicId}-0-0`;
+  const isPostponed = async (): Promise<boolean> =>
+    (await client.admin.getJob('refunds', 'pay', id)).state === 'postponed';
+  await eventually(isPostponed, { what: 'the postponed job' });
+
+  const text = (await logdriveOk(['queue', 'job', 'refunds', 'pay', id, '-s', node.httpUrl!])).stdout.toString();
+  for (const line of [
+    /^State +postponed$/m,
+    /^Key +order 7\/a$/m,
+    /^Value +five euros$/m,
+    /step +check +\{"isValid":true\}$/m,
+  ])
+    expect(text).toMatch(line);
+  const job = { job: id, key: 'order 7/a', state: 'postponed', error: 'the bank is closed' };
+  expect(await resultOf('job', 'refunds', 'pay', 'order 7/a', '--by-key')).toMatchObject(job);
+  expect(await resultOf('jobs', 'refunds', 'pay', '--key', 'order 7/a')).toMatchObject([job]);
+  expect(await resultOf('jobs', 'refunds', 'pay', '--key', 'order 7/a', '--state', 'dead')).toEqual([]);
+  const route = `${node.httpUrl}/v1/topics/refunds/queues/pay`;
+  expect(await (await fetch(`${route}/jobs/${id}`)).json()).toMatchObject(job);
+  expect(await (await fetch(`${route}/search?key=order%207%2Fa`)).json()).toMatchObject({ jobs: [job] });
+
+  expect((await queue('run', 'refunds', 'pay', id)).code).toBe(0);
+  expect(await queue('run', 'refunds', 'pay', id)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('not postponed'),
+  });
+  expect((await queue('job', 'refunds', 'pay', `${topicId}-0-1`)).code).toBe(7);
 });

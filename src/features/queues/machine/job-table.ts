@@ -163,6 +163,17 @@ export class JobTable {
     }
   }
 
+  /** How many rows have a time before `timeMs`. */
+  countBefore(timeMs: number): number {
+    let count = 0;
+    for (const { values, rows, earliestMs } of this.#chunks) {
+      if (earliestMs >= timeMs) continue;
+      for (let position = 0; position < rows; position += 1)
+        if (values[position * COLUMNS + TIME]! < timeMs) count += 1;
+    }
+    return count;
+  }
+
   /**
    * Returns the first offset among the first `max` jobs that is due or has been delivered, or Infinity. It allocates no
    * rows, because a node calls it for many partitions in one event-loop tick.

@@ -90,7 +90,7 @@ export class Queue {
     return this.#open;
   }
 
-  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within'> {
+  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'countBefore'> {
     return this.#postponed;
   }
 

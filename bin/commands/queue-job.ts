@@ -1,0 +1,104 @@
+/** `logdrive queue job | run`: one job of a work queue. */
+import { escapeControls } from '../../src/base/control-characters.ts';
+import { type JobDetails, type JobRecord, type JobStep, type JobWait, stepsTopicOf } from '../../src/protocol/index.ts';
+import { CLIENT_FLAGS, type Command } from '../cli/command.ts';
+import { jobDetailsDocument } from '../cli/documents.ts';
+import { EXIT_OTHER, ExitError } from '../cli/exit.ts';
+import { withClient } from '../cli/open-client.ts';
+import { type Column, countOf, formatBytes, renderDocument, renderTable } from '../cli/render.ts';
+import { namesOf } from './queue.ts';
+
+const STEP_COLUMNS: readonly Column<JobStep>[] = [
+  { title: 'TIME', text: ({ timeMs }) => timeOf(timeMs) },
+  { title: 'EVENT', text: ({ kind }) => kind },
+  { title: 'NAME', text: ({ name, delivery }) => escapeControls(name ?? `delivery ${delivery}`) },
+  { title: 'RESULT', text: outcomeOf },
+];
+
+export const queueJob: Command = {
+  flags: {
+    ...CLIENT_FLAGS,
+    'by-key': { kind: 'switch', description: 'Take <job> as a key, and show the newest job of that key.' },
+  },
+  examples: [
+    ['$0 queue job orders mails 12-0-1042', 'see what happened to one job'],
+    ['$0 queue job orders mails order-7 --by-key', 'find the job by its key'],
+  ],
+  run: async (invocation) => {
+    const [topic, queue] = namesOf(invocation);
+    const given = invocation.argument('job');
+    const which = invocation.isOn('by-key') ? { key: given } : given;
+    await withClient(invocation, async (client) => {
+      const job = await client.admin.getJob(topic, queue, which);
+      const { terminal, output } = invocation;
+      terminal.out.writeText(renderDocument(output, jobDetailsDocument(job), () => describeJob(job)));
+      for (const { part, reason } of job.missing ?? []) terminal.warn(`${part}: ${reason}`);
+      if (job.areResultsHidden) terminal.warn(`results need the permission read on topic ${stepsTopicOf(topic)}`);
+    });
+  },
+};
+
+export const queueRun: Command = {
+  flags: CLIENT_FLAGS,
+  examples: [['$0 queue run orders mails 12-0-1042', 'retry now instead of after the backoff']],
+  run: async (invocation) => {
+    const [topic, queue] = namesOf(invocation);
+    const job = invocation.argument('job');
+    await withClient(invocation, async (client) => {
+      if (await client.admin.runJob(topic, queue, job)) return;
+      invocation.terminal.warn(`job ${job} is not postponed, so nothing was changed; a dead job needs 'queue redrive'`);
+      throw new ExitError(EXIT_OTHER);
+    });
+    invocation.terminal.info(`Job ${job} is due now.`);
+  },
+};
+
+function describeJob(job: JobDetails): string {
+  const { state, deliveries, worker, deadSinceMs, waitsFor, error, record, steps = [] } = job;
+  const facts = [
+    ['Job', job.job],
+    ['State', deadSinceMs === undefined ? state : `${state} since ${timeOf(deadSinceMs)}`],
+    ['Waits for', waitsFor && describeWait(waitsFor)],
+    ['Deliveries', state === 'completed' ? undefined : String(deliveries)],
+    ['Worker', worker],
+    ['Last error', waitsFor?.kind === 'answer' ? undefined : error],
+    ...(record === undefined ? [] : recordFacts(record)),
+  ].flatMap(([name, text]) => (text === undefined ? [] : [`${name!.padEnd(10)}  ${escapeControls(text)}\n`]));
+  return [facts.join(''), ...(steps.length === 0 ? [] : [renderTable(STEP_COLUMNS, steps)])].join('\n');
+}
+
+function recordFacts(record: JobRecord): readonly (readonly [string, string | undefined])[] {
+  const { encoding, key, value, valueBytes, headers, timestampMs, isCut } = record;
+  const notes = [formatBytes(valueBytes), ...(encoding === 'base64' ? ['in base64'] : []), ...(isCut ? ['cut'] : [])];
+  return [
+    ['Record', `${timeOf(timestampMs)}, ${notes.join(', ')}`],
+    ['Key', key],
+    ...headers.map((header) => ['Header', `${header.key}: ${header.value}`] as const),
+    ['Value', value],
+  ];
+}
+
+function describeWait(wait: JobWait): string {
+  switch (wait.kind) {
+    case 'time':
+      return timeOf(wait.untilMs);
+    case 'answer': {
+      const names = wait.names.map((name) => JSON.stringify(name)).join(' or ');
+      return `an answer to ${names}${wait.untilMs === undefined ? '' : `, until ${timeOf(wait.untilMs)}`}`;
+    }
+    case 'worker':
+      return wait.isPaused
+        ? 'the queue, which is paused'
+        : `a worker (${countOf(wait.workers, 'worker')} connected, ${countOf(wait.ahead, 'job')} ahead)`;
+  }
+}
+
+function outcomeOf({ result, isCut, end, untilMs }: JobStep): string {
+  if (result !== undefined) return `${escapeControls(result)}${isCut ? '…' : ''}`;
+  return end ?? (untilMs === undefined ? '' : `until ${timeOf(untilMs)}`);
+}
+
+/** A producer can set a timestamp that no date has. */
+function timeOf(timeMs: number): string {
+  return new Date(timeMs).toJSON() ?? String(timeMs);
+}

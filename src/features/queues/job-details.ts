@@ -1,0 +1,86 @@
+/** Gathers what is known about one job, on any node: its state from the leader, and the rest from the logs. */
+import { REQUEST_MS } from '../../broker/leader-requests.ts';
+import type { CatalogTopic } from '../../machines/index.ts';
+import {
+  type DecodedRecord,
+  type FieldsOf,
+  isForQueue,
+  type JobDetails,
+  jobIdOf,
+  LogError,
+  type MissingJobPart,
+  markerOf,
+} from '../../protocol/index.ts';
+import type { InspectedJob } from './calls.ts';
+import type { QueueContext } from './context.ts';
+import { expectJob, jobSourceOf } from './job-ids.ts';
+import { inTime, jobRecordOf, keyField, placedJob, recordInLetter } from './job-records.ts';
+import { readTimeline } from './job-timeline.ts';
+import { expectQueue } from './settings.ts';
+
+export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>): Promise<JobDetails> {
+  const { queue, job: id } = fields;
+  const topic = context.routes.topic({ name: fields.topic });
+  expectQueue(topic, queue);
+  const { partition, offset } = expectJob(context.host.catalog, topic, id);
+  const notFound = (why: string): LogError =>
+    new LogError('NOT_FOUND', `Queue "${queue}" has no job ${id}: ${why}.`, { details: { topic: topic.name } });
+  const [inspected] = await inspectJobs(context, topic, partition, queue, [offset]);
+  if (inspected === undefined) throw notFound('no record has been appended at its offset');
+  const { waitsFor, ...job } = inspected;
+
+  const missing: MissingJobPart[] = [];
+  const readPart = async <T>(part: MissingJobPart['part'], reading: Promise<T>): Promise<T | undefined> => {
+    try {
+      return await inTime(context, reading);
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      // The message is left out, because it may name a topic that the caller may not know.
+      missing.push({ part, reason: `cannot be read now (${error.code})` });
+      return undefined;
+    }
+  };
+  const reading = context.deadLetters.readRecord({ group: topic.partitions[partition]!.groupId, offset });
+  const readingAny = reading.then((found) => found ?? recordInLetter(context, job));
+  // Only its record tells a completed job from an offset that never held one.
+  const record = job.state === 'completed' ? await readingAny : await readPart('record', readingAny);
+  if (record === undefined && job.state === 'completed') throw notFound('it is settled, and its record is gone');
+  if (record !== undefined && !isJobOf(topic, queue, record)) throw notFound('its record is not a job of this queue');
+  if (record === undefined && missing.length === 0) missing.push({ part: 'record', reason: 'is gone or malformed' });
+
+  const placed = placedJob(context, topic, partition, job);
+  // A record that was appended again from a dead letter keeps its steps under the id of the first job.
+  const stepsId = record === undefined ? placed.job : jobIdOf({ ...record, offset }, jobSourceOf(topic, partition));
+  const awaited = waitsFor?.kind === 'answer' ? waitsFor.names : [];
+  const timeline = await readPart('steps', readTimeline(context, topic.name, queue, stepsId, awaited));
+  if (timeline?.omission !== undefined) missing.push({ part: 'steps', reason: timeline.omission });
+  return {
+    ...placed,
+    ...(record === undefined ? { isKeyUnknown: true } : { ...keyField(record.key), record: jobRecordOf(record) }),
+    waitsFor,
+    steps: timeline?.steps,
+    ...(missing.length > 0 && { missing }),
+  };
+}
+
+/** Asks the leader of a partition for the jobs at these offsets. Offsets past the tail are left out. */
+export async function inspectJobs(
+  { env, ask, jobsLevel }: QueueContext,
+  topic: CatalogTopic,
+  partition: number,
+  queue: string,
+  inspect: readonly number[],
+): Promise<readonly InspectedJob[]> {
+  await jobsLevel.raise();
+  const { groupId } = topic.partitions[partition]!;
+  const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
+  const { jobs } = (await ask(groupId, 'inspect-jobs', { groupId, queue, inspect }, deadlineMs)).head;
+  if (jobs !== undefined) return jobs;
+  const what = `The leader of partition ${partition} of topic "${topic.name}" cannot describe single jobs.`;
+  throw new LogError('UNSUPPORTED', `${what} Upgrade it to 0.4.0, or list the jobs by state.`);
+}
+
+/** False for the marker of a stream, and for a dead letter that 0.2.0 has appended again for another queue. */
+export function isJobOf({ streams }: CatalogTopic, queue: string, record: DecodedRecord): boolean {
+  return isForQueue(record, queue) && (streams !== true || markerOf(record) === undefined);
+}

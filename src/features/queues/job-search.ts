@@ -1,0 +1,187 @@
+/**
+ * Finds the jobs of a key, on any node. There is no index, so it reads the partitions backward, beginning with the one
+ * that the key hashes to. The dead-letter topic comes last, for jobs whose records retention has removed.
+ */
+import type { ReadResult } from '../../broker/api.ts';
+import { recordsOf } from '../../broker/stored-records.ts';
+import type { CatalogTopic } from '../../machines/index.ts';
+import {
+  type DecodedRecord,
+  type FieldsOf,
+  type FoundJobs,
+  type ListedJob,
+  LogError,
+  NUMBER_MAX,
+  partitionOfKey,
+  readBatchHeader,
+} from '../../protocol/index.ts';
+import type { InspectedJob } from './calls.ts';
+import type { QueueContext } from './context.ts';
+import { readDeadLetter } from './dead-letters/index.ts';
+import { inspectJobs, isJobOf } from './job-details.ts';
+import { findJob } from './job-ids.ts';
+import { keyField, placedJob, readLog, visitRecords } from './job-records.ts';
+import { expectQueue } from './settings.ts';
+
+/** How long one request searches. */
+const SEARCH_MS = 2_000;
+const FOUND_DEFAULT = 100;
+const FOUND_MAX = 1_000;
+const READ_BYTES = 512 * 1024;
+/** How many offsets the first read of a partition covers. Later reads adapt to the size of the records. */
+const FIRST_SPAN = 256;
+
+interface Source {
+  readonly topic: CatalogTopic;
+  readonly partition: number;
+}
+
+/** The records with the key among those from `from` up to the previous chunk, newest first. */
+interface Chunk {
+  readonly from: number;
+  readonly records: readonly DecodedRecord[];
+}
+
+export async function findJobs(context: QueueContext, fields: FieldsOf<'findJobs'>): Promise<FoundJobs> {
+  const { env, host, routes } = context;
+  const { queue, after } = fields;
+  const topic = routes.topic({ name: fields.topic });
+  const { deadLetters } = expectQueue(topic, queue);
+  const key = Buffer.from(fields.key);
+  const max = Math.min(fields.max ?? FOUND_DEFAULT, FOUND_MAX);
+  const letters = deadLetters === false ? undefined : host.catalog.topic(deadLetters);
+  const sources = [...sourcesOf(topic, key), ...(letters === undefined ? [] : sourcesOf(letters, key))];
+  const untilMs = env.clock.monotonicMs() + SEARCH_MS;
+  const jobs: ListedJob[] = [];
+  let { at, before } = parseCursor(after, sources.length);
+  const page = (): FoundJobs => ({ jobs, next: `${sources.length}-${at}-${before}` });
+  try {
+    for (; at < sources.length; at += 1, before = NUMBER_MAX) {
+      const source = sources[at]!;
+      const jobsOf = source.topic === topic ? jobsOfRecords : jobsOfLetters;
+      for await (const { from, records } of chunksOf(context, source, key, before)) {
+        const chosen = records.slice(0, max - jobs.length);
+        const found = await jobsOf(context, topic, queue, source, chosen);
+        jobs.push(...found.map((job) => ({ ...job, ...keyField(key) })));
+        const isPartial = chosen.length < records.length;
+        before = isPartial ? chosen.at(-1)!.offset : from;
+        if (isPartial || jobs.length === max || env.clock.monotonicMs() >= untilMs) return page();
+      }
+    }
+    return { jobs };
+  } catch (error) {
+    if (!LogError.is(error) || jobs.length === 0) throw error;
+    // The caller gets the jobs that were found, and the error with the next page.
+    return page();
+  }
+}
+
+/** A key may be in any partition, because a producer can choose one, and partitions can be added. */
+function sourcesOf(topic: CatalogTopic, key: Uint8Array): readonly Source[] {
+  const { length } = topic.partitions;
+  const home = partitionOfKey(key, length);
+  return Array.from({ length }, (_, at) => ({ topic, partition: (home + at) % length }));
+}
+
+/** A cursor has the number of sources, because added partitions change their order. @throws LogError INVALID */
+function parseCursor(after: string | undefined, sources: number): { readonly at: number; readonly before: number } {
+  if (after === undefined) return { at: 0, before: NUMBER_MAX };
+  const [count, at, before] = /^(\d{1,9})-(\d{1,9})-(\d{1,16})$/.exec(after)?.slice(1).map(Number) ?? [];
+  if (at === undefined || before === undefined)
+    throw new LogError('INVALID', 'after is the `next` of an earlier answer.');
+  if (count !== sources)
+    throw new LogError('INVALID', 'The partitions have changed during the search. Start it again.');
+  return { at, before };
+}
+
+/** Reads a partition backward from an offset. A log is read forward, so each read must span up to the previous one. */
+async function* chunksOf(context: QueueContext, source: Source, key: Buffer, end: number): AsyncGenerator<Chunk> {
+  let { earliest, tail } = await boundsOf(context, source);
+  let span = FIRST_SPAN;
+  for (let before = Math.min(end, tail); before > earliest; ) {
+    const offset = Math.max(earliest, before - span);
+    const where = { topic: { id: source.topic.id }, partition: source.partition };
+    let read: ReadResult;
+    try {
+      read = await readLog(context, { ...where, start: { kind: 'offset', offset }, bytesMax: READ_BYTES });
+    } catch (error) {
+      if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
+      earliest = Math.max(offset + 1, error.details.earliest ?? 0);
+      continue;
+    }
+    const { batches, nextOffset } = read;
+    if (nextOffset <= offset) throw new LogError('NOT_YET', `The record at offset ${offset} cannot be read yet.`);
+    if (nextOffset < before) {
+      span = Math.ceil((before - offset) / 2);
+      continue;
+    }
+    const below = batches.filter((batch) => readBatchHeader(batch).baseOffset < before);
+    const from = Math.max(
+      earliest,
+      Math.min(offset, ...below.slice(0, 1).map((one) => readBatchHeader(one).baseOffset)),
+    );
+    const records = below.flatMap((batch) => recordsWithKey(batch, key));
+    yield { from, records: records.filter((record) => from <= record.offset && record.offset < before).reverse() };
+    if (below.reduce((sum, { length }) => sum + length, 0) < READ_BYTES / 2) span *= 2;
+    before = from;
+    await context.nextTick();
+  }
+}
+
+function boundsOf(context: QueueContext, { topic, partition }: Source): Promise<Pick<ReadResult, 'earliest' | 'tail'>> {
+  return readLog(context, { topic: { id: topic.id }, partition, start: { kind: 'latest' }, bytesMax: 1 });
+}
+
+function recordsWithKey(batch: Uint8Array, key: Buffer): readonly DecodedRecord[] {
+  const offsets: number[] = [];
+  visitRecords(batch, (record) => {
+    if (record.keyBytes === key.length && key.equals(record.key!)) offsets.push(record.offset);
+  });
+  const records = offsets.length === 0 ? undefined : recordsOf(batch);
+  return offsets.flatMap((offset) => records?.get(offset) ?? []);
+}
+
+async function jobsOfRecords(
+  context: QueueContext,
+  topic: CatalogTopic,
+  queue: string,
+  { partition }: Source,
+  records: readonly DecodedRecord[],
+): Promise<readonly ListedJob[]> {
+  const offsets = records.filter((record) => isJobOf(topic, queue, record)).map(({ offset }) => offset);
+  const jobs = offsets.length === 0 ? [] : await inspectJobs(context, topic, partition, queue, offsets);
+  return jobs.map((job) => listed(context, topic, partition, job));
+}
+
+/** Returns the jobs that have only these dead letters left. The others were found through their records. */
+async function jobsOfLetters(
+  context: QueueContext,
+  topic: CatalogTopic,
+  queue: string,
+  source: Source,
+  letters: readonly DecodedRecord[],
+): Promise<readonly ListedJob[]> {
+  const { groupId } = source.topic.partitions[source.partition]!;
+  const positions = letters.flatMap((letter) => {
+    const about = readDeadLetter(letter);
+    return (about?.topic === topic.name && findJob(context.host.catalog, topic, about.origin)) || [];
+  });
+  const letterOffsets = new Set(letters.map(({ offset }) => offset));
+  const found: ListedJob[] = [];
+  for (const partition of new Set(positions.map((position) => position.partition))) {
+    const rows = positions.filter((position) => position.partition === partition);
+    const { earliest } = await boundsOf(context, { topic, partition });
+    const trimmed = [...new Set(rows.map(({ offset }) => offset))].filter((offset) => offset < earliest);
+    for (const job of trimmed.length === 0 ? [] : await inspectJobs(context, topic, partition, queue, trimmed)) {
+      // A job that has died several times has several dead letters, of which it names the last.
+      const isNamed = job.copy?.group === groupId && letterOffsets.has(job.copy.offset);
+      if (isNamed) found.push(listed(context, topic, partition, job));
+    }
+  }
+  return found;
+}
+
+function listed(context: QueueContext, topic: CatalogTopic, partition: number, inspected: InspectedJob): ListedJob {
+  const { waitsFor: _, ...job } = inspected;
+  return placedJob(context, topic, partition, job);
+}

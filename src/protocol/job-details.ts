@@ -1,0 +1,77 @@
+/** The results of the operations `getJob` and `findJobs`. */
+import type { JobInfo, JobState } from './queues.ts';
+
+/** A job that may be settled already. */
+export interface ListedJob extends Omit<JobInfo, 'state'> {
+  /** A 'completed' job was acknowledged, dropped or skipped. The queue does not record which. */
+  readonly state: JobState | 'completed';
+}
+
+export interface FoundJobs {
+  readonly jobs: readonly ListedJob[];
+  /** `after` of the next page. Absent when the search is complete. An empty page may have one. */
+  readonly next?: string | undefined;
+}
+
+export interface JobDetails extends ListedJob {
+  /** Absent if retention has removed both the record and its dead letter. */
+  readonly record?: JobRecord | undefined;
+  /** Present for waiting and postponed jobs. */
+  readonly waitsFor?: JobWait | undefined;
+  /** The timeline, oldest first. A job's steps are deleted when it completes. */
+  readonly steps?: readonly JobStep[] | undefined;
+  /** The steps have no results, because the caller lacks the permission `read` on the steps topic. */
+  readonly areResultsHidden?: true | undefined;
+  /** The parts that are absent or incomplete, each with the reason. */
+  readonly missing?: readonly MissingJobPart[] | undefined;
+}
+
+export interface JobRecord {
+  /** The encoding of the key, the value and the header values: 'utf8' if all of them are valid UTF-8. */
+  readonly encoding: 'utf8' | 'base64';
+  readonly key?: string | undefined;
+  readonly value: string;
+  /** The size of the whole value. */
+  readonly valueBytes: number;
+  readonly headers: readonly { readonly key: string; readonly value: string }[];
+  /** The key, the value or a header is truncated. */
+  readonly isCut?: true | undefined;
+  readonly timestampMs: number;
+}
+
+/** `untilMs` is when the job runs again at the latest, in ms since the epoch. */
+export type JobWait =
+  | { readonly kind: 'answer'; readonly names: readonly string[]; readonly untilMs?: number | undefined }
+  | { readonly kind: 'time'; readonly untilMs: number }
+  | {
+      readonly kind: 'worker';
+      /** How many workers are connected to the job's partition. */
+      readonly workers: number;
+      /** How many earlier jobs of the partition have never been delivered. */
+      readonly ahead: number;
+      readonly isPaused: boolean;
+    };
+
+/** One event in the timeline of a job. */
+export interface JobStep {
+  readonly kind: 'attempt' | 'step' | 'sleep' | 'wait' | 'answer';
+  /** When the event was stored, in ms since the epoch. For a step, that is when it finished. */
+  readonly timeMs: number;
+  /** Absent for an attempt. */
+  readonly name?: string | undefined;
+  /** The number of the delivery that began an attempt. */
+  readonly delivery?: number | undefined;
+  /** When a sleep ends or a wait times out. */
+  readonly untilMs?: number | undefined;
+  /** How a sleep or a wait has ended. Absent in the event with which it began. */
+  readonly end?: 'answered' | 'timed-out' | 'elapsed' | undefined;
+  /** The result of a step or the value of an answer, as JSON text. */
+  readonly result?: string | undefined;
+  /** The result is truncated. */
+  readonly isCut?: true | undefined;
+}
+
+export interface MissingJobPart {
+  readonly part: 'record' | 'attempts' | 'steps';
+  readonly reason: string;
+}
