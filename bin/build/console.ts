@@ -4,10 +4,39 @@
  */
 import { realpathSync } from 'node:fs';
 import { copyFile, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { build } from 'esbuild';
+import { build, type Plugin } from 'esbuild';
 import { withoutLong } from './browser-client.ts';
+
+/** Classes of the client that the console never instantiates, by module. Methods of `Client` would pull them in. */
+const UNUSED: Readonly<Record<string, readonly string[]>> = {
+  'src/client/consumer/group-subscription.ts': ['ConsumerSubscription'],
+  'src/client/outbox.ts': ['ClientOutbox'],
+  'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
+  'src/client/schedule/runner.ts': ['Runner'],
+};
+
+/** Shadows the unused classes with constructors that throw, so that tree shaking removes the real ones. */
+function withoutUnused(root: string): Plugin {
+  const unused = new Map(Object.entries(UNUSED).map(([path, names]) => [join(realpathSync(root), path), names]));
+  return {
+    name: 'without-unused',
+    setup({ onResolve, onLoad }) {
+      onResolve({ filter: /^\..*\.ts$/, namespace: 'file' }, ({ path: relative, resolveDir }) => {
+        const path = join(resolveDir, relative);
+        return unused.has(path) ? { path, namespace: 'unused' } : undefined;
+      });
+      onLoad({ filter: /./, namespace: 'unused' }, ({ path }) => {
+        const shadows = unused.get(path)!.map((name) => {
+          return `export function ${name}() { throw new Error('The console is built without ${name}.'); }`;
+        });
+        return { contents: [`export * from ${JSON.stringify(path)};`, ...shadows].join('\n'), resolveDir: root };
+      });
+    },
+  };
+}
 
 /** @returns the size of JavaScript and CSS together, gzipped. */
 export async function buildConsole(root: string, outDir: string): Promise<number> {
@@ -27,7 +56,7 @@ export async function buildConsole(root: string, outDir: string): Promise<number
     minify: true,
     // Keeps the licences of bundled packages.
     legalComments: 'eof',
-    plugins: [withoutLong],
+    plugins: [withoutLong, withoutUnused(root)],
     logLevel: 'warning',
   });
   await copyFile(`${root}src/console/page.html`, `${outDir}/index.html`);
