@@ -1,4 +1,4 @@
-/** Who may do what: users with their tokens, issuers, and what was done lately. */
+/** The Access screen: users with their tokens, token issuers, and the audit log. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo } from 'preact/hooks';
 import { type Client, type IssuerSettings, LogError, type Rights, type UserInfo } from '../client/browser.ts';
@@ -22,16 +22,16 @@ export function Access({ client, caller }: Session): JSX.Element {
           You are {caller.name} ({caller.kind}): {rightsText(caller)}
         </p>
       </Heading>
-      {caller.admin === true ? <All client={client} /> : <p class="quiet">Users are shown to administrators.</p>}
+      {caller.admin === true ? <All client={client} /> : <p class="quiet">Only administrators can list users.</p>}
     </>
   );
 }
 
 function rightsText(rights: Rights): string {
-  if (rights.admin === true) return 'may do everything';
+  if (rights.admin === true) return 'all permissions';
   const named = NAMES.flatMap((right) => (rights[right]?.length ? `${right} ${rights[right].join(', ')}` : []));
   const all = [...named, ...(rights.monitor === true ? ['monitor'] : [])];
-  return all.length === 0 ? 'no rights' : all.join('; ');
+  return all.length === 0 ? 'no permissions' : all.join('; ');
 }
 
 function All({ client }: Pick<Session, 'client'>): JSX.Element {
@@ -53,21 +53,22 @@ function All({ client }: Pick<Session, 'client'>): JSX.Element {
       <Table
         label="Users"
         rows={value?.users}
-        empty="There are no users: clients that reach a node may do everything, or nothing (auth.anonymous)."
+        empty="There are no users. The setting auth.anonymous gives clients either full access or none."
         columns={[
           { title: 'User', cell: ({ name }) => name },
-          { title: 'Rights', cell: rightsText },
+          { title: 'Permissions', cell: rightsText },
           {
             title: 'Tokens',
             cell: ({ name, tokens }) =>
               tokens.map(({ id, createdAtMs, expiresAtMs, usedAtMs }) => (
                 <div key={id}>
-                  <code>{id}</code> of {dateTime(createdAtMs)}
-                  {expiresAtMs != null && `, until ${dateTime(expiresAtMs)}`},{' '}
+                  <code>{id}</code> created {dateTime(createdAtMs)}
+                  {expiresAtMs != null && `, expires ${dateTime(expiresAtMs)}`},{' '}
                   {usedAtMs == null ? 'not used since the nodes started' : `last used ${dateTime(usedAtMs)}`}{' '}
                   <Action
                     label="Delete"
-                    question={`Programs that use token ${id} of ${name} are logged out at once.`}
+                    isDestructive
+                    question={`Programs that use token ${id} of ${name} are logged out immediately.`}
                     run={() => admin.deleteToken(name, id).then(refresh)}
                   />
                 </div>
@@ -76,13 +77,13 @@ function All({ client }: Pick<Session, 'client'>): JSX.Element {
         ]}
       />
       <Table
-        label="Issuers of tokens"
+        label="Token issuers"
         rows={value?.issuers}
-        empty="No issuer: only users have tokens."
+        empty="There are no token issuers."
         columns={[
           { title: 'Issuer', cell: ({ name }) => name },
-          { title: 'Claim iss', cell: ({ iss }) => iss },
-          { title: 'Most that its tokens may do', cell: ({ grants }) => grants.map(rightsText).join('; or ') },
+          { title: 'iss claim', cell: ({ iss }) => iss },
+          { title: 'Maximum permissions', cell: ({ grants }) => grants.map(rightsText).join('; or ') },
         ]}
       />
       <Audit client={client} />
@@ -94,9 +95,9 @@ function Audit({ client }: Pick<Session, 'client'>): JSX.Element {
   const { value: isRecorded, problem } = usePolled((signal) => hasAudit(client, signal), AGAIN_MS, [client]);
   return (
     <section class="card">
-      <h2>What was done lately</h2>
+      <h2>Audit log</h2>
       <Trouble text={problem} />
-      {isRecorded === false && <p class="quiet">Nothing is recorded yet. Recording begins with the first user.</p>}
+      {isRecorded === false && <p class="quiet">The audit log starts when the first user is created.</p>}
       {isRecorded === true && <Events client={client} />}
     </section>
   );
@@ -130,7 +131,7 @@ function Events({ client }: Pick<Session, 'client'>): JSX.Element {
             <summary>
               {dateTime(timestamp)} {summaryOf(value)}
             </summary>
-            <Facts rows={Object.entries(eventIn(value)).map(([name, member]) => [name, shown(member)])} />
+            <Facts rows={Object.entries(eventIn(value)).map(([name, field]) => [name, shown(field)])} />
           </details>
         ))}
     </>
@@ -146,6 +147,6 @@ function summaryOf(bytes: Uint8Array): string {
   return [user, action, result].map(shown).join(' ');
 }
 
-function shown(member: unknown): string {
-  return typeof member === 'string' ? member : (JSON.stringify(member) ?? '–');
+function shown(field: unknown): string {
+  return typeof field === 'string' ? field : (JSON.stringify(field) ?? '–');
 }

@@ -1,4 +1,4 @@
-/** The frame around the screens: navigation, the state of the connection, and keys that work everywhere. */
+/** The frame around the screens: navigation, connection status, and global keyboard shortcuts. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { CallerInfo } from '../client/browser.ts';
@@ -9,6 +9,7 @@ import { Jump } from './jump.tsx';
 import { keysNow, useKeys } from './keys.ts';
 import { Login } from './login.tsx';
 import { Nodes } from './nodes.tsx';
+import { Outboxes } from './outboxes.tsx';
 import { Overview } from './overview.tsx';
 import { usePolled } from './polled.ts';
 import { Queues } from './queues.tsx';
@@ -20,7 +21,7 @@ import { Action, Dialog, Heading, Trouble } from './ui.tsx';
 
 interface Screen {
   readonly title: string;
-  /** The first part of the address; the overview has none. */
+  /** The first segment of the screen's route. It is empty for the overview. */
   readonly at: string;
   readonly show: (session: Session) => JSX.Element;
 }
@@ -31,6 +32,7 @@ const SCREENS: readonly Screen[] = [
   { title: 'Groups', at: 'groups', show: (now) => <Groups {...now} /> },
   { title: 'Queues', at: 'queues', show: (now) => <Queues {...now} /> },
   { title: 'Schedules', at: 'schedules', show: (now) => <Schedules {...now} /> },
+  { title: 'Outboxes', at: 'outboxes', show: (now) => <Outboxes {...now} /> },
   { title: 'Nodes', at: 'nodes', show: (now) => <Nodes {...now} /> },
   { title: 'Access', at: 'access', show: (now) => <Access {...now} /> },
 ];
@@ -41,14 +43,14 @@ export function App(): JSX.Element {
   if (loginReason.value !== undefined) return <Login reason={loginReason.value} />;
   return (
     <main class="alone">
-      <p role="status">{lostAtMs.value === undefined ? 'Connecting…' : 'The node does not answer. Trying again…'}</p>
+      <p role="status">{lostAtMs.value === undefined ? 'Connecting…' : 'The node is not responding. Retrying…'}</p>
     </main>
   );
 }
 
-/** Rights may change while the page is open. */
+/** How often the caller's permissions are polled, because they can change while the page is open. */
 const CALLER_MS = 10_000;
-/** The first screen need not wait for them: the node decides anyway. */
+/** The caller that the overview assumes until the permissions are known. The node enforces the real ones. */
 const NOT_KNOWN_YET: CallerInfo = { name: '', kind: 'anonymous', monitor: true };
 
 function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
@@ -60,7 +62,7 @@ function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
   const screen = SCREENS.find((one) => one.at === at);
   useKeys([
     { key: '/', what: 'jump to a screen, topic, group or queue', run: () => setDialog('jump') },
-    { key: '?', what: 'show all keys', run: () => setDialog('keys') },
+    { key: '?', what: 'list the shortcuts', run: () => setDialog('keys') },
   ]);
   const close = (): void => setDialog(undefined);
   return (
@@ -79,20 +81,20 @@ function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
           <button type="button" onClick={() => setDialog('jump')}>
             Jump to… <kbd>/</kbd>
           </button>
-          <button type="button" aria-label="Keys" onClick={() => setDialog('keys')}>
+          <button type="button" class="shortcuts" aria-label="Keyboard shortcuts" onClick={() => setDialog('keys')}>
             <kbd>?</kbd>
           </button>
           <span>{caller.name}</span>
           {caller.kind !== 'anonymous' && <Action label="Log out" run={logOut} />}
         </div>
         <Connection client={client} />
-        {screen === undefined && <Heading title="There is no such screen" />}
+        {screen === undefined && <Heading title="Page not found" />}
         {(at === '' || asked.value !== undefined) && screen?.show(now)}
         {asked.value === undefined && <Trouble text={asked.problem} />}
       </main>
       {dialog === 'jump' && <Jump {...now} screens={SCREENS} onClose={close} />}
       {dialog === 'keys' && (
-        <Dialog title="Keys" onClose={close}>
+        <Dialog title="Keyboard shortcuts" onClose={close}>
           <dl class="facts">
             {keysNow().map(({ key, what }) => (
               <div key={key}>
@@ -112,7 +114,7 @@ function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
   );
 }
 
-/** While the node does not answer: what is shown is old, and other nodes have the same page. */
+/** Warns that the data is stale while the node is unreachable, and links to the same page on the other nodes. */
 function Connection({ client }: Pick<Session, 'client'>): JSX.Element {
   const others = client.cluster.nodes.flatMap(({ id, url }) => {
     const console = url === undefined ? undefined : new URL('/console/', url.replace(/^ws/, 'http'));
@@ -125,8 +127,8 @@ function Connection({ client }: Pick<Session, 'client'>): JSX.Element {
       {lostAtMs.value !== undefined && (
         <p class="trouble">
           <span aria-hidden="true">▲ </span>
-          This node does not answer, so what you see is old. The page tries again.{' '}
-          {others.length > 0 && 'The console of another node: '}
+          This node is not responding, so the data is stale. Reconnecting…{' '}
+          {others.length > 0 && 'Open the console on another node: '}
           {others.map(({ id, href }) => (
             <a key={id} href={href}>
               {id}{' '}

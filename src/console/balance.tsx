@@ -1,11 +1,11 @@
-/** Balancing on the Nodes screen: the preview of a run, and the moves under way. */
+/** Balancing on the Nodes screen: the preview of a run, and the moves in progress. */
 import type { JSX } from 'preact';
 import type { BalancePlan, BalanceStatus, Client } from '../client/browser.ts';
 import { count, counted, duration, size } from './format.ts';
 import { usePolled } from './polled.ts';
 import { Action, type Column, Table, Trouble } from './ui.tsx';
 
-/** A plan may cost a node seconds of CPU time. */
+/** The poll interval of the preview is long, because a plan can cost a node seconds of CPU time. */
 const PLAN_AGAIN_MS = 60_000;
 
 type PlannedNode = BalancePlan['nodes'][number];
@@ -29,7 +29,7 @@ export function BalanceActions({ client, status, refresh }: BalanceProps): JSX.E
       {!status.isDone && (
         <Action
           label="Stop"
-          question="Replicas that have arrived stay, and the other moves are taken back. Those off a removed or emptied node go on."
+          question="Completed moves are kept and the others are canceled, except moves off a removed or emptied node."
           run={() => admin.stopBalance().then(refresh)}
         />
       )}
@@ -86,7 +86,7 @@ export function Moves({ status }: Pick<BalanceProps, 'status'>): JSX.Element {
     <>
       <p>{`${isRunning ? 'Balancing' : 'Moving replicas'}${left}${rate}.`}</p>
       <Trouble text={waitsFor && `Waiting: ${waitsFor}`} />
-      <Table label="Moves" columns={MOVE_COLUMNS} rows={moves} empty="No move is under way." />
+      <Table label="Moves" columns={MOVE_COLUMNS} rows={moves} empty="No move is in progress." />
     </>
   );
 }

@@ -1,4 +1,4 @@
-/** A line over the last minutes. The drawing is stretched to the width of its card; the labels are text beside it. */
+/** A line chart of the last minutes. The SVG stretches to the width of its card, so the labels are HTML beside it. */
 import type { JSX } from 'preact';
 import { dateTime } from './format.ts';
 
@@ -8,17 +8,17 @@ const MINUTES_MIN = 5;
 
 export interface ChartProps {
   readonly title: string;
-  /** The latest last; null: unknown. */
+  /** The samples, oldest first. An unknown sample is null. */
   readonly values: readonly (number | null)[];
-  /** Between two values. */
+  /** The interval between two samples. */
   readonly stepMs: number;
-  /** At most. */
+  /** The longest time span that the chart shows. */
   readonly minutes: number;
   readonly format: (value: number) => string;
 }
 
 export function Chart({ title, values, stepMs, minutes, format }: ChartProps): JSX.Element {
-  // A node that has just started has a short past.
+  // A node that has just started has a short history.
   const shownMinutes = Math.min(minutes, Math.max(MINUTES_MIN, Math.ceil((values.length * stepMs) / 60_000)));
   const spanMs = 60_000 * shownMinutes;
   const known = values.flatMap((value, at) =>
@@ -49,7 +49,7 @@ export function Chart({ title, values, stepMs, minutes, format }: ChartProps): J
           {[0, HEIGHT / 2, HEIGHT].map((y) => (
             <path key={y} class="grid" d={`M0,${y}H${WIDTH}`} />
           ))}
-          {/* A single point is a line without length, which has round ends. */}
+          {/* A single point is drawn as a zero-length line with round caps. */}
           {points.length > 0 && <path class="line" d={`M${points.join('L')}h0`} />}
         </svg>
         <div class="times">
@@ -62,7 +62,7 @@ export function Chart({ title, values, stepMs, minutes, format }: ChartProps): J
   );
 }
 
-/** 1, 2 or 5 with zeros, so that the labels are short. */
+/** Rounds up to 1, 2 or 5 times a power of ten, so that the axis labels are short. */
 function roundedUp(value: number): number {
   if (value <= 0) return 1;
   const unit = 10 ** Math.floor(Math.log10(value));

@@ -1,28 +1,42 @@
-/** Numbers and times as text. */
+/** Formats numbers, sizes and times. */
 import type { TopicInfo } from '../client/browser.ts';
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
-/** A whole number. Not by Intl, which takes a browser longer to load than the rest of the page. */
+/** Formats an integer. It avoids Intl, which takes a browser longer to load than the rest of the page. */
 export function count(value: number): string {
   return value.toFixed(0).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-/** With its unit in the plural, except for one. */
+/** Formats a count with its unit in the singular or plural. */
 export function counted(value: number, unit: string): string {
   return `${count(value)} ${unit}${value === 1 ? '' : 's'}`;
 }
 
-/** Three digits that say something. */
+/** Formats a number with three significant digits. */
 export function short(value: number): string {
-  // Less would be shown with an exponent.
+  // Smaller values would be printed with an exponent.
   const rounded = Math.abs(value) < 1e-6 ? 0 : Number(value.toPrecision(3));
   return Math.abs(rounded) < 1_000 ? String(rounded) : count(rounded);
 }
 
-/** A name that is empty or blank could not be seen, or clicked. */
+/** Quotes an empty or blank name, which would otherwise be invisible and unclickable. */
 export function visible(name: string): string {
   return name.trim() === '' ? `“${name}”` : name;
+}
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** Replaces the control characters that change the direction of the following text with visible escapes. */
+export function escapeBidi(text: string): string {
+  return text.replace(/[\u202a-\u202e\u2066-\u2069]/g, (control) => `\\u${control.charCodeAt(0).toString(16)}`);
+}
+
+/** The number of retained offsets of a topic. A compacted topic has fewer records. */
+export function recordsIn({ partitions }: TopicInfo): number {
+  return partitions.reduce((sum, { earliest, tail }) => sum + tail - earliest, 0);
 }
 
 export function size(bytes: number): string {
@@ -30,7 +44,7 @@ export function size(bytes: number): string {
   return `${short(bytes / 1_000 ** power)} ${UNITS[power]}`;
 }
 
-/** The two largest units would be more exact than anybody needs. */
+/** Formats a duration in a single unit. */
 export function duration(ms: number): string {
   const seconds = ms / 1_000;
   if (seconds < 1) return `${short(ms)} ms`;
@@ -42,13 +56,13 @@ export function duration(ms: number): string {
 
 const two = (value: number, digits = 2): string => String(value).padStart(digits, '0');
 
-/** In the time zone of the reader. */
+/** Formats a time of day in the browser's time zone. */
 export function time(ms: number): string {
   const at = new Date(ms);
   return `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}.${two(at.getMilliseconds(), 3)}`;
 }
 
-/** Of the reader, behind `UTC`: empty, or such as `+1:00`. */
+/** The browser's offset from UTC, such as `+1:00`. It is empty in UTC. */
 export function zone(): string {
   const minutes = -new Date().getTimezoneOffset();
   return minutes === 0
@@ -61,20 +75,20 @@ export function dateTime(ms: number): string {
   return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${time(ms).slice(0, 8)}`;
 }
 
-/** A time of today, or the date too. */
+/** Formats a time, with its date unless that is today. */
 export function timeOrDate(ms: number): string {
   return dateTime(ms).slice(0, 10) === dateTime(Date.now()).slice(0, 10) ? time(ms) : dateTime(ms).slice(2);
 }
 
-/** What retention keeps of a topic. */
+/** Describes the retention of a topic. */
 export function kept({ retention, compaction }: Pick<TopicInfo, 'retention' | 'compaction'>): string {
   const { maxAgeMs, maxBytes, maxRecords, settled } = retention;
   const parts = [
-    ...(compaction == null ? [] : ['the last record of each key']),
-    ...(settled === true ? ['until the queues are done'] : []),
+    ...(compaction == null ? [] : ['latest record per key']),
+    ...(settled === true ? ['until settled by all queues'] : []),
     ...(maxAgeMs == null ? [] : [duration(maxAgeMs)]),
-    ...(maxBytes == null ? [] : [`${size(maxBytes)} a partition`]),
-    ...(maxRecords == null ? [] : [`${count(maxRecords)} records a partition`]),
+    ...(maxBytes == null ? [] : [`${size(maxBytes)} per partition`]),
+    ...(maxRecords == null ? [] : [`${count(maxRecords)} records per partition`]),
   ];
-  return parts.length === 0 ? 'for ever' : parts.join(', ');
+  return parts.length === 0 ? 'unlimited' : parts.join(', ');
 }

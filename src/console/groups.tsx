@@ -1,19 +1,22 @@
-/** Consumer groups: who reads which partition, and how much is left. */
+/** The Groups screen: consumer groups with their members, positions and lag. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { GroupInfo, PositionUpdate, StartAt } from '../client/browser.ts';
 import { Chart } from './chart.tsx';
-import { count, counted, dateTime, duration } from './format.ts';
+import { count, counted, duration } from './format.ts';
+import { Limiter } from './limiter.ts';
 import { useList, usePolled } from './polled.ts';
 import { may } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { startOf } from './start-place.ts';
-import { Action, Heading, hasText, NameFilter, Table, Trouble } from './ui.tsx';
+import { Action, Heading, hasText, NameFilter, Table, Time, Trouble } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
-/** The chart begins when the page does. */
+/** The time span of the lag chart, whose samples are collected only while the page is open. */
 const MINUTES = 10;
+const LIST_LAG_MS = 10_000;
+const lagRequests = new Limiter(4);
 
 export function Groups(now: Session): JSX.Element {
   const [, name] = route.value.path;
@@ -32,17 +35,36 @@ function List({ client }: Session): JSX.Element {
       <Table
         label="Consumer groups and locks"
         rows={value?.filter(({ group }) => hasText(group, text))}
-        empty={text === '' ? 'No consumer group has read anything yet.' : 'There is no such group.'}
+        empty={text === '' ? 'There are no consumer groups yet.' : 'No group matches the filter.'}
         columns={[
           { title: 'Name', cell: ({ group }) => <a href={linkTo(['groups', group])}>{group}</a> },
           { title: 'Kind', cell: ({ kind }) => kind },
-          { title: 'Consumers', cell: ({ consumers }) => consumers, isNumber: true },
+          { title: 'Members', cell: ({ consumers }) => consumers, isNumber: true },
           { title: 'Partitions', cell: ({ positions }) => positions, isNumber: true },
-          { title: 'Saved', cell: ({ savedAtMs }) => (savedAtMs == null ? '–' : dateTime(savedAtMs)) },
+          {
+            title: 'Lag',
+            cell: ({ group, positions }) => (positions === 0 ? '–' : <LagCell client={client} group={group} />),
+            isNumber: true,
+          },
+          { title: 'Last saved', cell: ({ savedAtMs }) => <Time ms={savedAtMs} /> },
         ]}
       />
     </>
   );
+}
+
+/** The list of groups has no lag, so each visible row loads its own. The rows take turns to spread the load. */
+function LagCell({ client, group }: Pick<Session, 'client'> & { group: string }): JSX.Element {
+  const { value, problem } = usePolled(
+    (signal) => lagRequests.run(() => client.admin.describeGroup(group, { signal })),
+    LIST_LAG_MS,
+    [client, group],
+  );
+  if (problem !== undefined) return <span title={problem}>unknown</span>;
+  if (value === undefined) return <span class="quiet">…</span>;
+  if (value.partitions.every(({ lag }) => lag == null)) return <span>unknown</span>;
+  const { records, isPart } = lagOf(value);
+  return <span class="nowrap">{`${isPart ? 'at least ' : ''}${count(records)}`}</span>;
 }
 
 function Group({ client, caller, name }: Session & { name: string }): JSX.Element {
@@ -64,17 +86,17 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
       <Heading title={name}>
         <p>
           {hasPositions && behind(lagOf(value))}
-          {value?.expiresAfterMs != null && `, deleted after ${duration(value.expiresAfterMs)} without use`}
+          {value?.expiresAfterMs != null && `, deleted after ${duration(value.expiresAfterMs)} of inactivity`}
         </p>
       </Heading>
       <Trouble text={problem} />
       {hasPositions && (
-        <Chart title="Records behind" values={inSteps(lags)} stepMs={AGAIN_MS} minutes={MINUTES} format={count} />
+        <Chart title="Lag in records" values={inSteps(lags)} stepMs={AGAIN_MS} minutes={MINUTES} format={count} />
       )}
       <Table
         label="Members"
         rows={value?.consumers}
-        empty="Nobody reads in this group now."
+        empty="The group has no members."
         columns={[
           { title: 'Member', cell: ({ consumer, instance }) => instance ?? consumer },
           { title: 'Topics', cell: (row) => row.topics.join(', ') },
@@ -89,14 +111,14 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
         <Table
           label="Partitions"
           rows={value.partitions}
-          empty="It has read no topic that you have a right on."
+          empty="The group has no positions in topics that you may see."
           columns={[
             { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
             { title: 'Partition', cell: ({ partition }) => partition, isNumber: true },
             { title: 'Member', cell: ({ owner }) => owner ?? '–' },
-            { title: 'Next', cell: ({ next }) => (next == null ? '–' : count(next)), isNumber: true },
-            { title: 'Behind', cell: ({ lag }) => (lag == null ? '–' : count(lag)), isNumber: true },
-            { title: 'Saved', cell: ({ savedAtMs }) => (savedAtMs == null ? '–' : dateTime(savedAtMs)) },
+            { title: 'Position', cell: ({ next }) => (next == null ? '–' : count(next)), isNumber: true },
+            { title: 'Lag', cell: ({ lag }) => (lag == null ? '–' : count(lag)), isNumber: true },
+            { title: 'Last saved', cell: ({ savedAtMs }) => <Time ms={savedAtMs} /> },
           ]}
         />
       )}
@@ -107,8 +129,8 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
           ))}
           {value.kind === 'group' && (
             <Action
-              label="Delete the group"
-              question="Its positions are deleted. Consumers that come back begin anew."
+              label="Delete group"
+              question={`This deletes ${counted(value.partitions.filter(({ next }) => next != null).length, 'saved position')}. Consumers that rejoin start as a new group.`}
               typed={name}
               run={async () => {
                 await client.admin.deleteGroup(name);
@@ -124,7 +146,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
 
 interface GroupLag {
   readonly records: number;
-  /** No leader answers for some partitions. */
+  /** Whether the count omits partitions whose leader did not respond. */
   readonly isPart: boolean;
 }
 
@@ -141,7 +163,7 @@ function behind({ records, isPart }: GroupLag): string {
   return `${isPart ? 'at least ' : ''}${counted(records, 'record')} behind`;
 }
 
-/** While nobody looked, or the node did not answer, there are none. */
+/** Spaces the samples evenly. A sample is null if the page was hidden or a leader did not respond. */
 function inSteps(lags: readonly Lag[]): readonly (number | null)[] {
   const stepOf = (atMs: number): number => Math.round((atMs - (lags[0]?.atMs ?? 0)) / AGAIN_MS);
   const values = new Array<number | null>(1 + stepOf(lags.at(-1)?.atMs ?? 0)).fill(null);
@@ -155,7 +177,7 @@ interface MoveProps extends Pick<Session, 'client'> {
   readonly refresh: () => void;
 }
 
-/** Shows the new positions before it saves them; they count only if nobody has moved them meanwhile. */
+/** Previews a reset of positions. Saving it fails if the positions have changed since the preview. */
 function Move({ client, group, topic, refresh }: MoveProps): JSX.Element {
   const [planned, setPlanned] = useState<readonly PositionUpdate[]>();
   const rows = group.partitions.filter((row) => row.topic === topic);
@@ -174,9 +196,9 @@ function Move({ client, group, topic, refresh }: MoveProps): JSX.Element {
   if (planned === undefined) {
     return (
       <Action
-        label={`Move its positions in ${topic}`}
+        label={`Reset positions in ${topic}`}
         isDisabled={group.consumers.length > 0}
-        question="The next step shows the new positions. The group must have no members meanwhile."
+        question="The next step previews the new positions. The group must have no members during the reset."
         fields={[
           { name: 'to', label: 'To: earliest, latest, an offset, or a time', value: 'earliest', isRequired: true },
         ]}
@@ -196,7 +218,7 @@ function Move({ client, group, topic, refresh }: MoveProps): JSX.Element {
       </ul>
       <p class="buttons">
         <Action
-          label="Save these positions"
+          label="Save positions"
           run={async () => {
             await client.admin.savePositions(group.group, planned);
             setPlanned(undefined);

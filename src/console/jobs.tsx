@@ -1,24 +1,26 @@
-/** The jobs of a work queue in one state. Dead ones can be tried again, by their reason or one by one. */
+/** The jobs of a work queue in one state. Dead jobs can be retried or dropped individually or by error. */
 import type { JSX } from 'preact';
 import type { JobInfo, JobState } from '../client/browser.ts';
-import { count, counted, dateTime } from './format.ts';
+import { count, counted } from './format.ts';
 import { useRows } from './polled.ts';
 import { may } from './rights.ts';
 import { linkTo, replaceQuery, route } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, Table, Trouble } from './ui.tsx';
+import { Action, type Column, Table, Time, Trouble } from './ui.tsx';
 
-/** A reason that names its order is of no other job. */
+/** The number of error buttons is limited, because an error that contains an id is unique to its job. */
 const REASONS_MAX = 8;
 
 interface JobsProps extends Session {
   readonly topic: string;
   readonly name: string;
   readonly state: JobState;
+  /** The number of jobs in this state, in the partitions that responded. */
+  readonly total: number;
   readonly onChanged: () => void;
 }
 
-export function Jobs({ client: { admin }, caller, topic, name, state, onChanged }: JobsProps): JSX.Element {
+export function Jobs({ client: { admin }, caller, topic, name, state, total, onChanged }: JobsProps): JSX.Element {
   const { value, problem, refresh, more } = useRows(
     (signal) => admin.listJobs(topic, name, { state, signal }),
     [admin, topic, name, state],
@@ -26,93 +28,107 @@ export function Jobs({ client: { admin }, caller, topic, name, state, onChanged 
   const isDead = state === 'dead';
   const reason = route.value.query.get('reason') ?? '';
   const jobs = reason === '' ? value : value?.filter(({ error }) => error?.includes(reason));
-  const mayManage = may(caller, 'manage', topic);
+  const mayRetry = isDead && may(caller, 'manage', topic);
   const mayDrop = may(caller, 'work', topic);
   const done = (): void => {
     refresh();
     onChanged();
   };
   const chosen = reason === '' ? {} : { reason };
-  const which = reason === '' ? `all ${state} jobs` : `all ${state} jobs whose reason contains “${reason}”`;
+  const listed = jobs?.length ?? 0;
+  // The queue counts jobs by state only, so the count for one error is exact only if the whole list is loaded.
+  const isExact = problem === undefined && (more === undefined || (reason === '' && total >= listed));
+  const affected = more !== undefined && reason === '' ? Math.max(total, listed) : listed;
+  const amount = `${isExact ? '' : 'at least '}${counted(affected, `${state} job`)}`;
+  const which =
+    reason === '' ? (
+      amount
+    ) : (
+      <>
+        {amount} whose error contains “<bdi>{reason}</bdi>”
+      </>
+    );
   const loaded = more === undefined ? '' : ` of the first ${count(value?.length ?? 0)}`;
+  const actions: Column<JobInfo> = {
+    title: 'Actions',
+    cell: ({ job }) => (
+      <span class="buttons">
+        {mayRetry && <Action label="Retry" run={() => admin.redriveQueue(topic, name, { job }).then(done)} />}
+        {mayDrop && (
+          <Action
+            label="Drop"
+            isDestructive
+            question={`No worker will receive job ${job} again. This cannot be undone.`}
+            run={() => admin.dropJobs(topic, name, { job }).then(done)}
+          />
+        )}
+      </span>
+    ),
+  };
   return (
     <>
       <Trouble text={problem} />
       {isDead && value && <Reasons jobs={value} current={reason} loaded={loaded} />}
-      <p class="buttons">
-        {isDead && mayManage && jobs !== undefined && jobs.length > 0 && (
-          <Action
-            label="Try all again"
-            question={`Workers get ${which} again.`}
-            run={() => admin.redriveQueue(topic, name, chosen).then(done)}
-          />
-        )}
-        {mayDrop && jobs !== undefined && jobs.length > 0 && (
-          <Action
-            label="Drop all"
-            question={`No worker gets ${which} again. There is no way back.`}
-            run={() => admin.dropJobs(topic, name, { state, ...chosen }).then(done)}
-          />
-        )}
-      </p>
+      {listed > 0 && (
+        <p class="buttons">
+          {mayRetry && (
+            <Action
+              label="Retry all"
+              question={<>This delivers {which} to the workers again.</>}
+              run={() => admin.redriveQueue(topic, name, chosen).then(done)}
+            />
+          )}
+          {mayDrop && (
+            <Action
+              label="Drop all"
+              isDestructive
+              question={<>This drops {which}, and any that join them before you confirm. It cannot be undone.</>}
+              run={() => admin.dropJobs(topic, name, { state, ...chosen }).then(done)}
+            />
+          )}
+        </p>
+      )}
       <Table
         label={`Jobs: ${state}`}
         rows={jobs}
         more={more}
-        empty={reason === '' ? `No job is ${state}.` : `No job${loaded} has this reason.`}
+        empty={reason === '' ? `There are no ${state} jobs.` : `No job${loaded} has this error.`}
         columns={[
           {
-            title: 'Record',
-            cell: ({ partition, offset }) => (
-              <a href={linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset) })}>
-                {partition}/{offset}
+            title: 'Job',
+            cell: ({ job, partition, offset }) => (
+              <a
+                class="nowrap"
+                href={linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset) })}
+              >
+                {job}
               </a>
             ),
           },
           { title: 'Attempts', cell: ({ deliveries }) => deliveries, isNumber: true },
-          {
-            title: isDead ? 'Dead since' : 'Next attempt',
-            cell: ({ dueMs, deadSinceMs }) => {
-              const ms = deadSinceMs ?? dueMs;
-              return ms == null ? '–' : dateTime(ms);
-            },
-          },
-          { title: 'Last error', cell: ({ error }) => error ?? '–' },
+          ...(TIME_COLUMNS[state] ?? []),
+          { title: state === 'postponed' ? 'Reason' : 'Last error', cell: ({ error }) => error ?? '–' },
           { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
-          {
-            title: 'Change',
-            cell: ({ job }) => (
-              <span class="buttons">
-                {isDead && mayManage && (
-                  <Action label="Try again" run={() => admin.redriveQueue(topic, name, { job }).then(done)} />
-                )}
-                {mayDrop && (
-                  <Action
-                    label="Drop"
-                    question="No worker gets this job again. There is no way back."
-                    run={() => admin.dropJobs(topic, name, { job }).then(done)}
-                  />
-                )}
-              </span>
-            ),
-          },
+          actions,
         ]}
       />
     </>
   );
 }
 
+const TIME_COLUMNS: Partial<Record<JobState, readonly Column<JobInfo>[]>> = {
+  dead: [{ title: 'Dead since', cell: ({ deadSinceMs }) => <Time ms={deadSinceMs} /> }],
+  postponed: [{ title: 'Due', cell: ({ dueMs }) => <Time ms={dueMs} /> }],
+};
+
 interface ReasonsProps {
   readonly jobs: readonly JobInfo[];
   readonly current: string;
-  /** Which jobs these are, if there are more. */
+  /** Qualifies the counts if only a part of the list is loaded. */
   readonly loaded: string;
 }
 
-/**
- * Most dead letters have one of a few reasons: each can be looked at, and handled, by itself. As for the cluster, a job
- * has a reason when its own contains the text.
- */
+/** Buttons that filter dead jobs by their most common errors. As on the node, an error matches by substring. */
 function Reasons({ jobs, current, loaded }: ReasonsProps): JSX.Element | null {
   const counts = new Map<string, number>();
   for (const { error = '' } of jobs) counts.set(error, (counts.get(error) ?? 0) + 1);
@@ -121,14 +137,14 @@ function Reasons({ jobs, current, loaded }: ReasonsProps): JSX.Element | null {
   if (reasons.length === 0) return null;
   const choose = (reason: string): void => replaceQuery({ state: 'dead', reason });
   return (
-    <p class="buttons">
+    <p class="buttons reasons">
       <button type="button" aria-pressed={current === ''} onClick={() => choose('')}>
-        All reasons
+        All errors
       </button>
       {reasons.map(([reason]) => (
         <button key={reason} type="button" aria-pressed={reason === current} onClick={() => choose(reason)}>
-          {reason}{' '}
-          <span class="quiet">
+          <bdi>{reason}</bdi>{' '}
+          <span class="quiet nowrap">
             {counted(jobs.filter(({ error }) => error?.includes(reason)).length, 'job')}
             {loaded}
           </span>

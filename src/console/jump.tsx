@@ -24,7 +24,7 @@ interface JumpProps extends Session {
 export function Jump({ screens, onClose, ...now }: JumpProps): JSX.Element {
   const { client } = now;
   const [text, setText] = useState('');
-  // Each by itself: what one of them cannot find must not hide the others.
+  // The lists load separately, so that the failure of one does not hide the others.
   const topics = useList((signal) => client.admin.listTopics({ signal }), [client]);
   const groups = useList((signal) => client.admin.listGroups({ signal }), [client]);
   const overview = useOverview(now, 0, QUEUES_MS);
@@ -38,7 +38,7 @@ export function Jump({ screens, onClose, ...now }: JumpProps): JSX.Element {
   const wanted = text.trim().toLowerCase();
   const fixed = screens.map(({ title, at }): Target => ({ kind: 'screen', name: title, path: [at].filter(Boolean) }));
   const found = [...fixed, ...named].filter(({ name }) => name.toLowerCase().includes(wanted));
-  // What begins with the text comes first.
+  // Names that start with the text come first.
   found.sort(
     (a, b) => Number(b.name.toLowerCase().startsWith(wanted)) - Number(a.name.toLowerCase().startsWith(wanted)),
   );
@@ -55,7 +55,7 @@ export function Jump({ screens, onClose, ...now }: JumpProps): JSX.Element {
         }}
       >
         <label>
-          Part of a name
+          Name contains
           <input value={text} autocomplete="off" onInput={({ currentTarget }) => setText(currentTarget.value)} />
         </label>
       </form>

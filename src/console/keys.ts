@@ -1,4 +1,4 @@
-/** Keys of the screens. Each does what a visible button does too. */
+/** Keyboard shortcuts. Each one duplicates a visible control. */
 import { useLayoutEffect } from 'preact/hooks';
 
 export interface Key {
@@ -7,14 +7,14 @@ export interface Key {
   readonly run: () => void;
 }
 
-/** No signal: components change them whenever they are drawn, and one that followed them would never rest. */
+/** The active shortcuts. They are not a signal: every render changes them, so a subscriber would render forever. */
 let keys: readonly Key[] = [];
 
 export function keysNow(): readonly Key[] {
   return keys;
 }
 
-/** Keys that count while the calling component is shown. Each acts on what the page shows, also after a quick one. */
+/** Registers shortcuts while the component is mounted. A layout effect keeps them current between fast keystrokes. */
 export function useKeys(own: readonly Key[]): void {
   useLayoutEffect(() => {
     keys = [...keys, ...own];

@@ -1,11 +1,11 @@
-/** Records that wait for their time, of one topic. */
+/** The delayed records of one topic. */
 import type { JSX } from 'preact';
 import type { TopicInfo } from '../client/browser.ts';
-import { dateTime } from './format.ts';
+import { counted } from './format.ts';
 import { useRows } from './polled.ts';
 import { may } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Table, Trouble } from './ui.tsx';
+import { Action, Table, Time, Trouble } from './ui.tsx';
 
 export function Later({ client: { admin }, caller, topic: { name } }: Session & { topic: TopicInfo }): JSX.Element {
   const { value, problem, refresh, more } = useRows((signal) => admin.listLater(name, { signal }), [admin, name]);
@@ -13,23 +13,24 @@ export function Later({ client: { admin }, caller, topic: { name } }: Session & 
     <>
       <Trouble text={problem} />
       <Table
-        label="Records that wait for their time"
+        label="Delayed records"
         rows={value}
         more={more}
-        empty="No record waits for its time."
+        empty="There are no delayed records."
         columns={[
-          { title: 'Due', cell: ({ dueMs }) => dateTime(dueMs) },
+          { title: 'Due', cell: ({ dueMs }) => <Time ms={dueMs} /> },
           { title: 'Partition', cell: ({ partition }) => partition },
           { title: 'Records', cell: ({ records }) => records, isNumber: true },
           { title: 'Key', cell: ({ key }) => key ?? '–' },
-          { title: 'Why it is late', cell: ({ trouble }) => trouble ?? '–' },
+          { title: 'Stall reason', cell: ({ trouble }) => trouble ?? '–' },
           {
-            title: 'Change',
-            cell: ({ id }) =>
+            title: 'Actions',
+            cell: ({ id, records }) =>
               may(caller, 'append', name) && (
                 <Action
-                  label="Cancel"
-                  question="It will not be appended. There is no way back."
+                  label="Cancel delivery"
+                  isDestructive
+                  question={`${counted(records, 'delayed record')} will not be appended. This cannot be undone.`}
                   run={() => admin.cancelLater(name, id).then(refresh)}
                 />
               ),

@@ -1,4 +1,4 @@
-/** Asks for a token, where the cluster needs one. */
+/** The login form of a cluster that requires tokens. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { logIn } from './session.ts';
@@ -30,7 +30,7 @@ export function Login({ reason }: { reason: string }): JSX.Element {
         </button>
       </form>
       <p class="quiet">
-        An administrator gets one with <code>logdrive user token NAME</code>. On the machine of a node,{' '}
+        An administrator creates one with <code>logdrive user token NAME</code>. On a node's machine,{' '}
         <code>logdrive console</code> opens this page logged in.
       </p>
     </main>

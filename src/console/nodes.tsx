@@ -1,4 +1,4 @@
-/** Each node with its checks, its disk and its certificate. */
+/** The Nodes screen: each node with its health checks, resources and certificate. */
 import type { JSX } from 'preact';
 import type { BalanceStatus, ClusterInfo } from '../client/browser.ts';
 import { BalanceActions, Moves } from './balance.tsx';
@@ -28,7 +28,7 @@ export function Nodes(now: Session): JSX.Element {
       <Heading title="Nodes">
         {cluster.value && (
           <p class="quiet">
-            Cluster {clusterId}, feature level {featureLevel}, catalog led by {catalogLeader ?? 'nobody'}
+            Cluster {clusterId}, feature level {featureLevel}, catalog leader {catalogLeader ?? 'none'}
           </p>
         )}
         {status && caller.admin === true && (
@@ -37,7 +37,7 @@ export function Nodes(now: Session): JSX.Element {
       </Heading>
       <Trouble text={cluster.problem ?? overview.problem ?? balance.problem} />
       {status?.isDone === false && <Moves status={status} />}
-      {!maySeeAll(caller) && <p class="quiet">Checks and measurements need the right “monitor”.</p>}
+      {!maySeeAll(caller) && <p class="quiet">Health checks and metrics require the “monitor” permission.</p>}
       <div class="cards wide">
         {nodes.map((node) => (
           <NodeCard
@@ -49,7 +49,7 @@ export function Nodes(now: Session): JSX.Element {
               caller.admin === true &&
               (node.state === 'member' || node.state === 'drained') && (
                 <Action
-                  label={node.state === 'drained' ? 'Let it lead again' : 'Drain'}
+                  label={node.state === 'drained' ? 'Undrain' : 'Drain'}
                   {...(node.state !== 'drained' && {
                     question: `All leaderships of ${node.id} move to other nodes, so that it can be stopped.`,
                   })}
@@ -91,18 +91,18 @@ function NodeCard({ node, facts, load, actions }: NodeCardProps): JSX.Element {
       <Facts
         rows={[
           ['Version', node.version ?? '–'],
-          ['Clients connect to', node.url ?? '–'],
-          ['Other nodes connect to', node.peerAddress],
+          ['Client address', node.url ?? '–'],
+          ['Peer address', node.peerAddress],
           ['Zone', load?.zone ?? node.zone ?? '–'],
           ['Machine', load?.machine ?? node.machine ?? '–'],
           ['Replicas', load === undefined ? '–' : count(load.replicas)],
           ['Stored', load?.bytes == null ? '–' : size(load.bytes)],
-          ['Leads', counted(node.partitionsLed, 'partition')],
+          ['Leader of', counted(node.partitionsLed, 'partition')],
           ['Disk', free == null || total == null ? '–' : `${size(free)} of ${size(total)} free`],
           ['Memory', latest(residentBytes, size)],
-          ['Processor', latest(processorShare, (share) => `${short(100 * share)} % of a core`)],
+          ['CPU', latest(processorShare, (share) => `${short(100 * share)} % of a core`)],
           ['Connections', latest(connections, short)],
-          ['Certificate until', expiry == null ? (isKnown ? 'none' : '–') : dateTime(expiry)],
+          ['Certificate expiry', expiry == null ? (isKnown ? 'none' : '–') : dateTime(expiry)],
           ...Object.entries(facts?.roundTripMs ?? {}).map(
             ([peer, ms]) => [`Round trip to ${peer}`, duration(ms)] as const,
           ),
@@ -111,7 +111,7 @@ function NodeCard({ node, facts, load, actions }: NodeCardProps): JSX.Element {
       <ul class="problems">
         {facts?.checks.map(({ name, isOk, detail }) => (
           <li key={name}>
-            <span class={isOk ? 'good' : 'bad'} role="img" aria-label={isOk ? 'well' : 'failed'}>
+            <span class={isOk ? 'good' : 'bad'} role="img" aria-label={isOk ? 'passed' : 'failed'}>
               {isOk ? '●' : '✖'}
             </span>{' '}
             {name}: <span class="quiet">{detail}</span>

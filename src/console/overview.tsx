@@ -1,4 +1,4 @@
-/** Whether the cluster is well, what needs attention, and how busy it is. */
+/** The Overview screen: the cluster's health, problems and load. */
 import type { JSX } from 'preact';
 import type { ClusterInfo, Overview as OverviewAnswer } from '../client/browser.ts';
 import { Chart } from './chart.tsx';
@@ -42,10 +42,10 @@ export function Overview(now: Session): JSX.Element {
         {cluster.value && <Health cluster={cluster.value} problems={isWhole ? state.value?.problems : undefined} />}
       </Heading>
       <Trouble text={cluster.problem ?? state.problem} />
-      {!isWhole && <p class="quiet">Problems, charts and rates need the right “monitor”.</p>}
+      {!isWhole && <p class="quiet">Problems, charts and rates require the “monitor” permission.</p>}
       {isWhole && state.value !== undefined && <Attention problems={problems} />}
       <div class="cards">
-        {/* The client knows the nodes since it is connected. */}
+        {/* The client has known the nodes since it connected, so the cards need not wait for the poll. */}
         {(cluster.value ?? client.cluster).nodes.map((node) => (
           <NodeCard key={node.id} node={node} facts={nodes.find((one) => one.node === node.id)} all={nodes} />
         ))}
@@ -54,14 +54,14 @@ export function Overview(now: Session): JSX.Element {
         <>
           <div class="cards wide">
             <Chart
-              title="Appended, MB/s"
+              title="Append throughput, MB/s"
               values={merged(charts, 'appendedBytesPerSecond', (a, b) => a + b, 1e-6)}
               stepMs={POINT_MS}
               minutes={60}
               format={short}
             />
             <Chart
-              title="Time to acknowledge, p99 ms"
+              title="Append latency, p99 ms"
               values={merged(charts, 'appendP99Ms', Math.max)}
               stepMs={POINT_MS}
               minutes={60}
@@ -69,7 +69,7 @@ export function Overview(now: Session): JSX.Element {
             />
           </div>
           <Table
-            label="The busiest topics"
+            label="Busiest topics"
             rows={topics}
             empty="There are no topics yet. Create one under Topics."
             columns={[
@@ -77,9 +77,9 @@ export function Overview(now: Session): JSX.Element {
               { title: 'Records/s', cell: (row) => short(row.recordsPerSecond), isNumber: true },
               { title: 'MB/s', cell: (row) => short(row.bytesPerSecond / 1e6), isNumber: true },
               { title: 'Size', cell: (row) => size(row.storedBytes), isNumber: true },
-              { title: 'On all disks', cell: (row) => size(row.diskBytes ?? row.storedBytes), isNumber: true },
+              { title: 'On disk', cell: (row) => size(row.diskBytes ?? row.storedBytes), isNumber: true },
               {
-                title: 'Furthest behind',
+                title: 'Highest lag',
                 cell: ({ furthest }) => (furthest ? `${count(furthest.records)} (${furthest.group})` : '–'),
                 isNumber: true,
               },
@@ -93,7 +93,7 @@ export function Overview(now: Session): JSX.Element {
 
 interface HealthProps {
   readonly cluster: ClusterInfo;
-  /** Undefined: not known yet, or not to this caller. */
+  /** The cluster's problems. Undefined while they load, or if the caller may not see them. */
   readonly problems: readonly Problem[] | undefined;
 }
 
@@ -105,9 +105,9 @@ function Health({ cluster, problems }: HealthProps): JSX.Element {
   const all = up === 1 ? 'The node is up' : `All ${counted(up, 'node')} are up`;
   const nodes = isWhole ? all : `${up} of ${counted(cluster.nodes.length, 'node')} are up`;
   const rest = {
-    bad: ', and something does not work.',
-    fair: '. Some things need attention.',
-    good: problems === undefined ? '.' : ', and nothing is wrong.',
+    bad: ', and there are errors.',
+    fair: ', and there are warnings.',
+    good: problems === undefined ? '.' : ', and there are no problems.',
   };
   return (
     <p class={`health ${state}`} role="status">
@@ -141,12 +141,12 @@ function Attention({ problems }: { problems: readonly Problem[] }): JSX.Element 
   );
 }
 
-/** Where a person sees more, and can do something. */
+/** The screen on which an operator can investigate a problem. */
 function remedyOf({ topic, queue, group, node }: Problem): { title: string; path: readonly string[] } | undefined {
-  if (queue !== undefined && topic !== undefined) return { title: 'Look at them', path: ['queues', topic, queue] };
-  if (group !== undefined) return { title: 'Look at the group', path: ['groups', group] };
-  if (topic !== undefined) return { title: 'Look at its partitions', path: ['topics', topic, 'partitions'] };
-  return node === undefined ? undefined : { title: 'Look at the node', path: ['nodes'] };
+  if (queue !== undefined && topic !== undefined) return { title: 'View queue', path: ['queues', topic, queue] };
+  if (group !== undefined) return { title: 'View group', path: ['groups', group] };
+  if (topic !== undefined) return { title: 'View partitions', path: ['topics', topic, 'partitions'] };
+  return node === undefined ? undefined : { title: 'View nodes', path: ['nodes'] };
 }
 
 interface NodeCardProps {
@@ -169,7 +169,7 @@ function NodeCard({ node, facts, all }: NodeCardProps): JSX.Element {
       </h2>
       <Facts
         rows={[
-          ['Leads', counted(node.partitionsLed, 'partition')],
+          ['Leader of', counted(node.partitionsLed, 'partition')],
           ['Disk', free === undefined || total === undefined ? '–' : `${Math.round((100 * free) / total)} % free`],
           ['Round trip', trips.length === 0 ? '–' : duration(Math.max(...trips))],
         ]}

@@ -1,18 +1,18 @@
-/** Repeats a request while its screen is shown, and keeps the last answer when one fails. */
+/** Repeats a request while its screen is shown, and keeps the last response when one fails. */
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { noteError, textOf } from './session.ts';
 
 export interface Polled<T> {
-  /** Undefined: there was no answer yet. */
+  /** The last response. Undefined before the first one. */
   readonly value: T | undefined;
   /** Why the last request failed. */
   readonly problem: string | undefined;
-  /** Requests it now. */
+  /** Repeats the request immediately. */
   readonly refresh: () => void;
 }
 
 export interface PolledRows<Row> extends Polled<readonly Row[]> {
-  /** Requests more rows. Undefined: there are none. */
+  /** Loads another page. Undefined if the list is complete. */
   readonly more: (() => void) | undefined;
 }
 
@@ -20,10 +20,10 @@ type List<Row> = (signal: AbortSignal) => AsyncIterable<Row>;
 
 const ROWS_PER_PAGE = 100;
 const LIST_AGAIN_MS = 5_000;
-/** A long list is requested less often, so that it costs a node no more than a short one. */
+/** The poll interval per row, so that a long list costs a node no more than a short one. */
 const ROW_AGAIN_MS = 5;
 
-/** The first rows of a list that may have millions. */
+/** Polls the first pages of a list that may have millions of rows. */
 export function useRows<Row>(list: List<Row>, about: unknown[]): PolledRows<Row> {
   const [pages, setPages] = useState(1);
   const max = ROWS_PER_PAGE * pages;
@@ -32,7 +32,7 @@ export function useRows<Row>(list: List<Row>, about: unknown[]): PolledRows<Row>
   return { ...polled, more: isWhole ? undefined : () => setPages(pages + 1) };
 }
 
-/** A whole list. */
+/** Polls a complete list. */
 export function useList<Row>(list: List<Row>, about: unknown[]): Polled<readonly Row[]> {
   const everyMs = ({ rows }: Found<Row>): number => Math.max(LIST_AGAIN_MS, ROW_AGAIN_MS * rows.length);
   return rowsIn(usePolled((signal) => found(list(signal), Number.POSITIVE_INFINITY), everyMs, about));
@@ -40,11 +40,11 @@ export function useList<Row>(list: List<Row>, about: unknown[]): Polled<readonly
 
 interface Found<Row> {
   readonly rows: readonly Row[];
-  /** Why some are missing. */
+  /** Why some rows are missing. */
   readonly problem?: string;
 }
 
-/** Without the leader of one partition, a list ends with an error behind the rows of the others. */
+/** Collects rows. If a partition has no leader, the list throws after the rows of the other partitions. */
 async function found<Row>(list: AsyncIterable<Row>, max: number): Promise<Found<Row>> {
   const rows: Row[] = [];
   try {
@@ -64,9 +64,9 @@ function rowsIn<Row>({ value, problem, refresh }: Polled<Found<Row>>): Polled<re
 }
 
 /**
- * @param everyMs The pause between two requests. None is sent while nobody sees the page.
- * @param about The request begins anew when one of these changes.
- * @param part Another part of the same is requested when it changes: until it comes, the last answer stays.
+ * @param everyMs The pause between two requests. No request is sent while the page is hidden.
+ * @param about The request's dependencies. A change discards the last response and restarts polling.
+ * @param part A change of this number restarts polling, but keeps the last response until the next one arrives.
  */
 export function usePolled<T>(
   request: (signal: AbortSignal) => Promise<T>,
@@ -76,7 +76,7 @@ export function usePolled<T>(
 ): Polled<T> {
   const [state, setState] = useState<{ readonly value?: T; readonly problem?: string | undefined }>({});
   const [turn, setTurn] = useState(0);
-  // Not useEffect(): the request need not wait until the browser has drawn the screen without an answer.
+  // Layout effects send the request before the browser paints the empty screen.
   useLayoutEffect(() => {
     setState({});
   }, about);
@@ -86,7 +86,7 @@ export function usePolled<T>(
     let pauseMs = typeof everyMs === 'number' ? everyMs : LIST_AGAIN_MS;
     const ask = async (): Promise<void> => {
       if (document.hidden) {
-        // At once when somebody looks again.
+        // Polling resumes as soon as the page is visible.
         document.addEventListener('visibilitychange', ask, { once: true, signal: ended.signal });
         return;
       }

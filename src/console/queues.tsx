@@ -1,8 +1,8 @@
-/** Work queues with their jobs: what waits, runs, was postponed, or is dead. */
+/** The Queues screen: the list of work queues, and the page of one queue with its jobs. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JobState, QueueInfo } from '../client/browser.ts';
-import { count, duration, short } from './format.ts';
+import { capitalized, count, counted, duration, short } from './format.ts';
 import { Jobs } from './jobs.tsx';
 import { useOverview } from './overview.tsx';
 import { usePolled } from './polled.ts';
@@ -14,7 +14,7 @@ import { Action, Facts, Heading, hasText, NameFilter, Table, Tabs, Trouble } fro
 const AGAIN_MS = 5_000;
 /** A node sends this in place of a dead-letter topic that the user may not know. */
 const HIDDEN_TOPIC = '(hidden)';
-const STATES: readonly JobState[] = ['dead', 'running', 'postponed', 'waiting'];
+const STATES: readonly JobState[] = ['waiting', 'running', 'postponed', 'dead'];
 
 export function Queues(now: Session): JSX.Element {
   const [, topic, queue] = route.value.path;
@@ -35,21 +35,22 @@ function List(now: Session): JSX.Element {
         <Table
           label="Work queues"
           rows={value?.queues.filter(({ topic, queue }) => hasText(`${topic} ${queue}`, text))}
-          empty="There are no work queues. A worker creates one, or logdrive queue create."
+          empty="There are no work queues. Create one with ensureQueue() or logdrive queue create."
           columns={[
             { title: 'Queue', cell: ({ topic, queue }) => <a href={linkTo(['queues', topic, queue])}>{queue}</a> },
             { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
-            { title: 'New', cell: ({ waiting }) => count(waiting), isNumber: true },
+            { title: 'Waiting', cell: ({ waiting }) => count(waiting), isNumber: true },
             { title: 'Running', cell: ({ running }) => count(running), isNumber: true },
-            { title: 'For another attempt', cell: ({ postponed }) => count(postponed), isNumber: true },
+            { title: 'Postponed', cell: ({ postponed }) => count(postponed), isNumber: true },
             { title: 'Dead', cell: ({ dead }) => count(dead), isNumber: true },
-            { title: 'Done/s', cell: ({ donePerSecond }) => short(donePerSecond), isNumber: true },
-            { title: 'Oldest', cell: ({ oldestSeconds }) => age(oldestSeconds), isNumber: true },
+            { title: 'Completed/s', cell: ({ donePerSecond }) => short(donePerSecond), isNumber: true },
+            { title: 'Oldest job', cell: ({ oldestSeconds }) => age(oldestSeconds), isNumber: true },
           ]}
         />
       ) : (
         <p class="quiet">
-          The list needs the right “monitor”. Each of your <a href={linkTo(['topics'])}>topics</a> shows its own queues.
+          This list requires the “monitor” permission. Each of your <a href={linkTo(['topics'])}>topics</a> lists its
+          own queues.
         </p>
       )}
     </>
@@ -70,35 +71,49 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
   );
   const state = STATES.find((one) => one === route.value.query.get('state')) ?? 'dead';
   const mayManage = may(caller, 'manage', topic);
+  const isPartial = (value?.missing?.length ?? 0) > 0;
   return (
     <>
       <Heading title={name}>
         <p class="quiet">
           work queue of <a href={linkTo(['topics', topic])}>{topic}</a>
-          {value?.paused === true && ', paused: no job is given out'}
+          {value?.paused === true && ', paused: no jobs are delivered'}
         </p>
         {value && mayManage && (
           <Action
-            label={value.paused === true ? 'Go on' : 'Pause'}
+            label={value.paused === true ? 'Resume' : 'Pause'}
             run={() => client.admin.setQueue(topic, name, { paused: value.paused !== true }).then(refresh)}
           />
         )}
       </Heading>
       <Trouble text={problem} />
-      {value && <Numbers queue={value} />}
+      {value && <Stalls queue={value} />}
       <Tabs
         tabs={STATES.map((one) => ({
-          title: one[0]!.toUpperCase() + one.slice(1),
+          title: capitalized(one),
+          badge: value && `${count(jobsIn(value, one))}${isPartial ? '+' : ''}`,
           href: linkTo(['queues', topic, name], { state: one }),
           isCurrent: one === state,
         }))}
       />
-      <Jobs key={state} {...now} topic={topic} name={name} state={state} onChanged={refresh} />
-      {mayManage && (
+      <Jobs
+        key={state}
+        {...now}
+        topic={topic}
+        name={name}
+        state={state}
+        total={value ? jobsIn(value, state) : 0}
+        onChanged={refresh}
+      />
+      {value && <Numbers queue={value} />}
+      {value && mayManage && (
         <p>
           <Action
-            label="Delete the queue"
-            question="Its jobs are forgotten. The records of the topic stay."
+            label="Delete queue"
+            question={`This deletes the queue and its ${isPartial ? 'at least ' : ''}${counted(
+              STATES.reduce((sum, one) => sum + jobsIn(value, one), 0),
+              'job',
+            )}. The topic keeps its records.`}
             typed={name}
             run={async () => {
               await client.admin.deleteQueue(topic, name);
@@ -111,51 +126,58 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
   );
 }
 
-/** Of the oldest job; 0: there is none. */
+/** Formats the age of the oldest job, which is 0 if there is no job. */
 function age(seconds: number): string {
   return seconds === 0 ? '–' : duration(1_000 * seconds);
 }
 
-function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
-  const { partitions, workers, maxDeliveries, holdMs, ratePerSecond, expiresAfterMs, deadLetters } = queue;
-  const { missing = [] } = queue;
-  const sum = (of: (row: QueueInfo['partitions'][number]) => number | undefined): string =>
-    count(partitions.reduce((total, row) => total + (of(row) ?? 0), 0));
-  const stopped = partitions.flatMap(({ stopped: reason, blocked }) => reason ?? blocked ?? []);
+/** Counts the jobs in a state, in the partitions that responded. */
+function jobsIn({ partitions }: QueueInfo, state: JobState): number {
+  const counts = partitions.map(({ lag, held, waiting, leaving, dead = 0 }) => {
+    return { waiting: lag, running: held, postponed: waiting, dead: dead + leaving };
+  });
+  return counts.reduce((sum, row) => sum + row[state], 0);
+}
+
+/** Shows why partitions deliver nothing, cannot write dead letters, or did not respond. */
+function Stalls({ queue: { partitions, missing = [] } }: { queue: QueueInfo }): JSX.Element {
+  const stalls = partitions.flatMap(({ stopped, blocked }) => stopped ?? blocked ?? []);
   return (
     <>
-      {[...new Set(stopped), ...missing.map(({ reason }) => reason)].map((text) => (
+      {[...new Set([...stalls, ...missing.map(({ reason }) => reason)])].map((text) => (
         <Trouble key={text} text={text} />
       ))}
-      <div class="cards">
-        <section class="card">
-          <h2>Jobs</h2>
-          <Facts
-            rows={[
-              ['New', sum(({ lag }) => lag)],
-              ['Running', sum(({ held }) => held)],
-              ['For another attempt', sum(({ waiting }) => waiting)],
-              ['Dead', sum(({ dead = 0, leaving }) => dead + leaving)],
-              ['Done a second', short(partitions.reduce((total, row) => total + (row.donePerSecond ?? 0), 0))],
-              ['Oldest', age(Math.max(0, ...partitions.map((row) => row.oldestSeconds ?? 0)))],
-            ]}
-          />
-        </section>
-        <section class="card">
-          <h2>Rules</h2>
-          <Facts
-            rows={[
-              ['Workers', count(workers)],
-              ['Deliveries at most', count(maxDeliveries)],
-              ['Lost after a silence of', duration(holdMs)],
-              ['Jobs a second', ratePerSecond == null ? 'no limit' : count(ratePerSecond)],
-              ['Deleted without workers', expiresAfterMs == null ? 'never' : `after ${duration(expiresAfterMs)}`],
-              ['Dead letters', deadLetterTopic(deadLetters)],
-            ]}
-          />
-        </section>
-      </div>
     </>
+  );
+}
+
+function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
+  const { partitions, workers, maxDeliveries, holdMs, ratePerSecond, expiresAfterMs, deadLetters } = queue;
+  return (
+    <div class="cards">
+      <section class="card">
+        <h2>Activity</h2>
+        <Facts
+          rows={[
+            ['Workers', count(workers)],
+            ['Completed per second', short(partitions.reduce((total, row) => total + (row.donePerSecond ?? 0), 0))],
+            ['Oldest job', age(Math.max(0, ...partitions.map((row) => row.oldestSeconds ?? 0)))],
+          ]}
+        />
+      </section>
+      <section class="card">
+        <h2>Settings</h2>
+        <Facts
+          rows={[
+            ['Max. attempts', count(maxDeliveries)],
+            ['Lease', duration(holdMs)],
+            ['Rate limit', ratePerSecond == null ? 'none' : `${count(ratePerSecond)} per second`],
+            ['Expires when idle', expiresAfterMs == null ? 'never' : `after ${duration(expiresAfterMs)}`],
+            ['Dead letters', deadLetterTopic(deadLetters)],
+          ]}
+        />
+      </section>
+    </div>
   );
 }
 

@@ -1,10 +1,10 @@
 /**
- * Records that arrive by a subscription. The node sends no more than the page has room for; while they are paused,
- * nothing arrives. From the end of a partition, the page keeps the newest ones that match. From a place on, it keeps
- * what is there: it pauses before the first ones have to make room.
+ * A bounded buffer of the records that a subscription delivers and a filter matches. Flow control stops the node while
+ * the feed is paused. A feed that follows the tail evicts its oldest records. One that reads from a fixed position
+ * pauses when it is full. If it reads all partitions from a fixed position, it is a search and ends at the tail.
  */
 import { signal } from '@preact/signals';
-import type { Client, RecordBatch, StartAt } from '../client/browser.ts';
+import type { Client, StartAt, Subscription } from '../client/browser.ts';
 import type { Filter } from './filter.ts';
 import type { Entry } from './record-text.ts';
 import { noteError, textOf } from './session.ts';
@@ -12,52 +12,69 @@ import { isPlace } from './start-place.ts';
 
 export const RECORDS_MAX = 5_000;
 const BYTES_MAX = 32 * 1024 * 1024;
-/** Not delivered yet: a small part, so that a pause shows its effect soon. */
+/** The subscription's buffer is small, so that a pause takes effect quickly. */
 const BUFFER_BYTES = 1024 * 1024;
-/** The screen changes at most so often. */
+/** The minimum interval between two updates of the screen. */
 const SHOW_MS = 400;
-/** Then the browser gets a turn: for input, and to draw. */
+/** How long the feed filters records before it yields to the browser for input and painting. */
 const TURN_MS = 12;
 
 export interface FeedOptions {
   readonly topic: string;
-  readonly partition: number;
+  readonly partition: number | 'all';
   readonly from: StartAt;
   readonly filter: Filter | undefined;
-  /** Only the records of this stream. */
+  /** Limits the feed to the records of this stream. */
   readonly stream: string | undefined;
 }
 
 export interface FeedState {
-  /** In the order of the log. */
+  /** The matching records in order of arrival, which is log order within a partition. */
   readonly records: readonly Entry[];
   readonly read: number;
   readonly matching: number;
-  /** It has paused by itself. */
+  /** Whether the feed has paused because its buffer is full. */
   readonly isFull?: boolean;
   readonly problem?: string | undefined;
+  /** The progress of a search. Other feeds have none. */
+  readonly progress?: SearchProgress | undefined;
+}
+
+export interface SearchProgress {
+  /** An estimate of the records that remain in the partitions that have responded. */
+  readonly remaining: number;
+  /** The partitions that have responded. */
+  readonly started: ReadonlySet<number>;
+  /** Whether every partition has been read to its tail. */
+  readonly isDone: boolean;
 }
 
 export class RecordFeed {
   readonly state = signal<FeedState>({ records: [], read: 0, matching: 0 });
   readonly isPaused = signal(false);
-  /** From a place or the beginning of a stream on, and not from the end. */
+  /** Whether the feed reads forward from a fixed position or the start of a stream. */
   readonly isOnward: boolean;
+  readonly isSearch: boolean;
   readonly #ended = new AbortController();
   readonly #filter: Filter | undefined;
-  /** The oldest first. */
+  /** The buffered records, oldest first. */
   #records: Entry[] = [];
   #bytes = 0;
   #read = 0;
   #matching = 0;
   #isFull = false;
   #mayDrop: boolean;
+  #search: Subscription<Uint8Array> | undefined;
+  /** The records of the current batch that have not been filtered yet. */
+  #pending = 0;
+  #isDone = false;
   #showing: ReturnType<typeof setTimeout> | undefined;
   #resume: (() => void) | undefined;
 
   constructor(client: Client, options: FeedOptions) {
     this.#filter = options.filter;
     this.isOnward = options.stream !== undefined || isPlace(options.from);
+    this.isSearch = this.isOnward && options.partition === 'all' && options.stream === undefined;
     this.#mayDrop = !this.isOnward;
     this.#run(client, options).catch((error: unknown) => {
       if (this.#ended.signal.aborted) return;
@@ -90,16 +107,25 @@ export class RecordFeed {
       }
       return;
     }
-    const options = { partitions: [partition], maxBufferedBytes: BUFFER_BYTES, onTrimmed: 'earliest', signal } as const;
-    const batches: AsyncIterable<RecordBatch<Uint8Array>> = client
-      .topic(topic)
-      .subscribe({ from, ...options })
-      .batches();
-    for await (const { records } of batches) await this.#add(records);
+    const subscription = client.topic(topic).subscribe({
+      from,
+      ...(partition !== 'all' && { partitions: [partition] }),
+      ...(this.isSearch && { to: 'tail' }),
+      maxBufferedBytes: BUFFER_BYTES,
+      onTrimmed: 'earliest',
+      signal,
+    });
+    if (this.isSearch) {
+      this.#search = subscription;
+      this.#showSoon();
+    }
+    for await (const { records } of subscription.batches()) await this.#add(records);
+    this.#isDone = true;
   }
 
   async #add(records: readonly Entry[]): Promise<void> {
     let beganMs = performance.now();
+    this.#pending = records.length;
     for (const record of records) {
       if (this.isPaused.value) {
         this.#showSoon();
@@ -107,6 +133,7 @@ export class RecordFeed {
       }
       if (this.#ended.signal.aborted) return;
       this.#read++;
+      this.#pending--;
       if (this.#filter?.(record) !== false) this.#keep(record);
       if (performance.now() - beganMs < TURN_MS) continue;
       await new Promise((resolve) => setTimeout(resolve));
@@ -117,7 +144,7 @@ export class RecordFeed {
 
   #keep(record: Entry): void {
     this.#matching++;
-    // A record is a view of its batch. If few of them match, each would keep one in memory.
+    // A record is a view of its batch. Without a copy, each match would keep a whole batch in memory.
     this.#records.push(this.#filter === undefined ? record : copyOf(record));
     this.#bytes += sizeOf(record);
     if (!this.#mayDrop) {
@@ -125,7 +152,7 @@ export class RecordFeed {
       if (this.#isFull) this.pause(true);
       return;
     }
-    // Not one by one, which would move the whole list each time.
+    // Records are evicted in bulk, because each eviction copies the array.
     if (this.#records.length < 2 * RECORDS_MAX && this.#bytes <= BYTES_MAX) return;
     let dropped = Math.max(0, this.#records.length - RECORDS_MAX);
     let left = this.#records.slice(dropped).reduce((sum, one) => sum + sizeOf(one), 0);
@@ -142,7 +169,14 @@ export class RecordFeed {
   #show(problem?: string): void {
     this.#showing = undefined;
     const records = this.#records.slice(-RECORDS_MAX);
-    this.state.value = { records, read: this.#read, matching: this.#matching, isFull: this.#isFull, problem };
+    const progress = this.#search && {
+      remaining: this.#isDone ? 0 : this.#search.lag + this.#pending,
+      started: new Set(this.#search.tail.keys()),
+      isDone: this.#isDone,
+    };
+    this.state.value = { records, read: this.#read, matching: this.#matching, isFull: this.#isFull, problem, progress };
+    // A search also advances without delivering records, when an empty partition responds or the last one ends.
+    if (progress?.isDone === false && problem === undefined) this.#showSoon();
   }
 }
 

@@ -1,4 +1,4 @@
-/** Records as text. Nothing here parses a value and prints it again: large numbers keep their digits. */
+/** Formats records as text. Values are never parsed and serialized again, so large numbers keep their digits. */
 import type { LogRecord } from '../client/browser.ts';
 import { counted } from './format.ts';
 
@@ -12,7 +12,7 @@ const STRICT = { fatal: true, ignoreBOM: true } as const;
 const TEXT = new TextDecoder('utf-8', STRICT);
 const LOOSE = new TextDecoder();
 
-/** Undefined: the bytes are no text. A mark at the beginning that says UTF-8 is a part of it. */
+/** Decodes UTF-8, keeping a byte order mark. Returns undefined for invalid UTF-8. */
 export function textIn(bytes: Uint8Array): string | undefined {
   return decoded(bytes, TEXT);
 }
@@ -25,16 +25,16 @@ function decoded(bytes: Uint8Array, decoder: TextDecoder, options?: TextDecodeOp
   }
 }
 
-/** The bytes of a number are valid UTF-8 too, but nobody can read them. Colours of a terminal are text. */
+/** Tells text from binary numbers, which can be valid UTF-8 too. Terminal color codes count as text. */
 function isReadable(bytes: Uint8Array): boolean {
   return !bytes.subarray(0, PREVIEW_BYTES).some((byte) => byte < 7);
 }
 
-/** One line for a table. */
+/** Formats the start of a key or value for a table cell. */
 export function preview(bytes: Uint8Array | undefined): string {
   if (bytes === undefined) return '–';
   const part = bytes.subarray(0, PREVIEW_BYTES);
-  // The cut may fall into a character, which this decoder keeps for later.
+  // The cut may split a character, which a streaming decoder holds back.
   const text =
     part.length < bytes.length ? decoded(part, new TextDecoder('utf-8', STRICT), { stream: true }) : textIn(part);
   if (text !== undefined && isReadable(part)) return text;
@@ -55,9 +55,9 @@ export function hexDump(bytes: Uint8Array): string {
   return lines.join('\n');
 }
 
-/** More are no JSON that people read: thousands of lists within each other would be a text of gigabytes. */
+/** Limits indentation, which would take gigabytes for thousands of nested arrays. */
 const BLANKS_PER_CHAR = 10;
-/** Texts, signs and all else between them. */
+/** Matches a JSON string, a punctuation mark, or a literal. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g;
 
 function isJson(text: string): boolean {
@@ -70,8 +70,8 @@ function isJson(text: string): boolean {
 }
 
 /**
- * The same JSON with a line for each member. Undefined: the text is no JSON.
- * @param charsMax The rest may be missing: a long text takes the browser noticeable time.
+ * Indents JSON with one line per field. Returns undefined if the text is not JSON.
+ * @param charsMax Where the output may be truncated, because a browser is slow to lay out long text.
  */
 export function indentedJson(text: string, charsMax: number = Number.POSITIVE_INFINITY): string | undefined {
   if (!isJson(text)) return undefined;
@@ -99,7 +99,7 @@ export function indentedJson(text: string, charsMax: number = Number.POSITIVE_IN
   return parts.join('');
 }
 
-/** @param charsMax About so many are shown of a long value. */
+/** Formats a value in a view. @param charsMax The approximate length at which the output is truncated. */
 export function shownAs(view: View, bytes: Uint8Array, charsMax?: number): string {
   if (view === 'JSON') {
     const text = LOOSE.decode(bytes);
@@ -116,9 +116,9 @@ export function bestView(bytes: Uint8Array): View {
   return /^\s*[[{]/.test(text) && isJson(text) ? 'JSON' : 'Text';
 }
 
-/** A line as `logdrive consume --output json` writes it, and `POST .../records` takes it. */
+/** Formats a record as `logdrive consume --output json` prints it and `POST .../records` accepts it. */
 export function ndjsonOf({ key, value, headers, topic, partition, offset, timestamp }: Entry): string {
-  const member = (name: string, bytes: Uint8Array): object => {
+  const field = (name: string, bytes: Uint8Array): object => {
     const text = textIn(bytes);
     return text === undefined ? { [`${name}Base64`]: base64(bytes) } : { [name]: text };
   };
@@ -127,10 +127,10 @@ export function ndjsonOf({ key, value, headers, topic, partition, offset, timest
     partition,
     offset,
     timestamp,
-    ...(key !== undefined && member('key', key)),
-    ...member('value', value),
+    ...(key !== undefined && field('key', key)),
+    ...field('value', value),
     ...(headers.length > 0 && {
-      headers: headers.map((header) => ({ key: header.key, ...member('value', header.value) })),
+      headers: headers.map((header) => ({ key: header.key, ...field('value', header.value) })),
     }),
   });
 }

@@ -8,13 +8,13 @@ import { save } from './save.ts';
 import { Facts } from './ui.tsx';
 
 const VIEWS: readonly View[] = ['JSON', 'Text', 'Hex'];
-/** Of a value, at first and on demand. A browser stands still for seconds while it lays out megabytes of text. */
+/** How many characters of a value are shown initially and on request. Megabytes of text freeze a browser. */
 const CHARS_FEW = 20_000;
 const CHARS_MANY = 200_000;
 
 interface RecordViewProps {
   readonly record: Entry;
-  /** Empty: it was read with all others of its partition. */
+  /** The stream through which the record was read, or an empty string. */
   readonly stream: string;
 }
 
@@ -40,9 +40,10 @@ export function RecordView({ record, stream }: RecordViewProps): JSX.Element {
       </header>
       <Facts
         rows={[
+          ['Partition', partition],
           ['Appended', dateTime(appendTime ?? timestamp)],
           ['Key', preview(key)],
-          ['Value', `${size(value.length)}${isCut ? ', of which the beginning is shown' : ''}`],
+          ['Value', `${size(value.length)}${isCut ? ' (truncated)' : ''}`],
           ...headers.map((header) => [header.key, preview(header.value)] as const),
         ]}
       />
@@ -59,7 +60,7 @@ export function RecordView({ record, stream }: RecordViewProps): JSX.Element {
           type="button"
           onClick={() => save(`${topic}-${partition}-${offset}`, [value as Uint8Array<ArrayBuffer>])}
         >
-          Save the value
+          Save value
         </button>
         <Copy label="Copy" text={() => shownAs(view === 'Hex' ? 'Hex' : 'Text', value)} />
         <Copy label="Copy link" text={() => new URL(link, location.href).href} />
@@ -75,8 +76,8 @@ function Copy({ label, text }: { label: string; text: () => string }): JSX.Eleme
       await navigator.clipboard.writeText(text());
       setResult('Copied');
     } catch {
-      // Without TLS, browsers allow it on the machine itself alone.
-      setResult('The browser refuses to copy: select the text');
+      // Without TLS, browsers allow clipboard access only on localhost.
+      setResult('The browser denied clipboard access. Copy it manually.');
     }
   };
   return (
@@ -84,7 +85,7 @@ function Copy({ label, text }: { label: string; text: () => string }): JSX.Eleme
       <button type="button" onClick={copy}>
         {label}
       </button>
-      {/* Not in the button, whose name it would hide from screen readers. */}
+      {/* The status is outside the button, so that screen readers keep announcing the button's name. */}
       <span role="status" class="quiet">
         {result}
       </span>

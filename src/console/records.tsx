@@ -1,11 +1,11 @@
-/** The records of one partition or stream, live; beside them the one that was chosen. */
+/** The Records tab of a topic: a live list or a search across partitions, beside the selected record. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { TopicInfo } from '../client/browser.ts';
-import { filterOf } from './filter.ts';
-import { count, dateTime, timeOrDate } from './format.ts';
+import { describeFilter, filterOf } from './filter.ts';
+import { count, counted, dateTime, timeOrDate } from './format.ts';
 import { useKeys } from './keys.ts';
-import { RecordFeed } from './record-feed.ts';
+import { type FeedOptions, RecordFeed } from './record-feed.ts';
 import { type Entry, ndjsonOf, preview } from './record-text.ts';
 import { RecordView } from './record-view.tsx';
 import { may } from './rights.ts';
@@ -16,7 +16,8 @@ import { shareable, startOf, typed } from './start-place.ts';
 import { Trouble } from './ui.tsx';
 
 const ROWS = 50;
-const STARTS = { last: 'last 100', earliest: 'the first record', latest: 'new records', place: 'offset or time' };
+const ALL = 'all';
+const STARTS = { last: 'last 100', earliest: 'beginning', latest: 'new records', place: 'offset or time' };
 
 export function Records({ client, caller, topic }: Session & { topic: TopicInfo }): JSX.Element {
   const { query } = route.value;
@@ -27,12 +28,22 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
     stream: query.get('stream') ?? '',
   };
   const change = (changed: Partial<Given>): void => replaceQuery({ ...given, ...changed });
-  const opened = useMemo(() => open(), [client, topic.name, given.partition, given.from, given.filter, given.stream]);
+  /** Counts the searches, so that repeating one starts it again. */
+  const [run, setRun] = useState(0);
+  const search = (filter: string): void => {
+    change({ filter, partition: ALL, from: ['', 'last', 'latest'].includes(given.from) ? 'earliest' : given.from });
+    setRun(run + 1);
+  };
+  const opened = useMemo(() => open(), [client, topic.name, run, ...Object.values(given)]);
   useEffect(() => () => opened.feed?.close(), [opened]);
   function open(): { readonly feed?: RecordFeed; readonly problem?: string } {
     try {
       const { partition, from, filter, stream } = given;
-      const options = { partition: Number(partition), from: startOf(from), filter: filterOf(filter) };
+      const options: Omit<FeedOptions, 'topic' | 'stream'> = {
+        partition: partition === ALL ? ALL : Number(partition),
+        from: startOf(from),
+        filter: filterOf(filter),
+      };
       return { feed: new RecordFeed(client, { topic: topic.name, ...options, stream: stream || undefined }) };
     } catch (error) {
       return { problem: textOf(error) };
@@ -46,13 +57,24 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
         partitions={topic.partitions.length}
         mayReadAll={may(caller, 'read', topic.name)}
         change={change}
+        search={search}
         feed={opened.feed}
       />
       <Trouble text={opened.problem} />
       {/^\d+$/.test(given.from) && Number(given.from) < earliest && (
-        <p class="quiet">Records before offset {count(earliest)} are no longer kept.</p>
+        <p class="quiet">Records before offset {count(earliest)} are no longer retained.</p>
       )}
-      {opened.feed && <Feed key={Object.values(given).join('\n')} feed={opened.feed} stream={given.stream} />}
+      {opened.feed && (
+        <>
+          <Status feed={opened.feed} filter={given.filter} partitions={topic.partitions.length} />
+          <Feed
+            key={`${run} ${Object.values(given).join('\n')}`}
+            feed={opened.feed}
+            stream={given.stream}
+            hasPartitions={given.partition === ALL}
+          />
+        </>
+      )}
     </>
   );
 }
@@ -67,18 +89,19 @@ interface Given {
 interface ControlsProps {
   readonly given: Given;
   readonly partitions: number;
-  /** Not only some of its streams. */
+  /** Whether the caller may read the whole topic, and not only some streams. */
   readonly mayReadAll: boolean;
   readonly change: (changed: Partial<Given>) => void;
+  readonly search: (filter: string) => void;
   readonly feed: RecordFeed | undefined;
 }
 
-function Controls({ given, partitions, mayReadAll, change, feed }: ControlsProps): JSX.Element {
+function Controls({ given, partitions, mayReadAll, change, search, feed }: ControlsProps): JSX.Element {
   const { from, stream } = given;
   const [start, setStart] = useState('');
   const [place, setPlace] = useState('');
   const [filter, setFilter] = useState('');
-  // A link or the back button changes the address too.
+  // The inputs follow the route, which links and the back button also change.
   useLayoutEffect(() => {
     setStart(from === '' ? 'last' : from in STARTS ? from : 'place');
     setPlace(from in STARTS ? '' : typed(from));
@@ -86,13 +109,13 @@ function Controls({ given, partitions, mayReadAll, change, feed }: ControlsProps
   useLayoutEffect(() => setFilter(given.filter), [given.filter]);
   const askPlace = (): void => {
     setStart('place');
-    // It is there after the next frame.
+    // The input exists only after the next render.
     requestAnimationFrame(() => document.querySelector<HTMLInputElement>('#place')?.focus());
   };
   const isPaused = feed?.isPaused.value === true;
   useKeys([
     { key: 'g', what: 'go to an offset or a time', run: askPlace },
-    { key: ' ', what: 'pause, or go on', run: () => feed?.pause(!isPaused) },
+    { key: ' ', what: 'pause or resume', run: () => feed?.pause(!isPaused) },
   ]);
   return (
     <form
@@ -120,6 +143,7 @@ function Controls({ given, partitions, mayReadAll, change, feed }: ControlsProps
               value={given.partition}
               onChange={({ currentTarget }) => change({ partition: currentTarget.value })}
             >
+              <option>{ALL}</option>
               {Array.from({ length: partitions }, (_, at) => (
                 <option key={at}>{at}</option>
               ))}
@@ -168,7 +192,12 @@ function Controls({ given, partitions, mayReadAll, change, feed }: ControlsProps
           onChange={() => change({ filter })}
         />
       </label>
-      {feed && (
+      {stream === '' && (
+        <button type="button" onClick={() => search(filter)}>
+          Search all partitions
+        </button>
+      )}
+      {feed?.isSearch === false && (
         <button
           type="button"
           aria-pressed={!isPaused}
@@ -183,26 +212,64 @@ function Controls({ given, partitions, mayReadAll, change, feed }: ControlsProps
   );
 }
 
-function Feed({ feed, stream }: { feed: RecordFeed; stream: string }): JSX.Element {
-  const { records: inOrder, read, matching, isFull, problem } = feed.state.value;
-  // The place where reading began stands at the top, and otherwise the newest record.
+/** Says what has been read and how the filter was interpreted. A search also gets a progress bar and a Stop button. */
+function Status({ feed, filter, partitions }: { feed: RecordFeed; filter: string; partitions: number }): JSX.Element {
+  const { records, read, matching, isFull, problem, progress } = feed.state.value;
+  const isPaused = feed.isPaused.value;
+  const isUnfinished = progress?.isDone === false && problem === undefined;
+  const total = read + (progress?.remaining ?? 0);
+  const silent = Array.from({ length: partitions }, (_, at) => at).filter((at) => !progress?.started.has(at));
+  let scope = `Read ${counted(read, 'record')}`;
+  if (progress?.isDone) scope = `Searched all ${counted(read, 'record')}`;
+  else if (progress)
+    scope = `${isUnfinished && !isPaused ? 'Searched' : 'Stopped after'} ${count(read)} of about ${counted(total, 'record')}`;
+  return (
+    <>
+      {isUnfinished && (
+        <p class="search">
+          <progress aria-label="Search progress" value={read} max={Math.max(1, total)} />
+          <button type="button" onClick={() => feed.pause(!isPaused)}>
+            {isPaused ? 'Continue' : 'Stop'}
+          </button>
+        </p>
+      )}
+      <p class="quiet">
+        {scope}, {count(matching)} matching{filter.trim() !== '' && ` ${describeFilter(filter)}`}.
+        {matching > records.length && ` The last ${count(records.length)} are kept.`}
+        {isFull && ' The buffer is full: continuing discards the first records.'}
+        {isUnfinished &&
+          silent.length > 0 &&
+          ` Waiting for ${silent.length === 1 ? 'partition' : 'partitions'} ${silent.join(', ')}.`}
+      </p>
+      <Trouble text={problem} />
+    </>
+  );
+}
+
+interface FeedProps {
+  readonly feed: RecordFeed;
+  readonly stream: string;
+  /** Whether the records come from several partitions. */
+  readonly hasPartitions: boolean;
+}
+
+function Feed({ feed, stream, hasPartitions }: FeedProps): JSX.Element {
+  const { records: inOrder } = feed.state.value;
+  // The list starts at the position where reading began, or else at the newest record.
   const records = useMemo(() => (feed.isOnward ? inOrder : inOrder.toReversed()), [inOrder]);
   const [chosen, setChosen] = useState<Entry>();
-  /** The offset at the top of the table, which stays there while others arrive. Undefined: the first one. */
-  const [top, setTop] = useState<number>();
+  /** The record at the top of the table, which stays there while others arrive. Undefined on the first page. */
+  const [top, setTop] = useState<Entry>();
   const current = chosen ?? records[0];
   const row = useRef<HTMLTableRowElement>(null);
-  // It stays while others arrive.
+  // The first record stays selected while others arrive.
   useLayoutEffect(() => {
     if (chosen === undefined) setChosen(current);
   });
-  const first = Math.max(
-    0,
-    records.findIndex(({ offset }) => offset === top),
-  );
-  const turnTo = (at: number): void => setTop(at <= 0 ? undefined : records[at]?.offset);
+  const first = top === undefined ? 0 : Math.max(0, records.indexOf(top));
+  const turnTo = (at: number): void => setTop(at <= 0 ? undefined : records[at]);
   const move = (by: number): void => {
-    const at = records.findIndex(({ offset }) => offset === current?.offset);
+    const at = current === undefined ? -1 : records.indexOf(current);
     const next = Math.min(records.length - 1, Math.max(0, at + by));
     setChosen(records[next]);
     if (next < first || next >= first + ROWS) turnTo(ROWS * Math.floor(next / ROWS));
@@ -213,76 +280,67 @@ function Feed({ feed, stream }: { feed: RecordFeed; stream: string }): JSX.Eleme
     { key: 'k', what: 'previous record', run: () => move(-1) },
   ]);
   const shown = records.slice(first, first + ROWS);
-  const [back, on] = feed.isOnward ? ['Older', 'Newer'] : ['Newer', 'Older'];
   return (
-    <>
-      <p class="quiet">
-        read {count(read)} records, {count(matching)} match
-        {matching > records.length && `; the newest ${count(records.length)} are kept`}
-        {isFull && '; the page has no room for more: go on, and the first ones make room'}
-      </p>
-      <Trouble text={problem} />
-      <div class="split">
-        <div class="card table">
-          <section class="scroll records" aria-label="Records" tabIndex={0}>
-            <table>
-              <thead>
-                <tr>
-                  <th scope="col">Offset</th>
-                  <th scope="col">Time</th>
-                  <th scope="col">Key</th>
-                  <th scope="col">Value</th>
-                </tr>
-              </thead>
-              <tbody>
-                {shown.map((record, at) => {
-                  const isCurrent = record.offset === current?.offset;
-                  // By its place: while records arrive, only texts change.
-                  return (
-                    <tr key={at} class={isCurrent ? 'chosen' : ''} ref={isCurrent ? row : null}>
-                      <td>
-                        <button
-                          type="button"
-                          class="plain"
-                          tabIndex={isCurrent ? 0 : -1}
-                          onClick={() => setChosen(record)}
-                        >
-                          {record.offset}
-                        </button>
-                      </td>
-                      <td title={dateTime(record.timestamp)}>{timeOrDate(record.timestamp)}</td>
-                      <td>{preview(record.key)}</td>
-                      <td>{preview(record.value)}</td>
-                    </tr>
-                  );
-                })}
-              </tbody>
-            </table>
-          </section>
-          {records.length === 0 && <p class="quiet">No record yet.</p>}
-          <p class="buttons">
-            <button type="button" disabled={first === 0} onClick={() => turnTo(first - ROWS)}>
-              {back}
-            </button>
-            <button type="button" disabled={first + ROWS >= records.length} onClick={() => turnTo(first + ROWS)}>
-              {on}
-            </button>
-            <button
-              type="button"
-              disabled={records.length === 0}
-              onClick={() =>
-                save(
-                  `${inOrder[0]!.topic}.ndjson`,
-                  inOrder.map((record) => `${ndjsonOf(record)}\n`),
-                )
-              }
-            >
-              Save as NDJSON
-            </button>
-          </p>
-        </div>
-        {current && <RecordView key={`${current.partition} ${current.offset}`} record={current} stream={stream} />}
+    <div class="split">
+      <div class="card table">
+        <section class="scroll records" aria-label="Records" tabIndex={0}>
+          <table>
+            <thead>
+              <tr>
+                <th scope="col">{hasPartitions ? 'Partition/offset' : 'Offset'}</th>
+                <th scope="col">Time</th>
+                <th scope="col">Key</th>
+                <th scope="col">Value</th>
+              </tr>
+            </thead>
+            <tbody>
+              {shown.map((record, at) => {
+                const isCurrent = record === current;
+                // Rows are keyed by index, so that arriving records change only text nodes.
+                return (
+                  <tr key={at} class={isCurrent ? 'chosen' : ''} ref={isCurrent ? row : null}>
+                    <td>
+                      <button
+                        type="button"
+                        class="plain"
+                        tabIndex={isCurrent ? 0 : -1}
+                        onClick={() => setChosen(record)}
+                      >
+                        {hasPartitions ? `${record.partition}/${record.offset}` : record.offset}
+                      </button>
+                    </td>
+                    <td title={dateTime(record.timestamp)}>{timeOrDate(record.timestamp)}</td>
+                    <td>{preview(record.key)}</td>
+                    <td>{preview(record.value)}</td>
+                  </tr>
+                );
+              })}
+            </tbody>
+          </table>
+        </section>
+        {records.length === 0 && <p class="quiet">No records to show.</p>}
+        <p class="buttons">
+          <button type="button" disabled={first === 0} onClick={() => turnTo(first - ROWS)}>
+            Previous
+          </button>
+          <button type="button" disabled={first + ROWS >= records.length} onClick={() => turnTo(first + ROWS)}>
+            Next
+          </button>
+          <button
+            type="button"
+            disabled={records.length === 0}
+            onClick={() =>
+              save(
+                `${inOrder[0]!.topic}.ndjson`,
+                inOrder.map((record) => `${ndjsonOf(record)}\n`),
+              )
+            }
+          >
+            Save as NDJSON
+          </button>
+        </p>
       </div>
-    </>
+      {current && <RecordView key={`${current.partition} ${current.offset}`} record={current} stream={stream} />}
+    </div>
   );
 }

@@ -1,4 +1,4 @@
-/** Which buttons a caller gets. The node decides again when one is used. */
+/** Decides which controls a caller sees. The node still checks the permission of every request. */
 import type { CallerInfo } from '../client/browser.ts';
 
 type NamedRight = 'append' | 'read' | 'work' | 'manage' | 'names';
@@ -11,7 +11,7 @@ export function may(caller: CallerInfo, right: NamedRight, name: string): boolea
   );
 }
 
-/** A right on a topic includes its streams. */
+/** A permission on a topic includes its streams. */
 export function mayOnStream(caller: CallerInfo, right: NamedRight, topic: string, stream: string): boolean {
   return may(caller, right, topic) || may(caller, right, `${topic}/${stream}`);
 }

@@ -1,8 +1,8 @@
-/** The address of a screen stands behind the # of the URL, so that the node never sees it, and links can be shared. */
+/** Routing. The route is the URL's fragment, so the node never sees it and links can be shared. */
 import { signal } from '@preact/signals';
 
 export interface Route {
-  /** Decoded: a name may have any character. */
+  /** The decoded path segments, which may contain any character. */
   readonly path: readonly string[];
   readonly query: URLSearchParams;
 }
@@ -35,7 +35,7 @@ export function goTo(path: readonly string[], query?: Readonly<Record<string, st
   location.hash = linkTo(path, query);
 }
 
-/** Changes the address without another entry in the history of the browser. */
+/** Replaces the query without adding an entry to the browser's history. */
 export function replaceQuery(query: Readonly<Record<string, string>>): void {
   history.replaceState(null, '', linkTo(route.value.path, query));
   route.value = current();

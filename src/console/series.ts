@@ -2,7 +2,7 @@ import type { Overview } from '../client/browser.ts';
 
 type NodeFacts = Overview['nodes'][number];
 
-/** One series for all nodes. They may have run for different times, so the latest points belong together. */
+/** Merges the series of all nodes. Their uptimes differ, so the series are aligned at the latest point. */
 export function merged(
   nodes: readonly Pick<NodeFacts, 'series'>[],
   name: keyof NodeFacts['series'],

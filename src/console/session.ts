@@ -1,37 +1,37 @@
 /**
- * Who uses the page, and its connection. The page speaks to the node that served it, which forwards what others lead.
+ * The user's session and connection. The page connects only to the node that served it, which forwards requests.
  *
- * A token that somebody enters is exchanged for one that ends after 12 hours; only that is kept, until the tab closes.
+ * The user's token is exchanged for a 12-hour session token. Only that one is stored, until the tab closes.
  */
 import { signal } from '@preact/signals';
 import { type CallerInfo, type Client, connect, LogError } from '../client/browser.ts';
 
-/** What each screen gets. */
+/** The props that every screen receives. */
 export interface Session {
   readonly client: Client;
   readonly caller: CallerInfo;
 }
 
 const STORED = 'logdrive-token';
-/** People leave soon after. */
+/** The timeout of a logout is short, because users close the page soon afterwards. */
 const LOG_OUT_MS = 3_000;
 const WITHOUT_SESSIONS = ['INVALID', 'UNSUPPORTED'];
 
-/** The connection of who is logged in. */
+/** The client of the logged-in user. */
 export const connection = signal<Client | undefined>(undefined);
-/** Absent while the page connects: why a token is needed. */
+/** Why the login form is shown. Undefined while the page connects. */
 export const loginReason = signal<string | undefined>(undefined);
-/** Since when there is no connection, in ms since the epoch. */
+/** When the connection was lost, in ms since the epoch. */
 export const lostAtMs = signal<number | undefined>(undefined);
 
-/** With the token of a link from `logdrive console`, with that of this tab, or without one. */
+/** Connects with the token in a link from `logdrive console`, with this tab's stored token, or anonymously. */
 export async function begin(): Promise<void> {
   const linked = /^#token=(.+)$/.exec(location.hash)?.[1];
   if (linked === undefined) {
     await open(sessionStorage.getItem(STORED) ?? undefined);
     return;
   }
-  // It can be used once. The history of the browser does not keep it.
+  // The link's single-use token must not stay in the browser's history.
   history.replaceState(null, '', location.pathname);
   dispatchEvent(new Event('hashchange'));
   await logIn(linked);
@@ -42,7 +42,7 @@ export async function logIn(token: string): Promise<void> {
   try {
     const client = await connectWith(token);
     const kept = await client.admin.createSession().catch((error: unknown) => {
-      // Of an issuer, or the cluster is being upgraded: the token itself is kept.
+      // An issuer's token gets no session, nor does any token during an upgrade, so the token itself is stored.
       if (LogError.is(error) && WITHOUT_SESSIONS.includes(error.code)) return { token };
       throw error;
     });
@@ -60,7 +60,7 @@ export async function logOut(): Promise<void> {
   try {
     await client?.admin.endSession({ signal: AbortSignal.timeout(LOG_OUT_MS) });
   } catch (error) {
-    // Of a token that was kept itself there is no session.
+    // A token that was stored as it is has no session to end.
     const hadNone = LogError.is(error) && [...WITHOUT_SESSIONS, 'UNAUTHENTICATED'].includes(error.code);
     if (!hadNone) {
       reason = `This browser has forgotten your session, but the cluster accepts it for up to 12 h: ${textOf(error)}`;
@@ -69,7 +69,7 @@ export async function logOut(): Promise<void> {
   end(reason);
 }
 
-/** Shows the login again, and the same screen after it. */
+/** Returns to the login form. The route is kept, so the same screen follows the next login. */
 export function end(reason: string): void {
   sessionStorage.removeItem(STORED);
   void connection.value?.close();
@@ -77,7 +77,7 @@ export function end(reason: string): void {
   loginReason.value = reason;
 }
 
-/** Ends the session if that is what an error says. */
+/** Ends the session if the error shows that its token is no longer valid. */
 export function noteError(error: unknown): void {
   if (LogError.is(error) && error.code === 'UNAUTHENTICATED' && connection.value !== undefined) end(error.message);
 }
@@ -97,7 +97,7 @@ async function open(token: string | undefined): Promise<void> {
     } catch (error) {
       if (!LogError.is(error) || !error.retriable) {
         const isUnknown = token === undefined && LogError.is(error) && error.code === 'UNAUTHENTICATED';
-        end(isUnknown ? 'This cluster needs a token.' : textOf(error));
+        end(isUnknown ? 'This cluster requires a token.' : textOf(error));
         return;
       }
       lostAtMs.value ??= Date.now();
@@ -107,7 +107,7 @@ async function open(token: string | undefined): Promise<void> {
 }
 
 function connectWith(token: string | undefined): Promise<Client> {
-  // Without a port, the client would take that of a node.
+  // Without a port, the client would use logdrive's default port.
   const origin = location.port === '' && location.protocol === 'http:' ? `${location.origin}:80` : location.origin;
   // A proxy may serve the node below a path.
   const { pathname } = new URL('../v1/ws', location.href);

@@ -1,7 +1,7 @@
-/** What is kept of a topic, its size, and its end. */
+/** The Settings tab of a topic: retention, partitions, replicas and deletion. */
 import type { JSX } from 'preact';
 import type { TopicInfo } from '../client/browser.ts';
-import { kept } from './format.ts';
+import { counted, kept, recordsIn } from './format.ts';
 import { may } from './rights.ts';
 import { goTo } from './route.ts';
 import type { Session } from './session.ts';
@@ -24,7 +24,7 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
   const shown = { hours: part(maxAgeMs, HOUR_MS), megabytes: part(maxBytes, MB), records: part(maxRecords, 1) };
   const isSettled = settled === true ? 'on' : '';
   const keep = async (entered: Entered): Promise<void> => {
-    // What nobody has changed here stays as it is now: another person may have changed it meanwhile.
+    // Fields that the user did not edit keep their current values, which someone else may have changed meanwhile.
     const { retention: now } = await admin.describeTopic(name);
     const bound = (field: keyof typeof shown, unit: number, current: number | null | undefined): number | undefined => {
       const text = entered[field] ?? '';
@@ -44,7 +44,7 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
     <section class="card settings">
       <Facts
         rows={[
-          ['Kept', kept(topic)],
+          ['Retention', kept(topic)],
           ['Partitions', `${partitions.length}${isFixed ? ', fixed' : ''}`],
           ['Replicas', replicas],
           ['Streams', streams === true ? 'yes' : 'no'],
@@ -53,15 +53,15 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
       {may(caller, 'manage', name) ? (
         <p class="buttons">
           <Action
-            label="Change what is kept"
-            question="An empty field is no limit. Records above a limit are deleted soon."
+            label="Change retention"
+            question="An empty field means no limit. Records beyond a limit are deleted shortly."
             fields={[
               { name: 'hours', label: 'Hours', type: 'number', value: shown.hours },
-              { name: 'megabytes', label: 'MB a partition', type: 'number', value: shown.megabytes },
-              { name: 'records', label: 'Records a partition', type: 'number', value: shown.records },
+              { name: 'megabytes', label: 'MB per partition', type: 'number', value: shown.megabytes },
+              { name: 'records', label: 'Records per partition', type: 'number', value: shown.records },
               {
                 name: 'settled',
-                label: 'Delete records once all queues are done with them',
+                label: 'Delete records once all queues have settled them',
                 type: 'checkbox',
                 value: isSettled,
               },
@@ -73,28 +73,27 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
               label="Add partitions"
               question="Later records of a key may go to another partition. Partitions cannot be removed."
               fields={[
-                { name: 'partitions', label: 'Partitions in all', type: 'number', value: String(partitions.length) },
+                { name: 'partitions', label: 'Total partitions', type: 'number', value: String(partitions.length) },
               ]}
               run={(entered) => admin.setPartitions(name, Number(entered.partitions)).then(refresh)}
             />
           )}
           <Action
             label="Add replicas"
-            fields={[
-              { name: 'replicas', label: 'Replicas of each partition', type: 'number', value: String(replicas) },
-            ]}
+            fields={[{ name: 'replicas', label: 'Replicas per partition', type: 'number', value: String(replicas) }]}
             run={(entered) => admin.setReplicas(name, Number(entered.replicas)).then(refresh)}
           />
           {!isFixed && (
             <Action
-              label="Make streams"
-              question="The records of each key become a stream. There is no way back."
+              label="Enable streams"
+              isDestructive
+              question="The records of each key become a stream. This cannot be undone."
               run={() => admin.enableStreams(name).then(refresh)}
             />
           )}
           <Action
-            label="Delete the topic"
-            question="All of its records are deleted on all nodes. There is no way back."
+            label="Delete topic"
+            question={`This deletes the topic and its ${counted(recordsIn(topic), 'record')} on all nodes. It cannot be undone.`}
             typed={name}
             run={async () => {
               await admin.deleteTopic(name);
@@ -103,7 +102,7 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
           />
         </p>
       ) : (
-        <p class="quiet">To change settings, you need the right “manage” on this topic.</p>
+        <p class="quiet">Changing settings requires the “manage” permission on this topic.</p>
       )}
     </section>
   );

@@ -1,8 +1,8 @@
-/** One topic: its records, also those for later, partitions, streams, queues and settings. */
+/** The page of one topic: records, partitions, streams, queues, delayed records and settings. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { TopicInfo } from '../client/browser.ts';
-import { count, counted, dateTime, kept, size, visible } from './format.ts';
+import { capitalized, count, counted, kept, size, visible } from './format.ts';
 import { Later } from './later.tsx';
 import { useList, usePolled, useRows } from './polled.ts';
 import { Records } from './records.tsx';
@@ -10,7 +10,7 @@ import { may, mayOnStream } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { TopicSettings } from './topic-settings.tsx';
-import { Action, Heading, Table, Tabs, Trouble } from './ui.tsx';
+import { Action, Heading, Table, Tabs, Time, Trouble } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 const PARTS = ['records', 'partitions', 'streams', 'queues', 'later', 'settings'] as const;
@@ -36,14 +36,14 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
         {topic && (
           <p class="quiet">
             {counted(topic.partitions.length, 'partition')},{' '}
-            {counted(topic.partitions[0]?.replicas.length ?? 0, 'replica')}, kept {kept(topic)}
+            {counted(topic.partitions[0]?.replicas.length ?? 0, 'replica')}, retention: {kept(topic)}
           </p>
         )}
         {may(caller, 'append', name) && <Append {...now} name={name} />}
       </Heading>
       <Tabs
         tabs={parts.map((one) => ({
-          title: one[0]!.toUpperCase() + one.slice(1),
+          title: one === 'later' ? 'Delayed' : capitalized(one),
           href: linkTo(['topics', name, one]),
           isCurrent: one === part,
         }))}
@@ -67,7 +67,7 @@ function Append({ client, name }: Session & { name: string }): JSX.Element {
   const text = new TextEncoder();
   return (
     <Action
-      label="Append a record"
+      label="Append record"
       fields={[
         { name: 'key', label: 'Key (optional)' },
         { name: 'value', label: 'Value', type: 'long text' },
@@ -85,7 +85,7 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
     <Table
       label="Partitions"
       rows={topic.partitions}
-      empty="There are none."
+      empty="There are no partitions."
       columns={[
         { title: 'Partition', cell: ({ partition }) => partition },
         { title: 'Leader', cell: ({ leader }) => leader ?? <span class="bad">✖ none</span> },
@@ -93,8 +93,8 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
           title: 'Replicas',
           cell: ({ replicas, move }) => `${replicas.join(', ')}${move?.to ? ` (copying to ${move.to})` : ''}`,
         },
-        { title: 'First', cell: ({ earliest }) => count(earliest), isNumber: true },
-        { title: 'Next', cell: ({ tail }) => count(tail), isNumber: true },
+        { title: 'Start offset', cell: ({ earliest }) => count(earliest), isNumber: true },
+        { title: 'Tail', cell: ({ tail }) => count(tail), isNumber: true },
         {
           title: 'Size',
           cell: ({ storedBytes }) => (storedBytes === undefined ? '–' : size(storedBytes)),
@@ -107,7 +107,7 @@ function Partitions({ client, caller, topic, refresh }: PartProps): JSX.Element 
         },
         { title: 'State', cell: ({ state }) => state },
         {
-          title: 'Move the leadership',
+          title: 'Transfer leadership',
           cell: ({ partition, leader, replicas }) =>
             mayManage && (
               <span class="buttons">
@@ -145,14 +145,14 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
         }}
       >
         <label>
-          Name of a stream
+          Stream name
           <input value={name} required onInput={({ currentTarget }) => setName(currentTarget.value)} />
         </label>
-        <button type="submit">Show its records</button>
+        <button type="submit">Show records</button>
       </form>
       <Trouble text={problem} />
       <Table
-        label="Streams, the last written first"
+        label="Streams, most recently written first"
         rows={value}
         more={more}
         empty="There are no streams."
@@ -162,23 +162,25 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
             cell: ({ stream }) => <a href={linkTo(['topics', topic.name, 'records'], { stream })}>{visible(stream)}</a>,
           },
           { title: 'Version', cell: ({ version }) => version, isNumber: true },
-          { title: 'Written', cell: ({ writtenAtMs }) => dateTime(writtenAtMs) },
+          { title: 'Last write', cell: ({ writtenAtMs }) => <Time ms={writtenAtMs} /> },
           { title: 'State', cell: ({ isClosed }) => (isClosed ? 'closed' : 'open') },
           {
-            title: 'Change',
+            title: 'Actions',
             cell: ({ stream, isClosed }) => (
               <span class="buttons">
                 {!isClosed && mayOnStream(caller, 'append', topic.name, stream) && (
                   <Action
                     label="Close"
-                    question="It will take no more records. There is no way back."
+                    isDestructive
+                    question="The stream will accept no more records. This cannot be undone."
                     run={() => streamOf(stream).close().then(refresh)}
                   />
                 )}
                 {mayOnStream(caller, 'manage', topic.name, stream) && (
                   <Action
                     label="Delete"
-                    question={`Delete the stream ${stream} and its records?`}
+                    isDestructive
+                    question={<StreamDeletion client={client} topic={topic.name} stream={stream} />}
                     run={() => streamOf(stream).delete().then(refresh)}
                   />
                 )}
@@ -191,6 +193,22 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
   );
 }
 
+interface StreamDeletionProps extends Pick<Session, 'client'> {
+  readonly topic: string;
+  readonly stream: string;
+}
+
+/** The question before a stream is deleted. It loads the record count, which the list of streams does not have. */
+function StreamDeletion({ client, topic, stream }: StreamDeletionProps): JSX.Element {
+  const { value } = usePolled(() => client.topic(topic).stream(stream).info(), AGAIN_MS, [client]);
+  return (
+    <>
+      This deletes the stream <strong>{visible(stream)}</strong> and{' '}
+      {value === undefined ? 'all its records' : `its ${counted(value.records, 'record')}`}. It cannot be undone.
+    </>
+  );
+}
+
 function Queues({ client, topic: { name } }: PartProps): JSX.Element {
   const { value, problem } = useList((signal) => client.admin.listQueues(name, { signal }), [client, name]);
   return (
@@ -199,10 +217,10 @@ function Queues({ client, topic: { name } }: PartProps): JSX.Element {
       <Table
         label="Queues"
         rows={value}
-        empty="The topic has no work queue. A worker creates one, or logdrive queue create."
+        empty="The topic has no work queues. Create one with ensureQueue() or logdrive queue create."
         columns={[
           { title: 'Queue', cell: (row) => <a href={linkTo(['queues', name, row.name])}>{row.name}</a> },
-          { title: 'Deliveries', cell: (row) => row.maxDeliveries, isNumber: true },
+          { title: 'Max. attempts', cell: (row) => row.maxDeliveries, isNumber: true },
           { title: 'Dead letters', cell: (row) => row.deadLetters || 'dropped' },
         ]}
       />

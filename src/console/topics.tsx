@@ -1,7 +1,7 @@
-/** All topics that the caller has a right on. */
+/** The Topics screen: all topics on which the caller has a permission. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { count, kept } from './format.ts';
+import { count, kept, recordsIn } from './format.ts';
 import { useList } from './polled.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
@@ -27,17 +27,17 @@ function List({ client, caller }: Session): JSX.Element {
       <Table
         label="Topics"
         rows={rows}
-        empty="There is no such topic."
+        empty={text === '' ? 'There are no topics yet.' : 'No topic matches the filter.'}
         columns={[
           { title: 'Topic', cell: ({ name }) => <a href={linkTo(['topics', name])}>{name}</a> },
           { title: 'Partitions', cell: ({ partitions }) => partitions.length, isNumber: true },
           { title: 'Replicas', cell: ({ partitions }) => partitions[0]?.replicas.length ?? 0, isNumber: true },
           {
             title: 'Records',
-            cell: ({ partitions }) => count(partitions.reduce((sum, { earliest, tail }) => sum + tail - earliest, 0)),
+            cell: (topic) => count(recordsIn(topic)),
             isNumber: true,
           },
-          { title: 'Kept', cell: kept },
+          { title: 'Retention', cell: kept },
         ]}
       />
     </>
@@ -47,11 +47,11 @@ function List({ client, caller }: Session): JSX.Element {
 function Create({ client, refresh }: Pick<Session, 'client'> & { refresh: () => void }): JSX.Element {
   return (
     <Action
-      label="Create a topic"
+      label="Create topic"
       fields={[
         { name: 'name', label: 'Name', isRequired: true },
         { name: 'partitions', label: 'Partitions', type: 'number', value: '1' },
-        { name: 'streams', label: 'Make the records of each key a stream', type: 'checkbox' },
+        { name: 'streams', label: 'Enable streams (one per key)', type: 'checkbox' },
       ]}
       run={async ({ name = '', partitions, streams }) => {
         await client.admin.createTopic({ name, partitions: Number(partitions || 1), streams: streams === 'on' });

@@ -1,12 +1,12 @@
-/** Parts that all screens use. Everything that comes from the cluster becomes a text node. */
+/** Components that all screens share. Data from the cluster is always rendered as text nodes. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { count } from './format.ts';
+import { count, dateTime, escapeBidi } from './format.ts';
 import { noteError, textOf } from './session.ts';
 
 export function Heading({ title, children }: { title: string; children?: ComponentChildren }): JSX.Element {
   useEffect(() => {
-    document.title = `${title} – logdrive`;
+    document.title = `${escapeBidi(title)} – logdrive`;
   }, [title]);
   return (
     <header class="heading">
@@ -16,7 +16,7 @@ export function Heading({ title, children }: { title: string; children?: Compone
   );
 }
 
-/** Above a list of names: it shows those that have the text. */
+/** The input that filters a list by name. */
 export function NameFilter({ text, onText }: { text: string; onText: (text: string) => void }): JSX.Element {
   return (
     <label>
@@ -29,7 +29,7 @@ export function hasText(name: string, text: string): boolean {
   return name.toLowerCase().includes(text.trim().toLowerCase());
 }
 
-/** Why there is nothing, or nothing new, to show. */
+/** Shows an error, such as why data is missing or stale. */
 export function Trouble({ text }: { text: string | undefined }): JSX.Element | null {
   return text === undefined ? null : (
     <p class="trouble" role="alert">
@@ -37,6 +37,11 @@ export function Trouble({ text }: { text: string | undefined }): JSX.Element | n
       {text}
     </p>
   );
+}
+
+/** A date and time that does not wrap, or a dash if there is none. */
+export function Time({ ms }: { ms: number | null | undefined }): JSX.Element {
+  return <span class="nowrap">{ms == null ? '–' : dateTime(ms)}</span>;
 }
 
 export interface Column<Row> {
@@ -47,7 +52,7 @@ export interface Column<Row> {
 
 const ROWS_AT_ONCE = 100;
 
-/** Long lists are shown a part at a time: a page with 10,000 rows would not move. */
+/** A table that renders its rows in pages, because 10,000 rows would freeze the browser. */
 export function Table<Row>({
   label,
   columns,
@@ -59,7 +64,7 @@ export function Table<Row>({
   columns: readonly Column<Row>[];
   rows: readonly Row[] | undefined;
   empty: string;
-  /** Gets rows that are not loaded yet. */
+  /** Loads more rows. Undefined if the list is complete. */
   more?: (() => void) | undefined;
 }): JSX.Element {
   const [shown, setShown] = useState(ROWS_AT_ONCE);
@@ -68,7 +73,7 @@ export function Table<Row>({
   return (
     <div class="card table">
       <section class="scroll" aria-label={label} tabIndex={0}>
-        <table>
+        <table class="list">
           <thead>
             <tr>
               {columns.map(({ title, isNumber }) => (
@@ -82,7 +87,7 @@ export function Table<Row>({
             {rows.slice(0, shown).map((row, at) => (
               <tr key={at}>
                 {columns.map(({ title, cell, isNumber }) => (
-                  <td key={title} class={isNumber ? 'number' : ''}>
+                  <td key={title} class={isNumber ? 'number' : ''} data-title={title}>
                     {cell(row)}
                   </td>
                 ))}
@@ -123,31 +128,33 @@ export function Facts({ rows }: { rows: readonly (readonly [string, ComponentChi
 export interface Field {
   readonly name: string;
   readonly label: string;
-  /** Default: text. */
+  /** The kind of input. The default is 'text'. */
   readonly type?: 'text' | 'number' | 'checkbox' | 'long text';
   readonly value?: string | undefined;
   readonly isRequired?: boolean | undefined;
 }
 
-/** What was entered, without blanks around it unless it is a long text. A checkbox that is on has 'on'. */
+/** A form's values, trimmed except in long text. A checked checkbox has the value 'on'. */
 export type Entered = Readonly<Record<string, string>>;
 
 interface ActionProps {
   readonly label: string;
-  /** Carries it out, and resolves when the screen may show the result. */
+  /** Performs the action, and resolves when the screen may show the result. */
   readonly run: (entered: Entered) => Promise<unknown>;
-  /** What will happen: asked before. */
+  /** The text of the confirmation dialog. */
   readonly question?: ComponentChildren;
   readonly fields?: readonly Field[];
-  /** It has to be typed, because there is no way back. */
+  /** A name that the user must type to confirm a destructive action. */
   readonly typed?: string;
   readonly isDisabled?: boolean;
+  /** Whether the action cannot be undone. `typed` implies it. */
+  readonly isDestructive?: boolean;
 }
 
-/** A button that changes something. It shows why that failed. */
+/** A button that performs an action, optionally after a dialog, and shows its error. */
 export function Action(props: ActionProps): JSX.Element {
   const { label, question, fields = [], typed, isDisabled } = props;
-  /** A list may put another row in this place meanwhile: the dialog stays with what it was opened for. */
+  /** The props at the time the dialog opened. A refresh of the list may give this component another row's props. */
   const [asked, setAsked] = useState<ActionProps>();
   const [isBusy, setBusy] = useState(false);
   const [problem, setProblem] = useState<string>();
@@ -195,7 +202,9 @@ interface QuestionProps extends ActionProps {
   readonly onNo: () => void;
 }
 
-function Question({ typed, label, question, fields = [], isBusy, onYes, onNo }: QuestionProps): JSX.Element {
+/** Without an input to fill in, Cancel has the focus, so that pressing Enter twice confirms nothing. */
+function Question(props: QuestionProps): JSX.Element {
+  const { typed, label, question, fields = [], isDestructive = typed !== undefined, isBusy, onYes, onNo } = props;
   const [text, setText] = useState('');
   return (
     <form
@@ -224,10 +233,14 @@ function Question({ typed, label, question, fields = [], isBusy, onYes, onNo }: 
         </label>
       )}
       <p class="buttons">
-        <button type="submit" class="main" disabled={isBusy || (typed !== undefined && text !== typed)}>
+        <button
+          type="submit"
+          class={isDestructive ? 'main danger' : 'main'}
+          disabled={isBusy || (typed !== undefined && text !== typed)}
+        >
           {label}
         </button>
-        <button type="button" onClick={onNo}>
+        <button type="button" autofocus={fields.length === 0 && typed === undefined} onClick={onNo}>
           Cancel
         </button>
       </p>
@@ -243,7 +256,7 @@ function Input({ name, type, value, isRequired }: Omit<Field, 'label'>): JSX.Ele
   return <input {...common} defaultValue={value} />;
 }
 
-/** The browser keeps the focus inside, closes it with Escape, and returns the focus. */
+/** A modal dialog. The browser traps the focus, closes it on Escape, and then restores the focus. */
 export function Dialog({
   title,
   onClose,
@@ -267,12 +280,19 @@ export function Dialog({
   );
 }
 
-export function Tabs({ tabs }: { tabs: readonly { title: string; href: string; isCurrent: boolean }[] }): JSX.Element {
+interface Tab {
+  readonly title: string;
+  readonly badge?: string | undefined;
+  readonly href: string;
+  readonly isCurrent: boolean;
+}
+
+export function Tabs({ tabs }: { tabs: readonly Tab[] }): JSX.Element {
   return (
-    <nav class="tabs" aria-label="Parts of this screen">
-      {tabs.map(({ title, href, isCurrent }) => (
+    <nav class="tabs" aria-label="Sections">
+      {tabs.map(({ title, badge, href, isCurrent }) => (
         <a key={title} href={href} aria-current={isCurrent ? 'page' : undefined}>
-          {title}
+          {title} {badge !== undefined && <span class="badge">{badge}</span>}
         </a>
       ))}
     </nav>

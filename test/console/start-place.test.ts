@@ -15,9 +15,9 @@ test.each([
 });
 
 test.each([
-  ['2020-02-30', 'is no offset and no time'],
-  ['1,5', 'is no offset and no time'],
-  ['soon', 'is no offset and no time'],
+  ['2020-02-30', 'is neither an offset nor a time'],
+  ['1,5', 'is neither an offset nor a time'],
+  ['soon', 'is neither an offset nor a time'],
   ['9999-01-01', 'is in the future'],
 ])('"%s" is none', (text, why) => {
   expect(() => startOf(text)).toThrow(why);

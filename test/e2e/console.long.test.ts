@@ -77,16 +77,17 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       ['topics/orders/records?filter=K-7', 'Record 190'],
       ['topics/orders/partitions', 'n1, n2, n3'],
       ['topics/chats/streams', MARKUP],
-      ['topics/orders/settings', 'Delete the topic', 'settings'],
+      ['topics/orders/settings', 'Delete topic', 'settings'],
       ['groups', 'billing'],
-      ['groups/billing', 'Delete the group', 'group'],
+      ['groups/billing', 'Delete group', 'group'],
       ['queues', 'send'],
-      ['queues/mail/send', 'Delete the queue', 'queue'],
-      ['topics/mail/later', 'Cancel'],
+      ['queues/mail/send', 'Delete queue', 'queue'],
+      ['topics/mail/later', 'Cancel delivery'],
       ['schedules', 'report'],
+      ['outboxes', 'Roll back'],
       ['nodes', 'Drain', 'nodes'],
       ['access', 'shop', 'access'],
-      ['nowhere', 'There is no such screen'],
+      ['nowhere', 'Page not found'],
     ];
     for (const [path, ready, name] of screens) await look(overview, path, ready, name);
     await overview.expectSafe();
@@ -95,20 +96,20 @@ describe.skipIf(executablePath === undefined)('the console', () => {
   test('filters records, shows new ones as they come, and pauses', async () => {
     await using records = await open('topics/orders/records?from=earliest');
     const { page } = records;
-    await page.getByText('read 200 records, 200 match').waitFor();
+    await page.getByText('Read 200 records, 200 matching.').waitFor();
     await page.getByLabel('Filter').fill('status = failed');
     await page.keyboard.press('Enter');
-    await page.getByText('read 200 records, 67 match').waitFor();
+    await page.getByText('Read 200 records, 67 matching the JSON field status = “failed”.').waitFor();
     await client.topic('orders', utf8).append({ value: '{"status":"failed","late":true}', partition: 0 });
-    await page.getByText('read 201 records, 68 match').waitFor();
+    await page.getByText('Read 201 records, 68 matching').waitFor();
     await page.getByRole('button', { name: 'Live' }).click();
     await page.getByRole('button', { name: 'Paused' }).waitFor();
     await page.getByLabel('Filter').fill('total > 50');
     await page.keyboard.press('Enter');
-    await page.getByText('read 201 records, 0 match').waitFor();
+    await page.getByText('Read 201 records, 0 matching').waitFor();
     // The back button and links change the address alone.
     await page.evaluate(`location.hash = '/topics/orders/records?from=earliest&filter=K-7'`);
-    await page.getByText('20 match').waitFor();
+    await page.getByText('20 matching the text “K-7”').waitFor();
     expect(await page.getByLabel('Filter').inputValue()).toBe('K-7');
     await records.expectSafe();
   }, 60_000);
@@ -121,9 +122,9 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await using records = await open('topics/long/records?from=17');
     const { page } = records;
     await page.getByText('Record 17', { exact: true }).waitFor();
-    await page.getByText('read 5,000 records, 5,000 match; the page has no room for more').waitFor();
+    await page.getByText('Read 5,000 records, 5,000 matching. The buffer is full').waitFor();
     await page.getByRole('button', { name: 'Paused' }).click();
-    await page.getByText('read 5,983 records, 5,983 match; the newest 5,000 are kept').waitFor();
+    await page.getByText('Read 5,983 records, 5,983 matching. The last 5,000 are kept.').waitFor();
     await page.getByText('Record 17', { exact: true }).waitFor();
   }, 60_000);
 
@@ -136,9 +137,9 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await rows.first().getByRole('button', { name: 'Drop' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click();
     await rows.nth(2).waitFor({ state: 'detached' });
-    await page.getByRole('button', { name: 'Try all again' }).click();
-    await page.getByRole('dialog').getByRole('button', { name: 'Try all again' }).click();
-    await page.getByText('No job is dead.').waitFor();
+    await page.getByRole('button', { name: 'Retry all' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Retry all' }).click();
+    await page.getByText('There are no dead jobs.').waitFor();
     await page.getByRole('link', { name: 'Waiting' }).click();
     await page.getByRole('region', { name: 'Jobs: waiting' }).locator('tbody tr').nth(1).waitFor();
     await queue.expectSafe();
@@ -161,10 +162,10 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await rows.nth(2).waitFor({ state: 'detached' });
     expect(await rows.count()).toBe(2);
     await page.getByRole('button', { name: 'Drop all' }).click();
-    await page.getByRole('dialog').getByText('all dead jobs whose reason contains “timeout”').waitFor();
+    await page.getByRole('dialog').getByText('2 dead jobs whose error contains “timeout”').waitFor();
     await page.getByRole('dialog').getByRole('button', { name: 'Drop all' }).click();
-    await page.getByText('No job has this reason.').waitFor();
-    await page.getByRole('button', { name: 'All reasons' }).click();
+    await page.getByText('No job has this error.').waitFor();
+    await page.getByRole('button', { name: 'All errors' }).click();
     await rows.getByText('busy').waitFor();
     expect(await rows.count()).toBe(1);
   }, 60_000);
@@ -180,7 +181,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await first.getByRole('button', { name: 'Delete' }).click();
     await streamOf('older').append('y');
     await first.getByText('older').waitFor();
-    await page.getByRole('dialog').getByText('Delete the stream newer and its records?').waitFor();
+    await page.getByRole('dialog').getByText('This deletes the stream newer and its 1 record.').waitFor();
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
     await page.getByRole('dialog').waitFor({ state: 'detached' });
     const left: string[] = [];
@@ -222,11 +223,11 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('textbox', { name: 'Offset or time' }).waitFor();
     await page.keyboard.type('17');
     await page.keyboard.press('Enter');
-    await page.getByText(`read ${newest - 16} records`).waitFor();
+    await page.getByText(`Read ${newest - 16} records`).waitFor();
     await page.keyboard.press('Escape');
     await focus('Topics');
     await page.keyboard.press('Enter');
-    await focus('Create a topic');
+    await focus('Create topic');
     await page.keyboard.press('Enter');
     await page.getByLabel('Name').waitFor();
     await page.keyboard.type('by-keys');
@@ -234,7 +235,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('heading', { name: 'by-keys' }).waitFor();
     await focus('Settings');
     await page.keyboard.press('Enter');
-    await focus('Delete the topic');
+    await focus('Delete topic');
     await page.keyboard.press('Enter');
     await page.getByRole('dialog').waitFor();
     await page.keyboard.type('by-keys');
@@ -258,28 +259,28 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       const url = new URL('/console/', broker.url!.replace('ws', 'http')).href;
       const watched = await openConsole(browser, url);
       const { page } = watched;
-      await page.getByText('This cluster needs a token.').waitFor();
+      await page.getByText('This cluster requires a token.').waitFor();
       await expectUsable(page);
       await page.getByLabel('Token').fill(`${token.slice(0, -4)}AAAA`);
       await page.keyboard.press('Enter');
       await page.getByText('The token is not valid').waitFor();
       await page.getByLabel('Token').fill(token);
       await page.keyboard.press('Enter');
-      await page.getByText('Problems, charts and rates need the right “monitor”.').waitFor();
+      await page.getByText('Problems, charts and rates require the “monitor” permission.').waitFor();
       const kept = (await page.evaluate('JSON.stringify(sessionStorage)')) as string;
       expect([kept.includes('ld_'), kept.includes(token)]).toEqual([true, false]);
       // Who has one right sees what it covers, and no other buttons.
       await page.getByRole('link', { name: 'Topics' }).click();
       await page.getByRole('link', { name: 'orders' }).click();
-      await page.getByText('No record yet.').waitFor();
-      expect(await page.getByRole('button', { name: 'Append a record' }).count()).toBe(0);
+      await page.getByText('No records to show.').waitFor();
+      expect(await page.getByRole('button', { name: 'Append record' }).count()).toBe(0);
       // Until the right is gone again.
       await admin.setUser({ name: 'shop', read: ['orders'], append: ['orders'] });
-      await page.getByRole('button', { name: 'Append a record' }).waitFor();
+      await page.getByRole('button', { name: 'Append record' }).waitFor();
       await admin.setUser({ name: 'shop', read: ['orders'] });
-      await page.getByRole('button', { name: 'Append a record' }).waitFor({ state: 'detached' });
+      await page.getByRole('button', { name: 'Append record' }).waitFor({ state: 'detached' });
       await page.reload();
-      await page.getByText('No record yet.').waitFor();
+      await page.getByText('No records to show.').waitFor();
       await admin.deleteToken('shop', id);
       await page.getByText('The token is not valid').waitFor();
       await watched.expectSafe();
@@ -340,12 +341,20 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await using overview = await open('');
     const { page } = overview;
     await page.getByText('All 3 nodes are up').waitFor();
+    const { partitions } = await client.admin.createTopic({ name: 'single', partitions: 6, replicas: 1 });
+    const lost = partitions.filter(({ replicas }) => replicas[0] === 'n3').map(({ partition }) => partition);
     await cluster.stopNode('n3');
     await page.getByText('Node n3 is down.').waitFor();
     await expectUsable(page);
+    // A search names the partitions that it cannot read, and can be stopped.
+    await page.evaluate(`location.hash = '/topics/single/records?partition=all&from=earliest'`);
+    await page.getByText(new RegExp(`Waiting for partitions? ${lost.join(', ')}\\.`)).waitFor();
+    await page.getByRole('button', { name: 'Stop' }).click();
+    await page.getByText('Stopped after 0 of about 0 records').waitFor();
+    await page.evaluate(`location.hash = '/'`);
     await overview.expectSafe();
     await cluster.stopNode('n1');
-    await page.getByText('This node does not answer').waitFor();
+    await page.getByText('This node is not responding').waitFor();
     expect(await page.getByRole('link', { name: 'n2' }).getAttribute('href')).toBe(
       `${cluster.httpUrl('n2')}/console/#/`,
     );
@@ -359,18 +368,18 @@ const ONE_RIGHT = {
     rights: { read: ['orders'] },
     screens: {
       'topics/orders': 'Record 199',
-      'topics/orders/settings': 'you need the right “manage”',
+      'topics/orders/settings': 'requires the “manage” permission',
       'groups/billing': 'needs the right `names`',
-      queues: 'The list needs the right “monitor”',
+      queues: 'This list requires the “monitor” permission',
       'queues/mail/send': 'There is no topic "mail".',
     },
   },
   writer: { rights: { append: ['orders'] }, screens: { 'topics/orders': 'needs the right `read`' } },
   worker: { rights: { work: ['mail'] }, screens: { 'queues/mail/send': 'no such address' } },
-  owner: { rights: { manage: ['mail'] }, screens: { 'queues/mail/send': 'Delete the queue' } },
+  owner: { rights: { manage: ['mail'] }, screens: { 'queues/mail/send': 'Delete queue' } },
   member: {
     rights: { names: ['billing', 'report'] },
-    screens: { 'groups/billing': 'It has read no topic that you have a right on.', schedules: 'report' },
+    screens: { 'groups/billing': 'The group has no positions in topics that you may see.', schedules: 'report' },
   },
   watcher: {
     rights: { monitor: true },
@@ -409,6 +418,8 @@ async function fill(client: Client): Promise<void> {
   await worker.drain();
   await mail.appendLater({ key: MARKUP, value: MARKUP }, { afterMs: 3_600_000 });
   await client.schedule('report', { cron: '0 3 * * *' }, { topic: 'mail', value: MARKUP });
+  const outbox = client.outbox('checkout', { check: () => 'rollback', checkAfterMs: 3_600_000 });
+  await outbox.prepare([{ topic: 'mail', value: MARKUP }], { ref: MARKUP });
   const position = { topic: 'orders', partition: 0, next: 20, note: MARKUP };
   await admin.savePositions('billing', [position]);
   await admin.setUser({ name: 'root', admin: true });

@@ -5,7 +5,7 @@ import type { Browser, Page } from 'playwright-core';
 import { expect } from 'vitest';
 
 /** As a name, key, value, header or id. It would run, load or send something wherever it becomes markup. */
-export const MARKUP = `"><img src=x onerror=alert(1)><script src="//stranger.invalid/x.js"></script><b>K-7</b>`;
+export const MARKUP = `"><img src=x onerror=alert(1)><script src="/stranger.js"></script><b>K-7</b>`;
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 

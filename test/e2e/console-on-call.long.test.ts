@@ -1,0 +1,137 @@
+/** What an on-call engineer does in the console, in a real browser. Needs `npm run build` and a Chromium. */
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { type Client, type JobState, Reject, utf8 } from '../../src/client/index.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { findChromium, launchChromium } from './support/chromium.ts';
+import { expectUsable, openConsole, type PageOptions } from './support/console.ts';
+
+const executablePath = findChromium();
+const PHONE = { width: 360, height: 740 };
+
+describe.skipIf(executablePath === undefined)('the console for on-call', () => {
+  let browser: Browser;
+  let broker: TestBroker;
+  let client: Client;
+
+  beforeAll(async () => {
+    [broker, browser] = await Promise.all([testBroker({ listen: true }), launchChromium(executablePath!)]);
+    client = broker.client();
+  });
+
+  afterAll(async () => {
+    await browser.close();
+    await broker.stop();
+  });
+
+  async function open(path: string, options?: PageOptions): Promise<Page> {
+    const host = /127\.0\.0\.1:\d+/.exec(broker.url!)![0];
+    const { page, expectSafe } = await openConsole(browser, `http://${host}/console/#/${path}`, options);
+    onTestFinished(async () => {
+      await expectSafe();
+      await page.context().close();
+    });
+    return page;
+  }
+
+  async function jobsOf(topic: string, state: JobState): Promise<string[]> {
+    const ids: string[] = [];
+    for await (const { job } of client.admin.listJobs(topic, 'work', { state })) ids.push(job);
+    return ids;
+  }
+
+  /** Creates a topic whose queue `work` has dead jobs with this error. */
+  async function createDeadJobs(name: string, count: number, error: Error): Promise<void> {
+    await client.admin.createTopic({ name });
+    await client.admin.ensureQueue({ topic: name, name: 'work' });
+    const topic = client.topic(name, utf8);
+    await topic.appendBatch(Array.from({ length: count }, (_, at) => ({ key: `key-${at}`, value: `{"n":${at}}` })));
+    const worker = topic.queue('work').work(() => Promise.reject(error), { onFailed: () => undefined });
+    await eventually(async () => (await jobsOf(name, 'dead')).length === count, { what: 'the dead jobs' });
+    await worker.drain();
+  }
+
+  test('finds a record in any partition, and does not call a partial search complete', async () => {
+    await client.admin.createTopic({ name: 'events', partitions: 4 });
+    for (const partition of [0, 1, 2]) {
+      const records = Array.from({ length: 2_000 }, (_, at) => ({ value: `{"id":"${partition}-${at}"}`, partition }));
+      await client.topic('events', utf8).appendBatch(records);
+    }
+    const page = await open('topics/events');
+    await page.getByLabel('Filter').fill('id == 2-17');
+    await page.getByRole('button', { name: 'Search all partitions' }).click();
+    await page.getByText('Searched all 6,000 records, 1 matching the JSON field id = “2-17”.').waitFor();
+    await page.getByRole('button', { name: '2/17' }).waitFor();
+
+    await client.topic('events', utf8).append({ value: '{"id":"2-17"}', partition: 3 });
+    await page.getByRole('button', { name: 'Search all partitions' }).click();
+    await page.getByText('Searched all 6,001 records, 2 matching').waitFor();
+
+    await page.getByLabel('Filter').fill('id');
+    await page.keyboard.press('Enter');
+    await page.getByText('Stopped after 5,000 of about 6,001 records').waitFor();
+    await expectUsable(page);
+    await page.getByRole('button', { name: 'Continue' }).click();
+    await page.getByText('Searched all 6,001 records, 6,001 matching').waitFor();
+
+    await page.getByLabel('Filter').fill('id = 1 or id = 2');
+    await page.keyboard.press('Enter');
+    await page.getByRole('alert').getByText('A filter takes one comparison.').waitFor();
+  });
+
+  test('lists the lag of every group', async () => {
+    await client.admin.createTopic({ name: 'clicks' });
+    await client.topic('clicks', utf8).appendBatch(Array.from({ length: 50 }, () => ({ value: 'x' })));
+    const positions = [1, 2, 3, 4, 5, 6];
+    for (const next of positions) {
+      await client.admin.savePositions(`reader-${next}`, [{ topic: 'clicks', partition: 0, next }]);
+    }
+    const page = await open('groups');
+    for (const next of positions) {
+      const row = page.getByRole('row', { name: `reader-${next}` });
+      await row.getByRole('cell', { name: String(50 - next), exact: true }).waitFor();
+    }
+  });
+
+  test('"Drop all" counts the jobs beyond the loaded page, and pressing Enter twice drops none', async () => {
+    await createDeadJobs('many', 130, new Reject('no address'));
+    const page = await open('queues/many/work');
+    await page.getByRole('link', { name: 'Dead 130' }).waitFor();
+    await page.getByRole('button', { name: 'Drop all' }).press('Enter');
+    await page.getByRole('dialog').getByText('This drops 130 dead jobs').waitFor();
+    await page.keyboard.press('Enter');
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+    expect(await jobsOf('many', 'dead')).toHaveLength(130);
+    await page.getByRole('button', { name: /^no address/ }).click();
+    await page.getByRole('button', { name: 'Drop all' }).click();
+    await page.getByRole('dialog').getByText('This drops at least 100 dead jobs whose error contains').waitFor();
+  });
+
+  test('shows a job with its id and buttons on a phone, and escapes bidirectional controls', async () => {
+    await createDeadJobs('odd', 1, new Reject('no address: \u2069\u202eann'));
+    const page = await open('queues/odd/work', PHONE);
+    const list = page.getByRole('region', { name: 'Jobs: dead' });
+    await list.getByRole('link', { name: (await jobsOf('odd', 'dead'))[0]! }).waitFor();
+    await list.getByText('no address: \\u2069\\u202eann').waitFor();
+    expect(await page.locator('body').textContent()).not.toMatch(/[\u2069\u202e]/);
+    expect(await list.evaluate(({ scrollWidth, clientWidth }) => scrollWidth - clientWidth)).toBe(0);
+    await expectUsable(page);
+  });
+
+  test('commits one transaction of an outbox and rolls back another', async () => {
+    await client.admin.createTopic({ name: 'sales' });
+    const outbox = client.outbox('checkout', { check: () => 'rollback', checkAfterMs: 3_600_000 });
+    for (const ref of ['order-1', 'order-2']) await outbox.prepare([{ topic: 'sales', value: ref }], { ref });
+    const page = await open('outboxes');
+    for (const [ref, name] of Object.entries({ 'order-1': 'Roll back', 'order-2': 'Commit' })) {
+      await page.getByRole('row', { name: ref }).getByRole('button', { name }).click();
+      await page.getByRole('dialog').getByText(`the 1 record of ${ref}`).waitFor();
+      await page.getByRole('dialog').getByRole('button', { name }).click();
+      await page.getByRole('row', { name: ref }).waitFor({ state: 'detached' });
+    }
+    await page.getByText('No transaction is waiting for a verdict.').waitFor();
+    const { records } = await client.topic('sales', utf8).read({ waitMs: 30_000 });
+    expect(records.map(({ value }) => value)).toEqual(['order-2']);
+  });
+});
