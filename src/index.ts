@@ -38,28 +38,29 @@ export {
 } from './client/index.ts';
 export { ConfigError } from './server/index.ts';
 
-/** Every key of docs/configuration.md, by group. */
+/** The settings of an embedded broker: every key of docs/configuration.md, nested by group, and the following. */
 export interface BrokerConfig extends Omit<ConfigInput, 'listen'> {
-  /** host:port for clients and HTTP; false: none, only client() reaches the broker. */
+  /** The `host:port` for clients and HTTP. With `false`, only client() reaches the broker. */
   readonly listen?: string | false;
-  /** Where the broker logs instead of stderr; a pino logger fits. */
+  /** A logger, such as one of pino, to use instead of stderr. */
   readonly logger?: NonNullable<ServerOptions['logger']>;
 }
 
+/** A node that runs inside this process. */
 export interface Broker extends AsyncDisposable {
   readonly nodeId: string;
-  /** Where clients of other processes connect; undefined without a listener. */
+  /** The address for clients in other processes. It is undefined without a listener. */
   readonly url: string | undefined;
   readonly status: NodeServer['status'];
-  /** A new client of this broker in this process. Closed with the broker at the latest. @throws LogError CLOSED */
+  /** Creates an in-process client, which closes when the broker stops. @throws LogError CLOSED */
   client(options?: ConnectOptions): Client;
-  /** Resolves once the broker serves. @throws LogError CLOSED, ABORTED */
+  /** Resolves once the broker serves requests. @throws LogError CLOSED, ABORTED */
   ready(options?: { readonly signal?: AbortSignal }): Promise<void>;
-  /** Takes the node out of traffic: it leads nothing, and clients move to other nodes. */
+  /** Takes the node out of service: it transfers its leaderships, and clients move to other nodes. */
   drain(): Promise<void>;
   /** Closes clients, listeners and logs; resolves when the data directory is free. */
   stop(): Promise<void>;
-  /** A scrape in the Prometheus text format. */
+  /** Returns the metrics in the Prometheus text format. */
   metrics(): Promise<string>;
 }
 
@@ -67,9 +68,10 @@ export interface Broker extends AsyncDisposable {
 const IN_PROCESS_URL = 'ws://in-process.invalid:4437/v1/ws';
 
 /**
- * Recovers the logs, opens the listeners and resolves; await ready() before the first append.
- * A broker without `peers` is a cluster of one and forms it by itself.
- * @throws ConfigError for values that make no sense or a port that is taken; LOCKED or FOREIGN data directories.
+ * Starts a broker inside this process. Resolves after recovering the logs and opening the listeners; await ready()
+ * before the first append. Without `peers`, it forms a single-node cluster.
+ * @throws ConfigError for invalid values or a port in use; LOCKED or FOREIGN for a data directory that belongs to
+ * another process or node.
  */
 export async function createBroker(config: BrokerConfig = {}): Promise<Broker> {
   const { listen, logger, ...rest } = config;

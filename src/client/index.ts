@@ -5,10 +5,9 @@ import type { ConnectOptions } from './connection/options.ts';
 import { nodePlatform } from './connection/platform-node.ts';
 
 /**
- * Connects to a cluster by the address of one or more of its nodes (`host:port`, `ws://`, `http://`; a text may hold
- * several, separated by commas). LOGDRIVE_TOKEN and LOGDRIVE_CA, the path of a file, are the defaults of `auth` and
- * `ca`.
- * @throws LogError CONNECTION when no node answered within connectTimeoutMs.
+ * Connects to a cluster. `servers` lists one or more nodes as `host:port`, `ws://` or `http://` addresses, in an array
+ * or separated by commas.
+ * @throws LogError CONNECTION if no node responds within `connectTimeoutMs`.
  */
 export async function connect(
   servers: string | URL | readonly (string | URL)[],

@@ -6,24 +6,24 @@ import { checkOptions, integer } from './connection/options.ts';
 import type { Requests } from './connection/requests.ts';
 import type { When } from './producer/send-queue.ts';
 
-/** After a delay, or at a time. At most 90 days from now. */
+/** When to append: after a delay or at a time, at most 90 days from now. */
 export type LaterOptions = (
   | { readonly afterMs: number; readonly at?: undefined }
   | { readonly at: Date | number; readonly afterMs?: undefined }
 ) & {
-  /** Aborting it ends the waiting for the answer; records that were sent may still be appended. */
+  /** Aborting it stops waiting for the response; records that were sent may still be appended. */
   readonly signal?: AbortSignal | undefined;
 };
 
-/** One call: a record, or a batch of them. It is safe, and waits. */
+/** A delayed record or batch that is stored durably and waits until it is due. */
 export interface Later {
-  /** For `logdrive later rm`. */
+  /** The id for admin.cancelLater() and `logdrive later rm`. */
   readonly id: string;
   readonly topic: string;
   readonly partition: number;
   /** When it will be appended, in ms since the epoch. */
   readonly dueMs: number;
-  /** Resolves with false when it was too late: the records are in the topic, or will be at once. */
+  /** Cancels the records. @returns false if it was too late: they are in the topic, or about to be. */
   cancel(): Promise<boolean>;
 }
 

@@ -2,39 +2,40 @@
 import { type MirrorMark, type Timeline, TOMBSTONE_RETENTION_MS_DEFAULT, type TopicInfo } from '../protocol/index.ts';
 import type { OptionNames } from './connection/options.ts';
 
-/** Only whole segments are deleted, so up to one segment more is kept. */
+/** The retention limits of a topic. Only whole segments are deleted, so up to one more segment is kept. */
 export interface RetentionSpec {
-  /** For each partition. Default: no limit. */
+  /** The maximum size of each partition. Default: no limit. */
   readonly maxBytes?: number | undefined;
-  /** Default: no limit. */
+  /** The maximum age of a record. Default: no limit. */
   readonly maxAgeMs?: number | undefined;
-  /** Records of each partition. Default: no limit. */
+  /** The maximum number of records in each partition. Default: no limit. */
   readonly maxRecords?: number | undefined;
-  /** Streams without a new record for so long are deleted. Default: none is. */
+  /** Deletes a stream after this long without a new record. Default: never. */
   readonly streamIdleMs?: number | undefined;
-  /** True: records go once every work queue of the topic has settled them. */
+  /** Deletes records once all work queues of the topic have settled them. Default: false. */
   readonly settled?: boolean | undefined;
 }
 
 export interface TopicSpec {
-  /** 1 to 200 of A-Z a-z 0-9 . _ - without a leading dot. */
+  /** The name: 1 to 200 characters of `A-Z a-z 0-9 . _ -`, without a leading dot. */
   readonly name: string;
-  /** Default 1. */
+  /** The number of partitions. Default: 1. */
   readonly partitions?: number;
-  /** Default: 3, or the number of nodes if there are fewer. */
+  /** The number of replicas per partition. Default: 3, or all nodes if there are fewer. */
   readonly replicas?: number;
   /** The first offset of each partition, to restore a topic. Default: 0. */
   readonly firstOffsets?: readonly number[];
+  /** When old records are deleted. Default: never. */
   readonly retention?: RetentionSpec;
   /**
-   * Keeps only the latest record of each key. Records must have keys. An empty value deletes its key, and is kept for a
-   * time. `retention` applies as well. Default: off.
+   * Keeps only the latest record of each key, so every record needs a key. An empty value is a tombstone that deletes
+   * its key. `retention` also applies. Default: off.
    */
   readonly compaction?: {
-    /** Default: 24 hours. */
+    /** How long tombstones are kept. Default: 24 hours. */
     readonly tombstoneRetentionMs?: number;
   };
-  /** Makes the records of each key a stream. The number of partitions is fixed then. Default: off. */
+  /** Makes each key's records a stream, and fixes the number of partitions. Default: off. */
   readonly streams?: boolean;
   /** To restore a topic that was switched to streams: `streamsFrom` of each partition. */
   readonly streamsFrom?: readonly number[];
@@ -58,9 +59,9 @@ export const TOPIC_OPTIONS: OptionNames<TopicSpec> = {
 };
 
 export interface TopicDifference {
-  /** 'partitions', 'replicas', 'retention.maxAgeMs', 'compaction.tombstoneRetentionMs' and so on. */
+  /** The field that differs, such as `partitions` or `retention.maxAgeMs`. */
   readonly member: string;
-  /** undefined: none, or no limit. */
+  /** The value in the spec. Undefined means none, or no limit. */
   readonly asked: number | boolean | undefined;
   readonly actual: number | boolean | undefined;
 }

@@ -73,9 +73,9 @@ export function withTrace(headers: readonly RecordHeader[], baggage: boolean): r
 }
 
 /**
- * Runs a function as a part of the trace in which a record was appended. Workers do so by themselves.
- * @param options `baggage: true` also continues the baggage of the record.
- * @returns what it returns.
+ * Runs a function within the trace in which a record was appended. Workers do this automatically. With `baggage: true`,
+ * it also continues the record's baggage.
+ * @returns the function's result.
  */
 export function continueTrace<T>(
   record: { readonly headers: readonly DecodedHeader[] },

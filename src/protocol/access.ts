@@ -11,30 +11,30 @@ const STREAM_RIGHTS = ['append', 'read', 'manage'] as const;
 export type StreamRight = (typeof STREAM_RIGHTS)[number];
 
 /**
- * What a caller may do. Rights only allow: what no right covers is refused. A pattern is a name, or the beginning of
- * one and `*`. Behind the whole name of a topic and `/` it means streams: `chats/u42~*`. No name of a topic has a `/`.
+ * The permissions of a caller. Whatever they do not allow is refused. A pattern is a name, or a prefix followed by `*`.
+ * After a full topic name and `/`, it matches streams: `chats/u42~*`.
  */
 export interface Rights {
-  /** Topics to append to. */
+  /** The topics that the caller may append to. */
   readonly append?: readonly string[] | undefined;
-  /** Topics to read. */
+  /** The topics that the caller may read. */
   readonly read?: readonly string[] | undefined;
-  /** Topics whose work queues it may take from and settle. */
+  /** The topics whose jobs the caller may take and settle. */
   readonly work?: readonly string[] | undefined;
-  /** Topics to create, change and delete, with their work queues. */
+  /** The topics that the caller may create, change and delete, including their work queues. */
   readonly manage?: readonly string[] | undefined;
-  /** Consumer groups and locks to use. */
+  /** The consumer groups and locks that the caller may use. */
   readonly names?: readonly string[] | undefined;
-  /** Metrics, nodes, all topics and lags, but no records. */
+  /** Allows viewing metrics, nodes, all topics and lag, but no records. */
   readonly monitor?: boolean | undefined;
-  /** Everything. */
+  /** Allows everything. */
   readonly admin?: boolean | undefined;
 }
 
 export const NO_RIGHTS: Rights = {};
 export const ALL_RIGHTS: Rights = { admin: true };
 
-/** Of one user on one node. Absent: no limit. */
+/** The limits of one user on each node. An absent field means no limit. */
 export interface Quota {
   readonly connectionsMax?: number | undefined;
   readonly appendBytesPerSecond?: number | undefined;
@@ -50,12 +50,15 @@ export const QUOTA_FIELDS: readonly (keyof Quota)[] = [
 ];
 
 export interface TokenInfo {
-  /** 16 hex digits, not secret. */
+  /** The token's id: 16 hex digits, which are not secret. */
   readonly id: string;
   readonly createdAtMs: number;
-  /** Absent: it does not expire. */
+  /** When the token expires. Absent if it never does. */
   readonly expiresAtMs?: number | undefined;
-  /** With `uses`, in a list: when a client last used it. Absent: not since the nodes started that answered. */
+  /**
+   * When a client last used the token, in a list with `uses`. Absent if it was not used since the responding nodes
+   * started.
+   */
   readonly usedAtMs?: number | undefined;
 }
 
@@ -65,11 +68,11 @@ export interface ScramVerifier {
   readonly serverKey: string;
 }
 
-/** What the cluster keeps of a token. It serves to check the token, not to log in. */
+/** What the cluster stores of a token. It can verify the token, but cannot be used to log in. */
 export interface StoredToken extends TokenInfo {
   /** SHA-256 of the whole token, base64url. */
   readonly hash: string;
-  /** Made with the token, since they cannot be made later. */
+  /** The SCRAM verifiers, which can only be derived when the token is created. */
   readonly scram: {
     readonly salt: string;
     readonly iterations: number;
@@ -93,33 +96,36 @@ export interface UserInfo extends Rights {
   readonly tokens: readonly TokenInfo[];
 }
 
-/** To restore a user in another cluster, where its tokens work as before. */
+/** A user with its token hashes, for restoring it in another cluster. */
 export interface ExportedUser extends Omit<UserInfo, 'tokens'> {
   readonly tokens: readonly StoredToken[];
 }
 
-/** The only time that the token itself is shown. */
+/** A newly created token. This is the only time that the token itself is shown. */
 export interface NewToken extends TokenInfo {
   readonly token: string;
 }
 
-/** Rights for tokens whose claims have all of these values; without conditions for every token of the issuer. */
+/**
+ * Permissions for tokens whose claims have all values of `when`. Without conditions, it applies to all of the issuer's
+ * tokens.
+ */
 export interface Grant extends Rights {
   readonly when?: Readonly<Record<string, string>> | undefined;
 }
 
-/** A public key as JSON Web Key. */
+/** A public key as a JSON Web Key. */
 export type PublicKey = Readonly<Record<string, string>>;
 
-/** Who signs tokens that nodes accept beside those of users: an application, or an outside identity provider. */
+/** An application or identity provider whose signed tokens the nodes accept. */
 export interface IssuerSettings {
   readonly name: string;
   /**
-   * The claim `iss` of its tokens. The name of the issuer: it is an application of your own, with a key that `logdrive
-   * issuer add` made. Its tokens live for one hour at most, and have no more rights than they claim.
+   * The `iss` claim of its tokens. If it equals the issuer's name, the issuer is your own application, with a key from
+   * `logdrive issuer add`; its tokens last at most one hour, and have only the permissions that they claim.
    */
   readonly iss: string;
-  /** The claim `aud`. Absent: the id of the cluster. */
+  /** The `aud` claim of its tokens. Default: the cluster id. */
   readonly aud?: string | undefined;
   readonly keys: readonly PublicKey[];
   /** Where nodes fetch the keys, instead of `keys`. */
@@ -127,7 +133,7 @@ export interface IssuerSettings {
   readonly grants: readonly Grant[];
 }
 
-/** The caller itself. */
+/** The identity and permissions of the caller. */
 export interface CallerInfo extends Rights {
   readonly name: string;
   /** 'owner': the credential was read from the node's data directory. */

@@ -18,9 +18,9 @@ export interface BalancePlan {
 }
 
 export interface ReplicaMove {
-  /** Absent: a replica is added. */
+  /** The source node. Absent if a replica is added. */
   readonly from?: string | undefined;
-  /** Absent: a replica is removed, or a canceled move is taken back. */
+  /** The target node. Absent if a replica is removed, or a canceled move is rolled back. */
   readonly to?: string | undefined;
 }
 
@@ -52,7 +52,7 @@ export interface NodeBalance {
 }
 
 export interface BalanceStatus {
-  /** A balancing run is on. */
+  /** True during a balancing run. */
   readonly isRunning: boolean;
   /** No replica is moving or waiting to move, for a run or for any other reason. */
   readonly isDone: boolean;

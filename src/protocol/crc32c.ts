@@ -5,7 +5,7 @@
  * Reflected polynomial 0x82f63b78, initial value and final xor 0xffffffff. crc32c('123456789') is 0xe3069283.
  */
 
-/** @param seed The checksum of the bytes before these, to go on from. */
+/** Computes a CRC-32C checksum. @param seed The checksum of the preceding bytes. */
 export type Crc32c = (bytes: Uint8Array, seed?: number) => number;
 
 const POLYNOMIAL = 0x82f63b78;

@@ -196,7 +196,7 @@ export class LogError extends Error {
   readonly outcome: Outcome;
   readonly details: ErrorDetails;
 
-  /** @param what What happened, to what, in one sentence; the table's sentence when absent. */
+  /** @param what What happened, in one sentence. It defaults to the description of the code. */
   constructor(code: ErrorCode, what?: string, options: LogErrorOptions = {}) {
     super(what ?? ERROR_TABLE[code].sentence, options.cause === undefined ? undefined : { cause: options.cause });
     this.name = 'LogError';
@@ -210,7 +210,7 @@ export class LogError extends Error {
     return ERROR_TABLE[this.code].isRetriable;
   }
 
-  /** Includes the message, which JSON.stringify() leaves out of an Error. */
+  /** Converts the error to JSON, including the message, which JSON.stringify() omits for other errors. */
   toJSON(): object {
     return { ...this, message: this.message };
   }

@@ -12,18 +12,18 @@ export interface GrantedPartition {
 export interface GroupPosition {
   /** The offset to read next. */
   readonly next: number;
-  /** Of the record before it, when the consumer knew it. */
+  /** The term of the preceding record, if the consumer knew it. */
   readonly term?: number | undefined;
-  /** Whatever the consumer keeps with it. */
+  /** Arbitrary text that is stored with the position. */
   readonly note?: string | undefined;
 }
 
 export interface PositionUpdate extends GroupPosition {
   readonly topic: string;
   readonly partition: number;
-  /** Of the consumer that saves, for a partition that it owns. */
+  /** The fencing token of the saving consumer, for a partition that it owns. */
   readonly grant?: number | undefined;
-  /** The update happens only if the position is still this one; null: only if there is none. */
+  /** Saves only if the position still has this value, or with `null` if there is none. */
   readonly ifWas?: number | null | undefined;
 }
 
@@ -57,9 +57,9 @@ export interface GroupPartitionInfo {
   readonly partition: number;
   /** The consumer that reads it. */
   readonly owner?: string | undefined;
-  /** Absent: none was saved. */
+  /** The saved position: the offset to read next. Absent if none was saved. */
   readonly next?: number | undefined;
-  /** Of the record before the position, when the consumer knew it. */
+  /** The term of the record before the position, if the consumer knew it. */
   readonly term?: number | undefined;
   readonly note?: string | undefined;
   /** When the position was saved, in ms since the epoch. */
@@ -70,9 +70,11 @@ export interface GroupPartitionInfo {
 
 export interface GroupInfo {
   readonly group: string;
-  /** Owners of a lock are in the order of the line: the first one has it. */
+  /**
+   * Whether this is a consumer group or a lock. A lock's `consumers` are in queue order, and the first one holds it.
+   */
   readonly kind: 'group' | 'lock';
-  /** It is deleted when it had no consumer for so long, and nobody saved a position. Absent: never. */
+  /** The group is deleted after this long without consumers or saves. Absent if it never expires. */
   readonly expiresAfterMs?: number | undefined;
   readonly consumers: readonly GroupConsumerInfo[];
   readonly partitions: readonly GroupPartitionInfo[];

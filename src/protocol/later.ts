@@ -2,20 +2,20 @@
 import { LogError } from './errors.ts';
 import type { MissingPartition } from './topics.ts';
 
-/** One call for later: a record, or a batch of them. */
+/** A delayed record or batch. */
 export interface LaterInfo {
-  /** For its cancellation. */
+  /** The id for cancelLater(). */
   readonly id: string;
   readonly partition: number;
   /** When it will be appended, in ms since the epoch. */
   readonly dueMs: number;
-  /** How many records it has. */
+  /** The number of records. */
   readonly records: number;
-  /** The key of the first one, if that is text. */
+  /** The key of the first record, if it is text. */
   readonly key?: string | undefined;
-  /** Why it is due and was not appended yet. */
+  /** Why the records are overdue. */
   readonly trouble?: string | undefined;
-  /** Its record batch in base64, if that was wanted. */
+  /** The record batch in base64, if it was requested. */
   readonly batch?: string | undefined;
   /** Whether the keys of the batch chose its partition. Only with `batch`, and only if it has keys. */
   readonly isByKey?: boolean | undefined;

@@ -5,12 +5,9 @@ export const VERDICTS = ['commit', 'rollback'] as const;
 export type Verdict = (typeof VERDICTS)[number];
 
 /**
- * What became of the records of a committed transaction:
- *
- * - `delivered`: all are in their topics.
- * - `pending`: their arrival was not confirmed in time. They arrive later, or already have.
- * - `dropped`: at least one was dropped, because its topic was deleted or its stream is closed.
- * - `repeated`: nothing was appended, because another attempt with the same `ref` was committed.
+ * The result of a commit. `delivered`: all records are in their topics. `pending`: their arrival was not confirmed in
+ * time; they arrive later or already have. `dropped`: at least one was dropped, because its topic was deleted or its
+ * stream is closed. `repeated`: nothing was appended, because another attempt with the same `ref` was committed.
  */
 export type Delivery = (typeof DELIVERIES)[number];
 export const DELIVERIES = ['delivered', 'pending', 'dropped', 'repeated'] as const;
@@ -28,14 +25,14 @@ export interface Decided {
 export interface PreparedInfo {
   readonly outbox: string;
   readonly id: string;
-  /** What the application calls the transaction: the processes of the outbox are asked about it by this. */
+  /** The application's identifier of the transaction, which is passed to `check`. */
   readonly ref: string;
   readonly records: number;
-  /** In ms since the epoch. */
+  /** When the records were prepared, in ms since the epoch. */
   readonly preparedMs: number;
-  /** When the processes of the outbox are asked, or are asked again. */
+  /** When the next check is due. */
   readonly checkMs: number;
-  /** How often they were asked. */
+  /** The number of checks so far. */
   readonly checks: number;
 }
 

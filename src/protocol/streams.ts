@@ -63,11 +63,11 @@ export interface StreamInfo {
   /** The offset of its last record. */
   readonly version: number;
   readonly isClosed: boolean;
-  /** How many can be read. */
+  /** The number of readable records. */
   readonly records: number;
-  /** The offset of the first one; behind the version when there is none. */
+  /** The offset of the first readable record. It is greater than the version if there is none. */
   readonly earliest: number;
-  /** It was deleted, and no record came since. */
+  /** Set if the stream was deleted and has had no append since. */
   readonly isDeleted?: true;
   /** Whether the records that were last deleted are gone from the disks of all replicas. Absent: none were deleted. */
   readonly erased?: boolean;

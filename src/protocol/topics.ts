@@ -3,20 +3,20 @@ import type { ReplicaMove } from './balance.ts';
 import type { NodeInfo } from './messages.ts';
 import type { Timeline } from './timelines.ts';
 
-/** undefined: no bound. */
+/** The retention limits of a topic. An undefined field means no limit. */
 export interface Retention {
   readonly maxBytes: number | undefined;
   readonly maxAgeMs: number | undefined;
   readonly maxRecords: number | undefined;
-  /** Streams without a new record for so long are deleted. */
+  /** Streams are deleted after this long without a new record. */
   readonly streamIdleMs?: number | undefined;
-  /** True: records go once every work queue of the topic has settled them. */
+  /** Records are deleted once all work queues of the topic have settled them. */
   readonly settled?: boolean | undefined;
 }
 
 /** The policy of a topic that keeps the latest record of each key. */
 export interface Compaction {
-  /** How long a tombstone stays after it was appended, at least: >= 1. */
+  /** The minimum time for which a tombstone is kept after its append; at least 1. */
   readonly tombstoneRetentionMs: number;
 }
 
@@ -25,12 +25,12 @@ export interface PartitionInfo {
   readonly leader: string | undefined;
   readonly term: number;
   readonly replicas: readonly string[];
-  /** Absent: no replica is moving. */
+  /** The replica move in progress, if any. */
   readonly move?: ReplicaMove;
   readonly earliest: number;
   readonly tail: number;
   readonly state: 'ok' | 'damaged' | 'unknown';
-  /** The topic was switched to streams: records before this one close or delete none. Absent: all may. */
+  /** The offset at which the topic was switched to streams. Earlier records cannot close or delete a stream. */
   readonly streamsFrom?: number;
   /** Size of the leader's replica before packing, as retention counts it. Only describeTopic() reports it. */
   readonly storedBytes?: number;
@@ -38,23 +38,23 @@ export interface PartitionInfo {
   readonly diskBytes?: number;
 }
 
-/** A partition that did not answer, for a caller that asks for the answer of the others (`partial`). */
+/** A partition that did not respond to a `partial` request. */
 export interface MissingPartition {
   readonly partition: number;
   readonly reason: string;
 }
 
-/** The topic is a copy of one in another cluster: until it is promoted, its mirror alone appends to it. */
+/** Marks a topic as a copy of one in another cluster. Until it is promoted, only its mirror can append. */
 export interface MirrorMark {
-  /** The address of the other cluster, for people. */
+  /** The address of the source cluster, for display. */
   readonly source: string;
   /** The id of the other cluster. */
   readonly clusterId: string;
-  /** The id that the topic has there: another one of the same name is not copied into this one. */
+  /** The topic's id in the source cluster. Another topic with the same name is not copied into this one. */
   readonly topicId: number;
-  /** Of the lock that the mirror holds. Appends of an earlier holder are refused. */
+  /** The fencing token of the mirror's lock. Appends of earlier holders are refused. */
   readonly epoch: number;
-  /** It was a copy until then. */
+  /** Set once the copy was promoted. */
   readonly isPromoted?: true | undefined;
 }
 
@@ -63,20 +63,20 @@ export interface TopicInfo {
   readonly id: number;
   readonly partitions: readonly PartitionInfo[];
   readonly retention: Retention;
-  /** Absent: every record stays until retention lets it go. */
+  /** The compaction policy. Absent if the topic is not compacted. */
   readonly compaction?: Compaction | undefined;
-  /** The records of one key are a stream. */
+  /** Set if each key's records are a stream. */
   readonly streams?: true | undefined;
-  /** Absent: it is no copy. */
+  /** The source of the topic. Absent if it is not a copy. */
   readonly mirror?: MirrorMark | undefined;
   /** Its history, oldest first, if it was copied or restored. Job ids come from it. */
   readonly timelines?: readonly Timeline[] | undefined;
-  /** A promotion has begun and not ended. Nobody can write until it is repeated. */
+  /** Set while a promotion is incomplete. Nobody can write until the promotion is repeated. */
   readonly isPromoting?: true | undefined;
 }
 
 export interface MemberInfo extends NodeInfo {
-  /** Both are known from feature level 10 on. */
+  /** The node's availability zone. Like `machine`, it is known from feature level 10 on. */
   readonly zone?: string | undefined;
   readonly machine?: string | undefined;
   /** The node is drained, and its replicas move away too. */
@@ -84,11 +84,11 @@ export interface MemberInfo extends NodeInfo {
 }
 
 export interface ClusterInfo {
-  /** undefined until the cluster is formed. */
+  /** The cluster's id. It is undefined until the cluster has formed. */
   readonly clusterId: string | undefined;
   readonly nodeId: string;
   readonly nodes: readonly MemberInfo[];
   readonly catalogLeader: string | undefined;
-  /** In force; undefined: a node of the first release answered. */
+  /** The current feature level. It is undefined if a 0.1.0 node responded. */
   readonly featureLevel?: number | undefined;
 }

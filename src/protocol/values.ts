@@ -11,11 +11,9 @@ import { TOMBSTONE_RETENTION_MS_DEFAULT } from './limits.ts';
 export type TopicRef = { readonly name: string } | { readonly id: number };
 
 /**
- * What a read promises:
- * 'any': what the answering replica knows to be committed;
- * 'atLeast': as 'any', and the record of the token with everything before it is among it;
- * 'linearizable': everything acknowledged to any client before the read began;
- * 'lease': the same, as long as the clocks of the nodes stay within the configured drift.
+ * The consistency of a read. `any` returns what the responding replica knows to be committed. `atLeast` also includes
+ * the token's record and all earlier ones. `linearizable` includes everything acknowledged to any client before the
+ * read began. `lease` does the same while clock drift stays within the configured bound.
  */
 export type ReadLevel = 'any' | 'atLeast' | 'linearizable' | 'lease';
 

@@ -8,6 +8,7 @@ import { LogError, shown } from '../../protocol/index.ts';
 import type { Platform } from './platform.ts';
 import { startTimeLimit } from './time-limit.ts';
 
+/** An access token, or a function that returns one. */
 export type TokenSource = string | (() => string | Promise<string>);
 
 export class Credentials {

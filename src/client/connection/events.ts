@@ -2,9 +2,10 @@
 import type { LogError } from '../../protocol/index.ts';
 import { onAbort } from './on-abort.ts';
 
+/** An event of client.events(). */
 export type ClientEvent =
   | { readonly kind: 'connected'; readonly node: string; readonly url: string }
-  /** A connection was lost; operations under way are moved or retried. */
+  /** A connection was lost; operations in flight are moved or retried. */
   | { readonly kind: 'reconnecting'; readonly node: string; readonly url: string; readonly error: LogError }
   /** A node asked its clients to leave, for example before a restart. */
   | { readonly kind: 'goaway'; readonly node: string; readonly url: string; readonly reason: string }
@@ -27,12 +28,12 @@ export type ClientEvent =
       readonly waitedMs: number;
       readonly error: LogError;
     }
-  /** A consumer in a group cannot save its positions at the moment. It reads on, and the next save has them all. */
+  /** A consumer in a group cannot save its positions at the moment. It keeps reading, and the next save covers them. */
   | {
       readonly kind: 'unsaved';
       readonly group: string;
       readonly topic: string;
-      /** Since the first attempt that failed. */
+      /** The time since the first failed attempt. */
       readonly waitedMs: number;
       readonly error: LogError;
     }
@@ -43,16 +44,16 @@ export type ClientEvent =
       readonly queue: string;
       readonly partition: number;
       readonly offset: number;
-      /** Its id. */
+      /** The job's id. */
       readonly job: string;
       readonly deliveries: number;
       readonly error: Error;
     }
   /** A worker takes no more jobs, because of `error`. */
   | { readonly kind: 'worker-ended'; readonly topic: string; readonly queue: string; readonly error: LogError }
-  /** A run of a schedule has failed, or the cluster could not be asked for it. It is tried again. */
+  /** A run of a schedule has failed, or its state could not be read or saved. It is retried. */
   | { readonly kind: 'schedule-failed'; readonly schedule: string; readonly error: LogError }
-  /** A process of an outbox could not say what became of a transaction. It is asked again. */
+  /** The `check` function of an outbox gave no verdict. It is called again later. */
   | { readonly kind: 'check-failed'; readonly outbox: string; readonly error: LogError }
   /**
    * Retention removed unread records of a subscription with onTrimmed 'earliest': offsets `from` to `to` were skipped.

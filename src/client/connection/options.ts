@@ -7,46 +7,53 @@ import { LogError, shown } from '../../protocol/index.ts';
 import type { BackoffOptions } from './backoff.ts';
 import type { TokenSource } from './credentials.ts';
 
+/** Exponential backoff with jitter: each delay is random, up to a bound that grows with every attempt. */
 export interface ReconnectOptions {
-  /** Upper bound of the first delay, ms. Delays are random between 0 and the bound. */
+  /** The bound of the first delay. Default: 100. */
   readonly minDelayMs?: number;
-  /** Upper bound of all delays, ms. */
+  /** The maximum bound. Default: 10000. */
   readonly maxDelayMs?: number;
-  /** Growth of the bound from one attempt to the next. */
+  /** The growth of the bound per attempt. Default: 2. */
   readonly factor?: number;
 }
 
 export interface ConnectOptions {
-  /** Name of this client in the nodes' logs, at most 128 bytes. */
+  /** The client's name in the nodes' logs, at most 128 bytes. */
   readonly clientId?: string;
-  /** 'low': an overloaded node refuses the appends of this client before those of others. */
+  /** An overloaded node refuses the appends of `'low'` clients first. Default: `'normal'`. */
   readonly priority?: 'normal' | 'low';
   /**
-   * The token of a user, or a function that returns one. The function is called again before a token expires. Sent in
-   * the first message, never in a URL.
+   * An access token, or a function that returns one and is called again before it expires. The token is never sent in a
+   * URL. Default: `LOGDRIVE_TOKEN`.
    */
   readonly auth?: { readonly token: TokenSource };
-  /** Node.js only: the CA certificates to trust, as PEM text, or a function that returns it for each connection. */
+  /**
+   * Node.js only: the CA certificates to trust, as PEM text, or a function that returns it for each connection.
+   * Default: the file `LOGDRIVE_CA`.
+   */
   readonly ca?: string | (() => string);
-  /** true: a token may be sent without TLS to other machines, because the network itself is encrypted. */
+  /** Allows sending a token to other machines without TLS, on an encrypted network. Default: false. */
   readonly plaintext?: boolean;
-  /** Aborting it closes the client. */
+  /** Closes the client when aborted. */
   readonly signal?: AbortSignal | undefined;
-  /** Time limit of connect(), and of each attempt to connect to a node, ms. */
+  /** The time limit of connect() and of each connection attempt. Default: 5000. */
   readonly connectTimeoutMs?: number;
-  /** Time limit of one operation with all its retries, ms. */
+  /** The time limit of one operation, including retries. Default: 10000. */
   readonly requestTimeoutMs?: number;
-  /** Interval of heartbeats on an idle connection, ms. After two without a response it is closed. */
+  /** The heartbeat interval. Two missed heartbeats close a connection. Default: 15000. */
   readonly heartbeatMs?: number;
-  /** false: a lost connection is not replaced, and operations are not retried. */
+  /** The backoff between attempts. `false` disables retries and automatic reconnection. */
   readonly reconnect?: false | ReconnectOptions;
-  /** false: connect only to the given servers, not to other nodes of their cluster. */
+  /** With `false`, the client connects only to the given servers, not to other nodes. Default: true. */
   readonly discover?: boolean;
   /** The availability zone of this client. Reads and subscriptions prefer replicas on nodes with the same `zone`. */
   readonly zone?: string | undefined;
-  /** true: after ten temporary failures in a row, appends to a topic fail at once, except for one a second. */
+  /**
+   * Enables a circuit breaker: after ten consecutive transient failures, appends to a topic fail fast, except for one
+   * attempt per second. Default: false.
+   */
   readonly breaker?: boolean;
-  /** true: records carry the OpenTelemetry baggage beside the trace, and workers continue it. */
+  /** Propagates OpenTelemetry baggage with the trace, from producers to workers. Default: false. */
   readonly baggage?: boolean;
 }
 

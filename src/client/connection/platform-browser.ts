@@ -13,6 +13,7 @@ import { openBrowserSocket } from './socket-browser.ts';
 const { clearInterval, clearTimeout, setInterval, setTimeout } = globalThis;
 const monotonicMs = performance.now.bind(performance);
 
+/** The platform of browsers. Only the browser build exports it. */
 export const browserPlatform: Platform = {
   // Date stays replaceable: it only sets timestamps.
   clock: { nowMs: () => Date.now(), monotonicMs },

@@ -41,6 +41,7 @@ function every(periodMs: number, fn: () => void): TimerHandle {
   return { cancel: () => clearInterval(timer) };
 }
 
+/** The platform of Node.js. */
 export const nodePlatform: Platform = {
   // Date stays replaceable: it only sets timestamps.
   clock: { nowMs: () => Date.now(), monotonicMs },

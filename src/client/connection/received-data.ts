@@ -12,7 +12,7 @@ import {
 } from '../../protocol/index.ts';
 
 export interface ReceivedBatch {
-  /** One whole batch, checked. */
+  /** One whole record batch, with a verified checksum. */
   readonly bytes: Bytes;
   /** First offset that is new to the consumer; the batch may begin below it. */
   readonly fromOffset: number;

@@ -3,6 +3,7 @@
 import { momentOf } from '../../base/times.ts';
 import { LogError, shown, type StartAt as WireStartAt } from '../../protocol/index.ts';
 
+/** Where reading starts. */
 export type StartAt =
   | 'earliest'
   /** The tail when the subscription starts: only later records. */
@@ -13,10 +14,7 @@ export type StartAt =
   /** This many records before the tail, or 'earliest' if there are fewer. */
   | { readonly last: number };
 
-/**
- * A saved position: `position` of a subscription, a copy of it as entries or as an object, or any of these parsed from
- * JSON.
- */
+/** A subscription's `position`, or a copy of it as entries or as an object, possibly parsed from JSON. */
 export type SavedPosition =
   | ReadonlyMap<number, number>
   | Readonly<Record<string, number>>

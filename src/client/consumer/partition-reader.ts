@@ -30,7 +30,7 @@ import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
 import type { Turns } from '../turns.ts';
 
-/** Where reading ends, as applications pass it. */
+/** Where reading ends. */
 export type EndAt =
   | { readonly offset: number }
   /** Before the first record appended at or after this time. */

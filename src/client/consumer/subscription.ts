@@ -9,22 +9,22 @@ import type { LogRecord } from '../records/record.ts';
 import type { EndAt } from './partition-reader.ts';
 
 export interface SubscribeOptions {
-  /** Where to start. The default is 'earliest', also for partitions that a saved position omits. */
+  /** Where to start. Partitions that a saved position omits use the default. Default: `'earliest'`. */
   readonly from?: StartAt | SavedPosition;
-  /** Ends the iteration there. 'tail' is the leader's tail when the subscription starts. */
+  /** Where the iteration ends. `'tail'` is the leader's tail when the subscription starts. Default: never. */
   readonly to?: 'tail' | EndAt;
   /**
-   * The read level of the start position. The default is 'any', or 'atLeast' with tokens. Later records are those that
-   * the replica knows to be committed.
+   * The read level of the start position. Later records are those that the replica knows to be committed. Default:
+   * `'any'`, or `'atLeast'` with tokens.
    */
   readonly level?: ReadLevel;
   /** The read tokens for the level 'atLeast', one for each partition. A partition without one is read at 'any'. */
   readonly tokens?: readonly string[];
-  /** The partitions to read. The default is all. */
+  /** The partitions to read. Default: all. */
   readonly partitions?: readonly number[];
-  /** The limit of bytes that are received but not yet delivered to the application, over all partitions. */
+  /** The size of the receive buffer, for all partitions together. Default: 4 MiB. */
   readonly maxBufferedBytes?: number;
-  /** What to do if retention removed the next record before it was read. */
+  /** What to do if retention removed the next record before it was read. Default: `'error'`. */
   readonly onTrimmed?: 'error' | 'earliest';
   /** Aborting it closes the subscription; the iteration throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
@@ -56,17 +56,18 @@ export interface GroupSubscribeOptions extends Pick<SubscribeOptions, 'maxBuffer
    * partitions at once, and no other consumer gets them if it restarts within the session timeout.
    */
   readonly instance?: string;
-  /** Where to start in partitions without a saved position. Default 'earliest'. */
+  /** Where to start in partitions without a saved position. Default: `'earliest'`. */
   readonly from?: StartAt;
-  /** The session timeout in ms: after this long without a heartbeat, other consumers get the partitions. */
+  /**
+   * The session timeout in ms: after this long without a heartbeat, other consumers get the partitions. Default: 30000.
+   */
   readonly sessionMs?: number;
-  /** How long the work in flight may take when a partition moves to another consumer, in ms. */
+  /** How long the work in flight may take when a partition moves to another consumer, in ms. Default: 60000. */
   readonly revokeMs?: number;
-  /** The interval at which positions are saved, in ms. With false, only save() saves them. */
+  /** The interval at which positions are saved, in ms. With false, only save() saves them. Default: 1000. */
   readonly saveMs?: number | false;
   /**
-   * Deletes the group and its positions after this many ms without a consumer. By default the group keeps its setting,
-   * and a new group never expires.
+   * Deletes the group and its positions after this long without a consumer. Default: unchanged, and initially never.
    */
   readonly expiresAfterMs?: number;
   /**
@@ -108,8 +109,9 @@ export const GROUP_SUBSCRIBE_OPTIONS: OptionNames<GroupSubscribeOptions> = {
 /** Offsets by partition. JSON.stringify() turns it into an object, which `from` accepts. */
 export type Position = ReadonlyMap<number, number>;
 
+/** A continuous read of a topic. Iterate over it with `for await`. */
 export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord<V, K>>, AsyncDisposable {
-  /** Whole batches: the fastest way to read. Leaving the loop closes the subscription. */
+  /** Iterates over whole batches, which is the fastest way to read. Leaving the loop closes the subscription. */
   batches(): AsyncIterable<RecordBatch<V, K>>;
   /** The records as a web stream. Canceling it closes the subscription. */
   readonly readable: ReadableStream<LogRecord<V, K>>;
@@ -120,11 +122,11 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   started(): Promise<Position>;
   /** Resolves when the application has read everything up to the last known tail. */
   caughtUp(): Promise<Position>;
-  /** The next offset for the application, by partition; without partitions whose start is not known yet. */
+  /** The next offset to deliver, by partition. It omits partitions whose start is not known yet. */
   readonly position: Position;
   /** Read token of the last delivered record, by partition: for other reads at level atLeast. */
   readonly tokens: ReadonlyMap<number, string>;
-  /** One past the last known committed record, by partition. */
+  /** The offset after the last known committed record, by partition. */
   readonly tail: Position;
   /** Number of records from position to tail, in all partitions. */
   readonly lag: number;
@@ -132,7 +134,9 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   seek(at: StartAt, partition?: number): void;
   /** Delivers nothing until resume(). The buffer fills, then the nodes stop sending. */
   pause(): void;
+  /** Resumes delivery after pause(). */
   resume(): void;
+  /** Closes the subscription, and ends the iteration. */
   close(): Promise<void>;
 }
 
@@ -145,7 +149,7 @@ export interface GroupSubscription<V, K = Uint8Array> extends Subscription<V, K>
   readonly consumer: string;
   /** The partitions that the consumer owns now. */
   readonly partitions: readonly number[];
-  /** Aborted when the partition was lost, and another consumer may work on its records. */
+  /** Returns a signal that aborts when this consumer loses the partition to another one. */
   signalOf(partition: number): AbortSignal;
   /**
    * Saves the positions of all handled records, or the given ones.

@@ -16,21 +16,21 @@ export interface ProducerOptions {
    */
   readonly id?: string;
   /**
-   * 0 to 4,000,000,000; needs `id`. A higher epoch fences all lower ones of the same id. The producer increments it
-   * when it continues after a failure, so leave space between your epochs.
+   * The fencing epoch, 0 to 4,000,000,000; needs `id`. A higher epoch fences all lower ones of the same id. The
+   * producer increments it when it continues after a failure, so leave gaps between your epochs.
    */
   readonly epoch?: number;
-  /** How long a batch waits for more records, ms. 0: only while earlier batches are in flight. */
+  /** How long a batch waits for more records. With 0, it waits only for batches in flight. Default: 0. */
   readonly lingerMs?: number;
-  /** Records in one batch. */
+  /** The maximum number of records per batch. Default: 10000. */
   readonly maxBatchRecords?: number;
-  /** Bytes of one batch. A larger record gets a batch of its own. */
+  /** The maximum size of a batch. A larger record gets its own batch. Default: 1 MiB. */
   readonly maxBatchBytes?: number;
-  /** Batches in flight for each partition; at most 5, the number that the leader remembers for deduplication. */
+  /** The maximum number of batches in flight per partition, from 1 to 5. Default: 5. */
   readonly maxInFlight?: number;
-  /** Bytes of records that are not acknowledged; above it `onFull` applies. */
+  /** The size of unacknowledged records above which `onFull` applies. Default: 32 MiB. */
   readonly maxBufferedBytes?: number;
-  /** When the buffer is full: 'wait' makes send() wait for space, 'reject' makes it fail with OVERLOADED. */
+  /** Whether send() waits or fails with OVERLOADED while the buffer is full. Default: `'wait'`. */
   readonly onFull?: 'wait' | 'reject';
 }
 

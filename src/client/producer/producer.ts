@@ -2,21 +2,25 @@
 import type { Ack, NewRecord } from '../records/record.ts';
 
 export interface AppendOptions {
-  /** Aborting it ends the waiting; a record that was sent may still be appended. */
+  /** Aborting it stops waiting. A record that was already sent may still be appended. */
   readonly signal?: AbortSignal | undefined;
 }
 
+/** An idempotent producer, which batches records and keeps their order in each partition. */
 export interface Producer<V, K = Uint8Array> extends AsyncDisposable {
-  /** Resolves when a majority has flushed the record. @throws LogError whose `outcome` says whether it was appended. */
+  /**
+   * Sends a record, and resolves when a majority has flushed it.
+   * @throws a LogError whose `outcome` says whether the record may have been appended.
+   */
   send(record: NewRecord<V, K>, options?: AppendOptions): Promise<Ack>;
   /**
-   * Accepts a record without a promise; flush() reports failures. Returns false above maxBufferedBytes: then wait for
-   * drained().
+   * Buffers a record without creating a promise; flush() reports failures.
+   * @returns false above `maxBufferedBytes`; wait for drained() then.
    * @throws LogError OVERLOADED at twice that size, INVALID, TOO_LARGE, CLOSED, or the failure that stopped the
-   *   producer.
+   * producer.
    */
   enqueue(record: NewRecord<V, K>): boolean;
-  /** Resolves when fewer than maxBufferedBytes are buffered. */
+  /** Resolves when fewer than `maxBufferedBytes` are buffered. */
   drained(): Promise<void>;
   /**
    * Sends open batches, and resolves when all records accepted before are acknowledged. @throws the first failure since
@@ -27,12 +31,13 @@ export interface Producer<V, K = Uint8Array> extends AsyncDisposable {
   resume(): void;
   /** Records written to it are enqueued, with back-pressure. Closing it flushes. */
   readonly writable: WritableStream<NewRecord<V, K>>;
-  /** Acks of all records, in order for each partition. From its first use on, unread acks count as buffered. */
+  /** The acks of all records, in order per partition. Once it is used, unread acks count toward the buffer. */
   readonly acks: ReadableStream<Ack>;
+  /** The size that counts toward `maxBufferedBytes`. */
   readonly bufferedBytes: number;
-  /** Batches sent and not answered, in all partitions. */
+  /** The number of unacknowledged batches in all partitions. */
   readonly inFlight: number;
   readonly lastAck: Ack | undefined;
-  /** Accepts no more records, flushes, then closes. @throws as flush(). */
+  /** Stops accepting records, flushes, and closes the producer. @throws the same errors as flush(). */
   close(): Promise<void>;
 }

@@ -2,13 +2,14 @@
 import type { LogRecord } from '../records/record.ts';
 
 export interface RetryOptions {
-  /** The delay before the retry, in ms. The default is the next step of the queue's backoffMs. */
+  /** The delay before the retry. Default: the next delay of the queue's `backoffMs`. */
   readonly afterMs?: number;
   /** The reason, which is stored with the dead letter if this was the last delivery. */
   readonly reason?: string;
 }
 
 export interface PostponeOptions {
+  /** The delay before the next delivery. */
   readonly afterMs: number;
 }
 
@@ -17,6 +18,7 @@ export interface WaitOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+/** One delivery of a record to a worker. */
 export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   /**
    * The job's id. It is the same for every delivery, even after a restore or a promotion. To handle a job once, store
@@ -64,7 +66,7 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   handBack(): Promise<void>;
 }
 
-/** Thrown by a handler: the job goes to the dead letters, without another attempt. */
+/** Throw it from a handler to dead-letter the job without another attempt. */
 export class Reject extends Error {
   constructor(reason: string, options?: ErrorOptions) {
     super(reason, options);

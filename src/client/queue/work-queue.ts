@@ -9,9 +9,9 @@ import type { QueueRef } from './taken-jobs.ts';
 import { HandlerWorker, JobLoop, type Worker } from './worker.ts';
 
 export interface WorkOptions<V = unknown, K = unknown> {
-  /** How many handlers run at a time. */
+  /** How many handlers run at a time. Default: 10. */
   readonly concurrency?: number;
-  /** Time limit of a handler, in ms. After it, the job's signal aborts and the job is retried. */
+  /** Time limit of a handler, in ms. After it, the job's signal aborts and the job is retried. Default: 600000. */
   readonly timeoutMs?: number;
   /** Aborting it ends the worker, as drain() does. */
   readonly signal?: AbortSignal | undefined;
@@ -20,12 +20,13 @@ export interface WorkOptions<V = unknown, K = unknown> {
 }
 
 export interface JobsOptions {
-  /** How many jobs may be in flight: taken, but not settled. */
+  /** How many jobs may be in flight: taken, but not settled. Default: 10. */
   readonly inHand?: number;
   /** Aborting it ends the iteration. Jobs in flight can still be settled. */
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A handle for one work queue of a topic. */
 export interface WorkQueue<V, K = Uint8Array> {
   readonly name: string;
   /**
@@ -34,8 +35,8 @@ export interface WorkQueue<V, K = Uint8Array> {
    */
   work(handler: (job: Job<V, K>) => unknown, options?: WorkOptions<V, K>): Worker;
   /**
-   * Gives a job the JSON value for which it waits by `job.waitFor(name)`, or will wait. The first answer counts.
-   * @throws LogError VERSION_CONFLICT for a second one, NOT_FOUND when the job is done
+   * Sends a job the JSON value that it awaits, or will await, with `job.waitFor(name)`. The first answer wins.
+   * @throws LogError VERSION_CONFLICT for a second answer, NOT_FOUND if the job is done.
    */
   answer(job: string, name: string, value: unknown, options?: Pick<JobsOptions, 'signal'>): Promise<void>;
   /** Iterates over jobs that the application settles itself. */

@@ -21,6 +21,7 @@ import type { Job } from './job.ts';
 import { Pace } from './pace.ts';
 import { type QueueRef, TakenJobs } from './taken-jobs.ts';
 
+/** A running worker, as returned by work(). */
 export interface Worker extends AsyncDisposable {
   /** Stops taking jobs, waits until the running handlers have ended, and returns the jobs that have not started. */
   drain(): Promise<void>;

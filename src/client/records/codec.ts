@@ -11,40 +11,42 @@ export interface RecordMeta {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** Ms since the epoch: the record's own timestamp. */
+  /** The record's own timestamp, in ms since the epoch. */
   readonly timestamp: number;
   readonly headers: readonly RecordHeader[];
 }
 
-/** What producers need of a codec. */
+/** The part of a codec that producers use. */
 export interface Encoder<V, K = Uint8Array> {
-  /** For error messages and tools; not stored. */
+  /** A label for error messages and tools. It is not stored. */
   readonly contentType: string;
+  /** Converts a value to bytes. */
   encodeValue(value: V): Uint8Array;
   /** Throws, or rejects, for a value that must not be appended. */
   checkValue?(value: V): unknown;
-  /** Without this one and decodeKey(), keys are bytes. */
+  /** Converts a key to bytes. Without it and decodeKey(), keys are bytes. */
   encodeKey?(key: K): Uint8Array;
 }
 
-/** What consumers need of a codec. */
+/** The part of a codec that consumers use. */
 export interface Decoder<V, K = Uint8Array> {
   readonly contentType: string;
-  /** @param bytes A view of the received batch: copy what is to be kept for long. */
+  /** Converts bytes to a value. @param bytes A view of the received batch; copy whatever you keep for long. */
   decodeValue(bytes: Uint8Array, record: RecordMeta): V;
-  /** Makes the value for the application of the decoded one. Throws, or rejects, for a value that it cannot use. */
+  /** Validates or transforms a decoded value. Throws, or rejects, for an unusable value. */
   convertValue?(value: V): V | Promise<V>;
+  /** Converts bytes to a key. */
   decodeKey?(bytes: Uint8Array): K;
 }
 
-/** `In`: values to append, if convertValue() makes others of them. */
+/** Encodes and decodes values and keys. `In` is the type to append, if convertValue() transforms it into another. */
 export interface Codec<V, K = Uint8Array, In = V> extends Encoder<In, K>, Decoder<V, K> {}
 
 const ENCODER = new TextEncoder();
 /** Fails for bytes that are not UTF-8, instead of replacing them. */
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The default: values and keys are bytes. */
+/** The default codec, which passes values and keys through as bytes. */
 export const bytes: Codec<Uint8Array, Uint8Array> = {
   contentType: 'application/octet-stream',
   encodeValue: (value) => value,
@@ -59,7 +61,7 @@ function encodeText(text: string): Uint8Array {
   return ENCODER.encode(text);
 }
 
-/** Values and keys are text. */
+/** A codec for string values and keys. */
 export const utf8: Codec<string, string> = {
   contentType: 'text/plain; charset=utf-8',
   encodeValue: encodeText,
@@ -69,12 +71,14 @@ export const utf8: Codec<string, string> = {
 };
 
 /**
- * JSON values with text keys. Without a schema their type is not checked. With one, a producer appends a value only if
- * both the value and its JSON fit, and a consumer gets what the schema makes of that JSON.
- *
- * An empty value, which deletes its key in a compacted topic, is read as undefined.
+ * Returns a codec for JSON values with string keys. Without a schema, their type is not checked. An empty value, which
+ * deletes its key in a compacted topic, is read as undefined.
  */
 export function json<T = unknown>(): Codec<T, string>;
+/**
+ * With a Standard Schema, such as one of Zod, a value is appended only if both it and its JSON are valid, and consumers
+ * get the schema's output.
+ */
 export function json<Schema extends StandardSchema>(
   schema: Schema,
 ): Codec<SchemaOutput<Schema>, string, SchemaInput<Schema>>;

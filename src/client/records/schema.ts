@@ -4,12 +4,13 @@
  */
 import { LogError, shown } from '../../protocol/index.ts';
 
+/** A validator that implements the Standard Schema interface. */
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;
     readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>;
-    /** For types only. */
+    /** Exists only for type inference. */
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
@@ -31,7 +32,7 @@ export type SchemaOutput<Schema extends StandardSchema> = Types<Schema>['output'
 const SHOWN_ISSUES = 3;
 const SHOWN_CHARS = 500;
 
-/** The `cause` of the error for a value that does not fit. */
+/** The `cause` of the error for a value that fails validation. */
 export class SchemaError extends Error {
   readonly issues: readonly SchemaIssue[];
 

@@ -38,64 +38,69 @@ import {
 import { closingOf } from './closing.ts';
 import { type StreamWriter, WriterOfStream, type WriterOptions } from './writer.ts';
 
-/** The offset of the last record of a stream; 'new': there is none. */
+/** The offset of a stream's last record, or `'new'` if it has none. */
 export type StreamVersion = number | 'new';
 
 export interface StreamAppendOptions {
-  /** Append only if this is the version of the stream. @throws LogError VERSION_CONFLICT */
+  /** Appends only if the stream has this version, and fails with VERSION_CONFLICT otherwise. */
   readonly ifVersion?: StreamVersion | undefined;
   readonly headers?: NewRecord<unknown>['headers'];
-  /** Close the stream with these records. */
+  /** Closes the stream with these records. */
   readonly close?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface StreamAck {
-  /** Of the last record: the version of the stream. Undefined for a repeated request whose place is forgotten. */
+  /**
+   * The offset of the last record, which is the stream's new version. It is undefined for a duplicate whose offset is
+   * no longer known.
+   */
   readonly offset: number | undefined;
   /** When the leader appended it, in ms since the epoch. */
   readonly timestamp: number;
 }
 
 export interface StreamReadOptions {
-  /** Start behind this record. Default: at the first one. */
+  /** Starts after this offset. Default: the first record. */
   readonly after?: number | undefined;
-  /** False: end at the last record, instead of waiting for more. */
+  /** Waits for new records. With `false`, the read ends at the last record. Default: true. */
   readonly follow?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface Folded<S> {
   readonly state: S;
-  /** For `ifVersion` of the append that follows from the state. */
+  /** The version that the state reflects. Pass it as `ifVersion` of the next append. */
   readonly version: StreamVersion;
 }
 
+/** The records of a topic that share one key. */
 export interface Stream<V, In = V> {
   readonly name: string;
   /**
-   * Fires when the stream is closed or deleted, but not when the connection is lost. From its first use on, the client
-   * follows the stream for it, until the client is closed.
+   * Aborts when the stream is closed or deleted, but not on a disconnect. Accessing it makes the client follow the
+   * stream until the client closes.
    */
   readonly closed: AbortSignal;
+  /** Appends a value, creating the stream if necessary. */
   append(value: In, options?: StreamAppendOptions): Promise<StreamAck>;
-  /** All of the values or none, one behind the other. */
+  /** Appends values atomically and consecutively. */
   appendBatch(values: readonly In[], options?: StreamAppendOptions): Promise<StreamAck>;
-  /** Appends the value after a time or at a time, unless the stream is closed then. Resolves once it is safe. */
+  /** Appends a value after a delay or at a time, unless the stream is closed by then. Resolves once it is durable. */
   appendLater(value: In, options: LaterOptions): Promise<Later>;
-  /** In order, then new records as they come, until the stream is closed. */
+  /** Reads the records in order, and then follows new ones until the stream is closed. */
   read(options?: StreamReadOptions): AsyncIterable<LogRecord<V, string>>;
-  /** Joins all records into one state. */
+  /** Reduces the stream's values to one state, and returns it with the matching version. */
   fold<S>(step: (state: S, value: V) => S, initial: S, options?: Pick<StreamReadOptions, 'signal'>): Promise<Folded<S>>;
-  /** Appends many small values, such as the tokens of a model, a few at a time. */
+  /** Returns a writer that batches many small values, such as the tokens of a language model. */
   writer(options?: WriterOptions): StreamWriter<In>;
-  /** No more records are taken. @throws LogError NOT_FOUND for a stream without a record */
+  /** Closes the stream to further appends. @throws LogError NOT_FOUND for a stream without records. */
   close(): Promise<void>;
-  /** Deletes the records below an offset. The version stays. @throws LogError NOT_FOUND, HAS_FORKS */
+  /** Deletes the records below an offset, keeping the version. @throws LogError NOT_FOUND, HAS_FORKS */
   trim(before: number): Promise<void>;
-  /** The name can be used again. @throws LogError NOT_FOUND */
+  /** Deletes the stream, and frees its name. @throws LogError NOT_FOUND */
   delete(): Promise<void>;
-  /** @throws LogError NOT_FOUND */
+  /** Returns the stream's version, record count and state. @throws LogError NOT_FOUND */
   info(): Promise<StreamInfo>;
 }
 

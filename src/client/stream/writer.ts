@@ -8,16 +8,16 @@ import { checkOptions, integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 
 export interface WriterOptions {
-  /** How long values are collected, ms. */
+  /** How long values are collected before they are appended. Default: 20. */
   readonly lingerMs?: number;
 }
 
 export interface StreamWriter<V> {
-  /** Returns at once. @throws LogError TOO_LARGE; that of an append that failed before, whose values are lost. */
+  /** Buffers a value. @throws LogError TOO_LARGE, or the error of an earlier append, whose values are lost. */
   write(value: V): void;
-  /** Resolves when all that was written is stored. */
+  /** Resolves when all written values are durable. */
   flush(): Promise<void>;
-  /** Stores what is left, and closes the stream with it. */
+  /** Appends the remaining values, and closes the stream. */
   close(): Promise<void>;
 }
 

@@ -5,8 +5,8 @@ import { type SigningKey, type TokenMinter, tokenMinterIn } from './minter.ts';
 export type { SigningKey, TokenMinter, TokenOptions } from './minter.ts';
 
 /**
- * Signs tokens with the key that `logdrive issuer add --key-out` writes, without a request to the cluster.
- * @throws LogError INVALID when the key is anything else.
+ * Returns a function that signs tokens locally, with the key from `logdrive issuer add --key-out`.
+ * @throws LogError INVALID for any other key.
  */
 export function tokenMinter(key: SigningKey): TokenMinter {
   return tokenMinterIn(nodePlatform.clock, key);

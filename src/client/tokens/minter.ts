@@ -25,11 +25,11 @@ export interface SigningKey {
   readonly aud: string;
 }
 
-/** The rights are cut down to those of the issuer. */
+/** The claims of a token. Its permissions are limited to those of the issuer. */
 export interface TokenOptions extends Rights {
-  /** Whose token it is. `logdrive issuer revoke` takes this name. */
+  /** The subject: the user that the token belongs to, as `logdrive issuer revoke` takes it. */
   readonly sub: string;
-  /** '15m', '90s'; at most one hour. */
+  /** The token's lifetime, such as `'15m'` or `'90s'`, at most one hour. */
   readonly expiresIn: string;
 }
 

@@ -17,18 +17,18 @@ import { type Answer, Sender } from './sender.ts';
 import { secretOf, signatureOf } from './signature.ts';
 
 export interface WebhookOptions {
-  /** https, unless its host is allowed. */
+  /** The receiver's URL. It must use HTTPS unless its host is in `allow`. */
   readonly url: string | URL;
   /**
-   * `whsec_` and 24 to 64 random bytes in base64. Each request has a signature of every secret, so that the receiver
-   * can change to a new one at any time.
+   * The signing secrets, each `whsec_` plus 24 to 64 random bytes in base64. Every secret adds a signature, so that the
+   * receiver can rotate at any time.
    */
   readonly secrets: readonly string[];
-  /** Host names and addresses that may be called although they are not public, and without TLS. */
+  /** Host names and addresses that may be private or use plain HTTP. */
   readonly allow?: readonly string[];
-  /** How long the receiver may take to answer, ms. */
+  /** The time limit for the receiver's response. Default: 15000. */
   readonly timeoutMs?: number;
-  /** After status 410, all later jobs for this URL become dead letters without a request. Default: only that job. */
+  /** After a 410 response, dead-letters all later jobs for this URL without sending them. Default: false. */
   readonly stopOnGone?: boolean;
   /** The field of the job that is sent as `webhook-id`. Default: 'eventId'. Version 0.2.0 sent 'id'. */
   readonly idFrom?: 'eventId' | 'id';
@@ -52,7 +52,10 @@ const RETRY_AFTER_MS_MAX = 24 * 3_600_000;
 
 const world: WebhookWorld = { ...nodePlatform, network: systemNetwork, breakers: new Breakers(nodePlatform) };
 
-/** @throws LogError INVALID for a URL that is not https, or has an address that is not public, unless allowed. */
+/**
+ * Returns a handler for work() that sends each job as a signed HTTP request.
+ * @throws LogError INVALID for a URL without HTTPS or with a private address, unless its host is allowed.
+ */
 export function webhook(options: WebhookOptions): (job: AnyJob) => Promise<void> {
   return webhookIn(world, options);
 }
