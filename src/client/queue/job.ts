@@ -50,8 +50,8 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   /** Returns undefined if the wait has timed out. That is final: later attempts agree, and `answer()` fails. */
   waitFor<T = unknown>(name: string, options: WaitOptions): Promise<T | undefined>;
   /**
-   * Continues `ms` after the first call with this name. Until then it throws like `waitFor()`, and the job waits without
-   * a worker.
+   * Pauses the job until `ms` after the first call with this name. Until then it throws like `waitFor()`, and the job
+   * waits without a worker.
    */
   sleep(name: string, ms: number): Promise<void>;
   /** Completes the job. Resolves once it cannot be redelivered. @throws LogError NOT_HELD if another worker has it. */
