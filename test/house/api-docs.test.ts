@@ -1,0 +1,43 @@
+/** docs/api.md matches the public types and their doc comments. `UPDATE_DOCS=1` regenerates it. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { parseDocComment, splitDefault } from './api/doc-comment.ts';
+import { renderPage } from './api/page.ts';
+import { readPublicApi } from './api/public-api.ts';
+
+const PAGE = 'docs/api.md';
+
+test('docs/api.md matches the public types', { tags: 'slow' }, () => {
+  const page = renderPage(readPublicApi());
+  if (process.env.UPDATE_DOCS === '1') writeFileSync(PAGE, page);
+  expect(readFileSync(PAGE, 'utf8'), `UPDATE_DOCS=1 regenerates ${PAGE}`).toBe(page);
+});
+
+describe('a doc comment', () => {
+  test('is split into paragraphs, code and tags', () => {
+    const comment =
+      '\n/**\n * Reads a\n * page.\n *\n *   read(1);\n *\n * Fast. @returns a page\n * @throws LogError CLOSED\n */\n';
+    expect(parseDocComment(comment)).toEqual({
+      paragraphs: [
+        { isCode: false, text: 'Reads a page.' },
+        { isCode: true, text: 'read(1);' },
+        { isCode: false, text: 'Fast.' },
+      ],
+      tags: [
+        { name: 'returns', text: 'a page' },
+        { name: 'throws', text: 'LogError CLOSED' },
+      ],
+    });
+  });
+
+  test('that describes the file is not attributed to the first declaration', () => {
+    expect(parseDocComment('/** The file. */\n\n')).toEqual({ paragraphs: [], tags: [] });
+  });
+
+  test('gives the default of an option', () => {
+    expect(splitDefault('The limit. Default: 1.5 MiB. 0 disables it.')).toEqual({
+      description: 'The limit. 0 disables it.',
+      standard: '1.5 MiB',
+    });
+  });
+});
