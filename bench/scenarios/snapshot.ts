@@ -4,7 +4,7 @@
  * thread. All other partitions of a node have to wait during such a turn.
  */
 import { readFileSync } from 'node:fs';
-import { overTurns } from '../../src/base/pieces.ts';
+import { runInChunks } from '../../src/base/pieces.ts';
 import { Snapshots } from '../../src/partition/snapshots/snapshots.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { encodeRecordBatch, PRODUCERS_MAX } from '../../src/protocol/index.ts';
@@ -211,7 +211,7 @@ async function openParts(directory: DataDirectory): Promise<Parts> {
   });
   const state = new PartitionState(undefined);
   const snapshot = log.latestSnapshot;
-  if (snapshot !== undefined) state.adopt(snapshot, await overTurns(state.decode(snapshot.state), TURNS));
+  if (snapshot !== undefined) state.adopt(snapshot, await runInChunks(state.decode(snapshot.state), TURNS));
   await applyAll(log, state);
   const onFailure = (error: Error): never => {
     throw error;

@@ -12,13 +12,13 @@ const MERGED = 50_000;
 
 type Compare<T> = (a: T, b: T) => number;
 
-export type Pieces<T> = Generator<undefined, T, undefined>;
+export type Chunked<T> = Generator<undefined, T, undefined>;
 
 /** Runs all chunks, and yields to the event loop between two of them. */
-export async function overTurns<T>(work: Pieces<T>, timers: Pick<Timers, 'soon'>): Promise<T> {
+export async function runInChunks<T>(work: Chunked<T>, timers: Pick<Timers, 'soon'>): Promise<T> {
   for (;;) {
-    const piece = work.next();
-    if (piece.done === true) return piece.value;
+    const chunk = work.next();
+    if (chunk.done === true) return chunk.value;
     await new Promise<void>((resolve) => timers.soon(resolve));
   }
 }
@@ -33,7 +33,7 @@ export function onePerTick(timers: Pick<Timers, 'soon'>): () => Promise<void> {
 }
 
 /** Sorts a long list in chunks. The sort is stable. */
-export function* sortedInPieces<T>(items: readonly T[], compare: Compare<T>): Pieces<T[]> {
+export function* sortedInChunks<T>(items: readonly T[], compare: Compare<T>): Chunked<T[]> {
   let runs: T[][] = [];
   for (let at = 0; at < items.length; at += RUN) {
     if (at > 0) yield;
@@ -47,7 +47,7 @@ export function* sortedInPieces<T>(items: readonly T[], compare: Compare<T>): Pi
   return runs[0] ?? [];
 }
 
-function* mergedRuns<T>(first: readonly T[], second: readonly T[], compare: Compare<T>): Pieces<T[]> {
+function* mergedRuns<T>(first: readonly T[], second: readonly T[], compare: Compare<T>): Chunked<T[]> {
   // Most lists are in order already.
   if (second.length === 0 || compare(first.at(-1)!, second[0]!) <= 0) {
     yield;

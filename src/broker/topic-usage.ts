@@ -2,7 +2,7 @@
  * The per-topic metrics of this node: what clients append through it, what is read from its replicas, and their size.
  */
 import type { Timers } from '../base/env.ts';
-import { overTurns, type Pieces } from '../base/pieces.ts';
+import { type Chunked, runInChunks } from '../base/pieces.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 import type { Host } from '../node/index.ts';
 
@@ -76,10 +76,10 @@ export class TopicUsages {
     const topics = this.#host.catalog.topics();
     const ids = new Set(topics.map(({ id }) => id));
     for (const id of this.#traffic.keys()) if (!ids.has(id)) this.#traffic.delete(id);
-    return overTurns(this.#usesOf(topics), timers);
+    return runInChunks(this.#usesOf(topics), timers);
   }
 
-  *#usesOf(topics: readonly CatalogTopic[]): Pieces<readonly TopicUsage[]> {
+  *#usesOf(topics: readonly CatalogTopic[]): Chunked<readonly TopicUsage[]> {
     const uses: TopicUsage[] = [];
     let left = PARTITIONS_PER_TICK;
     for (const { id, name, partitions } of topics) {

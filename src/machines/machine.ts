@@ -5,7 +5,7 @@
  * releases while replicas stay equal.
  */
 import { ByteReader, MalformedBytes } from '../base/byte-fields.ts';
-import type { Pieces } from '../base/pieces.ts';
+import type { Chunked } from '../base/pieces.ts';
 
 /** The position of a command in the log. */
 export interface AppliedAt {
@@ -17,7 +17,7 @@ export interface AppliedAt {
 /** A state as it was at one moment. */
 export interface FrozenState {
   /** Produces the same bytes on every replica, however many chunks that takes. */
-  encode(): Pieces<Uint8Array>;
+  encode(): Chunked<Uint8Array>;
 }
 
 export interface StateMachine {
@@ -41,7 +41,7 @@ export interface StateMachine {
   /** Captures the current state. Empty bytes stand for the state before the first command. */
   freeze(): FrozenState;
   /** Decodes a state in chunks. The returned function replaces the machine's state with it in one step. */
-  decode(bytes: Uint8Array): Pieces<() => void>;
+  decode(bytes: Uint8Array): Chunked<() => void>;
 }
 
 /** An entry, or a state, that was written by a newer version: a node cannot know what follows from it, and stops. */

@@ -3,7 +3,7 @@
  * Events of the log that come meanwhile either reach the partition later, or do not matter yet.
  */
 import type { EntryId, Log, Marker } from '../../storage/index.ts';
-import { overTurns } from '../base/pieces.ts';
+import { runInChunks } from '../base/pieces.ts';
 import type { PartitionDependencies, PartitionEvents, PartitionOptions } from './options.ts';
 import { EntryRepair } from './repair/entry-repair.ts';
 import type { LostEntry } from './repair/lost-entries.ts';
@@ -67,7 +67,7 @@ export async function openReplayed(
     const marker = await dependencies.directory.marker(groupId);
     const state = new PartitionState(createMachine?.(), log.firstOffset);
     const snapshot = log.latestSnapshot;
-    if (snapshot !== undefined) state.adopt(snapshot, await overTurns(state.decode(snapshot.state), timers));
+    if (snapshot !== undefined) state.adopt(snapshot, await runInChunks(state.decode(snapshot.state), timers));
     let isReplaying = true;
     const onRestored = (): void => listener?.onRestored();
     const onLostEntry = (lost: LostEntry | undefined): void => {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Pieces } from '../../src/base/pieces.ts';
+import type { Chunked } from '../../src/base/pieces.ts';
 import { Catalog, type CatalogCommand, commandProblem } from '../../src/machines/catalog/catalog.ts';
 import { UnsupportedEntry } from '../../src/machines/machine.ts';
 import { TOPICS_MAX } from '../../src/protocol/index.ts';
@@ -291,7 +291,7 @@ describe('a snapshot', () => {
   });
 });
 
-function piecesOf<T>(work: Pieces<T>): { readonly value: T; readonly pieces: number } {
+function piecesOf<T>(work: Chunked<T>): { readonly value: T; readonly pieces: number } {
   for (let pieces = 1; ; pieces += 1) {
     const { done, value } = work.next();
     if (done) return { value, pieces };

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Pieces } from '../../src/base/pieces.ts';
+import type { Chunked } from '../../src/base/pieces.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../src/machines/machine.ts';
 import { encodeControl, encodeMembershipEntry } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
@@ -27,7 +27,7 @@ class Journal implements StateMachine {
     };
   }
 
-  *decode(bytes: Uint8Array): Pieces<() => void> {
+  *decode(bytes: Uint8Array): Chunked<() => void> {
     yield;
     const commands = JSON.parse(Buffer.from(bytes).toString());
     return () => {

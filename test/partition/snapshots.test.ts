@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { Snapshots } from '../../src/partition/snapshots/snapshots.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
-import { ROWS_PER_PIECE } from '../../src/partition/state/producer-table.ts';
+import { ROWS_PER_CHUNK } from '../../src/partition/state/producer-table.ts';
 import { type Log, type LogEntry, MemoryDisk, StorageError } from '../../storage/index.ts';
 import { type EntryFields, entriesAfter, follow } from './support/entries.ts';
 import { openLog } from './support/open-log.ts';
@@ -165,7 +165,7 @@ describe('a snapshot of many producers', () => {
     tags: 'slow',
   }, async () => {
     const { log, state, snapshots, turns, write, apply } = await bench();
-    const producers = 3 * ROWS_PER_PIECE + 1;
+    const producers = 3 * ROWS_PER_CHUNK + 1;
     const list = await write(...Array.from({ length: producers }, (_, n) => ofProducer(n, 0)));
     apply(list);
     const expected = stateAfter(list, list.length);
@@ -190,7 +190,7 @@ describe('a snapshot of many producers', () => {
 
   test('is rebuilt in turns as well, from the one before it', async () => {
     const { log, snapshots, turns, write, apply } = await bench();
-    const producers = 2 * ROWS_PER_PIECE + 1;
+    const producers = 2 * ROWS_PER_CHUNK + 1;
     const list = [...(await write(...Array.from({ length: producers }, (_, n) => ofProducer(n, 0))))];
     apply(list);
     snapshots.sealed(await log.roll());

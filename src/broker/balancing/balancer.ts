@@ -5,7 +5,7 @@
  * The plan lives in memory, and a few of its moves are proposed for each receiving node at a time. It is recomputed
  * periodically and by every new leader, from the replicas as they will be after the moves under way.
  */
-import { overTurns } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/pieces.ts';
 import {
   BALANCING_LEVEL,
   CATALOG_GROUP,
@@ -129,7 +129,7 @@ export class Balancer {
     const runObstacle = catalog.balance && obstacleToRun(catalog, inventories);
     const isRun = catalog.balance !== undefined && runObstacle === undefined;
     const isAnyMoving = catalog.moving.length > 0;
-    const { moves, leaders, unplaced, sizes } = await overTurns(survey(catalog, inventories, isRun), env.timers);
+    const { moves, leaders, unplaced, sizes } = await runInChunks(survey(catalog, inventories, isRun), env.timers);
     if (!this.#isLeading() || premises !== this.#premises()) return undefined;
     if (isRun && moves.length === 0 && !isAnyMoving) {
       for (let at = 0; at < leaders.length; at += LEADERS_PER_COMMAND) {

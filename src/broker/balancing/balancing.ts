@@ -2,7 +2,7 @@
  * The operations that move replicas between nodes that stay. Each one records a request in the catalog: balancer.ts
  * begins the moves, and reassignment.ts carries them out. This node's zone and machine reach the catalog from here too.
  */
-import { overTurns } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/pieces.ts';
 import type { CallServer } from '../../cluster/index.ts';
 import {
   BALANCING_LEVEL,
@@ -94,7 +94,7 @@ export class Balancing implements Feature {
     const { host, env } = this.#context;
     const inventories = await this.#inventories.ofAll();
     const obstacle = obstacleToRun(host.catalog, inventories);
-    if (obstacle === undefined) return await overTurns(survey(host.catalog, inventories, true), env.timers);
+    if (obstacle === undefined) return await runInChunks(survey(host.catalog, inventories, true), env.timers);
     const isChanging = host.catalog.nodes.some(({ state }) => state !== 'member');
     throw new LogError(
       isChanging ? 'CHANGE_IN_FLIGHT' : 'NODE_DOWN',

@@ -1,5 +1,5 @@
 /** Turns the catalog and the inventories of the nodes into the planner's input. */
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import {
   type Catalog,
   type CatalogMember,
@@ -22,7 +22,11 @@ export interface Survey extends Plan {
 
 const LOGS_WITHOUT_PAUSE = 200;
 
-export function* survey(catalog: Catalog, inventories: ReadonlyMap<string, Inventory>, isRun: boolean): Pieces<Survey> {
+export function* survey(
+  catalog: Catalog,
+  inventories: ReadonlyMap<string, Inventory>,
+  isRun: boolean,
+): Chunked<Survey> {
   // The catalog can change at every yield, so its topics are copied.
   const topics = [...catalog.topics()];
   const members = catalog.nodes.filter(({ state }) => state !== 'joining');

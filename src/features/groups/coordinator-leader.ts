@@ -9,7 +9,7 @@
 import { Background } from '../../base/background.ts';
 import type { Env } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import { overTurns, type Pieces } from '../../base/pieces.ts';
+import { type Chunked, runInChunks } from '../../base/pieces.ts';
 import { expectAppended } from '../../broker/leader-requests.ts';
 import type { Leader } from '../../broker/leaders.ts';
 import type { RemovalClock } from '../../broker/removal-clock.ts';
@@ -136,7 +136,7 @@ export class CoordinatorLeader implements Leader {
         await this.#change({ kind: 'delete-group', group: name });
         return {};
       case 'list':
-        return await overTurns(summaries(this.machine.groups()), this.#parts.env.timers);
+        return await runInChunks(summaries(this.machine.groups()), this.#parts.env.timers);
       default:
         return request satisfies never;
     }
@@ -273,7 +273,7 @@ function describe(group: Group): DescribedGroup {
   };
 }
 
-function* summaries(groups: Iterable<Group>): Pieces<readonly ListedGroup[]> {
+function* summaries(groups: Iterable<Group>): Chunked<readonly ListedGroup[]> {
   const listed: ListedGroup[] = [];
   let left = POSITIONS_AT_ONCE;
   for (const group of groups) {

@@ -9,7 +9,7 @@
 import { Background } from '../../base/background.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import { overTurns, type Pieces } from '../../base/pieces.ts';
+import { type Chunked, runInChunks } from '../../base/pieces.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import { isSilent, TICK_MS } from '../../broker/running-time.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
@@ -154,11 +154,11 @@ export class GroupLeader {
     this.#mustCheckPolls = true;
     if (this.#isEndingPolls) return;
     this.#isEndingPolls = true;
-    void overTurns(this.#endingPolls(), this.#parts.env.timers);
+    void runInChunks(this.#endingPolls(), this.#parts.env.timers);
   }
 
   /** Yields regularly, because each poll that ends builds its answer in the same event-loop tick. */
-  *#endingPolls(): Pieces<void> {
+  *#endingPolls(): Chunked<void> {
     let ended = 0;
     while (this.#mustCheckPolls) {
       this.#mustCheckPolls = false;

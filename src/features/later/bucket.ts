@@ -1,6 +1,6 @@
 /** One time bucket of a partition of `.later`, loaded from the log: the batches that are due in one minute. */
 import type { Timers } from '../../base/env.ts';
-import { overTurns, sortedInPieces } from '../../base/pieces.ts';
+import { runInChunks, sortedInChunks } from '../../base/pieces.ts';
 import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
@@ -140,7 +140,7 @@ export class Bucket {
     const sorted = new Map<number, BucketEntry[]>();
     for (const [target, entries] of found) {
       const all = (this.#entries.get(target) ?? []).concat(entries);
-      sorted.set(target, await overTurns(sortedInPieces(all, byDue), this.#timers));
+      sorted.set(target, await runInChunks(sortedInChunks(all, byDue), this.#timers));
       // Sorting a short list does not yield by itself, and there may be hundreds.
       left -= all.length;
       await pause();

@@ -6,7 +6,7 @@
  * proposed it receives the outcome. Commands are JSON, written by encodeControl.
  */
 
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import {
   type Compaction,
   FEATURE_LEVEL,
@@ -577,7 +577,7 @@ export class Catalog implements StateMachine {
     return { encode: () => encodeState(state) };
   }
 
-  *decode(bytes: Uint8Array): Pieces<() => void> {
+  *decode(bytes: Uint8Array): Chunked<() => void> {
     const state = yield* decodeState(bytes);
     return () => {
       this.#state = state;

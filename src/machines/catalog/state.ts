@@ -8,7 +8,7 @@
  * Users and issuers come last, as `access`, which is absent if there never were any.
  */
 
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import {
   type Compaction,
   FEATURE_LEVEL,
@@ -36,8 +36,8 @@ export interface CatalogState extends CatalogMembers {
 
 const FIRST_VERSION = 1;
 const VERSION_WITH_LEVEL = 2;
-const ROWS_PER_PIECE = 200;
-const BYTES_PER_PIECE = 64 * 1024;
+const ROWS_PER_CHUNK = 200;
+const BYTES_PER_CHUNK = 64 * 1024;
 
 /**
  * Delimits a long list in the JSON: the strings before it, after it, and between two rows. Each contains quotation
@@ -53,7 +53,7 @@ const TOPICS: LongList = { before: '"topics":[', behind: '],"members":', between
 const USERS: LongList = { before: '"access":{"users":[', behind: '],"revocations":[', between: ',{"name":' };
 const REVOCATIONS: LongList = { before: '"revocations":[', behind: '],"issuers":[', between: ',{"issuer":' };
 
-export function* encodeState(state: CatalogState): Pieces<Uint8Array> {
+export function* encodeState(state: CatalogState): Chunked<Uint8Array> {
   const { level, founding, nextGroupId, topics, members, gone, balance, access } = state;
   const version = level === 0 ? { v: FIRST_VERSION } : { v: VERSION_WITH_LEVEL, level };
   const parts = [
@@ -71,16 +71,16 @@ export function* encodeState(state: CatalogState): Pieces<Uint8Array> {
 }
 
 /** Encodes rows as a JSON array without the enclosing brackets. */
-function* rowsToJson<Row>(rows: readonly Row[], inOrder: (row: Row) => unknown = (row) => row): Pieces<string> {
-  const pieces: string[] = [];
-  for (let at = 0; at < rows.length; at += ROWS_PER_PIECE) {
+function* rowsToJson<Row>(rows: readonly Row[], inOrder: (row: Row) => unknown = (row) => row): Chunked<string> {
+  const chunks: string[] = [];
+  for (let at = 0; at < rows.length; at += ROWS_PER_CHUNK) {
     if (at > 0) yield;
-    pieces.push(JSON.stringify(rows.slice(at, at + ROWS_PER_PIECE).map(inOrder)).slice(1, -1));
+    chunks.push(JSON.stringify(rows.slice(at, at + ROWS_PER_CHUNK).map(inOrder)).slice(1, -1));
   }
-  return pieces.join(',');
+  return chunks.join(',');
 }
 
-export function* decodeState(bytes: Uint8Array): Pieces<CatalogState> {
+export function* decodeState(bytes: Uint8Array): Chunked<CatalogState> {
   const text = Buffer.from(bytes).toString('utf8');
   const [version, level] = (/^{"v":(\d+)(?:,"level":(\d+))?/.exec(text) ?? [])
     .slice(1)
@@ -108,7 +108,7 @@ export function* decodeState(bytes: Uint8Array): Pieces<CatalogState> {
 }
 
 /** Parses the rows of a list, and returns them with the remaining JSON. */
-function* takeRows<Row>(text: string, list: LongList): Pieces<{ readonly rows: Row[]; readonly rest: string }> {
+function* takeRows<Row>(text: string, list: LongList): Chunked<{ readonly rows: Row[]; readonly rest: string }> {
   const rows: Row[] = [];
   const before = text.indexOf(list.before);
   if (before < 0) return { rows, rest: text };
@@ -116,7 +116,7 @@ function* takeRows<Row>(text: string, list: LongList): Pieces<{ readonly rows: R
   const end = text.indexOf(list.behind, first);
   for (let at = first; at < end; ) {
     if (at > first) yield;
-    const next = text.indexOf(list.between, at + BYTES_PER_PIECE);
+    const next = text.indexOf(list.between, at + BYTES_PER_CHUNK);
     const to = next < 0 || next > end ? end : next;
     for (const row of JSON.parse(`[${text.slice(at, to)}]`) as Row[]) rows.push(row);
     at = to + 1;

@@ -2,7 +2,7 @@
  * Evens out the preferred leaders, which copies nothing. Two nodes may share no partition, so a leadership is passed
  * along a chain of nodes: each one in between gives one away and gets another.
  */
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import type { Item, Layout, Site } from './layout.ts';
 
 interface Leader {
@@ -13,7 +13,7 @@ interface Leader {
 }
 
 /** Reorders the replicas of the layout, and returns the partitions whose first replica changed. */
-export function* evenLeaders(layout: Layout): Pieces<{ readonly groupId: number; readonly node: string }[]> {
+export function* evenLeaders(layout: Layout): Chunked<{ readonly groupId: number; readonly node: string }[]> {
   const leaders = new Map(layout.open.map((site): [Site, Leader] => [site, { site, leads: 0, offers: new Map() }]));
   const lead = (item: Item): void => {
     const leader = leaders.get(item.sites[0]!);

@@ -3,7 +3,7 @@
  * with at least two fewer, so each move lowers the sum of the squared numbers, and the search ends. Sizes only decide
  * which replica moves.
  */
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import { cheapest, type Item, type Layout, mayMove, move, ofTopic, type Site } from './layout.ts';
 
 /**
@@ -14,7 +14,7 @@ const EVEN_FILL = 0.6;
 const COMPARED = 16;
 
 /** Returns the number of moves. */
-export function* evenReplicas(layout: Layout): Pieces<number> {
+export function* evenReplicas(layout: Layout): Chunked<number> {
   const topics = new Map<number, Item[]>();
   for (const item of layout.items) {
     const own = topics.get(item.of.topicId);
@@ -42,7 +42,7 @@ function meansOf({ open }: Layout): MeanFor {
 }
 
 /** Moves only from above the mean to below it, so that no node gives a replica away and later needs another. */
-function* evenTopic(layout: Layout, items: readonly Item[], meanFor: MeanFor): Pieces<number> {
+function* evenTopic(layout: Layout, items: readonly Item[], meanFor: MeanFor): Chunked<number> {
   const held = layout.open.map((site) => ({ site, count: ofTopic(site, items[0]!) }));
   const bySite = new Map(held.map((one) => [one.site, one]));
   if (layout.worked(2 * held.length)) yield;
@@ -85,7 +85,7 @@ interface Giver {
 }
 
 /** Moves replicas from the fullest node to the emptiest one that can take one of them. */
-function* evenTotals(layout: Layout): Pieces<number> {
+function* evenTotals(layout: Layout): Chunked<number> {
   const order = layout.open.map((site): Giver => ({ site, cursor: 0, refusing: new Set(), reaches: new Map() }));
   order.sort((a, b) => b.site.size - a.site.size);
   /** Restores the order after the size of one node changed by one. */

@@ -52,7 +52,7 @@ export interface Item {
 /** A shared zone outweighs any number of shared machines. */
 const ZONE_WEIGHT = 100;
 /** Steps of work between two yields: a few milliseconds. */
-const STEPS_PER_PIECE = 20_000;
+const STEPS_PER_CHUNK = 20_000;
 
 export class Layout {
   readonly sites: readonly Site[];
@@ -79,7 +79,7 @@ export class Layout {
   /** Counts work. True: it is time to yield. */
   worked(steps: number): boolean {
     this.#steps += steps;
-    if (this.#steps < STEPS_PER_PIECE) return false;
+    if (this.#steps < STEPS_PER_CHUNK) return false;
     this.#steps = 0;
     return true;
   }

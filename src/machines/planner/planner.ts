@@ -11,7 +11,7 @@
  *   4. The numbers of replicas are evened out (even-replicas.ts).
  *   5. The preferred leaders are evened out (even-leaders.ts).
  */
-import { type Pieces, sortedInPieces } from '../../base/pieces.ts';
+import { type Chunked, sortedInChunks } from '../../base/pieces.ts';
 import { evenLeaders } from './even-leaders.ts';
 import { evenReplicas } from './even-replicas.ts';
 import {
@@ -66,7 +66,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 /** What adding a partition to a table costs, in steps of Layout.worked(). */
 const ITEM_STEPS = 10;
 
-export function* plan(nodes: readonly PlanNode[], partitions: Iterable<PlanPartition>, isRun: boolean): Pieces<Plan> {
+export function* plan(nodes: readonly PlanNode[], partitions: Iterable<PlanPartition>, isRun: boolean): Chunked<Plan> {
   const layout = new Layout(nodes);
   for (const partition of partitions) {
     layout.add(partition);
@@ -94,7 +94,7 @@ export function* plan(nodes: readonly PlanNode[], partitions: Iterable<PlanParti
   return { moves: required.concat(optional), leaders, unplaced, before, after: yield* loadsOf(layout) };
 }
 
-function* loadsOf(layout: Layout): Pieces<ReadonlyMap<string, PlannedLoad>> {
+function* loadsOf(layout: Layout): Chunked<ReadonlyMap<string, PlannedLoad>> {
   const { sites, items } = layout;
   const loads = new Map(sites.map(({ node, size, bytes }) => [node.id, { replicas: size, leaders: 0, bytes }]));
   for (const item of items) {
@@ -156,7 +156,7 @@ function bestTarget({ open }: Layout, item: Item, from: Site): Site | undefined 
 }
 
 /** Step 2. Returns the number of moves. */
-function* spread(layout: Layout): Pieces<number> {
+function* spread(layout: Layout): Chunked<number> {
   let moves = 0;
   // A search among all nodes is needed only where a replica shares a zone or a machine, and there is another one.
   const hasZones = layout.sites.some(({ zone }) => zone !== 0);
@@ -185,11 +185,11 @@ function* spread(layout: Layout): Pieces<number> {
 }
 
 /** Step 3. Returns the number of moves. */
-function* relieve(layout: Layout): Pieces<number> {
+function* relieve(layout: Layout): Chunked<number> {
   let moves = 0;
   for (const from of layout.sites) {
     if (from.bytes <= RELIEVE * from.node.capacityBytes) continue;
-    for (const item of yield* sortedInPieces(from.held, (a, b) => b.of.bytes - a.of.bytes)) {
+    for (const item of yield* sortedInChunks(from.held, (a, b) => b.of.bytes - a.of.bytes)) {
       if (from.bytes <= FILL * from.node.capacityBytes || item.of.bytes === 0) break;
       const to = bestTarget(layout, item, from);
       if (layout.worked(layout.open.length)) yield;

@@ -5,7 +5,7 @@
  */
 import { type Log, type Snapshot, StorageError } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
-import { overTurns } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/pieces.ts';
 import type { InstallSnapshot, Raft } from '../../raft/index.ts';
 import type { Drive } from '../replication/drive.ts';
 import type { DecodedState, PartitionState } from '../state/partition-state.ts';
@@ -71,7 +71,7 @@ export class Installing {
    */
   async #replace(snapshot: Snapshot): Promise<DecodedState> {
     const { log, state, timers } = this.#parts;
-    const decoded = await overTurns(state.decode(snapshot.state), timers);
+    const decoded = await runInChunks(state.decode(snapshot.state), timers);
     await log.installSnapshot(snapshot);
     return decoded;
   }

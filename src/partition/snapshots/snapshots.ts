@@ -19,7 +19,7 @@ import {
   StorageError,
 } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
-import { overTurns } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/pieces.ts';
 import type { FrozenState, StateMachine } from '../../machines/index.ts';
 import { isFatal } from '../state/disk-failure.ts';
 import { PartitionState } from '../state/partition-state.ts';
@@ -199,7 +199,7 @@ export class Snapshots {
   async #at(last: EntryId, frozen: FrozenState | undefined): Promise<Snapshot> {
     const { log, timers } = this.#parts;
     const header = (await log.read(last.index, 1))[0]!.header;
-    const state = await overTurns((frozen ?? (await this.#rebuild(last.index)).freeze()).encode(), timers);
+    const state = await runInChunks((frozen ?? (await this.#rebuild(last.index)).freeze()).encode(), timers);
     return {
       index: last.index,
       term: last.term,
@@ -214,7 +214,7 @@ export class Snapshots {
     const { log, createMachine, timers } = this.#parts;
     const state = new PartitionState(createMachine?.(), log.firstOffset);
     const below = await log.snapshotUpTo(upTo);
-    if (below !== undefined) state.adopt(below, await overTurns(state.decode(below.state), timers));
+    if (below !== undefined) state.adopt(below, await runInChunks(state.decode(below.state), timers));
     while (state.appliedIndex < upTo) {
       for (const { header, payload } of await log.read(state.appliedIndex + 1, READ_BYTES)) {
         if (header.index > upTo) break;

@@ -13,7 +13,7 @@
 import assert from 'node:assert';
 import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
 import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../machines/index.ts';
 import type { Membership } from '../../raft/index.ts';
 import { decodeControl, decodeMembershipEntry } from './control.ts';
@@ -195,7 +195,7 @@ export class PartitionState {
     const frozen = this.#machine?.freeze();
     const isKnownToAll = this.#machine?.isOfFirstRelease === true;
     return {
-      *encode(): Pieces<Uint8Array> {
+      *encode(): Chunked<Uint8Array> {
         const machine = frozen === undefined ? NO_BYTES : yield* frozen.encode();
         const isNews = machine.length > 0 && !isKnownToAll;
         const withoutStreams = isNews ? WITH_MACHINE : compactedByAll > 0 ? COMPACTED : FIRST;
@@ -220,7 +220,7 @@ export class PartitionState {
   }
 
   /** Reads an encoded state, for adopt(). */
-  *decode(bytes: Uint8Array): Pieces<DecodedState> {
+  *decode(bytes: Uint8Array): Chunked<DecodedState> {
     const reader = new ByteReader(bytes);
     const head = readHead(reader);
     const producers = yield* ProducerTable.decode(reader);

@@ -15,7 +15,7 @@
  */
 import type { EntryHeader, ProducerTuple } from '../../../storage/index.ts';
 import type { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import { UnsupportedEntry } from '../../machines/index.ts';
 import { PRODUCERS_MAX } from '../../protocol/index.ts';
 import {
@@ -42,7 +42,7 @@ interface Overlay {
 export interface FrozenProducers {
   /** The size that encode() will write. */
   readonly bytes: number;
-  encode(writer: ByteWriter): Pieces<void>;
+  encode(writer: ByteWriter): Chunked<void>;
 }
 
 export type ProducerVerdict =
@@ -69,7 +69,7 @@ const ROW_BYTES = 16 + 4 + 8 + 8 + 1;
  * Reading or writing a row takes one to three microseconds, so a chunk takes a few milliseconds: far less than a
  * heartbeat.
  */
-export const ROWS_PER_PIECE: number = 1_000;
+export const ROWS_PER_CHUNK: number = 1_000;
 
 export class ProducerTable {
   /**
@@ -176,13 +176,13 @@ export class ProducerTable {
   }
 
   /** Reads what FrozenProducers.encode() wrote. */
-  static *decode(reader: ByteReader): Pieces<ProducerRows> {
+  static *decode(reader: ByteReader): Chunked<ProducerRows> {
     const version = reader.u8();
     if (version !== STATE_VERSION) throw new UnsupportedEntry(`a producer table of version ${version}`);
     const decoded = new ProducerRows();
     const count = reader.u32();
     for (let i = 0; i < count; i += 1) {
-      if (i > 0 && i % ROWS_PER_PIECE === 0) yield;
+      if (i > 0 && i % ROWS_PER_CHUNK === 0) yield;
       decoded.put(decodeRow(reader));
     }
     return decoded;
@@ -195,11 +195,11 @@ export class ProducerTable {
   }
 }
 
-function* encodeRows(writer: ByteWriter, rows: readonly ProducerRow[]): Pieces<void> {
+function* encodeRows(writer: ByteWriter, rows: readonly ProducerRow[]): Chunked<void> {
   writer.u8(STATE_VERSION);
   writer.u32(rows.length);
   for (const [i, row] of rows.entries()) {
-    if (i > 0 && i % ROWS_PER_PIECE === 0) yield;
+    if (i > 0 && i % ROWS_PER_CHUNK === 0) yield;
     writer.hex(row.id, 16);
     writer.u32(row.epoch);
     writer.u53(row.nextSequence);

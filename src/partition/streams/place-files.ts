@@ -5,7 +5,7 @@
  */
 import { type Disk, isStorageError, type Offset } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
-import { overTurns, type Pieces } from '../../base/pieces.ts';
+import { type Chunked, runInChunks } from '../../base/pieces.ts';
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import {
   FILE_SPAN_MAX,
@@ -436,7 +436,7 @@ export class PlaceFiles {
       });
       await new Promise<void>((resolve) => this.#parts.timers.soon(resolve));
     }
-    const order = await overTurns(sorted(hashes, count), this.#parts.timers);
+    const order = await runInChunks(sorted(hashes, count), this.#parts.timers);
     return { hashes, words, order };
   }
 }
@@ -485,7 +485,7 @@ class Turns {
   }
 }
 
-function* sorted([a, b]: SortedPlaces['hashes'], count: number): Pieces<Uint32Array> {
+function* sorted([a, b]: SortedPlaces['hashes'], count: number): Chunked<Uint32Array> {
   let order = new Uint32Array(count);
   for (let at = 0; at < count; at += 1) order[at] = at;
   for (const hash of [b, a]) {
@@ -494,7 +494,7 @@ function* sorted([a, b]: SortedPlaces['hashes'], count: number): Pieces<Uint32Ar
   return order;
 }
 
-function* sortedByDigit(order: Uint32Array, hash: Uint32Array, shift: number): Pieces<Uint32Array<ArrayBuffer>> {
+function* sortedByDigit(order: Uint32Array, hash: Uint32Array, shift: number): Chunked<Uint32Array<ArrayBuffer>> {
   const mask = 2 ** DIGIT_BITS - 1;
   const starts = new Uint32Array(mask + 2);
   for (let first = 0; first < order.length; first += PLACES_PER_TURN) {

@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert';
 import type { Offset } from '../../../storage/index.ts';
-import { overTurns } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/pieces.ts';
 import type { FeedWaiter } from '../state/commit-feed.ts';
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import { markOf, offsetOf, type Runs } from './place-file.ts';
@@ -461,7 +461,7 @@ export class StreamIndex {
       return records;
     const cuts = this.#cuts;
     const inTable = this.#table.newest(before, LISTED, (row) => this.#goBack(row, end));
-    let found = await overTurns(inTable, this.#files.timers);
+    let found = await runInChunks(inTable, this.#files.timers);
     if ((this.#files.to ?? 0) > end) {
       const all = [...found, ...(await this.#movedBelow(before, end))];
       found = all.sort((x, y) => y.last - x.last).slice(0, LISTED);
@@ -492,7 +492,7 @@ export class StreamIndex {
 
   /** Offsets of the newest record of streams that have none from `before` on. */
   idle(from: Offset, before: Offset, max: number): Promise<readonly Offset[]> {
-    return overTurns(this.#table.idle(from, before, max), this.#files.timers);
+    return runInChunks(this.#table.idle(from, before, max), this.#files.timers);
   }
 
   /**
@@ -590,7 +590,7 @@ export class StreamIndex {
   async forget(): Promise<void> {
     const end = this.#committed;
     this.#ranges = this.#ranges.filter(({ to }) => to > end);
-    await overTurns(
+    await runInChunks(
       this.#table.deleteBelow(end, ({ isClosed }) => isClosed),
       this.#files.timers,
     );
@@ -607,12 +607,12 @@ export class StreamIndex {
     this.#deletions = this.#deletions.slice(placeIn(this.#deletions, this.#leftOut));
     if (!isNews) return;
     const { timers } = this.#files;
-    await overTurns(
+    await runInChunks(
       this.#table.deleteBelow(before, ({ isDeleted }) => !isDeleted),
       timers,
     );
     const row = newRow();
-    await overTurns(
+    await runInChunks(
       this.#trims.deleteBelow(before, (hash) => this.#table.get(hash, row)),
       timers,
     );
@@ -643,8 +643,8 @@ export class StreamIndex {
    */
   async trim(logStart: Offset, firstOffset: Offset = logStart): Promise<void> {
     this.#deletions = this.#deletions.slice(placeIn(this.#deletions, firstOffset));
-    await overTurns(this.#table.deleteBelow(logStart), this.#files.timers);
-    await overTurns(this.#trims.deleteBelow(logStart), this.#files.timers);
+    await runInChunks(this.#table.deleteBelow(logStart), this.#files.timers);
+    await runInChunks(this.#trims.deleteBelow(logStart), this.#files.timers);
     while (this.#ranges.length > 1 && this.#ranges[0]!.to <= logStart) this.#ranges.shift();
     await this.#files.trim(logStart);
   }

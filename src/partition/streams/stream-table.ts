@@ -4,7 +4,7 @@
  *
  * The rows are in 256 parts, each of which grows by itself, so that no append waits for a large copy.
  */
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import type { KeyHash } from './key-hash.ts';
 
 export interface StreamRow {
@@ -48,7 +48,7 @@ export class NewestRecords {
 }
 
 const PARTS = 256;
-const PARTS_PER_PIECE = 16;
+const PARTS_PER_CHUNK = 16;
 /** Words per row: two for the hash, two for the last offset and the flags, one for the distance to the first offset. */
 const WORDS = 5;
 const ROWS_MIN = 8;
@@ -137,10 +137,10 @@ export class StreamTable {
    * Removes the streams whose newest record is below an offset, a part of the table at a time.
    * @param isKept Whether a stream stays nevertheless. Absent: none does.
    */
-  *deleteBelow(offset: number, isKept: (row: StreamRow, hash: KeyHash) => boolean = () => false): Pieces<void> {
+  *deleteBelow(offset: number, isKept: (row: StreamRow, hash: KeyHash) => boolean = () => false): Chunked<void> {
     const row = newRow();
     for (let slot = 0; slot < PARTS; slot += 1) {
-      if (slot % PARTS_PER_PIECE === 0) yield;
+      if (slot % PARTS_PER_CHUNK === 0) yield;
       const part = this.#parts[slot];
       if (part === undefined) continue;
       const left: number[] = [];
@@ -160,11 +160,11 @@ export class StreamTable {
    * The newest record of each of at most `max` streams that have none from `before` on.
    * @param from The log start. Rows of streams that a trim has removed may still be in the table.
    */
-  *idle(from: number, before: number, max: number): Pieces<readonly number[]> {
+  *idle(from: number, before: number, max: number): Chunked<readonly number[]> {
     const row = newRow();
     const found: number[] = [];
     for (let slot = 0; slot < PARTS && found.length < max; slot += 1) {
-      if (slot % PARTS_PER_PIECE === 0) yield;
+      if (slot % PARTS_PER_CHUNK === 0) yield;
       const { rows } = this.#parts[slot] ?? { rows: NO_ROWS };
       for (let at = 0; at < rows.length && found.length < max; at += WORDS) {
         if (rows[at + 3] === 0) continue;
@@ -180,11 +180,11 @@ export class StreamTable {
    * time.
    * @param settle Rewinds a row to the state that counts. It returns false if the stream does not count.
    */
-  *newest(before: number, max: number, settle: (row: StreamRow) => boolean): Pieces<readonly NewestRecord[]> {
+  *newest(before: number, max: number, settle: (row: StreamRow) => boolean): Chunked<readonly NewestRecord[]> {
     const row = newRow();
     const found = new NewestRecords(max);
     for (let slot = 0; slot < PARTS; slot += 1) {
-      if (slot % PARTS_PER_PIECE === 0 && slot > 0) yield;
+      if (slot % PARTS_PER_CHUNK === 0 && slot > 0) yield;
       const { rows } = this.#parts[slot] ?? { rows: NO_ROWS };
       for (let at = 0; at < rows.length; at += WORDS) {
         if (rows[at + 3] === 0) continue;

@@ -4,7 +4,7 @@
  * leaves nothing has one (protocol/streams.ts).
  */
 import type { Offset } from '../../../storage/index.ts';
-import type { Pieces } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/pieces.ts';
 import type { KeyHash } from './key-hash.ts';
 import { newRow, StreamTable } from './stream-table.ts';
 
@@ -96,7 +96,7 @@ export class Trims {
    * Forgets the trims whose marker is below an offset, since they hide nothing that is still stored.
    * @param isKept Whether a stream's trim is still needed. By default none is.
    */
-  *deleteBelow(offset: Offset, isKept: (hash: KeyHash) => boolean = () => false): Pieces<void> {
+  *deleteBelow(offset: Offset, isKept: (hash: KeyHash) => boolean = () => false): Chunked<void> {
     yield* this.#table.deleteBelow(offset, (_, hash) => isKept(hash));
     for (const name of this.#far.keys()) if (!this.#table.get(hashOf(name), newRow())) this.#far.delete(name);
   }

@@ -1,6 +1,6 @@
 /** A small state machine for tests. */
 
-import type { Pieces } from '../../../src/base/pieces.ts';
+import type { Chunked } from '../../../src/base/pieces.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../../src/machines/index.ts';
 
 /** Adds up the bytes that it is given. */
@@ -28,7 +28,7 @@ export class Sum implements StateMachine {
     };
   }
 
-  *decode(bytes: Uint8Array): Pieces<() => void> {
+  *decode(bytes: Uint8Array): Chunked<() => void> {
     yield;
     return () => {
       this.total = Number(Buffer.from(bytes).toString());

@@ -1,9 +1,9 @@
 /** States as bytes and back, all at once; and turns that are counted. */
 
-import type { Pieces } from '../../../src/base/pieces.ts';
+import type { Chunked } from '../../../src/base/pieces.ts';
 import type { PartitionState } from '../../../src/partition/state/partition-state.ts';
 
-export function atOnce<T>(work: Pieces<T>): T {
+export function atOnce<T>(work: Chunked<T>): T {
   for (;;) {
     const piece = work.next();
     if (piece.done === true) return piece.value;

@@ -7,7 +7,7 @@
  * - A consumer saves positions only for partitions that it owns. An unconditional save never moves a position backward,
  *   so a delayed one is harmless.
  */
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
 import { decodeCommand } from './commands.ts';
 import { decodeState, encodeState, ROWS_PER_YIELD } from './state.ts';
@@ -294,7 +294,7 @@ export class Coordinator implements StateMachine {
     return { encode: () => encodeState(groups) };
   }
 
-  *decode(bytes: Uint8Array): Pieces<() => void> {
+  *decode(bytes: Uint8Array): Chunked<() => void> {
     const decoded = new Coordinator();
     let left = ROWS_PER_YIELD;
     for (const { name, isLock, epoch, expiry, consumers, rows } of yield* decodeState(bytes)) {

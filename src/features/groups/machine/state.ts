@@ -6,7 +6,7 @@
  * `afterMs` after the epoch, and `usedAtMs` if `afterMs` is not 0. It is written only if some group has an expiry.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import { flag, list, struct, UnsupportedEntry, u32, u53 } from '../../../machines/index.ts';
 import { CONSUMER } from './commands.ts';
 import type { Group, GroupConsumer, GroupPartition } from './types.ts';
@@ -26,7 +26,7 @@ export interface ListedState extends Pick<Group, 'name' | 'isLock' | 'epoch' | '
   readonly rows: readonly GroupPartition[];
 }
 
-export function* encodeState(groups: readonly ListedState[]): Pieces<Uint8Array> {
+export function* encodeState(groups: readonly ListedState[]): Chunked<Uint8Array> {
   // The state before the first command.
   if (groups.length === 0) return new Uint8Array(0);
   const writer = new ByteWriter();
@@ -55,7 +55,7 @@ export function* encodeState(groups: readonly ListedState[]): Pieces<Uint8Array>
 }
 
 /** @throws UnsupportedEntry for a state of a newer version. */
-export function* decodeState(bytes: Uint8Array): Pieces<ListedState[]> {
+export function* decodeState(bytes: Uint8Array): Chunked<ListedState[]> {
   if (bytes.length === 0) return [];
   const reader = new ByteReader(bytes);
   const version = reader.u8();

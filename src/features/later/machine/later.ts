@@ -3,7 +3,7 @@
  * themselves are in the log, so the state has one row per target and none per record.
  */
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../../../machines/index.ts';
 import { DUE, decodeLaterCommand, IN_FLIGHT_BATCH } from './commands.ts';
 import type { DeliveryState, Due, LaterCommand, LaterOutcome, Watermark } from './types.ts';
@@ -160,7 +160,7 @@ export class LaterMachine implements StateMachine {
     return { encode: () => encodeState(states, numbers) };
   }
 
-  *decode(bytes: Uint8Array): Pieces<() => void> {
+  *decode(bytes: Uint8Array): Chunked<() => void> {
     const states = new Map<number, DeliveryState>();
     const reader = new ByteReader(bytes);
     let [firstBucket, rewinds] = [0, 0];
@@ -192,7 +192,7 @@ function withWatermark(watermarks: readonly Watermark[], { before, last }: Water
   return [...watermarks.filter((one) => one.before > before || isAfter(one.last, last)), { before, last }];
 }
 
-function* encodeState(states: ReadonlyMap<number, DeliveryState>, numbers: readonly number[]): Pieces<Uint8Array> {
+function* encodeState(states: ReadonlyMap<number, DeliveryState>, numbers: readonly number[]): Chunked<Uint8Array> {
   // The state before the first command.
   if (states.size === 0 && numbers.every((number) => number === 0)) return new Uint8Array(0);
   const writer = new ByteWriter();

@@ -4,7 +4,7 @@
  * copied on write.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import type { OffsetRange } from './offset-set.ts';
 import type { DeadLetterRef } from './types.ts';
 
@@ -201,7 +201,7 @@ export class JobTable {
     return copy;
   }
 
-  *encode(writer: ByteWriter): Pieces<void> {
+  *encode(writer: ByteWriter): Chunked<void> {
     writer.varint(this.#size);
     let [before, count] = [0, 0];
     for (const { offset, grant, timeMs, deliveries, losses, keyHash, copy } of this.from()) {
@@ -215,7 +215,7 @@ export class JobTable {
     }
   }
 
-  static *decode(reader: ByteReader): Pieces<JobTable> {
+  static *decode(reader: ByteReader): Chunked<JobTable> {
     const rows = new JobTable();
     let offset = 0;
     for (let left = reader.varint(); left > 0; left -= 1) {

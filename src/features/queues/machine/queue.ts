@@ -3,7 +3,7 @@
  * that is neither open nor postponed is settled, so the state stores only the exceptions.
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import { firstChars } from '../../../protocol/index.ts';
 import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';
@@ -491,7 +491,7 @@ export class Queue {
   }
 
   /** Encodes the state that needs feature level 7. */
-  *encodeJobs(writer: ByteWriter): Pieces<void> {
+  *encodeJobs(writer: ByteWriter): Chunked<void> {
     writer.u8(this.#hasAdopted ? 1 : 0);
     writer.varint(this.usedAtMs);
     const copies = [...this.#open].filter(([, { copy }]) => copy !== undefined).sort(([a], [b]) => a - b);
@@ -503,7 +503,7 @@ export class Queue {
     yield* this.#dead.encode(writer);
   }
 
-  *decodeJobs(reader: ByteReader): Pieces<void> {
+  *decodeJobs(reader: ByteReader): Chunked<void> {
     this.#hasAdopted = reader.u8() === 1;
     this.usedAtMs = reader.varint();
     for (let left = reader.varint(); left > 0; left -= 1) {
@@ -517,7 +517,7 @@ export class Queue {
     this.#dead = yield* JobTable.decode(reader);
   }
 
-  *decodeWaits(reader: ByteReader): Pieces<void> {
+  *decodeWaits(reader: ByteReader): Chunked<void> {
     this.#waits = yield* Waits.decode(reader);
   }
 

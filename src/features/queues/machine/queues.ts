@@ -2,7 +2,7 @@
  * The state machine of a topic partition: its work queues. The leader chooses which worker gets which record, but
  * applying a command leases only records that are free, so a record never has two workers.
  */
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
 import { decodeQueueCommand } from './commands.ts';
 import { Queue } from './queue.ts';
@@ -120,7 +120,7 @@ export class Queues implements StateMachine {
     return { encode: () => encodeState(queues) };
   }
 
-  *decode(bytes: Uint8Array): Pieces<() => void> {
+  *decode(bytes: Uint8Array): Chunked<() => void> {
     const queues = yield* decodeState(bytes);
     return () => {
       this.#queues = new Map(queues.map((queue) => [queue.name, queue]));

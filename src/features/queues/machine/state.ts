@@ -8,7 +8,7 @@
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
 import { RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet } from './offset-set.ts';
@@ -30,7 +30,7 @@ interface Run {
   readonly record: OpenRecord;
 }
 
-export function* encodeState(queues: readonly Queue[]): Pieces<Uint8Array> {
+export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
   // The state before the first command.
   if (queues.length === 0) return new Uint8Array(0);
   const writer = new ByteWriter();
@@ -51,7 +51,7 @@ export function* encodeState(queues: readonly Queue[]): Pieces<Uint8Array> {
 }
 
 /** @throws UnsupportedEntry for a state of a newer version. */
-export function* decodeState(bytes: Uint8Array): Pieces<Queue[]> {
+export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
   if (bytes.length === 0) return [];
   const reader = new ByteReader(bytes);
   const version = reader.u8();
@@ -78,7 +78,7 @@ interface Lease {
   readonly worker: string | undefined;
 }
 
-function* writeOpen(writer: ByteWriter, open: ReadonlyMap<number, OpenRecord>): Pieces<void> {
+function* writeOpen(writer: ByteWriter, open: ReadonlyMap<number, OpenRecord>): Chunked<void> {
   const offsets = [...open.keys()].sort((a, b) => a - b);
   const leases = new Map<string, Lease>();
   for (const { grant, worker } of open.values()) leases.set(leaseKey({ grant, worker }), { grant, worker });
@@ -134,7 +134,7 @@ function writeRun(writer: ByteWriter, { first, last, record }: Run, from: number
   if (reason !== undefined) writer.text(reason);
 }
 
-function* readOpen(reader: ByteReader, queue: Queue): Pieces<void> {
+function* readOpen(reader: ByteReader, queue: Queue): Chunked<void> {
   const workers = Array.from({ length: countIn(reader) }, () => WORKER_ID.read(reader));
   let before = 0;
   const leases = Array.from({ length: countIn(reader) }, (): Lease => {

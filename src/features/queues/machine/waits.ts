@@ -1,6 +1,6 @@
 /** The postponed jobs that wait for an answer, with the names that they wait for. From feature level 10 on. */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
-import type { Pieces } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/pieces.ts';
 import { NAMES } from './commands.ts';
 
 /** How many jobs are encoded or decoded between two yields. */
@@ -40,7 +40,7 @@ export class Waits {
     return copy;
   }
 
-  *encode(writer: ByteWriter): Pieces<void> {
+  *encode(writer: ByteWriter): Chunked<void> {
     writer.varint(this.#names.size);
     let count = 0;
     for (const [offset, names] of this.#names) {
@@ -51,7 +51,7 @@ export class Waits {
     }
   }
 
-  static *decode(reader: ByteReader): Pieces<Waits> {
+  static *decode(reader: ByteReader): Chunked<Waits> {
     const waits = new Waits();
     for (let left = reader.varint(); left > 0; left -= 1) {
       waits.#names.set(reader.varint(), NAMES.read(reader));
