@@ -35,15 +35,15 @@ interface RecordContent {
   readonly headers: readonly RecordHeader[];
 }
 
-const RECORD_MEMBERS = ['value', 'valueBase64', 'key', 'keyBase64', 'headers', 'timestamp'];
+const RECORD_FIELDS = ['value', 'valueBase64', 'key', 'keyBase64', 'headers', 'timestamp'];
 /**
  * The position of a record that was read. These fields are accepted and ignored, so that the record can be sent again.
  */
-const PLACE_MEMBERS = ['topic', 'partition', 'offset', 'appendTime'];
+const POSITION_FIELDS = ['topic', 'partition', 'offset', 'appendTime'];
 
 /** @throws LogError INVALID, naming the field and never its content. */
 export function recordOfJson(json: unknown): NewRecord {
-  const fields = objectOf(json, [...RECORD_MEMBERS, ...PLACE_MEMBERS], 'a record');
+  const fields = objectOf(json, [...RECORD_FIELDS, ...POSITION_FIELDS], 'a record');
   const value = bytesOf(fields, 'value');
   if (value === undefined) throw new LogError('INVALID', 'a record must have value or valueBase64');
   return {
@@ -59,11 +59,11 @@ export function recordOfJson(json: unknown): NewRecord {
  * and a response has thousands of records.
  */
 export function withContent<T extends object>(json: T, { key, value, headers }: RecordContent): T {
-  const members = json as Record<string, unknown>;
-  if (key === undefined) members.key = null;
-  else addBytes(members, 'key', 'keyBase64', key);
-  addBytes(members, 'value', 'valueBase64', value);
-  members.headers = headers.length === 0 ? {} : jsonOfHeaders(headers);
+  const fields = json as Record<string, unknown>;
+  if (key === undefined) fields.key = null;
+  else addBytes(fields, 'key', 'keyBase64', key);
+  addBytes(fields, 'value', 'valueBase64', value);
+  fields.headers = headers.length === 0 ? {} : jsonOfHeaders(headers);
   return json;
 }
 

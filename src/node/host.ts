@@ -134,7 +134,7 @@ export class Host {
   /** The replica that serves reads: an open partition, or the readable part of a log that waits for damaged entries. */
   readable(groupId: number): Replica | undefined {
     const hosted = this.#hosted.get(groupId);
-    return hosted?.kind === 'opening' ? hosted.log?.soundPart : this.get(groupId);
+    return hosted?.kind === 'opening' ? hosted.log?.intactPart : this.get(groupId);
   }
 
   /** Reads one entry for a peer whose copy is damaged. Undefined: this node cannot supply it. */
@@ -311,7 +311,7 @@ export class Host {
       if (!wanted.has(groupId) && isKnown) void this.#remove(groupId);
     }
     this.#earlyMessages.dropIf((groupId) => this.catalog.hasAssigned(groupId) && !wanted.has(groupId));
-    this.#orphanedLogs.look(creation.isCurrent);
+    this.#orphanedLogs.sweep(creation.isCurrent);
   }
 
   /** Resolves when nothing is being opened or closed. */
@@ -508,7 +508,7 @@ export class Host {
       onFull: (isFull, cause) => {
         if (isCurrent()) this.diskHealth.logChanged(groupId, isFull, cause);
       },
-      onTrouble: (what, error) => logger.error({ group: groupId, err: error }, what),
+      onError: (what, error) => logger.error({ group: groupId, err: error }, what),
     });
     return opened;
   }

@@ -26,10 +26,10 @@ export interface MaintenanceParts {
 
 const RETENTION_PERIOD_MS = 1_000;
 /** Partitions that are checked in one tick. */
-const RETENTION_TURN_PARTITIONS = 100;
+const RETENTION_PARTITIONS_PER_TICK = 100;
 const BALANCE_PERIOD_MS = 2_000;
 /** Each transfer is an election, so a node that comes back gets hundreds of leaderships gradually. */
-const BALANCE_TURN_TRANSFERS = 50;
+const TRANSFERS_PER_BALANCE = 50;
 const REPAIR_PERIOD_MS = 1_000;
 /** Delay after a transfer that failed, doubled each time, because a partition accepts nothing during an attempt. */
 const BALANCE_RETRY_MS_MIN = 4_000;
@@ -122,7 +122,7 @@ export class Maintenance {
 
   /** Continues the current round of retention: all partitions are checked, some in each tick. */
   #retain(): void {
-    for (let left = RETENTION_TURN_PARTITIONS; left > 0 && this.#round !== undefined; left -= 1) {
+    for (let left = RETENTION_PARTITIONS_PER_TICK; left > 0 && this.#round !== undefined; left -= 1) {
       const { value, done } = this.#round.next();
       if (done === true) this.#round = undefined;
       else this.#retainIn(value);
@@ -174,7 +174,7 @@ export class Maintenance {
     const groups = new Set(led.map(({ partition }) => partition.groupId));
     for (const groupId of this.#transfers.keys()) if (!groups.has(groupId)) this.#transfers.delete(groupId);
     for (const groupId of this.#kept.keys()) if (!groups.has(groupId)) this.#kept.delete(groupId);
-    let left = BALANCE_TURN_TRANSFERS;
+    let left = TRANSFERS_PER_BALANCE;
     for (const { placed, partition } of led) {
       if (left === 0) return;
       const preferred = placed.replicas[0]!;

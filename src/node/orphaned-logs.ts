@@ -29,7 +29,7 @@ export class OrphanedLogs {
   }
 
   /** To be called after each change of the catalog. @param isCurrent See ReplicaCreation. */
-  look(isCurrent: boolean): void {
+  sweep(isCurrent: boolean): void {
     const { nodeId, directory, logger, catalog, remove, isStopping } = this.#parts;
     const { deletedGroups } = catalog();
     if (deletedGroups === this.#swept.deletedGroups && isCurrent === this.#swept.isCurrent) return;

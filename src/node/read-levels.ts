@@ -35,7 +35,7 @@ export interface ReadLevelsParts {
   readonly hasLeases: boolean;
 }
 
-interface Place {
+interface RoutedReplica {
   readonly route: Route;
   readonly partition: Replica;
 }
@@ -84,7 +84,7 @@ export class ReadLevels {
    * @param waitMs How long the caller can wait; at least READ_LEVEL_MS are used if needed.
    * @throws LogError NOT_YET, NO_LEADER (both retriable), STORAGE_CORRUPT, or an error of check().
    */
-  async reach({ route, partition }: Place, wanted: WantedLevel, waitMs: number): Promise<ReadLevel> {
+  async reach({ route, partition }: RoutedReplica, wanted: WantedLevel, waitMs: number): Promise<ReadLevel> {
     this.check(route, wanted);
     if (wanted.level === 'any') return 'any';
     const deadlineMs = this.#nowMs() + Math.max(waitMs, READ_LEVEL_MS);
@@ -207,13 +207,13 @@ export class ReadLevels {
     const isDone = new AbortController();
     const leftMs = deadlineMs - this.#nowMs();
     const waited = waitPast(timers, partition, token.offset, leftMs, isDone.signal).then(() => false);
-    const judged = this.#ask({ groupId: route.partition.groupId, mayLease: false }, leftMs).then(
+    const checked = this.#ask({ groupId: route.partition.groupId, mayLease: false }, leftMs).then(
       ({ tail, term }) => tail <= token.offset || term % EPOCH_LIMIT < token.term % EPOCH_LIMIT,
       // No leader could answer: the record may still come.
       () => false,
     );
     try {
-      return await Promise.race([waited, judged.then((isCertain) => isCertain || waited)]);
+      return await Promise.race([waited, checked.then((isCertain) => isCertain || waited)]);
     } finally {
       isDone.abort();
     }

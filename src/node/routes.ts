@@ -180,9 +180,9 @@ export class Routes {
     const isLost = lost?.unreachable.length === 0;
     if (breakage === undefined && !isLost) return undefined;
     const why = isLost ? `${describeLostEntry(lost)}; put a sound copy back` : breakage?.message;
-    const place = isLost ? { file: lost.file, position: lost.position } : {};
+    const location = isLost ? { file: lost.file, position: lost.position } : {};
     const where = `Partition ${partition} of topic "${topic.name}" is stopped on this node`;
-    const details = { topic: topic.name, partition, ...place };
+    const details = { topic: topic.name, partition, ...location };
     return new LogError('STORAGE_CORRUPT', `${where}: ${why}.`, { details, cause: breakage });
   }
 

@@ -72,9 +72,9 @@ export async function openReplayed(
     const onRestored = (): void => listener?.onRestored();
     const onLostEntry = (lost: LostEntry | undefined): void => {
       events.onLostEntry(lost);
-      if (isReplaying && lost !== undefined) sound.waitFor(lost);
+      if (isReplaying && lost !== undefined) recovering.waitFor(lost);
     };
-    const repairEvents = { onLostEntry, onTrouble: (what: string, error: unknown) => events.onTrouble(what, error) };
+    const repairEvents = { onLostEntry, onError: (what: string, error: unknown) => events.onError(what, error) };
     const entryRepair = new EntryRepair({
       log,
       groupId,
@@ -83,12 +83,12 @@ export async function openReplayed(
       mayCut: () => isReplaying,
       onRestored,
     });
-    const sound = new RecoveringLog({ log, state, timers, events, repair: (index) => entryRepair.repair(index) });
-    events.onReplaying(sound);
+    const recovering = new RecoveringLog({ log, state, timers, events, repair: (index) => entryRepair.repair(index) });
+    events.onReplaying(recovering);
     const pending = await replay({ log, state, entryRepair, timers, isStopping: () => events.isStopping() }).finally(
       () => {
         isReplaying = false;
-        sound.close();
+        recovering.close();
       },
     );
     const setListener = (by: LogListener): void => {
@@ -96,8 +96,8 @@ export async function openReplayed(
     };
     const { streamSpan: span = SPAN, streamsFrom: createdFrom } = options;
     const { env } = dependencies;
-    const onTrouble = (what: string, error: unknown): void => events.onTrouble(what, error);
-    const streamParts = { log, state, span, createdFrom, env, entryRepair, onTrouble };
+    const onError = (what: string, error: unknown): void => events.onError(what, error);
+    const streamParts = { log, state, span, createdFrom, env, entryRepair, onError };
     const streams = await LogStreams.open(streamParts, pending);
     return { log, state, pending, entryRepair, marker, streams, setListener };
   } catch (error) {

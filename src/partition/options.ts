@@ -126,5 +126,5 @@ export interface PartitionEvents {
   /** The log cannot write at the moment (`cause`) and refuses entries, or can write again. */
   onFull(isFull: boolean, cause: Error | undefined): void;
   /** Reports a failure that the partition survives, so that it can be logged. */
-  onTrouble(what: string, error: unknown): void;
+  onError(what: string, error: unknown): void;
 }

@@ -117,7 +117,7 @@ export class Partition implements Replica {
     const onReadFailure = (error: unknown): void => this.damage.readFailed(error);
     const membershipOf = (snapshot: Snapshot): Membership =>
       PartitionState.membershipIn(snapshot.state) ?? options.membership;
-    const onTrouble = (what: string, error: unknown): void => events.onTrouble(what, error);
+    const onError = (what: string, error: unknown): void => events.onError(what, error);
     const isClosed = (): boolean => this.isClosed;
     const yieldLeadership = (): void => this.#yieldLeadership();
     this.damage = new DamageRepair({
@@ -129,7 +129,7 @@ export class Partition implements Replica {
       isClosed,
       run,
       yieldLeadership,
-      onTrouble,
+      onError,
     });
     const parts = { groupId, raft, log, cache, transport, membershipOf, timers, pace, run, isClosed, onReadFailure };
     const replicator = new Replicator(parts);
@@ -191,7 +191,7 @@ export class Partition implements Replica {
       log,
       ...{ state, timers, createMachine: options.createMachine },
       onTrimmed: () => this.#trimmed(),
-      onFailure: (error) => events.onTrouble('a snapshot or trim failed; retrying at the next one', error),
+      onFailure: (error) => events.onError('a snapshot or trim failed; retrying at the next one', error),
     });
     this.#inbox = new Inbox({
       nodeId,
@@ -203,11 +203,11 @@ export class Partition implements Replica {
       step: (message, snapshot) => this.#stepReceived({ message, entries: [], previousChain: undefined, snapshot }),
       onWanted: (from, wanted) => replicator.onWanted(from, wanted),
       isInstalling: () => this.#installing.isRunning,
-      onTrouble,
+      onError,
       onDivergence: (what) => this.rejoining.discardLog(what),
     });
     this.#installing = new Installing({
-      ...{ raft, log, state, timers, pending, cache, eligibility, snapshots: this.snapshots, onTrouble },
+      ...{ raft, log, state, timers, pending, cache, eligibility, snapshots: this.snapshots, onError },
       drive: this.#drive,
       isClosed,
       onInstalled: () => {
@@ -230,7 +230,7 @@ export class Partition implements Replica {
         this.diskChanged();
         // A follower does not know what the entries of the leader are for.
         if (!isFull || (this.#freeing === 0 && raft.role === 'leader')) return;
-        log.useReserve().catch((error: unknown) => onTrouble('the reserved disk space cannot be released', error));
+        log.useReserve().catch((error: unknown) => onError('the reserved disk space cannot be released', error));
       },
       onDamage: () => this.damage.changed(),
       onRestored: () => this.cleaner.reset(),

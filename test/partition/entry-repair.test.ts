@@ -119,7 +119,7 @@ function bench(...damage: Damage[]): Bench {
       mayCut: () => made.mayCut,
       onRestored: () => undefined,
       events: {
-        onTrouble: (what: string) => made.troubles.push(what),
+        onError: (what: string) => made.troubles.push(what),
         onLostEntry: (lost: LostEntry | undefined) => made.losses.push(lost?.index),
       },
     } as unknown as EntryRepairParts),

@@ -18,7 +18,7 @@ test('what a message makes of this replica is no fault of the message: a broken 
     step: () => {
       throw new Error('an invariant is broken');
     },
-    onTrouble: (what: string) => dropped.push(what),
+    onError: (what: string) => dropped.push(what),
   };
   const inbox = new Inbox(parts as unknown as InboxParts);
   const bytes = Buffer.concat(encodeTransfer(offer));

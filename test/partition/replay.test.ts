@@ -184,7 +184,7 @@ describe('replay', () => {
           },
           mayCut: () => true,
           onRestored: () => undefined,
-          events: { onTrouble: () => undefined, onLostEntry: () => undefined },
+          events: { onError: () => undefined, onLostEntry: () => undefined },
         } as unknown as EntryRepairParts);
         return { log, entryRepair };
       }

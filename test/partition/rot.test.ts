@@ -85,7 +85,7 @@ async function start(disk: ModelDisk, peer: Log): Promise<'lost' | readonly stri
         },
         metrics: { add: () => undefined, set: () => undefined, observe: () => undefined },
       },
-      events: { onTrouble: (what, error) => troubles.push(`${what}: ${String(error)}`), onLostEntry: () => undefined },
+      events: { onError: (what, error) => troubles.push(`${what}: ${String(error)}`), onLostEntry: () => undefined },
       mayCut: () => true,
       onRestored: () => undefined,
     });

@@ -28,7 +28,7 @@ test('chunks of an old term, another sender, another place or another snapshot a
       return true;
     },
     step: (_message, snapshot) => stepped.push(snapshot?.state),
-    onTrouble: (what) => expect.unreachable(what),
+    onError: (what) => expect.unreachable(what),
   });
   const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   const offer = { kind: 'offer', term: 3, key, message: { commit: 9, membership }, point } as const;
@@ -81,7 +81,7 @@ test("a state that is whole once the link to its leader has broken is not given 
     incoming: new IncomingSnapshot({ disk, directory: '/l', own }),
     send: () => true,
     step: (_message, snapshot) => stepped.push(snapshot?.state),
-    onTrouble: (what) => expect.unreachable(what),
+    onError: (what) => expect.unreachable(what),
   });
   const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   const offer = { kind: 'offer', term: 3, key, message: { commit: 9, membership }, point } as const;

@@ -208,7 +208,7 @@ const KINDS: Readonly<Record<AccessCommand['kind'], true>> = {
 };
 
 /** Whether a value of one of these kinds has the fields that applying it needs. */
-export function isAccessCommandSound(command: Readonly<Record<string, unknown>>): boolean {
+export function isWellFormedAccessCommand(command: Readonly<Record<string, unknown>>): boolean {
   const { kind, name, id, rights, quota, tokens, token, session, issuer, revocation } = command;
   switch (kind as AccessCommand['kind']) {
     case 'set-user':

@@ -20,18 +20,18 @@ import {
   topicNameProblem,
 } from '../../protocol/index.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../machine.ts';
-import { type AccessCommand, type AccessState, applyToAccess, isAccessCommandSound, NO_ACCESS } from './access.ts';
+import { type AccessCommand, type AccessState, applyToAccess, isWellFormedAccessCommand, NO_ACCESS } from './access.ts';
 import { applyToCopy, type CopyCommand, TIMELINES_LEVEL } from './copies.ts';
 import {
   applyToMembers,
   type CatalogMember,
   foundingMember,
-  isMemberCommandSound,
   isPlacedOn,
+  isWellFormedMemberCommand,
   type MemberCommand,
   placeable,
 } from './members.ts';
-import { type Applying, applyToMoves, BALANCING_LEVEL, isMoveCommandSound, type MoveCommand } from './moves.ts';
+import { type Applying, applyToMoves, BALANCING_LEVEL, isWellFormedMoveCommand, type MoveCommand } from './moves.ts';
 import {
   boundsOf,
   type CatalogState,
@@ -687,7 +687,7 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
     case 'set-issuer':
     case 'delete-issuer':
     case 'revoke-subject':
-      return isAccessCommandSound(value as Record<string, unknown>) ? undefined : 'malformed';
+      return isWellFormedAccessCommand(value as Record<string, unknown>) ? undefined : 'malformed';
     case 'add-node':
     case 'node-joined':
     case 'remove-node':
@@ -695,13 +695,13 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
     case 'node-gone':
     case 'drain-node':
     case 'set-replicas':
-      return isMemberCommandSound(value as Record<string, unknown>) ? undefined : 'malformed';
+      return isWellFormedMemberCommand(value as Record<string, unknown>) ? undefined : 'malformed';
     case 'move-replicas':
     case 'cancel-moves':
     case 'prefer-leaders':
     case 'describe-node':
     case 'set-balance':
-      return isMoveCommandSound(value as MoveCommand) ? undefined : 'malformed';
+      return isWellFormedMoveCommand(value as MoveCommand) ? undefined : 'malformed';
     default:
       return 'unknown';
   }

@@ -324,7 +324,7 @@ function targetFor(
 }
 
 /** @see commandProblem in catalog.ts */
-export function isMemberCommandSound(command: Readonly<Record<string, unknown>>): boolean {
+export function isWellFormedMemberCommand(command: Readonly<Record<string, unknown>>): boolean {
   const isText = (value: unknown): boolean => typeof value === 'string' && value !== '';
   const { kind, id, diskUuid, peerAddress, by, groupId, from, to, isDrained, name, replicas } = command;
   switch (kind as MemberCommand['kind']) {

@@ -150,13 +150,14 @@ function preferring(placed: CatalogPartition, leader: string): CatalogPartition 
 }
 
 /** @see commandProblem in catalog.ts */
-export function isMoveCommandSound(command: MoveCommand): boolean {
+export function isWellFormedMoveCommand(command: MoveCommand): boolean {
   const isText = (value: unknown): boolean => typeof value === 'string' && value !== '';
   const isTextOrAbsent = (value: unknown): boolean => value === undefined || isText(value);
   const areAll = <Item extends { groupId: number }>(
     items: readonly Item[],
-    isSound: (item: Item) => boolean,
-  ): boolean => Array.isArray(items) && items.every((item) => Number.isSafeInteger(item?.groupId) && isSound(item));
+    isWellFormed: (item: Item) => boolean,
+  ): boolean =>
+    Array.isArray(items) && items.every((item) => Number.isSafeInteger(item?.groupId) && isWellFormed(item));
   switch (command.kind) {
     case 'move-replicas':
       return areAll(

@@ -45,13 +45,13 @@ const BYTES_PER_CHUNK = 64 * 1024;
  */
 interface LongList {
   readonly before: string;
-  readonly behind: string;
+  readonly after: string;
   readonly between: string;
 }
 
-const TOPICS: LongList = { before: '"topics":[', behind: '],"members":', between: ',{"id":' };
-const USERS: LongList = { before: '"access":{"users":[', behind: '],"revocations":[', between: ',{"name":' };
-const REVOCATIONS: LongList = { before: '"revocations":[', behind: '],"issuers":[', between: ',{"issuer":' };
+const TOPICS: LongList = { before: '"topics":[', after: '],"members":', between: ',{"id":' };
+const USERS: LongList = { before: '"access":{"users":[', after: '],"revocations":[', between: ',{"name":' };
+const REVOCATIONS: LongList = { before: '"revocations":[', after: '],"issuers":[', between: ',{"issuer":' };
 
 export function* encodeState(state: CatalogState): Chunked<Uint8Array> {
   const { level, founding, nextGroupId, topics, members, gone, balance, access } = state;
@@ -113,7 +113,7 @@ function* takeRows<Row>(text: string, list: LongList): Chunked<{ readonly rows: 
   const before = text.indexOf(list.before);
   if (before < 0) return { rows, rest: text };
   const first = before + list.before.length;
-  const end = text.indexOf(list.behind, first);
+  const end = text.indexOf(list.after, first);
   for (let at = first; at < end; ) {
     if (at > first) yield;
     const next = text.indexOf(list.between, at + BYTES_PER_CHUNK);

@@ -20,7 +20,7 @@ export interface DamageRepairParts {
   run(): void;
   /** Transfers the leadership, if it is here, to a voter that holds everything committed. */
   yieldLeadership(): void;
-  onTrouble(what: string, error: unknown): void;
+  onError(what: string, error: unknown): void;
 }
 
 /** Size of one read of verify(), and the unit of its throttling. */
@@ -66,7 +66,7 @@ export class DamageRepair {
    * @param throttle Called with the size of each read. The next one waits for it.
    */
   async verify(throttle: (bytes: number) => Promise<void>): Promise<boolean> {
-    const { log, isClosed, onTrouble } = this.#parts;
+    const { log, isClosed, onError } = this.#parts;
     if (isClosed()) return false;
     const { lastIndex } = log;
     try {
@@ -82,7 +82,7 @@ export class DamageRepair {
       return true;
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      if (!isClosed()) onTrouble('verifying a replica failed', error);
+      if (!isClosed()) onError('verifying a replica failed', error);
       return false;
     }
   }
@@ -98,12 +98,12 @@ export class DamageRepair {
 
   /** To be called when entries for a follower could not be read. */
   readFailed(error: unknown): void {
-    const { raft, isClosed, run, onTrouble } = this.#parts;
+    const { raft, isClosed, run, onError } = this.#parts;
     const isDamaged = error instanceof StorageError && error.code === 'CORRUPT';
     const index = isDamaged ? error.index : undefined;
     if (index === undefined) {
       this.#lacksState ||= isDamaged;
-      onTrouble('reading entries for a follower failed', error);
+      onError('reading entries for a follower failed', error);
       return;
     }
     // The outcome is a value. A rejection means a broken invariant, and ends the process.

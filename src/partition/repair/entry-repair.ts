@@ -35,7 +35,7 @@ export interface EntryRepairParts {
   readonly log: Log;
   readonly groupId: number;
   readonly dependencies: Pick<PartitionDependencies, 'fetchEntry' | 'metrics'>;
-  readonly events: Pick<PartitionEvents, 'onTrouble' | 'onLostEntry'>;
+  readonly events: Pick<PartitionEvents, 'onError' | 'onLostEntry'>;
   /** Whether the log may be truncated here. Once the Raft core exists, only the core truncates. */
   mayCut(): boolean;
   /** An entry was repaired with the bytes of a peer, which may hold records that were compacted away here. */
@@ -140,7 +140,7 @@ export class EntryRepair {
     const { firstIndex: index } = found;
     const supplied = await dependencies.fetchEntry(groupId, wantedEntry(log, index));
     if (supplied.entry === undefined) {
-      if (this.#isBehindAnother(supplied.committed, index)) return this.#cut(found);
+      if (this.#followsDivergentEntry(supplied.committed, index)) return this.#cut(found);
       this.#notSupplied(found, supplied);
       return false;
     }
@@ -169,7 +169,7 @@ export class EntryRepair {
    * Whether this log holds another entry than the committed one somewhere before `index`: then everything after it was
    * never committed.
    */
-  #isBehindAnother(committed: EntryId | undefined, index: LogIndex): boolean {
+  #followsDivergentEntry(committed: EntryId | undefined, index: LogIndex): boolean {
     const { log, mayCut } = this.#parts;
     if (committed === undefined || !mayCut() || committed.index >= index || committed.index <= log.commitHint)
       return false;
@@ -250,7 +250,7 @@ export class EntryRepair {
           if (wanted === index) return first;
           const supplied = await others(wanted);
           if (supplied.entry === undefined) {
-            isOvertaken ||= this.#isBehindAnother(supplied.committed, wanted);
+            isOvertaken ||= this.#followsDivergentEntry(supplied.committed, wanted);
           } else if (!supplied.isCommitted) isCertain = false;
           repaired += 1;
           return supplied.entry;
@@ -286,7 +286,7 @@ export class EntryRepair {
   #report(index: LogIndex, what: string, error: unknown): void {
     if (this.#reported.has(index)) return;
     this.#reported.add(index);
-    this.#parts.events.onTrouble(what, error);
+    this.#parts.events.onError(what, error);
   }
 }
 

@@ -55,8 +55,8 @@ async function rangeOf(
   }
   // The last entries may be damaged: the one after them says where they end.
   if (last === log.lastIndex) return { logStart, highWatermark: log.nextOffset };
-  const behind = (await readOrSkip(log, last + 1))[0]?.header;
-  return { logStart, highWatermark: behind?.baseOffset ?? highWatermark };
+  const following = (await readOrSkip(log, last + 1))[0]?.header;
+  return { logStart, highWatermark: following?.baseOffset ?? highWatermark };
 }
 
 /** Returns nothing when the first entry is damaged; the log then lists it as damage. */

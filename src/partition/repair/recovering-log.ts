@@ -18,13 +18,13 @@ export interface RecoveringLogParts {
   /** The state up to which the log was replayed. */
   readonly state: PartitionState;
   readonly timers: Timers;
-  readonly events: { onTrouble(what: string, error: unknown): void };
+  readonly events: { onError(what: string, error: unknown): void };
   repair(index: LogIndex): Promise<boolean>;
 }
 
 export class RecoveringLog {
   readonly #parts: RecoveringLogParts;
-  #soundPart: Replica | undefined;
+  #intactPart: Replica | undefined;
   #timer: TimerHandle | undefined;
   #isClosed = false;
 
@@ -33,8 +33,8 @@ export class RecoveringLog {
   }
 
   /** The readable part of the log, or undefined while it is too early to serve readers from it. */
-  get soundPart(): Replica | undefined {
-    return this.#soundPart;
+  get intactPart(): Replica | undefined {
+    return this.#intactPart;
   }
 
   /** Reads one entry for a peer whose copy is damaged. */
@@ -53,18 +53,18 @@ export class RecoveringLog {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
-    this.#soundPart?.reads.close();
-    this.#soundPart = undefined;
+    this.#intactPart?.reads.close();
+    this.#intactPart = undefined;
   }
 
   async #serve(): Promise<void> {
     const { log, state, events, repair } = this.#parts;
-    if (this.#soundPart !== undefined) return;
+    if (this.#intactPart !== undefined) return;
     try {
-      const soundPart = await readablePart(log, state, repair);
-      if (!this.#isClosed) this.#soundPart ??= soundPart;
+      const intactPart = await readablePart(log, state, repair);
+      if (!this.#isClosed) this.#intactPart ??= intactPart;
     } catch (error) {
-      if (!this.#isClosed) events.onTrouble('the undamaged part of a log cannot be read', error);
+      if (!this.#isClosed) events.onError('the undamaged part of a log cannot be read', error);
     }
   }
 }

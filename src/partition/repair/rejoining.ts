@@ -29,7 +29,7 @@ const MARKER_BYTES = 16;
 
 export interface RejoiningParts {
   readonly dependencies: Pick<PartitionDependencies, 'directory' | 'env'>;
-  readonly events: Pick<PartitionEvents, 'onLogDiscarded' | 'onRejoined' | 'onTrouble'>;
+  readonly events: Pick<PartitionEvents, 'onLogDiscarded' | 'onRejoined' | 'onError'>;
   readonly log: Log;
   readonly raft: Raft;
   readonly state: PartitionState;
@@ -113,7 +113,7 @@ export class Rejoining {
   start(reason: string): void {
     const { raft, run, dependencies, events, isClosed } = this.#parts;
     if (this.#marker !== undefined || isClosed()) return;
-    events.onTrouble(`${reason}: this replica has no vote until it has rejoined`, undefined);
+    events.onError(`${reason}: this replica has no vote until it has rejoined`, undefined);
     this.#marker = newMarker(dependencies.env, reason);
     raft.beginRejoining();
     run();
@@ -195,7 +195,7 @@ export class Rejoining {
         // A full disk, or a close: there is another attempt, now or after the next start. A failed flush has ended the
         // process.
         if (!(error instanceof StorageError)) throw error;
-        if (!isClosed()) events.onTrouble(what, error);
+        if (!isClosed()) events.onError(what, error);
       })
       .finally(() => {
         this.#isBusy = false;

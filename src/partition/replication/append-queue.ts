@@ -80,7 +80,7 @@ export class AppendQueue {
   #queued: (QueuedAppend | QueuedCommand)[] = [];
   #queuedBytes = 0;
   #hasCommands = false;
-  #isTurnDue = false;
+  #isRoundScheduled = false;
   /** The monotonic time at which the last round began. */
   #roundMs = Number.NEGATIVE_INFINITY;
   #nextRound: TimerHandle | undefined;
@@ -107,7 +107,7 @@ export class AppendQueue {
   }
 
   #schedule(): void {
-    if (this.#isTurnDue) return;
+    if (this.#isRoundScheduled) return;
     const { pending, clock, timers } = this.#parts;
     const isBusy = pending.length >= BUSY_ENTRIES && this.#queuedBytes < ROUND_BYTES;
     const waitMs = isBusy ? this.#roundMs + ROUND_MS - clock.monotonicMs() : 0;
@@ -118,8 +118,8 @@ export class AppendQueue {
       });
       return;
     }
-    this.#isTurnDue = true;
-    timers.soon(() => this.#turn());
+    this.#isRoundScheduled = true;
+    timers.soon(() => this.#runRound());
   }
 
   /** Refuses everything that waits, and all later appends. */
@@ -129,13 +129,13 @@ export class AppendQueue {
     for (const append of this.#queued.splice(0)) append.settle({ kind: 'not-leader' });
   }
 
-  #turn(): void {
+  #runRound(): void {
     const { raft, log, drive, clock } = this.#parts;
     const queued = this.#hasCommands ? joinCommands(this.#queued) : (this.#queued as QueuedAppend[]);
     this.#queued = [];
     this.#queuedBytes = 0;
     this.#hasCommands = false;
-    this.#isTurnDue = false;
+    this.#isRoundScheduled = false;
     this.#nextRound?.cancel();
     this.#nextRound = undefined;
     this.#roundMs = clock.monotonicMs();
@@ -269,8 +269,8 @@ export class AppendQueue {
   #answerDuplicate({ settle }: QueuedBatch, producer: ProducerTuple, known: KnownVerdict): void {
     const { knownCount, found, nextSequence } = known;
     const last = this.#parts.pending.newestBelow(producer, producer.sequence + knownCount);
-    const place = found ?? placeIn(last?.header, producer.sequence) ?? FORGOTTEN;
-    const applied = (): void => settle({ kind: 'appended', ...place, isDuplicate: true, nextSequence });
+    const position = found ?? positionIn(last?.header, producer.sequence) ?? FORGOTTEN;
+    const applied = (): void => settle({ kind: 'appended', ...position, isDuplicate: true, nextSequence });
     if (last === undefined) {
       applied();
       return;
@@ -285,7 +285,7 @@ type KnownVerdict = Extract<ProducerVerdict, { kind: 'known' }>;
 const FORGOTTEN: KnownRecords = { baseOffset: undefined, index: 0, term: 0, appendTimeMs: 0 };
 
 /** The position of the records from `sequence` on, as far as they are in this entry. */
-function placeIn(header: EntryHeader | undefined, sequence: number): KnownRecords | undefined {
+function positionIn(header: EntryHeader | undefined, sequence: number): KnownRecords | undefined {
   if (header?.producer === undefined) return undefined;
   const { index, term, appendTimeMs, baseOffset, producer } = header;
   const before = sequence - producer.sequence;

@@ -123,7 +123,7 @@ export class Drive {
           this.#reportTickRate();
           return;
         }
-        this.#turn(ready);
+        this.#handleReady(ready);
       }
     } catch (error) {
       // The Ready was carried out only in part, so nothing may follow it.
@@ -140,7 +140,7 @@ export class Drive {
     this.#parts.onTickRate(pace);
   }
 
-  #turn(ready: Ready): void {
+  #handleReady(ready: Ready): void {
     // Storage accepts the term before entries of that term, and writes in the order of accepting.
     if (ready.hardState !== undefined) this.#saveHardState(ready.hardState);
     // The truncation comes before the entries that replace the truncated ones.

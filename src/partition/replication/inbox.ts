@@ -40,7 +40,7 @@ export interface InboxParts {
   onWanted(from: NodeId, wanted: SnapshotWanted): void;
   /** The log is being replaced: nothing may be appended until that is done. */
   isInstalling(): boolean;
-  onTrouble(what: string, error: unknown): void;
+  onError(what: string, error: unknown): void;
   /** This log differs from the leader's at the same index and term. */
   onDivergence(what: string): void;
 }
@@ -52,13 +52,13 @@ export class Inbox {
 
   constructor(parts: InboxParts) {
     this.#parts = parts;
-    const { raft, log, onTrouble } = parts;
+    const { raft, log, onError } = parts;
     this.#chunks = new SnapshotReceiver({
       raft,
       incoming: log.incomingSnapshot,
       send: (peer, _message, chunks) => parts.send(peer, 'control', chunks),
       step: (message, snapshot) => parts.step(message, snapshot),
-      onTrouble: (what, error) => onTrouble(what, error),
+      onError: (what, error) => onError(what, error),
     });
   }
 
@@ -74,13 +74,13 @@ export class Inbox {
 
   /** Returns the message if it is to be stepped now. The inbox owns the bytes. */
   take(from: string, bytes: Uint8Array): PeerMessage | undefined {
-    const { nodeId, log, onTrouble } = this.#parts;
+    const { nodeId, log, onError } = this.#parts;
     let received: PeerMessage | TransferMessage;
     // The try covers only decoding: an invariant that breaks when a message is handled is not the fault of the message.
     try {
       received = isTransferMessage(bytes) ? decodeTransfer(bytes) : decodePeerMessage(bytes, from, nodeId);
     } catch (error) {
-      onTrouble(`dropped an invalid message from ${from}`, error);
+      onError(`dropped an invalid message from ${from}`, error);
       return undefined;
     }
     if ('kind' in received) {
@@ -89,7 +89,7 @@ export class Inbox {
     }
     const stray = received.entries.find(({ header }) => header.groupId !== log.groupId);
     if (stray !== undefined) {
-      onTrouble(`dropped a message from ${from} with an entry of group ${stray.header.groupId}`, undefined);
+      onError(`dropped a message from ${from} with an entry of group ${stray.header.groupId}`, undefined);
       return undefined;
     }
     return this.#mustWait(received) ? undefined : received;

@@ -28,7 +28,7 @@ export interface InstallingParts {
   /** The snapshot is in place; the core does not know it yet. */
   onInstalled(): void;
   onApplied(): void;
-  onTrouble(what: string, error: unknown): void;
+  onError(what: string, error: unknown): void;
 }
 
 export class Installing {
@@ -44,7 +44,7 @@ export class Installing {
   }
 
   begin(message: InstallSnapshot, snapshot: Snapshot): void {
-    const { pending, drive, onTrouble } = this.#parts;
+    const { pending, drive, onError } = this.#parts;
     this.#isRunning = true;
     // The waiters' entries are removed, and may be committed elsewhere. The entries themselves stay pending until the
     // log is replaced, since a heartbeat may still commit some of them.
@@ -55,7 +55,7 @@ export class Installing {
         if (error instanceof StorageError) {
           // Storage failed and has ended the process, or the log was closed meanwhile.
           drive.stop();
-          onTrouble('installing a snapshot failed', error);
+          onError('installing a snapshot failed', error);
           return;
         }
         // The checksum of the state was right, so the leader wrote it. If it cannot be read and is not of a newer

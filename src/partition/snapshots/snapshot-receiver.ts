@@ -22,7 +22,7 @@ export interface SnapshotReceiverParts {
    * undefined.
    */
   step(message: InstallSnapshot, snapshot: Snapshot | undefined): void;
-  onTrouble(what: string, error: unknown): void;
+  onError(what: string, error: unknown): void;
 }
 
 export class SnapshotReceiver {
@@ -75,7 +75,7 @@ export class SnapshotReceiver {
   }
 
   async #next(from: NodeId, offer: SnapshotOffer): Promise<void> {
-    const { incoming, onTrouble, step } = this.#parts;
+    const { incoming, onError, step } = this.#parts;
     const { key, point } = offer;
     if (this.#have < key.stateBytes) {
       this.#want(from, offer.term, key);
@@ -83,7 +83,7 @@ export class SnapshotReceiver {
     }
     const state = await incoming.finish();
     if (state === undefined) {
-      onTrouble(`a snapshot at ${key.index} failed its checksum after the transfer; fetching it again`, undefined);
+      onError(`a snapshot at ${key.index} failed its checksum after the transfer; fetching it again`, undefined);
       this.#have = await incoming.begin(key);
       this.#want(from, offer.term, key);
       return;
@@ -110,7 +110,7 @@ export class SnapshotReceiver {
         if (!(error instanceof StorageError)) throw error;
         // This happens on a full disk, for example. The chunks stay, and the leader repeats its offer.
         this.#offer = undefined;
-        this.#parts.onTrouble('receiving a snapshot failed; it continues with the next offer of the leader', error);
+        this.#parts.onError('receiving a snapshot failed; it continues with the next offer of the leader', error);
       })
       .finally(() => {
         if (this.#work === doing) this.#work = undefined;

@@ -35,7 +35,7 @@ export async function replay(parts: ReplayParts): Promise<PendingEntries> {
   const pending = new PendingEntries();
   let next: LogIndex = state.appliedIndex + 1;
   while (next <= log.lastIndex) {
-    for (const entry of await readSound(parts, next)) {
+    for (const entry of await readIntact(parts, next)) {
       next = entry.header.index + 1;
       if (entry.header.index <= log.commitHint) {
         state.apply(entry.header, entry.payload);
@@ -81,7 +81,7 @@ async function waitForPeers({ entryRepair, timers, isStopping }: ReplayParts, in
   await new Promise<void>((resolve) => timers.after(RETRY_MS, resolve));
 }
 
-async function readSound(parts: ReplayParts, from: LogIndex): Promise<LogEntry[]> {
+async function readIntact(parts: ReplayParts, from: LogIndex): Promise<LogEntry[]> {
   const { log, entryRepair, isStopping } = parts;
   let repaired: LogIndex | undefined;
   for (;;) {

@@ -60,9 +60,9 @@ export class VotingEligibility {
   refresh(): void {
     const { damage } = this.#log;
     this.#sawDamage = damage.length > 0;
-    const isTailSound = !this.#isDivergent && !damage.some(({ where }) => where === 'tail');
-    this.#raft.setMayVote(isTailSound);
-    const isWhole = isTailSound && damage.length === 0;
+    const isTailIntact = !this.#isDivergent && !damage.some(({ where }) => where === 'tail');
+    this.#raft.setMayVote(isTailIntact);
+    const isWhole = isTailIntact && damage.length === 0;
     // The core must learn this first: an entry that the log refuses would end the process.
     this.#raft.setMayAppend(!this.#log.isFull);
     this.#raft.setMayCampaign(isWhole && !this.#isResigned && this.#diskSpace.mayLead(this.#log.groupId));

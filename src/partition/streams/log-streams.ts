@@ -31,7 +31,7 @@ export interface LogStreamsParts extends LogReadParts {
   readonly span: number;
   /** The offset from which markers count, if the topic was created with streams. Otherwise the log says so. */
   readonly createdFrom: Offset | undefined;
-  onTrouble(what: string, error: unknown): void;
+  onError(what: string, error: unknown): void;
 }
 
 /** The number of records copied between indexes before yielding to the event loop. They take about 2 ms. */
@@ -258,14 +258,14 @@ export class LogStreams {
   #failed(error: unknown): void {
     if (this.#isClosed) return;
     if (this.#isTooLarge) {
-      this.#parts.onTrouble('the topic has too many streams', error);
+      this.#parts.onError('the topic has too many streams', error);
       return;
     }
     this.#rest();
     // A missing entry was reported when its repair failed.
     if (!this.#isWhole && isStorageError(error, 'CORRUPT')) this.#gap = error.index;
     if (this.#gap !== undefined) return;
-    this.#parts.onTrouble('keeping the index of streams failed; retrying', error);
+    this.#parts.onError('keeping the index of streams failed; retrying', error);
   }
 
   /** Delays the next attempt. Otherwise each committed entry would cause one. */

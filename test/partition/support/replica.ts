@@ -155,7 +155,7 @@ export class Replica {
           this.rejoined += 1;
         },
         onFull: (isFull) => this.troubles.push(isFull ? 'the log is full' : 'the log has room'),
-        onTrouble: (what) => this.troubles.push(what),
+        onError: (what) => this.troubles.push(what),
       },
     );
   }

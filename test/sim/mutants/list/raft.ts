@@ -178,7 +178,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/partition/state/voting-eligibility.ts',
-        from: 'this.#raft.setMayVote(isTailSound);',
+        from: 'this.#raft.setMayVote(isTailIntact);',
         to: 'this.#raft.setMayVote(true);',
       },
     ],
