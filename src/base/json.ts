@@ -108,7 +108,7 @@ function headersOf(value: unknown): readonly RecordHeader[] {
     });
   }
   if (typeof value !== 'object' || value === null) {
-    throw new LogError('INVALID', 'headers must be an object of texts or a list of {key, value}');
+    throw new LogError('INVALID', 'headers must be an object of strings or a list of {key, value}');
   }
   return Object.entries(value).map(([key, text]) => ({ key: headerKey(key), value: fromText(text, 'a header') }));
 }

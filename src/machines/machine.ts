@@ -65,6 +65,6 @@ export function readWhole<T>(bytes: Uint8Array, what: string, read: (reader: Byt
     return command;
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;
-    throw new UnsupportedEntry(`${what} of another form (${error.message})`);
+    throw new UnsupportedEntry(`${what} in an unknown format (${error.message})`);
   }
 }

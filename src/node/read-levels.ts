@@ -61,20 +61,20 @@ export class ReadLevels {
   check({ topic, partition }: Route, { level, token }: WantedLevel): void {
     if ((level === 'atLeast') !== (token !== undefined)) {
       const what =
-        level === 'atLeast' ? 'Level atLeast needs a token.' : `A token goes with level atLeast, not ${level}.`;
+        level === 'atLeast' ? 'Level atLeast needs a token.' : `A read token needs level atLeast, not ${level}.`;
       throw new LogError('INVALID', what);
     }
     if (token !== undefined && !isReadToken(token)) throw new LogError('INVALID', 'The read token is malformed.');
     if (token !== undefined && (token.topicId !== topic.id || token.partition !== partition.partition)) {
       throw staleToken(
-        `The token is of topic ${token.topicId}, partition ${token.partition}; "${topic.name}" is topic ${topic.id}, ` +
-          `and its partition ${partition.partition} is read.`,
+        `The read token is for topic ${token.topicId}, partition ${token.partition}, ` +
+          `but the request reads topic ${topic.id} ("${topic.name}"), partition ${partition.partition}.`,
       );
     }
     if (level === 'lease' && !this.#parts.hasLeases) {
       throw new LogError(
         'UNSUPPORTED',
-        'Leases are off on this node (raft.leaseReads). Level linearizable needs none.',
+        'Leases are off on this node (raft.leaseReads). Use level linearizable instead.',
       );
     }
   }
@@ -116,7 +116,7 @@ export class ReadLevels {
     const catalog = host.get(CATALOG_GROUP);
     if (catalog !== undefined) await waitApplied(env.timers, catalog, index, CATALOG_WAIT_MS);
     if ((catalog?.reads.appliedIndex ?? 0) < index)
-      throw new LogError('NOT_YET', 'The catalog of this node is behind.');
+      throw new LogError('NOT_YET', 'The catalog on this node lags behind. Try again.');
   }
 
   /** The catalog's read index, from a request that starts after this call. Calls during a request share the next. */
@@ -194,7 +194,7 @@ export class ReadLevels {
     if (outcome.kind !== 'term' || outcome.term % EPOCH_LIMIT === token.term % EPOCH_LIMIT) return;
     throw staleToken(
       `Offset ${offset} of topic "${route.topic.name}" was appended in term ${outcome.term}, not ${token.term}: ` +
-        'the token is of another history.',
+        'the read token belongs to a different history of the topic.',
     );
   }
 
@@ -227,7 +227,7 @@ export class ReadLevels {
 /** @param offset The offset that is missing, if it is known. */
 export function notYet(partition: Replica, offset: number | undefined): LogError {
   const appliedOffset = partition.reads.tail;
-  const missing = offset === undefined ? 'not yet everything that is committed' : `not yet ${offset}`;
+  const missing = offset === undefined ? 'but not all committed records yet' : `but not offset ${offset} yet`;
   const details = { ...(offset === undefined ? {} : { offset }), appliedOffset, retryAfterMs: NO_LEADER_RETRY_MS };
   return new LogError('NOT_YET', `This replica has applied offsets below ${appliedOffset}, ${missing}.`, { details });
 }

@@ -141,7 +141,7 @@ export class Rejoins {
     const partition = this.#parts.host.get(groupId);
     if (partition?.isReadyLeader !== true) throw new LogError('NOT_LEADER');
     if (!isMember(partition.membership.current, from)) {
-      throw new LogError('INVALID', `${from} is no replica of group ${groupId}.`);
+      throw new LogError('INVALID', `${from} is not a replica of group ${groupId}.`);
     }
     const outcome = await partition.rejoining.propose(from, marker);
     if (outcome.kind !== 'appended') throw new LogError('NOT_YET', 'The log does not accept the marker at the moment.');

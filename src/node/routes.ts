@@ -43,8 +43,8 @@ export class Routes {
   /** @throws LogError NO_LEADER before the catalog is available, or when this node has left the cluster. */
   expectMember(): void {
     if (this.#host.get(CATALOG_GROUP) === undefined)
-      throw this.noLeader('This node is still recovering, or belongs to no cluster yet: --bootstrap founds one.');
-    if (this.#hasLeft()) throw this.noLeader('This node was removed from the cluster: ask another one.');
+      throw this.noLeader('This node is still recovering, or belongs to no cluster yet: --bootstrap creates one.');
+    if (this.#hasLeft()) throw this.noLeader('This node was removed from the cluster: connect to another node.');
   }
 
   /**
@@ -80,7 +80,7 @@ export class Routes {
   unknownTopic(ref: TopicRef): LogError {
     // A catalog that is catching up, or was lost and is being replaced, lacks committed changes.
     if (this.#host.get(CATALOG_GROUP)?.status.hasCaughtUp !== true)
-      return this.noLeader('This node is still learning which topics there are.');
+      return this.noLeader('This node is still loading the list of topics. Try again.');
     const what = 'name' in ref ? `There is no topic "${ref.name}".` : `The topic with id ${ref.id} was deleted.`;
     return new LogError('TOPIC_NOT_FOUND', what, 'name' in ref ? { details: { topic: ref.name } } : {});
   }
@@ -179,7 +179,7 @@ export class Routes {
     const lost = this.#host.lostEntry(groupId);
     const isLost = lost?.unreachable.length === 0;
     if (breakage === undefined && !isLost) return undefined;
-    const why = isLost ? `${describeLostEntry(lost)}; put a sound copy back` : breakage?.message;
+    const why = isLost ? `${describeLostEntry(lost)}; restore an intact copy of that file` : breakage?.message;
     const location = isLost ? { file: lost.file, position: lost.position } : {};
     const where = `Partition ${partition} of topic "${topic.name}" is stopped on this node`;
     const details = { topic: topic.name, partition, ...location };

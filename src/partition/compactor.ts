@@ -146,7 +146,7 @@ export class Compactor {
       pace: (bytes) => run.pace(bytes),
     });
     if (thinned === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
-    if (this.#clean !== known) return { kind: 'given-up', why: 'entries came back from peers meanwhile' };
+    if (this.#clean !== known) return { kind: 'given-up', why: 'entries were restored from peers during the pass' };
     // Entries in memory still hold removed records. A follower could receive an old record from memory and the
     // following entries from disk, and never learn of a deletion whose tombstone is gone.
     this.#cache.dropUpTo(clean.index);

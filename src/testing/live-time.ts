@@ -107,7 +107,7 @@ export class LiveTime {
       const untilMs = this.#time.nowMs + TIMEOUT_MS;
       const advance = async (ms: number): Promise<void> => {
         if (this.#time.nowMs > untilMs)
-          throw new Error(`logdrive/testing waited a simulated minute without success until ${what}`);
+          throw new Error(`logdrive/testing timed out after a simulated minute while waiting until ${what}`);
         await this.#time.advance(ms);
       };
       for (let isReached = false; !isReached; ) {

@@ -124,7 +124,7 @@ describe('the same entry damaged on every replica', () => {
     await cluster.crash('n3');
     for (const id of ['n1', 'n2']) await damageFile(cluster, id, (await segmentsOf(cluster, id, LOG))[0]!, 20_000);
     expect((await failureOf(readToTail(cluster, 'n2'))).code).toBe('STORAGE_CORRUPT');
-    expect(cluster.damageOn('n2')).toMatch(/waiting groups: 1 \(entry \d+ \(byte \d+ of .*n3 cannot be asked/);
+    expect(cluster.damageOn('n2')).toMatch(/waiting groups: 1 \(entry \d+ \(byte \d+ of .*n3 cannot be reached/);
     expect(cluster.damageOn('n2')).toContain(path);
     expect((await append(cluster, 'n1', 'two of three are a majority')).baseOffset).toBe(RECORDS);
     await cluster.start('n3');

@@ -185,7 +185,7 @@ export class EntryRepair {
       return;
     }
     const copies =
-      unreachable.length === 0 ? 'on every replica' : `here, and may be sound on ${unreachable.join(', ')}`;
+      unreachable.length === 0 ? 'on every replica' : `here, and may be intact on ${unreachable.join(', ')}`;
     this.#lost.add({ index, file, position, unreachable });
     const what = `${where(found)} is damaged and no peer could supply it: it is damaged or missing ${copies}`;
     this.#report(index, what, undefined);

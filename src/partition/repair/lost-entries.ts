@@ -61,5 +61,5 @@ export function describeLostEntry({ index, file, position, unreachable }: LostEn
   const what = `entry ${index} (byte ${position} of ${file})`;
   return unreachable.length === 0
     ? `${what} is damaged or missing on every replica`
-    : `${what} is damaged here, and ${unreachable.join(', ')} cannot be asked`;
+    : `${what} is damaged here, and ${unreachable.join(', ')} cannot be reached`;
 }

@@ -157,7 +157,7 @@ export class Rejoining {
     if (this.#marker === undefined || this.#isBusy || isClosed() || this.#discardReason !== undefined) return;
     if (state.rejoinOf(nodeId) !== this.#marker.id || raft.leader === undefined) return;
     this.#isBusy = true;
-    this.#work('a replica could not end its rejoining', () => this.#end());
+    this.#work('a replica could not finish rejoining', () => this.#end());
   }
 
   async #end(): Promise<void> {

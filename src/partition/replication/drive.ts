@@ -206,7 +206,7 @@ export class Drive {
     const { log, cache } = this.#parts;
     // The core makes these entries during an input, and this Ready follows at once, so nothing was proposed in between.
     if (own.length > 0 && this.#proposed.length > 0)
-      assert.fail(`entries proposed beside those of the core at ${first}`);
+      assert.fail(`entries proposed together with those of the core at ${first}`);
     for (const entry of own) this.accept(this.#encodeOwn(entry), undefined);
     let entries: LogEntry[];
     if (this.#proposed.length > 0) {

@@ -96,7 +96,7 @@ function decodeCommands(payload: Uint8Array): Uint8Array[] {
   try {
     while (!reader.isAtEnd) commands.push(reader.blob());
   } catch (error) {
-    if (error instanceof MalformedBytes) throw new UnsupportedEntry('a list of commands of another form');
+    if (error instanceof MalformedBytes) throw new UnsupportedEntry('a list of commands in an unknown format');
     throw error;
   }
   return commands;

@@ -155,7 +155,7 @@ export class Eraser {
     };
     const thinned = await thinSegments({ log, segments, segmentBytes, keep, pace });
     if (thinned === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
-    if (this.#resets !== resets) return { kind: 'given-up', why: 'entries came back from peers meanwhile' };
+    if (this.#resets !== resets) return { kind: 'given-up', why: 'entries were restored from peers during the pass' };
     // Followers get entries from the cache, so it must not keep the erased records.
     cache.dropUpTo(segments.at(-1)?.lastIndex ?? 0);
     this.#done = end;

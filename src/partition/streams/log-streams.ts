@@ -265,7 +265,7 @@ export class LogStreams {
     // A missing entry was reported when its repair failed.
     if (!this.#isWhole && isStorageError(error, 'CORRUPT')) this.#gap = error.index;
     if (this.#gap !== undefined) return;
-    this.#parts.onError('keeping the index of streams failed; retrying', error);
+    this.#parts.onError('updating the stream index failed; retrying', error);
   }
 
   /** Delays the next attempt. Otherwise each committed entry would cause one. */
@@ -323,7 +323,8 @@ export class LogStreams {
   /** @throws StorageError CLOSED when the index that follows the log is no longer the same */
   #expectWanted(followed: StreamIndex): void {
     if (this.#isClosed || this.#index !== followed) throw new StorageError('CLOSED', 'the log was closed or replaced');
-    if (this.#isTooLarge) throw new Error('they need more than streams.memoryBytes: raise it, and restart this node');
+    if (this.#isTooLarge)
+      throw new Error('the stream index exceeds streams.memoryBytes: raise it, and restart this node');
   }
 
   async close(): Promise<void> {

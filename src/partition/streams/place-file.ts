@@ -89,7 +89,8 @@ export class PlaceFile implements FileRange {
     try {
       const header = await readBlocks(file, path, 0, 1);
       const view = viewOf(header);
-      if (view.getUint32(0, true) !== MAGIC) throw new StorageError('CORRUPT', 'not a file of places', { file: path });
+      if (view.getUint32(0, true) !== MAGIC)
+        throw new StorageError('CORRUPT', 'not a stream index file', { file: path });
       const u53 = (at: number): number => Number(view.getBigUint64(at, true));
       const layout: Layout = {
         secret: [view.getInt32(4, true), view.getInt32(8, true)],
@@ -359,7 +360,10 @@ export class Runs implements FileRange {
     const { places, placesAt } = this.#layout;
     const count = Math.min(CHUNK_BLOCKS * WORDS_PER_BLOCK, places - this.#place);
     // A row that claims more entries than there are would cause an endless loop.
-    if (count <= 0) throw new StorageError('CORRUPT', 'a stream has places behind the last one', { file: this.#path });
+    if (count <= 0)
+      throw new StorageError('CORRUPT', 'a stream index file has fewer entries than its streams claim', {
+        file: this.#path,
+      });
     this.words = await readWords(this.#file, this.#path, placesAt + this.#place / WORDS_PER_BLOCK, count);
     this.#wordsFrom = this.#place;
     return this.next();
@@ -531,7 +535,7 @@ async function readBlocks(file: File, path: string, first: number, count: number
     const content = bytes.subarray(start + CRC_BYTES, start + BLOCK_BYTES);
     if (read < start + BLOCK_BYTES || viewOf(bytes).getUint32(start, true) !== crc32c(content)) {
       const position = (first + block) * BLOCK_BYTES;
-      throw new StorageError('CORRUPT', 'a block of places fails its checksum', { file: path, position });
+      throw new StorageError('CORRUPT', 'a block of a stream index file fails its checksum', { file: path, position });
     }
     body.set(content, block * (BLOCK_BYTES - CRC_BYTES));
   }
