@@ -55,9 +55,9 @@ import {
 } from './topic-spec.ts';
 
 export interface SnapshotInfo {
-  /** Last log index it covers. */
+  /** The last log index that the snapshot covers. */
   readonly index: number;
-  /** One past the last offset it covers. */
+  /** The offset after the last one that the snapshot covers. */
   readonly nextOffset: number;
 }
 
@@ -77,6 +77,7 @@ const CALL_OPTIONS: OptionNames<AdminCallOptions> = { signal: true };
 const BALANCE_OPTIONS: OptionNames<BalanceOptions> = { bytesPerSecond: true, signal: true };
 
 interface AdminCallOptions {
+  /** Aborts the call. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -86,33 +87,34 @@ export interface BalanceOptions extends AdminCallOptions {
 }
 
 export interface MoveOptions extends AdminCallOptions {
-  /** Node ids. */
+  /** The id of the node that holds the replica. */
   readonly from: string;
+  /** The id of the node that receives the replica. */
   readonly to: string;
 }
 
 export interface DescribeOptions extends AdminCallOptions {
-  /** Describe the partitions that answer soon, and list the others in `missing`. Default: fail if one has no leader. */
+  /** Lists partitions that do not respond in `missing`, instead of failing. Default: false. */
   readonly partial?: boolean;
 }
 
-/** What differs from the defaults of a work queue. */
+/** The topic and name of a work queue, and the settings that differ from the defaults. */
 export type QueueSpec = Partial<QueueSettings> & {
   readonly topic: string;
   readonly name: string;
-  /** To restore a queue: the first record of each partition that is not settled, in place of `from`. */
+  /** For restores: the first unsettled offset of each partition. It replaces `from`. */
   readonly firstOffsets?: readonly number[];
-  /** Also create TOPIC.steps, which `job.step()` and `job.waitFor()` need. */
+  /** Also creates `TOPIC.steps`, which `job.step()` and `job.waitFor()` need. Default: false. */
   readonly steps?: boolean;
 };
 
-/** Which jobs of a queue. */
+/** Selects jobs of a queue. */
 export interface JobFilter {
-  /** The one with this id. */
+  /** Selects the job with this id. */
   readonly job?: string;
-  /** At most so many, the oldest first. Default: all. */
+  /** The maximum number of jobs, oldest first. Default: all. */
   readonly count?: number;
-  /** Those whose reason has this text. */
+  /** Selects jobs whose failure reason contains this text. */
   readonly reason?: string;
   /** Jobs that have been dead for longer than this, in ms. Refused for jobs in other states. */
   readonly olderThanMs?: number;
@@ -121,16 +123,16 @@ export interface JobFilter {
 }
 
 export interface DropOptions extends JobFilter, AdminCallOptions {
-  /** All jobs in this state. */
+  /** Selects all jobs in this state. */
   readonly state?: JobState;
 }
 
 export interface ListJobsOptions extends AdminCallOptions {
-  /** Default: all states, and the waiting ones last. */
+  /** Lists only jobs in this state. Default: all states, with waiting jobs last. */
   readonly state?: JobState;
 }
 
-/** Settings of a queue that are to change; `null` removes a limit. */
+/** The queue settings to change. `null` removes a limit. */
 export type QueueChanges = Partial<
   Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'deadLetters'> & {
     readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'expiresAfterMs']: number | null;
@@ -138,48 +140,50 @@ export type QueueChanges = Partial<
 >;
 
 export interface GroupChanges {
+  /** Deletes the group after this long without consumers or saves. `null` disables expiry. */
   readonly expiresAfterMs: number | null;
 }
 
 export interface RedriveOptions extends JobFilter, AdminCallOptions {
-  /** Only the dead letter at this offset of the topic of dead letters. */
+  /** Selects the dead letter at this offset of the dead-letter topic. */
   readonly offset?: number;
-  /** Of the topic of dead letters. Default: all, and with an offset 0. */
+  /** The partition of the dead-letter topic. Default: all, or 0 if `offset` is given. */
   readonly partition?: number;
-  /** Another queue of the topic, whose workers get them. */
+  /** Another queue of the same topic that receives the jobs. */
   readonly to?: string;
 }
 
-/** For settings that are read and then replaced. */
+/** Optimistic concurrency control for settings that are read and then replaced. */
 interface Replaced {
   /**
-   * From listUsers() or listIssuers(): if it was changed meanwhile, the call fails with VERSION_CONFLICT. 'new': there
-   * must be none of this name. Nodes of 0.2.0 do not compare. A spread does not copy it from a listed user or issuer:
-   * write `{ ...listed, version: listed.version }`.
+   * The version from listUsers() or listIssuers(), or `'new'` to require an unused name. On a mismatch, the call fails
+   * with VERSION_CONFLICT; 0.2.0 nodes do not check. Spreading a listed object does not copy the version, so write
+   * `{ ...listed, version: listed.version }`.
    */
   readonly version?: string | undefined;
 }
 
 export interface UserSpec extends Rights, Replaced {
   readonly name: string;
-  /** Default: no limits. */
+  /** The user's limits on each node. Default: no limits. */
   readonly quota?: Quota;
 }
 
-/** With `keys`, or with `jwksUrl` where nodes find them. */
+/** The settings of a token issuer. Give either `keys` or `jwksUrl`. */
 export type IssuerSpec = Omit<IssuerSettings, 'keys'> & Partial<Pick<IssuerSettings, 'keys'>> & Replaced;
 
 export interface TokenOptions extends AdminCallOptions {
-  /** Default: the token does not expire. */
+  /** The token's lifetime. Default: no expiry. */
   readonly expiresInMs?: number | undefined;
 }
 
 export interface TrimOptions extends AdminCallOptions {
-  /** Of the mirror that has the topic as its copy. */
+  /** The epoch of the mirror, if the topic is its copy. */
   readonly mirrorEpoch?: number;
 }
 
 export interface SetMirrorOptions extends AdminCallOptions {
+  /** Allows a promoted topic to become a copy again. */
   readonly again?: boolean;
   /** The history of the source. Needs feature level 10. */
   readonly timelines?: readonly Timeline[] | undefined;
@@ -191,213 +195,227 @@ export interface PromoteOptions extends AdminCallOptions {
 }
 
 export interface OverviewOptions extends AdminCallOptions {
-  /** Points of the charts of each node, one for 10 seconds, at most 360. Default: none. */
+  /** The number of chart points per node, 10 seconds apart, at most 360. Default: none. */
   readonly points?: number;
 }
 
 export interface EnsuredTopic extends TopicInfo {
-  /** False: it existed. */
+  /** False if the topic already existed. */
   readonly created: boolean;
-  /** Members of the spec that differ; empty if the topic matches it. */
+  /** The fields in which the topic differs from the spec. */
   readonly differences: readonly TopicDifference[];
 }
 
+/** The administrative methods of a client: `client.admin`. */
 export interface Admin {
-  /** Resolves once each partition has a leader. @throws LogError TOPIC_EXISTS when the name is taken. */
+  /** Creates a topic. Resolves once each partition has a leader. @throws LogError TOPIC_EXISTS if the name is taken. */
   createTopic(spec: TopicSpec, options?: AdminCallOptions): Promise<TopicInfo>;
   /**
-   * As createTopic(), but accepts an existing topic, and reports its differences from the spec. It changes only one
-   * thing: with `streams: true` the topic gets streams, as by enableStreams().
+   * Creates a topic unless it exists, and reports how an existing one differs from the spec. The only change to an
+   * existing topic is that `streams: true` enables streams.
    */
   ensureTopic(spec: TopicSpec, options?: AdminCallOptions): Promise<EnsuredTopic>;
+  /** Lists the topics, optionally only those with a name prefix. */
   listTopics(filter?: { readonly prefix?: string } & AdminCallOptions): AsyncIterable<TopicInfo>;
+  /** Returns a topic's settings and the state of its partitions. */
   describeTopic(name: string, options?: AdminCallOptions): Promise<TopicInfo>;
   /**
-   * The streams of a topic, the most recently written first.
-   * @throws LogError NO_LEADER after those that were found, if a partition did not answer
+   * Lists a topic's streams, most recently written first.
+   * @throws LogError NO_LEADER after the streams that were found, if a partition did not respond.
    */
   listStreams(topic: string, options?: AdminCallOptions): AsyncIterable<ListedStream>;
-  /** What waits to be appended to a topic, the next one first. `batches`: with the records. */
+  /** Lists a topic's delayed records in due order. With `batches`, it includes their contents. */
   listLater(topic: string, options?: { readonly batches?: boolean } & AdminCallOptions): AsyncIterable<LaterInfo>;
-  /** Resolves with false when it was too late. */
+  /** Cancels a delayed record. @returns false if it was too late. */
   cancelLater(topic: string, id: string, options?: AdminCallOptions): Promise<boolean>;
   /**
-   * Decides about records that were due, and may have been appended or not: they are sent again, or dropped.
-   * @returns how many there were.
+   * Resends due records that may already have been appended, or drops them with `drop`.
+   * @returns the number of records.
    */
   resolveLater(topic: string, options?: { readonly drop?: boolean } & AdminCallOptions): Promise<number>;
-  /** Prepared records that wait for a verdict, of all outboxes or of one, the oldest first. */
+  /** Lists the prepared records that await a verdict, oldest first, for one outbox or all. */
   listPrepared(options?: { readonly outbox?: string } & AdminCallOptions): Promise<readonly PreparedInfo[]>;
   /**
-   * Decides in place of the processes of an outbox: the prepared records are appended, or forgotten.
-   * @throws LogError DECIDED if there is another verdict
+   * Commits or rolls back prepared records on behalf of an outbox.
+   * @throws LogError DECIDED if they already have the opposite verdict.
    */
   decidePrepared(outbox: string, id: string, verdict: Verdict, options?: AdminCallOptions): Promise<void>;
+  /** Deletes a topic and its records. */
   deleteTopic(name: string, options?: AdminCallOptions): Promise<void>;
-  /** Makes `before` the first offset that can be read; never goes back, never beyond the tail. */
+  /**
+   * Deletes a partition's records below the offset `before`. The start offset never moves backward or past the tail.
+   */
   trim(topic: string, before: number, partition?: number, options?: TrimOptions): Promise<void>;
   /**
-   * For tools that copy topics of another cluster: only the holder of this epoch appends to the topic, until it is
-   * promoted. With `again` it may be a copy once more after that. `timelines` replaces its history.
-   * @throws LogError PRODUCER_FENCED if the topic has a higher epoch, FORBIDDEN if it was promoted
+   * Makes a topic a copy that only the mirror with this epoch can write, until it is promoted. `timelines` replaces the
+   * topic's history.
+   * @throws LogError PRODUCER_FENCED if the topic has a higher epoch, FORBIDDEN if it was promoted and `again` is not
+   * set.
    */
   setMirror(topic: string, mirror: MirrorMark, options?: SetMirrorOptions): Promise<void>;
   /**
-   * Stops the mirror of a copy, starts a new timeline at its tails, and lets everybody write. It can be repeated, and
-   * does not change a topic that is no copy. Needs feature level 10.
+   * Stops mirroring a copy, starts a new timeline at its tails, and makes it writable. The call is idempotent, and has
+   * no effect on other topics. It needs feature level 10.
    */
   promoteTopic(topic: string, options?: PromoteOptions): Promise<TopicInfo>;
   /**
-   * Replaces the bounds of a topic: one that is left out is lifted. Resolves when that is decided; what is no longer
-   * kept goes soon after.
+   * Replaces all retention limits of a topic; omitted limits are removed. Resolves when the change is committed, and
+   * excess records are deleted soon after.
    */
   setRetention(topic: string, retention: RetentionSpec, options?: AdminCallOptions): Promise<void>;
   /**
-   * Has each partition of a topic kept on that many nodes: never fewer than now. Resolves when that is decided;
-   * describeTopic() shows when they are there.
+   * Increases the number of replicas per partition. Resolves when the change is committed; describeTopic() shows the
+   * progress.
    */
   setReplicas(topic: string, replicas: number, options?: AdminCallOptions): Promise<void>;
-  /** As setReplicas(), downward. Fewer than 3 replicas need `force`. */
+  /** Reduces the number of replicas per partition. Fewer than 3 need `force`. */
   reduceReplicas(
     topic: string,
     replicas: number,
     options?: { readonly force?: boolean } & AdminCallOptions,
   ): Promise<void>;
   /**
-   * Adds partitions to a topic, up to that many: never fewer than now, and none to a compacted topic. Keys move: later
-   * records of a key may go to another partition. Resolves once each partition has a leader. @throws LogError
-   * UNSUPPORTED while a node of the cluster is too old.
+   * Increases the number of partitions of a topic that is not compacted. A key's new records may go to another
+   * partition. Resolves once each partition has a leader.
+   * @throws LogError UNSUPPORTED while any node is too old.
    */
   setPartitions(topic: string, partitions: number, options?: AdminCallOptions): Promise<void>;
   /**
-   * Makes the records of each key a stream, also those that are there. There is no way back, and the number of
-   * partitions is fixed from then on. Operations on streams wait until the nodes have read the topic.
-   * @throws LogError INVALID for a compacted topic, UNSUPPORTED while a node of the cluster is too old
+   * Makes each key's records a stream, including existing records. This cannot be undone, and it fixes the number of
+   * partitions. Stream operations wait until the nodes have indexed the topic.
+   * @throws LogError INVALID for a compacted topic, UNSUPPORTED while any node is too old.
    */
   enableStreams(topic: string, options?: AdminCallOptions): Promise<void>;
+  /** Returns the cluster's id and members. */
   cluster(options?: AdminCallOptions): Promise<ClusterInfo>;
   /**
-   * Takes a running node with an empty directory into the cluster. Resolves when it is accepted; cluster() shows when
-   * it has become a member. @throws LogError NODE_EXISTS, NODE_DOWN, CHANGE_IN_FLIGHT
+   * Adds a running node with an empty data directory. Resolves when the change is accepted; cluster() shows when the
+   * node is a member.
+   * @throws LogError NODE_EXISTS, NODE_DOWN, CHANGE_IN_FLIGHT
    */
   addNode(id: string, peerAddress: string, options?: AdminCallOptions): Promise<void>;
   /**
-   * Has the node's replicas moved away, and then the node forgotten; its id is never used again. Resolves when that is
-   * decided. @throws LogError NODE_NOT_FOUND, NODE_DOWN, CHANGE_IN_FLIGHT, INVALID for the last one
+   * Moves a node's replicas away, then removes the node. Its id can never be reused. Resolves when the change is
+   * accepted.
+   * @throws LogError NODE_NOT_FOUND, NODE_DOWN, CHANGE_IN_FLIGHT, or INVALID for the last node.
    */
   removeNode(id: string, options?: AdminCallOptions): Promise<void>;
-  /** As removeNode(), with `by` in its place; with `peerAddress` it is added first. */
+  /** Moves a node's replicas to the node `by`, then removes it. With `peerAddress`, `by` is added first. */
   replaceNode(id: string, by: string, options?: { readonly peerAddress?: string } & AdminCallOptions): Promise<void>;
-  /** While drained a node leads nothing and is given no new replicas. */
+  /** Drains a node, or ends the drain with `false`. A drained node leads nothing and receives no new replicas. */
   drainNode(id: string, isDrained?: boolean, options?: AdminCallOptions): Promise<void>;
-  /** Drains a node and moves its replicas away. It stays a member; `drainNode(id, false)` ends that. */
+  /** Drains a node and moves its replicas away. It stays a member, and `drainNode(id, false)` ends the drain. */
   emptyNode(id: string, options?: AdminCallOptions): Promise<void>;
-  /** What startBalance() would move. Changes nothing. @throws LogError NODE_DOWN, CHANGE_IN_FLIGHT */
+  /** Returns what startBalance() would move, without changing anything. @throws LogError NODE_DOWN, CHANGE_IN_FLIGHT */
   planBalance(options?: BalanceOptions): Promise<BalancePlan>;
   /** Starts one run that evens out replicas and leaders. During a run it only sets the rate, if one is given. */
   startBalance(options?: BalanceOptions): Promise<void>;
-  /** Ends the run and takes back the moves under way, except those off a node that is removed or emptied. */
+  /** Stops balancing and aborts the moves in progress, except those off a node that is being removed or emptied. */
   stopBalance(options?: AdminCallOptions): Promise<void>;
-  /** The load of each node, and the replicas that are moving. Poll `isDone` to wait for them. */
+  /** Returns each node's load and the moves in progress. Poll `isDone` to wait for them. */
   describeBalance(options?: AdminCallOptions): Promise<BalanceStatus>;
-  /** Resolves when the move has begun. A later run may move the replica again. */
+  /** Moves a replica to another node. Resolves when the move has begun. Balancing may move the replica again. */
   moveReplica(topic: string, partition: number, move: MoveOptions): Promise<void>;
-  /** Resolves when node `to` leads the partition. */
+  /** Transfers a partition's leadership. Resolves when node `to` is the leader. */
   transferLeader(topic: string, partition: number, to: string, options?: AdminCallOptions): Promise<void>;
+  /** Takes a Raft snapshot of a partition's state. This is not a backup. */
   snapshot(topic: string, partition: number, options?: AdminCallOptions): Promise<SnapshotInfo>;
-  /** Creates a work queue, or finds it. @throws LogError QUEUE_EXISTS when it has other settings. */
+  /** Creates a work queue unless it exists. @throws LogError QUEUE_EXISTS if it exists with different settings. */
   ensureQueue(spec: QueueSpec, options?: AdminCallOptions): Promise<QueueInfo>;
+  /** Lists a topic's work queues. */
   listQueues(topic: string, options?: AdminCallOptions): AsyncIterable<QueueSettings>;
-  /** Settings, open jobs and lag. @throws LogError QUEUE_NOT_FOUND */
+  /** Returns a queue's settings, job counts and lag. @throws LogError QUEUE_NOT_FOUND */
   describeQueue(topic: string, queue: string, options?: DescribeOptions): Promise<QueueInfo>;
-  /** Changes the settings that are given. Jobs, and all other settings, stay. @throws LogError QUEUE_NOT_FOUND */
+  /** Changes the given settings of a queue, and keeps its jobs and other settings. @throws LogError QUEUE_NOT_FOUND */
   setQueue(topic: string, queue: string, changes: QueueChanges, options?: AdminCallOptions): Promise<QueueInfo>;
-  /** The jobs of a queue that are not settled, and its dead letters. */
+  /** Lists a queue's waiting, running, postponed and dead jobs. */
   listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncIterable<JobInfo>;
-  /** The job with an id, or the first one that findJobs() finds for a key. @throws LogError NOT_FOUND */
+  /** Returns the job with an id, or the first one that findJobs() finds for a key. @throws LogError NOT_FOUND */
   getJob(
     topic: string,
     queue: string,
     job: string | { readonly key: string },
     options?: AdminCallOptions,
   ): Promise<JobDetails>;
-  /** The jobs of a key in any state, the newest of each partition first. It scans the topic as far as you iterate. */
+  /** Finds the jobs of a key in any state, newest first in each partition. It scans the topic as far as you iterate. */
   findJobs(topic: string, queue: string, key: string, options?: AdminCallOptions): AsyncIterable<ListedJob>;
   /** Ends the delay of a postponed job. @returns false if the job is not postponed. */
   runJob(topic: string, queue: string, job: string, options?: AdminCallOptions): Promise<boolean>;
   /**
-   * Cancels the job with an id, or all in one state: no worker gets them again. The `signal` of one that runs aborts.
-   * @returns how many there were.
+   * Permanently cancels one job, or all jobs in one state. The `signal` of a running job aborts.
+   * @returns the number of jobs.
    */
   dropJobs(topic: string, queue: string, options: DropOptions): Promise<number>;
   /**
-   * Gives dead letters to the workers of their queue again, under the same `job.id`. Nobody else reads them again.
-   * @returns how many there were.
+   * Redelivers dead jobs with the same `job.id`. Other readers of the topic do not see them again.
+   * @returns the number of jobs.
    */
   redriveQueue(topic: string, queue: string, options?: RedriveOptions): Promise<number>;
   /**
-   * Decides about rejected records that cannot reach the dead letters, as describeQueue() shows them. Those that may
-   * have arrived are sent again; with `drop` all that are stopped are dropped. @returns how many there were.
+   * Resolves the stalled dead letters that describeQueue() reports. It resends those that may already have arrived, or
+   * drops all stalled ones with `drop`.
+   * @returns the number of records.
    */
   resolveDeadLetters(
     topic: string,
     queue: string,
     options?: { readonly drop?: boolean } & AdminCallOptions,
   ): Promise<number>;
-  /** The records of the topic stay. */
+  /** Deletes a work queue. The topic keeps its records. */
   deleteQueue(topic: string, queue: string, options?: AdminCallOptions): Promise<void>;
   /**
-   * Consumer groups, and the locks in use.
-   * @throws LogError NO_LEADER after those that were found, if some are missing
+   * Lists the consumer groups and the locks in use.
+   * @throws LogError NO_LEADER after those that were found, if some are missing.
    */
   listGroups(options?: AdminCallOptions): AsyncIterable<GroupSummary>;
-  /** Consumers, positions and lag. @throws LogError GROUP_NOT_FOUND */
+  /** Returns a group's consumers, positions and lag. @throws LogError GROUP_NOT_FOUND */
   describeGroup(group: string, options?: AdminCallOptions): Promise<GroupInfo>;
-  /**
-   * `expiresAfterMs`: the group is deleted when it had no consumer for so long, and nobody saved a position. `null`:
-   * never.
-   * @throws LogError GROUP_NOT_FOUND
-   */
+  /** Changes when an unused group expires. @throws LogError GROUP_NOT_FOUND */
   setGroup(group: string, changes: GroupChanges, options?: AdminCallOptions): Promise<void>;
   /** Deletes a group with its positions. @throws LogError GROUP_IN_USE while it has consumers. */
   deleteGroup(group: string, options?: AdminCallOptions): Promise<void>;
   /**
-   * Saves positions of a group, all or none: for a consumer that chooses its partitions itself, and for tools.
-   * @throws LogError POSITION_MOVED when one is no longer its `ifWas`, GROUP_IN_USE when a consumer of the group reads
-   *   one of the partitions.
+   * Atomically saves positions of a group, for tools and for consumers that choose their own partitions.
+   * @throws LogError POSITION_MOVED if an `ifWas` does not match, GROUP_IN_USE if a consumer of the group owns one of
+   * the partitions.
    */
   savePositions(group: string, positions: readonly PositionUpdate[], options?: AdminCallOptions): Promise<void>;
-  /** Creates a user, or replaces all rights and the quota of one. Its tokens stay. */
+  /** Creates a user, or replaces all of its permissions and its quota. Its tokens remain valid. */
   setUser(user: UserSpec, options?: AdminCallOptions): Promise<UserInfo>;
-  /** @param options `uses`: also when each token was last used, as far as the running nodes know. */
+  /** Lists the users. With `uses`, it includes when each token was last used, as far as the running nodes know. */
   listUsers(options?: { readonly uses?: boolean } & AdminCallOptions): AsyncIterable<UserInfo & Replaced>;
-  /** Its tokens are refused at once. @throws LogError NOT_FOUND, INVALID for the last administrator */
+  /**
+   * Deletes a user, and revokes its tokens immediately.
+   * @throws LogError NOT_FOUND, or INVALID for the last administrator.
+   */
   deleteUser(name: string, options?: AdminCallOptions): Promise<void>;
-  /** Only this result contains the token itself. */
+  /** Creates a token for a user. The token itself cannot be retrieved again. */
   createToken(user: string, options?: TokenOptions): Promise<NewToken>;
-  /** @param id From createToken() or listUsers(). The token is refused at once. */
+  /** Revokes a token immediately. Its `id` comes from createToken() or listUsers(). */
   deleteToken(user: string, id: string, options?: AdminCallOptions): Promise<void>;
-  /** A user with the hashes of its tokens, for importUser() in another cluster. */
+  /** Exports a user with its token hashes, for importUser() in another cluster. */
   exportUser(name: string, options?: AdminCallOptions): Promise<ExportedUser>;
-  /** Creates or replaces a user. The tokens that it had when it was exported work again. */
+  /** Creates or replaces a user from an export. The exported tokens become valid. */
   importUser(user: ExportedUser & Replaced, options?: AdminCallOptions): Promise<UserInfo>;
-  /** Accepts tokens that an application or an identity provider signs, or replaces the settings of such an issuer. */
+  /** Creates or replaces a token issuer: an application or identity provider whose signed tokens the nodes accept. */
   setIssuer(issuer: IssuerSpec, options?: AdminCallOptions): Promise<IssuerSettings>;
+  /** Lists the token issuers. */
   listIssuers(options?: AdminCallOptions): AsyncIterable<IssuerSettings & Replaced>;
-  /** Its tokens are refused at once. */
+  /** Deletes an issuer, and revokes its tokens immediately. */
   deleteIssuer(name: string, options?: AdminCallOptions): Promise<void>;
-  /** Refuses the tokens that an issuer has signed for a subject until now. */
+  /** Revokes all tokens that an issuer has signed for a subject so far. */
   revokeSubject(issuer: string, subject: string, options?: AdminCallOptions): Promise<void>;
-  /** Name and rights of this client itself. */
+  /** Returns this client's user name and permissions. */
   whoami(options?: AdminCallOptions): Promise<CallerInfo>;
   /**
-   * Exchanges the token of this client for one that a browser keeps: it lives for 12 hours at most, and ends with the
-   * first one. @throws LogError INVALID unless the client is a user
+   * Exchanges this client's token for a browser session token. It lasts at most 12 hours, and no longer than the
+   * original.
+   * @throws LogError INVALID unless the client is a user.
    */
   createSession(options?: TokenOptions): Promise<NewToken>;
-  /** Logs out: the token from createSession() with which this client is connected is refused from now on. */
+  /** Logs out by revoking the session token that this client is connected with. */
   endSession(options?: AdminCallOptions): Promise<void>;
-  /** What is wrong in the cluster, facts about each node, and the busiest topics. */
+  /** Returns the cluster's problems, the state of each node, and the busiest topics and queues. */
   overview(options?: OverviewOptions): Promise<Overview>;
   /** Runs an operation of the HTTP API by its name, for tools that need one without a method here. */
   run<Name extends OperationName>(

@@ -24,32 +24,33 @@ const RECONNECT = { minDelayMs: 1, maxDelayMs: 20 } as const;
 const SCHEDULED_MS = 2_000;
 
 export interface TestBrokerOptions {
-  /** 1 (the default), or 3 for tests of what happens when a node fails. */
+  /** The number of nodes. Use 3 to test node failures. Default: 1. */
   readonly nodes?: 1 | 3;
   /** If true, each node also listens on a free port of 127.0.0.1, for code that connects by itself; see `url`. */
   readonly listen?: boolean;
 }
 
+/** An in-memory cluster with a controllable clock. */
 export interface TestBroker extends AsyncDisposable {
   /** The addresses for connect(). Undefined without `listen`. */
   readonly url: string | undefined;
   /**
-   * Creates a client, which stop() closes. With `auth` it has the permissions of its token; without, all.
+   * Creates a client, which stop() closes. It has all permissions, or with `auth` those of its token.
    * @throws LogError CLOSED
    */
   client(options?: ConnectOptions): Client;
   /**
-   * Advances the time of all nodes and of new records: advance(8 * 24 * 3_600_000) is eight days. Resolves when
-   * everything that was due has happened, such as retention. A scheduled run, or a check of an outbox, that does not
-   * end delays that by two seconds.
+   * Advances the clock of all nodes and of new records. Resolves when everything that became due has happened, such as
+   * retention. A scheduled run or an outbox check that does not end delays this by two seconds.
    */
   advance(ms: number): Promise<void>;
   /**
-   * Ends a node as kill -9 does, and resolves once the others have chosen new leaders. 'leader' is the node that leads
-   * partition 0 of `topic`; without `topic`, the one that leads the cluster. @returns the id of the node.
+   * Kills a node like `kill -9`, and resolves once the others have elected new leaders. `'leader'` is the leader of
+   * partition 0 of `topic`, or without `topic` the catalog leader.
+   * @returns the id of the node.
    */
   kill(node: 'leader' | string, topic?: string): Promise<string>;
-  /** Starts every killed node again, with what it had stored. Resolves once all nodes are ready. */
+  /** Restarts every killed node with its stored data. Resolves once all nodes are ready. */
   restart(): Promise<void>;
   /** Closes the clients and discards all data. */
   stop(): Promise<void>;
