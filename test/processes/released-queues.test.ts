@@ -18,10 +18,17 @@ test.runIf(hasReleased)(
     expect(changed.expiresAfterMs).toBe(3_600_000);
 
     await admin.transferLeader('orders', 0, 'n3');
-    await orders.append({ value: 'one book' });
-    for await (const { job } of admin.listJobs('orders', 'mails')) {
+    await orders.append({ key: 'ann', value: 'one book' });
+    for await (const { job, key } of admin.listJobs('orders', 'mails')) {
       const dropped = admin.dropJobs('orders', 'mails', { job, newerThanMs: 300_000 });
       await expect(dropped).rejects.toMatchObject({ code: 'INVALID' });
+      expect(key).toBe('ann');
+      // The old leader cannot describe one job. The leadership may have moved on, though.
+      const state = await admin.getJob('orders', 'mails', job).then(
+        (found) => found.state,
+        (error) => error.code,
+      );
+      expect(['UNSUPPORTED', 'waiting']).toContain(state);
     }
     const reject = (): never => {
       throw new Reject('no address');
