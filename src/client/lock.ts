@@ -10,11 +10,11 @@ import type { TimerHandle } from '../base/env.ts';
 import { LogError, nameProblem, SESSION_MS_DEFAULT, SESSION_MS_MAX, SESSION_MS_MIN } from '../protocol/index.ts';
 import { onAbort } from './connection/on-abort.ts';
 import { abortedError, closedError } from './connection/operation.ts';
-import { checkOptions, integer } from './connection/options.ts';
+import { checkOptions, integer, type Settings } from './connection/options.ts';
 import type { Platform } from './connection/platform.ts';
 import { asLogError, type RequestOptions, type Requests } from './connection/requests.ts';
 import { LAST_WORK_MS } from './ending.ts';
-import { REQUESTS_PER_SESSION, Session } from './session.ts';
+import { memberName, REQUESTS_PER_SESSION, Session } from './session.ts';
 
 export interface LockOptions {
   /** Silence after which another process gets the lock, ms. */
@@ -35,6 +35,7 @@ export interface Lock extends AsyncDisposable {
 
 export interface LockHost {
   readonly platform: Platform;
+  readonly settings: Pick<Settings, 'clientId'>;
   readonly requests: Requests;
   /** Of this client: those that it has, and those that it waits for. */
   readonly locks: Set<OpenLock>;
@@ -90,8 +91,7 @@ class SessionLock implements Lock, OpenLock {
     this.#host = host;
     this.name = name;
     this.#sessionMs = sessionMs;
-    const random = [...host.platform.random.bytes(12)].map((byte) => byte.toString(16).padStart(2, '0'));
-    this.#owner = `lock-${random.join('')}`;
+    this.#owner = memberName(host.settings.clientId ?? 'lock', host.platform.random.bytes(12));
     this.#session = new Session(host.platform, () =>
       this.abort(new LogError('CONSUMER_FENCED', `No node confirmed the lock "${name}" in time.`)),
     );

@@ -13,6 +13,14 @@ export const REQUESTS_PER_SESSION = 4;
 /** The share after which the client does not rely on it any more: clocks do not run equally fast. */
 const SAFE_SHARE = 0.9;
 
+const CLIENT_NAME_CHARS = 60;
+
+/** Returns a unique name for a consumer or the owner of a lock, by which operators can recognize its client. */
+export function memberName(clientName: string, randomBytes: Uint8Array): string {
+  const random = [...randomBytes].map((byte) => byte.toString(16).padStart(2, '0')).join('');
+  return `${clientName.replaceAll(/[^A-Za-z0-9_-]/g, '-').slice(0, CLIENT_NAME_CHARS)}-${random}`;
+}
+
 export class Session {
   readonly #platform: Pick<Platform, 'clock' | 'timers'>;
   readonly #onOver: () => void;

@@ -6,7 +6,7 @@ import type { AssignedPartition, GrantedPartition, LogError, PositionUpdate } fr
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { withNewFields } from '../connection/new-fields.ts';
 import { asLogError } from '../connection/requests.ts';
-import { REQUESTS_PER_SESSION, Session } from '../session.ts';
+import { memberName, REQUESTS_PER_SESSION, Session } from '../session.ts';
 import type { SubscriptionHost } from './topic-subscription.ts';
 
 export interface MemberOptions {
@@ -27,7 +27,6 @@ export interface MemberEvents {
   onFailure(error: LogError): void;
 }
 
-const CLIENT_NAME_CHARS = 60;
 /** The limit of positions in one request. */
 const ROWS_MAX = 400;
 
@@ -71,9 +70,7 @@ export class GroupMember {
     });
     this.#startedAtMs = platform.clock.nowMs();
     this.#startedMs = platform.clock.monotonicMs();
-    const random = [...platform.random.bytes(8)].map((byte) => byte.toString(16).padStart(2, '0')).join('');
-    const name = (settings.clientId ?? 'consumer').replaceAll(/[^A-Za-z0-9_-]/g, '-').slice(0, CLIENT_NAME_CHARS);
-    this.id = `${name}-${random}`;
+    this.id = memberName(settings.clientId ?? 'consumer', platform.random.bytes(8));
     void this.#run();
   }
 

@@ -51,6 +51,11 @@ test('a lock stays with its owner for longer than a session, and moves on when t
   await lock.release();
 });
 
+test('the owner of a lock is named after its client', async () => {
+  await using _ = await broker.client({ clientId: 'pod 7' }).lock('named');
+  expect(JSON.stringify(await client.admin.describeGroup('named'))).toMatch(/"pod-7-[0-9a-f]{24}"/);
+});
+
 test('a lock ends with its client, and a release after that does nothing', async () => {
   const other = broker.client();
   const lock = await other.lock('closed');
@@ -91,7 +96,12 @@ describe('a lock of 1,000 ms', () => {
       owned = token;
       return { token };
     };
-    return { platform: world.platform, requests: { run } as unknown as LockHost['requests'], locks: new Set() };
+    return {
+      platform: world.platform,
+      settings: { clientId: undefined },
+      requests: { run } as unknown as LockHost['requests'],
+      locks: new Set(),
+    };
   }
 
   test.each([
