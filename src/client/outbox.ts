@@ -22,6 +22,8 @@ import type { Platform } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
 import type { Failures } from './failures.ts';
 import { randomProducerId } from './producer/producer-options.ts';
+import { type CheckedRecord, encodeContent, newScratch, whenChecked } from './records/record.ts';
+import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from './topic-record.ts';
 import { activeTrace, withoutTrace } from './trace.ts';
 
 export interface OutboxOptions {
@@ -34,11 +36,18 @@ export interface OutboxOptions {
   readonly checkAfterMs?: number;
 }
 
-export interface PreparedRecord {
-  readonly topic: string;
-  readonly key?: string | Uint8Array | undefined;
-  readonly value: string | Uint8Array;
+/** With a topic handle, its codec encodes and checks the key and the value, as for append(). */
+export interface PreparedRecord<T extends TopicOrName = string> {
+  readonly topic: T;
+  readonly key?: KeyOf<T, string | Uint8Array> | undefined;
+  readonly value: ValueOf<T, string | Uint8Array>;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+}
+
+interface AnyRecord extends Pick<PreparedRecord, 'headers'> {
+  readonly topic: TopicOrName;
+  readonly key?: unknown;
+  readonly value: unknown;
 }
 
 export interface PrepareOptions {
@@ -68,6 +77,11 @@ export interface Prepared {
 export interface Outbox extends AsyncDisposable {
   readonly name: string;
   /** Resolves when the records are safe. Begin the transaction after that. */
+  prepare<T extends TopicOrName>(record: PreparedRecord<T>, options?: PrepareOptions): Promise<Prepared>;
+  prepare<const Topics extends readonly TopicOrName[]>(
+    records: { readonly [At in keyof Topics]: PreparedRecord<Topics[At]> },
+    options?: PrepareOptions,
+  ): Promise<Prepared>;
   prepare(records: PreparedRecord | readonly PreparedRecord[], options?: PrepareOptions): Promise<Prepared>;
   /** This process is asked no more. Resolves when its last checks have ended or timed out. */
   stop(): Promise<void>;
@@ -118,7 +132,7 @@ export class ClientOutbox implements Outbox {
     this.#look();
   }
 
-  async prepare(records: PreparedRecord | readonly PreparedRecord[], options: PrepareOptions = {}): Promise<Prepared> {
+  async prepare(records: AnyRecord | readonly AnyRecord[], options: PrepareOptions = {}): Promise<Prepared> {
     const { platform, requests, checkOpen } = this.#host;
     checkOpen();
     checkOptions('prepare()', options, { ref: true, signal: true });
@@ -126,15 +140,16 @@ export class ClientOutbox implements Outbox {
     const id = randomProducerId(platform);
     const { ref = id, signal } = options;
     if (typeof ref !== 'string' || ref === '') throw new LogError('INVALID', `ref is a text, not ${shown(ref)}.`);
-    const list = Array.isArray(records) ? records : [records as PreparedRecord];
+    const list = Array.isArray(records) ? records : [records as AnyRecord];
     const send = (json: readonly object[]): Promise<unknown> =>
       requests.run(
         'prepare',
         { outbox: this.name, id, ref, records: json, checkAfterMs: this.#checkAfterMs },
         { signal },
       );
-    const plain = jsonOf(list);
+    const { plain, encoded } = jsonOf(list);
     const traced = plain.map((record) => tracedJson(record, this.#host.settings.baggage));
+    await whenChecked(encoded);
     await send(traced).catch((error: LogError) => {
       // The trace may be what exceeds a limit.
       const isRefused = error.code === 'TOO_LARGE' || error.code === 'INVALID';
@@ -247,8 +262,20 @@ export class ClientOutbox implements Outbox {
   }
 }
 
-/** @throws LogError INVALID, TOO_LARGE */
-function jsonOf(records: readonly PreparedRecord[]): readonly object[] {
+/**
+ * Returns the records as JSON, and those among them whose codecs may still be checking their values.
+ * @throws LogError INVALID, TOO_LARGE
+ */
+function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; encoded: readonly CheckedRecord[] } {
+  const encoded: CheckedRecord[] = [];
+  const withCodec = (record: AnyRecord): AnyRecord => {
+    const typed = typedTopicOf(record.topic);
+    if (typed === undefined) return record;
+    const scratch = newScratch();
+    encodeContent(scratch, record, typed.codec);
+    encoded.push(scratch);
+    return { ...record, topic: typed.name, key: scratch.key, value: scratch.value };
+  };
   let actualBytes = 0;
   const bytesOf = (name: string, given: unknown): string => {
     const bytes = typeof given === 'string' ? TEXT.encode(given) : given;
@@ -257,9 +284,9 @@ function jsonOf(records: readonly PreparedRecord[]): readonly object[] {
     actualBytes += bytes.length;
     return base64Of(bytes);
   };
-  const list = records.map((record): object => {
+  const plain = records.map((record): object => {
     checkOptions('a prepared record', record, { topic: true, key: true, value: true, headers: true });
-    const { topic, key, value, headers } = record;
+    const { topic, key, value, headers } = withCodec(record);
     return {
       topic,
       valueBase64: bytesOf('value', value),
@@ -267,7 +294,7 @@ function jsonOf(records: readonly PreparedRecord[]): readonly object[] {
       ...(headers !== undefined && { headers }),
     };
   });
-  if (actualBytes <= PREPARED_BYTES_MAX) return list;
+  if (actualBytes <= PREPARED_BYTES_MAX) return { plain, encoded };
   throw new LogError('TOO_LARGE', `Records of ${actualBytes} bytes are over the limit for one transaction.`, {
     details: { limitBytes: PREPARED_BYTES_MAX, actualBytes },
   });

@@ -29,7 +29,7 @@ import type { AppendOptions, Producer } from './producer/producer.ts';
 import type { ProducerOptions } from './producer/producer-options.ts';
 import { type ProducerHost, TopicProducer } from './producer/topic-producer.ts';
 import { ClientQueue, type WorkQueue } from './queue/work-queue.ts';
-import type { Codec } from './records/codec.ts';
+import type { Codec, Encoder } from './records/codec.ts';
 import { decodeNew, decodeRecord, inOrder } from './records/decode.ts';
 import {
   type Ack,
@@ -198,6 +198,11 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     this.#host = host;
     this.#codec = codec;
     this.#keylessAppends = Math.floor(host.platform.random.next() * 2 ** 31);
+  }
+
+  /** Outboxes and schedules encode their records themselves. */
+  static encoderOf<In, K>(topic: ClientTopic<unknown, K, In>): Encoder<In, K> {
+    return topic.#codec;
   }
 
   async append(record: NewRecord<In, K>, options: AppendOptions = {}): Promise<Ack> {

@@ -107,7 +107,20 @@ export function encodeInto<V, K>(
     throw new LogError('INVALID', `A record is an object such as { value }, not ${typeNameOf(record)}.`);
   }
   checkMembers(record);
-  const { key, headers } = record;
+  encodeContent(scratch, record, codec);
+  const { headers } = record;
+  const own = headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers);
+  scratch.ownHeaders = own.length;
+  scratch.headers = withTrace(own, settings.baggage);
+  scratch.timestampMs = record.timestamp ?? platform.clock.nowMs();
+}
+
+/**
+ * Encodes the key and the value of a record into `scratch`, and starts the codec's check.
+ * @throws LogError INVALID if the codec fails.
+ */
+export function encodeContent<V, K>(scratch: RecordScratch, record: NewRecord<V, K>, codec: Encoder<V, K>): void {
+  const { key } = record;
   try {
     scratch.value = codec.encodeValue(record.value);
     scratch.key =
@@ -120,10 +133,6 @@ export function encodeInto<V, K>(
   if (!(scratch.key === undefined || isBytes(scratch.key))) {
     throw notBytes('key', scratch.key, codec.contentType);
   }
-  const own = headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers);
-  scratch.ownHeaders = own.length;
-  scratch.headers = withTrace(own, settings.baggage);
-  scratch.timestampMs = record.timestamp ?? platform.clock.nowMs();
 }
 
 function checkOf<V, K>(value: V, codec: Encoder<V, K>): Promise<void> | undefined {

@@ -1,0 +1,63 @@
+/** A real PostgreSQL server in a temporary folder, which listens only on a Unix socket there. */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { promisify } from 'node:util';
+import { eventually } from './eventually.ts';
+
+/** The parts of the package `pg` that tests use. */
+export interface Connection {
+  query(text: string, values?: readonly unknown[]): Promise<{ readonly rows: readonly Record<string, unknown>[] }>;
+}
+
+export interface Pool extends Connection {
+  connect(): Promise<Connection>;
+  on(event: 'error', listener: () => void): void;
+  end(): Promise<void>;
+}
+
+export interface Postgres extends AsyncDisposable {
+  readonly pool: Pool;
+}
+
+/** Debian keeps the server's programs out of PATH. */
+const DEBIAN_HOME = '/usr/lib/postgresql';
+const PROGRAMS = [
+  ...(existsSync(DEBIAN_HOME) ? readdirSync(DEBIAN_HOME).map((version) => join(DEBIAN_HOME, version, 'bin')) : []),
+  ...(process.env.PATH ?? '').split(delimiter),
+].find((folder) => ['initdb', 'postgres'].every((program) => existsSync(join(folder, program))));
+const NOBODY = 65_534;
+
+export const HAS_POSTGRES: boolean = PROGRAMS !== undefined;
+
+export async function startPostgres(): Promise<Postgres> {
+  const folder = mkdtempSync(join(tmpdir(), 'logdrive-pg-'));
+  // PostgreSQL refuses to run as root.
+  const isRoot = process.getuid?.() === 0;
+  if (isRoot) chownSync(folder, NOBODY, NOBODY);
+  const options = { cwd: folder, env: { LC_ALL: 'C' }, ...(isRoot && { uid: NOBODY, gid: NOBODY }) };
+  const data = join(folder, 'data');
+  await promisify(execFile)(join(PROGRAMS!, 'initdb'), ['-D', data, '-U', 'test', '-A', 'trust', '--no-sync'], options);
+  const flags = ['-D', data, '-k', folder, '-h', '', '-F', '-c', 'shared_buffers=8MB'];
+  const server = spawn(join(PROGRAMS!, 'postgres'), flags, { ...options, stdio: 'ignore' });
+  const ended = once(server, 'exit');
+  const pg = createRequire(import.meta.url)('pg') as { Pool: new (settings: object) => Pool };
+  const pool = new pg.Pool({ host: folder, port: 5432, user: 'test', database: 'postgres', ssl: false });
+  // The server's shutdown may reach a connection that is still closing.
+  pool.on('error', () => undefined);
+  const stop = async (): Promise<void> => {
+    server.kill('SIGINT');
+    await ended;
+    rmSync(folder, { recursive: true, force: true });
+  };
+  try {
+    await eventually(async () => (await pool.query('SELECT 1')).rows.length === 1, { what: 'PostgreSQL' });
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return { pool, [Symbol.asyncDispose]: () => pool.end().finally(stop) };
+}
