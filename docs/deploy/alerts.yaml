@@ -136,12 +136,28 @@ groups:
           summary: A queue has unhandled dead letters.
           description: '`logdrive queue jobs TOPIC QUEUE --state dead` shows why. Fix the cause, and redrive or drop them.'
 
+      - alert: LogdriveScheduleFailing
+        expr: max by (job, schedule) (logdrive_schedule_failing) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A schedule keeps failing.
+          description: '`logdrive schedule info NAME` shows the error.'
+
+      - alert: LogdriveScheduleOverdue
+        expr: max by (job, schedule) (logdrive_schedule_overdue) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No process runs a schedule.
+          description: 'Start its application, or delete it with `logdrive schedule rm`.'
+
       - alert: LogdriveSchedulesLate
         expr: logdrive_later_overdue_seconds > 60
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Schedules and delayed records are late.
+          summary: Delayed records are late.
           description: 'The node logs the reason, after `records that are due cannot be appended`.'
 
       - alert: LogdriveLaterUndecided

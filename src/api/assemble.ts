@@ -75,6 +75,7 @@ import { LatestCatalog } from './latest-catalog.ts';
 import { OperationLog } from './operation-log.ts';
 import { operationTable } from './operations.ts';
 import { Overviews } from './overview/overviews.ts';
+import { ScheduleHealth } from './overview/schedule-health.ts';
 
 /** The list of features. They are ticked in this order. */
 function createFeatures(context: Context, stalledMs: Reassignment['stalledMs']): Features {
@@ -94,6 +95,7 @@ export class Broker {
   /** The API for this process itself. Its login() returns one for each connection. */
   readonly api: BrokerApi;
   readonly features: Features;
+  readonly schedules: ScheduleHealth;
   readonly #options: BrokerOptions;
   readonly #dependencies: BrokerDependencies;
   readonly #leaders = new Leaders();
@@ -270,12 +272,14 @@ export class Broker {
       access: () => host.catalog.access,
       clusterId,
     });
+    this.schedules = new ScheduleHealth(context, this.features.streams);
     const overviews = new Overviews({
       ...node,
       version,
       leaders,
       usages,
       features: this.features,
+      schedules: this.schedules,
       readiness: this.#readiness,
       shedding,
       measure: given.measure,

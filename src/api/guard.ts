@@ -44,6 +44,7 @@ import {
 import { Permissions, type Resources, refusalOf, streamsIn } from './access/permissions.ts';
 import type { Credential, Principal } from './access/principal.ts';
 import type { QuotaRate } from './access/quotas.ts';
+import { visibleStates } from './access/schedule-errors.ts';
 import { admitScheduleState } from './access/schedule-states.ts';
 import { VISIBLE, withoutTopic } from './access/visible-results.ts';
 import type { BrokerApi } from './broker-api.ts';
@@ -226,7 +227,7 @@ export class Guard implements BrokerApi {
     permissions.quota?.use('requestsPerSecond', 1);
     const result = await withoutEffect(latest.confirmed(() => permissions.whileAllowed(expectAllowed, request, read)));
     permissions.chargeRead(result);
-    return result;
+    return visibleStates(result, permissions);
   }
 
   async subscribe(request: SubscribeRequest): Promise<Reader> {

@@ -4,6 +4,7 @@ import type { Timers } from '../base/env.ts';
 import { sleep } from '../base/sleep.ts';
 import type { Reader, ReadResult, ReadStamp } from '../broker/api.ts';
 import { type Permissions, refusalOf } from './access/permissions.ts';
+import { visibleStates } from './access/schedule-errors.ts';
 
 export class GuardedReader implements Reader {
   readonly #reader: Reader;
@@ -58,7 +59,7 @@ export class GuardedReader implements Reader {
       const result = await this.#reader.next(bytesMax, onWaiting);
       this.#expectAllowed();
       this.#permissions.chargeRead(result);
-      return result;
+      return visibleStates(result, this.#permissions);
     } catch (error) {
       // If the reader was closed because the permission is gone, the caller gets that reason.
       this.#expectAllowed();

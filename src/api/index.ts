@@ -28,3 +28,4 @@ export { hashOf, randomToken } from './access/tokens.ts';
 export { Broker } from './assemble.ts';
 export type { BrokerApi } from './broker-api.ts';
 export { callerFields } from './operation-log.ts';
+export type { ScheduleReport } from './overview/schedule-health.ts';

@@ -102,6 +102,8 @@ export type MetricName =
   | 'logdrive_later_refused_total'
   | 'logdrive_later_stopped'
   | 'logdrive_later_undecided'
+  | 'logdrive_schedule_failing'
+  | 'logdrive_schedule_overdue'
   | 'logdrive_outbox_open'
   | 'logdrive_outbox_unanswered'
   | 'logdrive_outbox_repeated_total'
@@ -207,6 +209,8 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_later_refused_total: { kind: 'counter', help: 'Batches of delayed records refused because of `limits.delayedBytesMax`.', labels: [] },
   logdrive_later_stopped: { kind: 'gauge', help: 'Partitions whose delayed records are due but cannot be appended.', labels: [] },
   logdrive_later_undecided: { kind: 'gauge', help: 'Partitions whose delayed records were refused or may have been appended, and wait for `logdrive later resolve`.', labels: [] },
+  logdrive_schedule_failing: { kind: 'gauge', help: '1 for each schedule whose last attempt failed.', labels: ['schedule'] },
+  logdrive_schedule_overdue: { kind: 'gauge', help: '1 for each schedule with a due run that no process has worked on for three minutes.', labels: ['schedule'] },
   logdrive_outbox_open: { kind: 'gauge', help: 'Outbox transactions that await a verdict.', labels: [] },
   logdrive_outbox_unanswered: { kind: 'gauge', help: 'Overdue outbox transactions: no process of the outbox is running or knows the verdict.', labels: [] },
   logdrive_outbox_repeated_total: { kind: 'counter', help: 'Outbox commits that appended nothing because their ref was already committed.', labels: [] },

@@ -29,9 +29,11 @@ import { OneShotAppends } from './producer/one-shot.ts';
 import type { OpenProducer } from './producer/topic-producer.ts';
 import { bytes, type Codec } from './records/codec.ts';
 import {
+  type AnyScheduledRecord,
   listSchedules,
   type OpenSchedule,
   openSchedule,
+  requestRun,
   type Schedule,
   type ScheduledRecord,
   type ScheduleHandler,
@@ -40,6 +42,7 @@ import {
   type ScheduleOptions,
 } from './schedule/schedule.ts';
 import { ClientTopic, type Topic, type TopicHost } from './topic.ts';
+import type { TopicOrName } from './topic-record.ts';
 import { Turns } from './turns.ts';
 
 export type ClientState = 'connecting' | 'ready' | 'reconnecting' | 'draining' | 'closed';
@@ -64,7 +67,17 @@ export interface Client extends AsyncDisposable {
    * Appends a record, or runs a handler, at certain times: once for all processes that have the same schedule. The
    * times that were given last count for all. Resolves when they are safe.
    */
-  schedule(name: string, options: ScheduleOptions, run: ScheduledRecord | ScheduleHandler): Promise<Schedule>;
+  schedule<T extends TopicOrName = string>(
+    name: string,
+    options: ScheduleOptions,
+    run: ScheduledRecord<T> | ScheduleHandler,
+  ): Promise<Schedule>;
+  /**
+   * Asks the processes of a schedule to run it now. A run that is due or failing is attempted at once; otherwise there
+   * is one extra run. Resolves when the request is durable.
+   * @throws LogError NOT_FOUND
+   */
+  runSchedule(name: string): Promise<void>;
   /**
    * Records that belong to transactions of a database: all are appended, or none. This process is asked what became of
    * transactions whose own process died.
@@ -221,9 +234,14 @@ class PooledClient implements Client {
     return acquireLock(this.#core, name, options);
   }
 
-  schedule(name: string, options: ScheduleOptions, run: ScheduledRecord | ScheduleHandler): Promise<Schedule> {
+  schedule(name: string, options: ScheduleOptions, run: AnyScheduledRecord | ScheduleHandler): Promise<Schedule> {
     this.#checkOpen();
     return openSchedule(this.#core, name, options, run);
+  }
+
+  runSchedule(name: string): Promise<void> {
+    this.#checkOpen();
+    return requestRun(this.#core, name);
   }
 
   outbox(name: string, options: OutboxOptions): Outbox {

@@ -1,5 +1,13 @@
 /** What both entry points export: index.ts for Node.js, browser.ts for browsers. */
-export type { DecodedHeader as RecordHeader } from '../protocol/index.ts';
+export type {
+  DecodedHeader as RecordHeader,
+  JobCounts,
+  JobDetails,
+  JobRecord,
+  JobStep,
+  JobWait,
+  ListedJob,
+} from '../protocol/index.ts';
 export {
   type Delivery,
   ERROR_TABLE,
@@ -93,6 +101,7 @@ export type {
   ScheduleHandler,
   ScheduleInfo,
   ScheduleOptions,
+  ScheduleStatus,
 } from './schedule/schedule.ts';
 export type {
   Folded,

@@ -35,6 +35,7 @@ export interface Problem {
   readonly topic?: string | undefined;
   readonly group?: string | undefined;
   readonly queue?: string | undefined;
+  readonly schedule?: string | undefined;
 }
 
 export interface NodeOverview {

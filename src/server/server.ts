@@ -37,6 +37,7 @@ import { reportMoves } from './move-metrics.ts';
 import { flushesAtOnce, nodeEnv } from './node-env.ts';
 import { PeerLinks } from './peers/links.ts';
 import { PrometheusMetrics } from './prometheus.ts';
+import { reportSchedules } from './schedule-metrics.ts';
 import type { ClientSocket } from './socket/client-socket.ts';
 import { listedOrigin, type OriginRule } from './socket/origin.ts';
 import { PartialMessageLimit } from './socket/partial-message-limit.ts';
@@ -148,6 +149,7 @@ export class NodeServer {
       const rowsMax = config.metrics.topicsMax;
       reportLags(this.#metrics, await this.#broker.features.groups.lags(), rowsMax);
       reportQueues(this.#metrics, await this.#broker.features.queues.uses(), rowsMax);
+      reportSchedules(this.#metrics, await this.#broker.schedules.report(), rowsMax);
       reportMoves(this.#metrics, await this.#broker.balanceIfLeading());
     });
     const { host } = parseAddress(config.listen);

@@ -168,6 +168,20 @@ tests:
           - { labels: '{alertname="LogdriveGroupBehind", group="slow"}', value: 1 }
           - { labels: '{alertname="LogdriveGroupBehind", group="rare"}', value: 1 }
 
+  - name: schedules that fail or have no process, also across a change of the leader
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_schedule_failing{job="a", instance="n1", schedule="payouts"}', values: '1x30 stale' }
+      - { series: 'logdrive_schedule_failing{job="a", instance="n2", schedule="payouts"}', values: '_x31 1x20' }
+      - { series: 'logdrive_schedule_failing{job="a", instance="n2", schedule="retried"}', values: '_x35 1x8' }
+      - { series: 'logdrive_schedule_overdue{job="a", instance="n2", schedule="report"}', values: '_x31 1x20' }
+    promql_expr_test:
+      - expr: count by (alertname, schedule) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="LogdriveScheduleFailing", schedule="payouts"}', value: 1 }
+          - { labels: '{alertname="LogdriveScheduleOverdue", schedule="report"}', value: 1 }
+
   - name: jobs that wait, records that do not arrive, and logins that fail
     interval: 1m
     input_series:

@@ -66,8 +66,8 @@ const MODULES: readonly Module[] = [
   {
     name: 'protocol',
     at: 'src/protocol/',
-    // Browsers need neither file, so index.ts leaves them out.
-    entries: ['descriptions.ts', 'copied-batch.ts'],
+    // The bundle of the protocol needs none of these, so index.ts leaves them out.
+    entries: ['descriptions.ts', 'copied-batch.ts', 'schedule/index.ts'],
     modules: [],
     packages: [],
     homes: { 'wire.ts': ['protobufjs'] },

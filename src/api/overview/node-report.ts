@@ -1,5 +1,6 @@
 import type { GroupLag } from '../../features/groups/index.ts';
 import type { NodeOverview, QueueOverview, TopicOverview } from '../../protocol/index.ts';
+import type { ScheduleReport } from './schedule-health.ts';
 
 /** What a node reports about itself. */
 export interface NodeReport extends NodeOverview {
@@ -9,4 +10,6 @@ export interface NodeReport extends NodeOverview {
   /** The consumer groups with the highest lag. */
   readonly lags: readonly GroupLag[];
   readonly queues: readonly QueueOverview[];
+  /** Only the leader of `.schedules` reports schedules, from version 0.4.0 on. */
+  readonly schedules?: ScheduleReport | undefined;
 }

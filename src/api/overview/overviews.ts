@@ -35,12 +35,14 @@ import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
 import type { NodeReport } from './node-report.ts';
 import { placementProblems } from './placement-problems.ts';
 import { problemsOf } from './problems.ts';
+import type { ScheduleHealth } from './schedule-health.ts';
 
 export interface OverviewParts extends NodeContext {
   readonly version: string;
   readonly leaders: Leaders;
   readonly usages: TopicUsages;
   readonly features: { readonly groups: Pick<Groups, 'lags'>; readonly queues: Pick<Queues, 'uses'> };
+  readonly schedules: ScheduleHealth;
   readonly readiness: Readiness;
   readonly shedding: Shedding;
   readonly measure: MeasureNode | undefined;
@@ -167,7 +169,7 @@ export class Overviews {
 
   async #collectFacts(): Promise<Facts> {
     const { nodeId, version, env, host, usages, features, readiness, shedding, measure } = this.#parts;
-    const uses = await usages.list(env.timers);
+    const [uses, schedules] = await Promise.all([usages.list(env.timers), this.#parts.schedules.report()]);
     const lags = [...(await features.groups.lags())].sort((a, b) => b.records - a.records);
     const furthest = new Map(lags.toReversed().map(({ topic, group, records }) => [topic, { group, records }]));
     const topics = uses
@@ -185,6 +187,7 @@ export class Overviews {
       topics: busiest(topics),
       lags: lags.slice(0, ROWS_MAX),
       queues: mostJobs(await features.queues.uses()),
+      schedules: schedules && { ...schedules, problems: schedules.problems.slice(0, ROWS_MAX) },
     };
     return { report, topics };
   }
@@ -196,7 +199,7 @@ function missing(node: string, why: string): NodeReport {
 }
 
 function publicFields(report: NodeReport): NodeOverview {
-  const { isDiskLow: _, topics: __, lags: ___, queues: ____, ...node } = report;
+  const { isDiskLow: _, topics: __, lags: ___, queues: ____, schedules: _____, ...node } = report;
   return node;
 }
 

@@ -28,7 +28,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
     ...partitionProblems(facts),
     ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
   ];
-  const sorted = [...all, ...facts.placement, ...consumerProblems(facts)].sort(
+  const sorted = [...all, ...facts.placement, ...consumerProblems(facts), ...scheduleProblems(facts)].sort(
     (a, b) => ORDER[a.severity] - ORDER[b.severity],
   );
   if (sorted.length <= PROBLEMS_MAX) return sorted;
@@ -122,6 +122,20 @@ function consumerProblems({ reports, queues }: Facts): readonly Problem[] {
       };
     });
   return [...deadJobs, ...lags];
+}
+
+function scheduleProblems({ reports }: Facts): readonly Problem[] {
+  // After an election, two nodes may briefly report as the leader.
+  const { problems = [], missing } = reports.find(({ schedules }) => schedules !== undefined)?.schedules ?? {};
+  const known = problems.map(({ schedule, status, reason }): Problem => {
+    const what = status === 'failing' ? `is failing: ${reason}` : 'is overdue: no process is working on its run.';
+    return { severity: 'warning', kind: `schedule-${status}`, text: `Schedule ${schedule} ${what}`, schedule };
+  });
+  if (missing === undefined) return known;
+  return [
+    ...known,
+    { severity: 'note', kind: 'schedules-unknown', text: `Not all schedules were checked. ${missing}` },
+  ];
 }
 
 function counted(count: number, unit: string): string {

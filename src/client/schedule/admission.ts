@@ -8,19 +8,19 @@ import {
   shown,
 } from '../../protocol/index.ts';
 import { lockNameOf, type RunnerHost, type ScheduleHandler } from './runner.ts';
-import { encodeScheduled, type ScheduledRecord } from './scheduled-record.ts';
+import { type AnyScheduledRecord, type EncodedRecord, encodeScheduled } from './scheduled-record.ts';
 
 /** Users cannot create a topic whose name begins with a dot. */
 const NO_TOPIC = '.none';
 const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers'];
 
 /** A topic that does not exist yet, or has no leader, is accepted. @throws LogError INVALID, TOO_LARGE, FORBIDDEN */
-export async function admit(host: RunnerHost, name: string, run: ScheduledRecord | ScheduleHandler): Promise<void> {
-  if (typeof run !== 'function') checkRecord(host, name, run);
-  if (missingPermission(await host.requests.run('whoami', {}), name, run) === undefined) return;
+export async function admit(host: RunnerHost, name: string, run: AnyScheduledRecord | ScheduleHandler): Promise<void> {
+  const record = typeof run === 'function' ? undefined : await checkRecord(host, name, run);
+  if (missingPermission(await host.requests.run('whoami', {}), name, record) === undefined) return;
   await catchUp(host);
   const caller = await host.requests.run('whoami', {});
-  const missing = missingPermission(caller, name, run);
+  const missing = missingPermission(caller, name, record);
   if (missing === undefined) return;
   throw new LogError('FORBIDDEN', `User "${caller.name}" needs the right ${missing} to run schedule "${name}".`);
 }
@@ -37,22 +37,25 @@ async function catchUp({ requests }: RunnerHost): Promise<void> {
   }
 }
 
-function checkRecord(host: RunnerHost, name: string, record: ScheduledRecord): void {
-  const problem = readTopicNameProblem(record.topic);
+async function checkRecord(host: RunnerHost, name: string, record: AnyScheduledRecord): Promise<EncodedRecord> {
+  const encoded = await encodeScheduled(host, record);
+  const problem = readTopicNameProblem(encoded.topic);
   if (problem !== undefined) throw new LogError('INVALID', problem);
-  encodeScheduled(host, record);
   for (const field of Object.keys(record).filter((key) => !RECORD_FIELDS.includes(key))) {
     host.platform.warn(`logdrive: Schedule "${name}" ignores the field ${shown(field)} of its record.`);
   }
+  return encoded;
 }
 
-function missingPermission(rights: Rights, name: string, run: ScheduledRecord | ScheduleHandler): string | undefined {
+/** @param record Undefined for a schedule with a handler. */
+function missingPermission(rights: Rights, name: string, record: EncodedRecord | undefined): string | undefined {
   if (rights.admin === true) return undefined;
-  if (typeof run === 'function') {
+  if (record === undefined) {
     return isCovered(rights.names, lockNameOf(name)) ? undefined : `\`names\` on "${lockNameOf(name)}"`;
   }
-  const { topic, key } = run;
+  const { topic, key } = record;
   const mayAppend =
-    isCovered(rights.append, topic) || (key !== undefined && isStreamCovered(rights.append, topic, `${key}`));
+    isCovered(rights.append, topic) ||
+    (key !== undefined && isStreamCovered(rights.append, topic, new TextDecoder().decode(key)));
   return mayAppend ? undefined : `\`append\` on topic "${topic}"`;
 }

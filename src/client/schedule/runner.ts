@@ -4,17 +4,31 @@
  * Handlers run under a lock. Records need none, because the partition removes duplicates (scheduled-record.ts).
  */
 import type { TimerHandle } from '../../base/env.ts';
+import { captureError } from '../../base/error-info.ts';
 import { LogError, shown } from '../../protocol/index.ts';
+import {
+  accepted,
+  active,
+  begun,
+  charged,
+  done,
+  HEARTBEAT_MS,
+  isSettled,
+  nextStep,
+  requestedMsOf,
+  runAfter,
+  type ScheduleState,
+  type Step,
+  settledUntil,
+} from '../../protocol/schedule/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { asLogError } from '../connection/requests.ts';
 import { acquireLock, type Lock, type LockHost } from '../lock.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { withoutTrace } from '../trace.ts';
-import { appendOnce, encodeScheduled, isMisplaced, type ScheduledRecord, targetOf } from './scheduled-record.ts';
-import { begun, charged, done, isSettled, nextStep, type ScheduleState, type Step, settledUntil } from './state.ts';
+import { type AnyScheduledRecord, appendOnce, encodeScheduled, isMisplaced, targetOf } from './scheduled-record.ts';
 import type { ScheduleStore, Stored } from './store.ts';
-import { runAfter } from './times.ts';
 
 export interface ScheduledRun {
   /** When the run was due, in ms since the epoch. */
@@ -31,20 +45,22 @@ export type RunnerHost = StreamHost & SenderHost & LockHost;
 
 export interface Task {
   readonly name: string;
-  readonly run: ScheduledRecord | ScheduleHandler;
+  readonly run: AnyScheduledRecord | ScheduleHandler;
   readonly timeoutMs: number | undefined;
 }
 
 /** 'retry': the run has failed and is still unsettled. */
 type Outcome = 'continue' | 'retry';
 
-/** The longest sleep, because another process may change the times. */
-const POLL_MS = 60_000;
+/** The longest sleep, because the clock may be set and the machine suspended. */
+const SLEEP_MS_MAX = 60_000;
 const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 60_000;
 /** A handler without a time limit is reported when it holds up the next run and has run for this long. */
 const OVERRUN_MS_MIN = 600_000;
 const FAILURE_CHARS_MAX = 500;
+/** Half of what a user may append to `.schedules` at a time. */
+const ERROR_BYTES_MAX = 8 * 1024;
 
 export function lockNameOf(schedule: string): string {
   return `${schedule}.schedule`;
@@ -60,6 +76,7 @@ export class Runner {
   readonly #aborted = new AbortController();
   #timer: TimerHandle | undefined;
   #retryMs = RETRY_MS_MIN;
+  #noticedVersion = -1;
   #work: Promise<void> = Promise.resolve();
 
   constructor(host: RunnerHost, store: ScheduleStore, task: Task) {
@@ -83,6 +100,14 @@ export class Runner {
     return this.#work;
   }
 
+  /** Reacts to a version of the state that another process wrote. Resolves when the work that follows has ended. */
+  async notice(version: number): Promise<void> {
+    if (version <= Math.max(this.#noticedVersion, this.#store.version)) return;
+    this.#noticedVersion = version;
+    // The failures that other processes record must not cut the back-off short.
+    await this.#enqueue(() => this.#wake(this.#retryMs > RETRY_MS_MIN));
+  }
+
   /** Aborts the signal of the current attempt. */
   abort(): void {
     this.#aborted.abort();
@@ -97,18 +122,25 @@ export class Runner {
     return wallTimers.after(delayMs, fn);
   }
 
-  #wakeIn(delayMs: number): void {
+  /** @param dueMs While the clock is before this time, the runner sleeps on without a request. */
+  #wakeIn(delayMs: number, dueMs = 0): void {
     if (this.#paused.signal.aborted) return;
     this.#timer?.cancel();
-    this.#timer = this.#after(Math.max(1, Math.min(delayMs, POLL_MS)), () => {
-      this.#work = this.#work.then(() => withoutTrace(() => this.#wake()));
-      return this.#work;
+    this.#timer = this.#after(Math.max(1, Math.min(delayMs, SLEEP_MS_MAX)), async () => {
+      if (this.#nowMs < dueMs) this.#wakeIn(dueMs - this.#nowMs, dueMs);
+      else await this.#enqueue(() => this.#wake(false));
     });
   }
 
-  async #wake(): Promise<void> {
+  #enqueue(work: () => Promise<void>): Promise<void> {
+    this.#work = this.#work.then(() => (this.#paused.signal.aborted ? undefined : withoutTrace(work)));
+    return this.#work;
+  }
+
+  /** @param isBackingOff A run that is due is attempted only if that was requested. */
+  async #wake(isBackingOff: boolean): Promise<void> {
     try {
-      if ((await this.#runDue()) === 'continue') return;
+      if ((await this.#runDue(isBackingOff)) === 'continue') return;
     } catch (error) {
       if (!this.#paused.signal.aborted) this.#report(asLogError(error));
     }
@@ -117,17 +149,20 @@ export class Runner {
   }
 
   /** Settles the runs that are due, and sets the timer for the next one. A deleted schedule gets no timer. */
-  async #runDue(): Promise<Outcome> {
+  async #runDue(isBackingOff: boolean): Promise<Outcome> {
     const { run } = this.#task;
-    for (;;) {
+    for (let mayRun = !isBackingOff; ; mayRun = true) {
       const known = await this.#store.read();
+      if (known === undefined) this.#retryMs = RETRY_MS_MIN;
       if (known === undefined || this.#paused.signal.aborted) return 'continue';
       const step = nextStep(known.state, this.#nowMs, this.#joinedMs);
       if (step.kind === 'wait') {
         this.#retryMs = RETRY_MS_MIN;
-        this.#wakeIn(step.dueMs - this.#nowMs);
+        this.#wakeIn(step.dueMs - this.#nowMs, step.dueMs);
         return 'continue';
       }
+      if (step.kind === 'run' && !mayRun) return 'continue';
+      this.#timer?.cancel();
       const outcome =
         typeof run === 'function'
           ? await this.#withLock(run)
@@ -139,25 +174,26 @@ export class Runner {
   async #take({ kind, dueMs }: Step, known: Stored, attempt: () => Promise<Outcome>): Promise<Outcome> {
     if (kind === 'run') return await attempt();
     if (kind === 'skip') await this.#store.write(known, settledUntil(known.state, dueMs));
+    if (kind === 'accept') await this.#store.write(known, accepted(known.state, dueMs));
     return 'continue';
   }
 
-  async #append(given: ScheduledRecord, known: Stored, dueMs: number): Promise<Outcome> {
+  async #append(given: AnyScheduledRecord, known: Stored, dueMs: number): Promise<Outcome> {
     let current = known;
     try {
-      const batch = encodeScheduled(this.#host, given);
-      const topic = await this.#host.directory.refresh(given.topic);
+      const record = await encodeScheduled(this.#host, given);
+      const topic = await this.#host.directory.refresh(record.topic);
       const { clusterId } = this.#host.pool;
-      const target = targetOf(known.state.target, { dueMs, clusterId }, topic, given.key ?? this.#task.name);
-      const stored = await this.#store.write(known, { ...begun(known.state, dueMs), target });
+      const target = targetOf(known.state.target, { dueMs, clusterId }, topic, record.key ?? this.#task.name);
+      const stored = await this.#store.write(known, { ...active(begun(known.state, dueMs), this.#nowMs), target });
       if (stored === undefined) return 'continue';
       current = stored;
-      await appendOnce(this.#host, batch, stored.state.id, target);
+      await appendOnce(this.#host, record.batch, stored.state.id, target);
     } catch (caught) {
       const error = asLogError(caught);
       // Only the version whose target was refused may be replaced.
       if (isMisplaced(error)) await this.#store.write(current, { ...current.state, target: undefined });
-      return await this.#fail(current, dueMs, error);
+      return await this.#fail(current, dueMs, error, error);
     }
     return await this.#finish(current, dueMs);
   }
@@ -178,7 +214,7 @@ export class Runner {
   }
 
   async #call(handler: ScheduleHandler, lock: Lock, known: Stored, dueMs: number): Promise<Outcome> {
-    const stored = await this.#store.write(known, begun(known.state, dueMs));
+    const stored = await this.#store.write(known, active(begun(known.state, dueMs), this.#nowMs));
     const interrupted = AbortSignal.any([this.#aborted.signal, lock.signal]);
     if (stored === undefined || interrupted.aborted) return 'continue';
     const timeout = new AbortController();
@@ -186,17 +222,19 @@ export class Runner {
     const attempt = new AbortController();
     for (const source of [interrupted, timeout.signal]) onAbort(source, () => attempt.abort(source.reason));
     const { signal } = attempt;
-    const timer = this.#watch(stored, dueMs, timeout);
+    const timers = [this.#watch(stored, dueMs, timeout), this.#heartbeat(stored, dueMs)];
     try {
       // After the timeout the handler is not awaited: it may never return.
       await new Promise((resolve, reject) => {
         onAbort(timeout.signal, () => reject(timeout.signal.reason));
         (async () => await handler({ dueMs, token: lock.token, signal }))().then(resolve, reject);
-      }).finally(() => timer.cancel());
+      }).finally(() => {
+        for (const timer of timers) timer.cancel();
+      });
     } catch (cause) {
       const error = timeout.signal.aborted ? asLogError(cause) : new LogError('ABORTED', messageOf(cause), { cause });
       // An attempt that was interrupted says nothing about the run.
-      return await this.#fail(stored, dueMs, error, !interrupted.aborted);
+      return await this.#fail(stored, dueMs, error, cause, !interrupted.aborted);
     }
     return await this.#finish(stored, dueMs);
   }
@@ -214,8 +252,24 @@ export class Runner {
     return this.#after(Math.max(OVERRUN_MS_MIN, runAfter(known.state, nowMs) - nowMs), async () => {
       const what = `The handler has been running since ${new Date(nowMs).toISOString()} and holds up later runs.`;
       const error = new LogError('TIMEOUT', `${what} Set timeoutMs to limit it.`);
-      await this.#fail(known, dueMs, error).catch((caught) => this.#report(asLogError(caught)));
+      await this.#fail(known, dueMs, error, error).catch((caught) => this.#report(asLogError(caught)));
     });
+  }
+
+  /** Records periodically that the handler is still running, so that a long run is not reported as overdue. */
+  #heartbeat(known: Stored, dueMs: number): TimerHandle {
+    let isCanceled = false;
+    const beat = async (): Promise<void> => {
+      const written = this.#updateRun(known, dueMs, (state) => active(state, this.#nowMs));
+      await written.catch((caught) => this.#report(asLogError(caught)));
+      if (!isCanceled && !this.#aborted.signal.aborted) timer = this.#after(HEARTBEAT_MS, beat);
+    };
+    let timer = this.#after(HEARTBEAT_MS, beat);
+    const cancel = (): void => {
+      isCanceled = true;
+      timer.cancel();
+    };
+    return { cancel };
   }
 
   async #finish(known: Stored, dueMs: number): Promise<Outcome> {
@@ -224,13 +278,16 @@ export class Runner {
   }
 
   /** @param isCharged The failure counts toward abandoning the run. */
-  async #fail(known: Stored, dueMs: number, error: LogError, isCharged = false): Promise<Outcome> {
+  async #fail(known: Stored, dueMs: number, error: LogError, thrown: unknown, isCharged = false): Promise<Outcome> {
     this.#report(error);
+    const failure = error.message.slice(0, FAILURE_CHARS_MAX);
+    const captured = { atMs: this.#nowMs, error: captureError(thrown, ERROR_BYTES_MAX) };
     const stored = await this.#updateRun(known, dueMs, (state) => {
-      const failed = { ...begun(state, dueMs), failure: error.message.slice(0, FAILURE_CHARS_MAX) };
+      const failed = { ...begun(state, dueMs), failure, lastError: { ...captured, runs: state.runs } };
       return isCharged ? charged(failed, dueMs, this.#nowMs) : failed;
     });
-    return stored === undefined || isSettled(stored.state, dueMs) ? 'continue' : 'retry';
+    if (stored === undefined || isSettled(stored.state, dueMs)) return 'continue';
+    return requestedMsOf(stored.state) === undefined ? 'retry' : 'continue';
   }
 
   /** Changes the latest state, unless another process has settled the run. */

@@ -1,23 +1,38 @@
 /**
  * Schedules run a handler or append a record at certain times, once for all processes of an application. This file
- * creates and lists them. state.ts has the states of a run, and runner.ts the work of one process.
+ * creates and lists them. protocol/schedule has the states of a run, and runner.ts the work of one process.
  */
-import { LogError, nameProblem, SCHEDULES_TOPIC, shown } from '../../protocol/index.ts';
+import { captureError } from '../../base/error-info.ts';
+import { type ErrorInfo, LogError, nameProblem, SCHEDULES_TOPIC, shown } from '../../protocol/index.ts';
+import {
+  cronError,
+  type Missed,
+  nextDueMs,
+  parseExpression,
+  redefined,
+  requested,
+  requestedMsOf,
+  type ScheduleState,
+  type ScheduleStatus,
+  statusOf,
+  type Times,
+  timesOf,
+} from '../../protocol/schedule/index.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import { randomProducerId } from '../producer/producer-options.ts';
+import { typedTopicOf } from '../topic-record.ts';
 import { admit } from './admission.ts';
 import { Runner, type RunnerHost, type ScheduleHandler } from './runner.ts';
-import type { ScheduledRecord } from './scheduled-record.ts';
-import { nextDueMs, redefined, type ScheduleState } from './state.ts';
+import type { AnyScheduledRecord } from './scheduled-record.ts';
 import { ScheduleStore, unreadableError } from './store.ts';
-import { type Missed, type Times, timesOf } from './times.ts';
+import { Watcher } from './watcher.ts';
 
+export type { ScheduleStatus } from '../../protocol/schedule/index.ts';
 export type { ScheduledRun, ScheduleHandler } from './runner.ts';
-export type { ScheduledRecord } from './scheduled-record.ts';
-export type { ScheduleState } from './state.ts';
+export type { AnyScheduledRecord, ScheduledRecord } from './scheduled-record.ts';
 
 export interface ScheduleOptions {
-  /** Minute, hour, day of the month, month and day of the week, such as `0 3 * * *`. */
+  /** Minute, hour, day of the month, month and day of the week, such as `0 3 * * *`. Seconds may come first. */
   readonly cron?: string;
   /** In place of `cron`: the time between two runs. */
   readonly everyMs?: number;
@@ -39,6 +54,14 @@ export interface ScheduleInfo extends Times, Pick<ScheduleState, 'runs' | 'lastM
   readonly name: string;
   /** When the next run is due. In the past: it is running or failing, or no process is alive. */
   readonly nextMs: number;
+  /** The status by the clock of this process. */
+  readonly status: ScheduleStatus;
+  /** The whole error behind `failure`. A process of version 0.3.0 stores none. */
+  readonly error?: ErrorInfo;
+  /** When the attempt with `error` failed. */
+  readonly failedAtMs?: number;
+  /** When runSchedule() was called, until a process takes up that request. */
+  readonly requestedMs?: number;
 }
 
 export interface OpenSchedule extends Schedule {
@@ -52,20 +75,18 @@ export interface ScheduleHost extends RunnerHost {
 }
 
 const TIMEOUT_MS_MAX = 366 * 86_400_000;
-/** The runners of each client by schedule, oldest first. Only the newest one begins runs. */
-const RUNNERS = new WeakMap<ScheduleHost, Map<string, Runner[]>>();
+const WATCHERS = new WeakMap<ScheduleHost, Watcher>();
 
 /** Resolves when the schedule is durable: from then on some process runs it, as long as one is alive. */
 export async function openSchedule(
   host: ScheduleHost,
   name: string,
   options: ScheduleOptions,
-  run: ScheduledRecord | ScheduleHandler,
+  run: AnyScheduledRecord | ScheduleHandler,
 ): Promise<Schedule> {
-  const problem = nameProblem('schedule', name);
-  if (problem !== undefined) throw new LogError('INVALID', problem);
+  checkName(name);
   checkOptions('schedule()', options, { cron: true, everyMs: true, timeZone: true, missed: true, timeoutMs: true });
-  if (typeof run !== 'function' && typeof run?.topic !== 'string') {
+  if (typeof run !== 'function' && typeof run?.topic !== 'string' && typedTopicOf(run?.topic) === undefined) {
     throw new LogError('INVALID', `A schedule runs a function, or appends { topic, value }, not ${shown(run)}.`);
   }
   const times = timesOf(options);
@@ -79,9 +100,31 @@ export async function openSchedule(
   // The first lookup in a cluster creates the topic.
   await host.directory.lookup(SCHEDULES_TOPIC);
   await admit(host, name, run);
-  await define(host, store, times);
+  await define(host, name, store, times);
   host.checkOpen();
   return start(host, name, runner);
+}
+
+/** Resolves when the request is durable. A live process of the schedule then begins an attempt within seconds. */
+export async function requestRun(host: RunnerHost, name: string): Promise<void> {
+  checkName(name);
+  const store = new ScheduleStore(host, name);
+  const known = await store.read().catch((error: unknown) => {
+    // The cluster has never had a schedule.
+    if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND') throw error;
+    return undefined;
+  });
+  const nowMs = host.platform.clock.nowMs();
+  // A write that is repeated after a lost response must not request a second run.
+  const request = (state: ScheduleState): ScheduleState =>
+    state.runs === known?.state.runs ? requested(state, nowMs) : state;
+  const stored = known && (await store.update(known, request));
+  if (stored === undefined) throw new LogError('NOT_FOUND', `There is no schedule "${name}".`);
+}
+
+function checkName(name: string): void {
+  const problem = nameProblem('schedule', name);
+  if (problem !== undefined) throw new LogError('INVALID', problem);
 }
 
 /** A stream whose state is unreadable is reported as a failure, and hides no other schedule. */
@@ -92,7 +135,7 @@ export async function* listSchedules(
   try {
     for await (const { stream: name } of streams) {
       const last = await new ScheduleStore(host, name).inspect();
-      if (last?.state !== undefined) yield infoOf(name, last.state);
+      if (last?.state !== undefined) yield infoOf(name, last.state, host.platform.clock.nowMs());
       else if (last) host.failures.report({ kind: 'schedule-failed', schedule: name, error: unreadableError(name) });
     }
   } catch (error) {
@@ -101,8 +144,9 @@ export async function* listSchedules(
   }
 }
 
-function infoOf(name: string, state: ScheduleState): ScheduleInfo {
-  const { cron, everyMs, timeZone, missed, runs, lastMs, abandoned, failure } = state;
+function infoOf(name: string, state: ScheduleState, nowMs: number): ScheduleInfo {
+  const { cron, everyMs, timeZone, missed, runs, lastMs, abandoned, failure, lastError } = state;
+  const requestedMs = requestedMsOf(state);
   return {
     name,
     ...(cron === undefined ? { everyMs } : { cron }),
@@ -112,34 +156,36 @@ function infoOf(name: string, state: ScheduleState): ScheduleInfo {
     ...(lastMs !== undefined && { lastMs }),
     ...(abandoned !== undefined && { abandoned }),
     ...(failure !== undefined && { failure }),
+    ...(lastError?.runs === runs && { error: captureError(lastError.error), failedAtMs: lastError.atMs }),
+    ...(requestedMs !== undefined && { requestedMs }),
     nextMs: nextDueMs(state),
+    status: statusOf(state)(nowMs),
   };
 }
 
-async function define({ platform }: ScheduleHost, store: ScheduleStore, times: Times): Promise<void> {
+async function define({ platform }: ScheduleHost, name: string, store: ScheduleStore, times: Times): Promise<void> {
+  const { cron } = times;
+  const flaw = cron === undefined ? undefined : parseExpression(cron).flaw;
+  const flawed = flaw === undefined ? undefined : cronError(cron!, flaw);
   for (;;) {
     const last = await store.inspect();
+    // A schedule that version 0.3.0 accepted keeps running.
+    if (flawed !== undefined && last?.state?.cron !== cron) throw flawed;
     const nowMs = platform.clock.nowMs();
     const state =
       last?.state === undefined
         ? { ...times, id: randomProducerId(platform), runs: 0, afterMs: nowMs }
         : redefined(last.state, times, nowMs);
-    if ((await store.write(last, state)) !== undefined) return;
+    if ((await store.write(last, state)) !== undefined) break;
   }
+  if (flawed !== undefined) platform.warn(`logdrive: Schedule "${name}" has a faulty ${flawed.message}`);
 }
 
-/** The runner takes over from earlier ones of the same name on this client, until it is stopped. */
 function start(host: ScheduleHost, name: string, runner: Runner): Schedule {
-  const byName = RUNNERS.get(host) ?? new Map<string, Runner[]>();
-  RUNNERS.set(host, byName);
-  const earlier = byName.get(name) ?? [];
-  void earlier.at(-1)?.pause();
-  byName.set(name, [...earlier, runner]);
+  const watcher = WATCHERS.get(host) ?? new Watcher(host);
+  WATCHERS.set(host, watcher);
   const stop = (): Promise<void> => {
-    const others = byName.get(name)?.filter((other) => other !== runner) ?? [];
-    if (others.length === 0) byName.delete(name);
-    else byName.set(name, others);
-    others.at(-1)?.resume();
+    watcher.remove(name, runner);
     host.onScheduleClosed(schedule);
     return runner.pause();
   };
@@ -149,6 +195,6 @@ function start(host: ScheduleHost, name: string, runner: Runner): Schedule {
   };
   const schedule: OpenSchedule = { name, stop, abort, [Symbol.asyncDispose]: stop };
   host.onScheduleOpened(schedule);
-  runner.resume();
+  watcher.add(name, runner);
   return schedule;
 }

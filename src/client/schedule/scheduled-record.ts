@@ -3,16 +3,27 @@
  * time as its epoch. The partition appends the first copy and acknowledges the others.
  */
 import { encodeRecordBatch, isBytes, LogError, partitionOfKey, type TopicInfo } from '../../protocol/index.ts';
+import type { Target } from '../../protocol/schedule/index.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
-import { encodeHeaders, type NewRecord, newScratch, typeNameOf } from '../records/record.ts';
-import type { Target } from './state.ts';
+import { encodeContent, encodeHeaders, type NewRecord, newScratch, typeNameOf } from '../records/record.ts';
+import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic-record.ts';
 
-/** What is appended to a topic at each run. */
-export interface ScheduledRecord {
-  readonly topic: string;
-  readonly key?: string | undefined;
-  readonly value: string | Uint8Array;
+/** What is appended to a topic at each run. With a topic handle, its codec encodes and checks the key and the value. */
+export interface ScheduledRecord<T extends TopicOrName = string> {
+  readonly topic: T;
+  readonly key?: KeyOf<T, string> | undefined;
+  readonly value: ValueOf<T, string | Uint8Array>;
   readonly headers?: NewRecord<unknown>['headers'];
+}
+
+export interface AnyScheduledRecord extends NewRecord<unknown, unknown> {
+  readonly topic: TopicOrName;
+}
+
+export interface EncodedRecord {
+  readonly topic: string;
+  readonly key: Uint8Array | undefined;
+  readonly batch: Uint8Array;
 }
 
 const TEXT = new TextEncoder();
@@ -21,20 +32,27 @@ const TEXT = new TextEncoder();
  * Returns the batch of a run. Only the limit of a batch applies, because version 0.3.0 appended all that fits one.
  * @throws LogError INVALID, TOO_LARGE
  */
-export function encodeScheduled({ platform, pool }: SenderHost, given: ScheduledRecord): Uint8Array {
+export async function encodeScheduled(
+  { platform, pool }: SenderHost,
+  given: AnyScheduledRecord,
+): Promise<EncodedRecord> {
   const { key, value, headers } = given;
-  if (typeof value !== 'string' && !isBytes(value)) {
-    const what = `The value of a scheduled record is a string or a Uint8Array, not ${typeNameOf(value)}.`;
-    throw new LogError('INVALID', `${what} For JSON, use JSON.stringify().`);
-  }
+  const typed = typedTopicOf(given.topic);
   const record = newScratch();
-  record.value = typeof value === 'string' ? TEXT.encode(value) : value;
-  record.key = key === undefined || key === null ? undefined : TEXT.encode(key);
+  if (typed !== undefined) encodeContent(record, given, typed.codec);
+  else if (typeof value === 'string' || isBytes(value)) {
+    record.value = typeof value === 'string' ? TEXT.encode(value) : value;
+    record.key = key === undefined || key === null ? undefined : TEXT.encode(key as string);
+  } else {
+    const what = `The value of a scheduled record is a string or a Uint8Array, not ${typeNameOf(value)}.`;
+    throw new LogError('INVALID', `${what} For JSON, pass client.topic(name, json()) as the topic.`);
+  }
   record.headers = encodeHeaders(headers ?? []);
   record.timestampMs = platform.clock.nowMs();
   const batch = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: platform.crc32c });
+  await record.checked;
   const limitBytes = pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
-  if (batch.length <= limitBytes) return batch;
+  if (batch.length <= limitBytes) return { topic: typed?.name ?? (given.topic as string), key: record.key, batch };
   throw new LogError('TOO_LARGE', `A scheduled record takes ${batch.length} bytes; the limit is ${limitBytes}.`, {
     details: { limitBytes, actualBytes: batch.length },
   });
@@ -45,12 +63,12 @@ export function targetOf(
   stored: Target | undefined,
   { dueMs, clusterId }: Pick<Target, 'dueMs' | 'clusterId'>,
   topic: TopicInfo,
-  key: string,
+  key: string | Uint8Array,
 ): Target {
   const isSameRun = stored?.dueMs === dueMs && stored.clusterId === clusterId;
   // Topic ids grow, and the metadata of this process may be older than that of the process that chose.
   if (isSameRun && stored.topic === topic.name && stored.topicId >= topic.id) return stored;
-  const partition = partitionOfKey(TEXT.encode(key), topic.partitions.length);
+  const partition = partitionOfKey(isBytes(key) ? key : TEXT.encode(key), topic.partitions.length);
   return { dueMs, clusterId, topic: topic.name, topicId: topic.id, partition };
 }
 

@@ -1,9 +1,8 @@
 /** Stores the state of a schedule as the last record of its stream in `.schedules`. Every write is conditional. */
 import { LogError, SCHEDULES_TOPIC } from '../../protocol/index.ts';
-import { bytes, json } from '../records/codec.ts';
+import { decodeState, encodeState, type ScheduleState } from '../../protocol/schedule/index.ts';
+import { bytes } from '../records/codec.ts';
 import { ClientStream, type StreamHost } from '../stream/stream.ts';
-import type { ScheduleState } from './state.ts';
-import { type Series, timesOf } from './times.ts';
 
 export interface Stored {
   readonly state: ScheduleState;
@@ -18,17 +17,20 @@ export interface Unreadable {
 
 /** The stream is trimmed when it has more records than this. */
 const HISTORY_MAX = 100;
-const TIME_MS_MAX = Date.UTC(9000, 0);
-const JSON_CODEC = json<ScheduleState>();
-const TEXT = new TextDecoder();
 
 export class ScheduleStore {
   readonly #stream: ClientStream<Uint8Array>;
   /** The length of the stream at the last read. */
   #records = 0;
+  #version = -1;
 
   constructor(host: StreamHost, name: string) {
     this.#stream = new ClientStream(host, SCHEDULES_TOPIC, bytes, name);
+  }
+
+  /** The highest version that was read or written here. */
+  get version(): number {
+    return this.#version;
   }
 
   /** @returns undefined if there is no such schedule. */
@@ -41,8 +43,9 @@ export class ScheduleStore {
       let last: Stored | Unreadable | undefined;
       const after = version === 0 ? undefined : version - 1;
       for await (const { value, offset } of this.#stream.read({ after, follow: false })) {
-        last = { state: stateIn(value), version: offset };
+        last = { state: decodeState(value), version: offset };
       }
+      this.#version = Math.max(this.#version, last?.version ?? -1);
       return last;
     } catch (error) {
       if (LogError.is(error) && error.code === 'NOT_FOUND') return undefined;
@@ -66,7 +69,8 @@ export class ScheduleStore {
         this.#records = 0;
       }
       const ifVersion = before?.version ?? 'new';
-      const { offset } = await this.#stream.append(JSON_CODEC.encodeValue(state), { ifVersion });
+      const { offset } = await this.#stream.append(encodeState(state), { ifVersion });
+      this.#version = Math.max(this.#version, offset ?? -1);
       return offset === undefined ? undefined : { state, version: offset };
     } catch (error) {
       if (LogError.is(error) && error.code === 'VERSION_CONFLICT') return undefined;
@@ -90,28 +94,4 @@ export class ScheduleStore {
 export function unreadableError(name: string): LogError {
   const remedy = 'The next schedule() call replaces it, and `logdrive schedule rm` deletes it.';
   return new LogError('INVALID', `The stored state of schedule "${name}" cannot be read. ${remedy}`);
-}
-
-/** Every user with a permission on the name can write to the stream, so the record may be anything. */
-function stateIn(value: Uint8Array): ScheduleState | undefined {
-  try {
-    const state: ScheduleState = JSON.parse(TEXT.decode(value));
-    const { id, runs, abandoned = 0, failure = '', owed = [], lastMs = 0, failedMs = 0, firstFailure } = state;
-    const times = [lastMs, failedMs, firstFailure ? firstFailure.atMs : 0, ...owed.map(({ untilMs }) => untilMs)];
-    const hasStrings = typeof id === 'string' && typeof failure === 'string';
-    const hasNumbers = [runs, abandoned].every(Number.isSafeInteger) && times.every(isTime);
-    return hasStrings && hasNumbers && [state, ...owed].every(isSeries) ? state : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-/** @throws LogError INVALID for invalid times. */
-function isSeries(series: Series): boolean {
-  timesOf(series);
-  return isTime(series.afterMs);
-}
-
-function isTime(ms: unknown): boolean {
-  return typeof ms === 'number' && ms >= 0 && ms <= TIME_MS_MAX;
 }

@@ -114,7 +114,7 @@ test('schedules are listed and deleted', async () => {
   const [titles, row] = (await run('schedule', 'ls')).split('\n').map((line) => line.trim().split(/ {2,}/));
   expect([titles?.[0], row]).toEqual([
     'SCHEDULE',
-    ['nightly', '0 2 * * *', 'UTC', '0', '-', expect.stringContaining('T02:00'), '-'],
+    ['nightly', '0 2 * * *', 'UTC', '0', '-', expect.stringContaining('T02:00'), 'waiting', '-'],
   ]);
   expect(await run('schedule', 'rm', 'nightly')).toBe('nightly is deleted\n');
   expect(JSON.parse(await run('schedule', 'ls', '--output', 'json'))).toEqual([]);

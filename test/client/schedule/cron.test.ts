@@ -1,6 +1,6 @@
 /** The times of cron expressions, also on the days when the clocks change. */
 import { describe, expect, test } from 'vitest';
-import { nextRun, parseCron } from '../../../src/client/schedule/cron.ts';
+import { nextRun, parseCron } from '../../../src/protocol/schedule/index.ts';
 
 /** The runs after a time, as ISO texts without seconds. */
 function runs(expression: string, timeZone: string, after: string, count: number): string[] {
@@ -21,9 +21,36 @@ describe('an expression', () => {
     ['0 0 * * mon,7', ['2026-02-01T00:00Z', '2026-02-02T00:00Z', '2026-02-08T00:00Z']],
     ['0 0 1 * Fri', ['2026-01-30T00:00Z', '2026-02-01T00:00Z', '2026-02-06T00:00Z']],
     ['0 0 29 2 *', ['2028-02-29T00:00Z', '2032-02-29T00:00Z', '2036-02-29T00:00Z']],
+    ['0 0 L * *', ['2026-01-31T00:00Z', '2026-02-28T00:00Z', '2026-03-31T00:00Z']],
+    ['0 0 * * 5L', ['2026-01-30T00:00Z', '2026-02-27T00:00Z', '2026-03-27T00:00Z']],
+    ['0 0 ? * SUN#2', ['2026-02-08T00:00Z', '2026-03-08T00:00Z', '2026-04-12T00:00Z']],
+    ['10,40 0 13 * * *', ['2026-01-29T13:00:10.000Z', '2026-01-29T13:00:40.000Z', '2026-01-30T13:00:10.000Z']],
     ['@monthly', ['2026-02-01T00:00Z', '2026-03-01T00:00Z', '2026-04-01T00:00Z']],
   ])('%s', (expression, expected) => {
     expect(runs(expression, 'UTC', '2026-01-29T12:00:00Z', 3)).toEqual(expected);
+  });
+
+  test.each([
+    ['0 9 * * sat-sun', '0 9 * * 6,7'],
+    ['0 9 * * Mon-Sun', '0 9 * * *'],
+    ['0 9 * * fri-mon', '0 9 * * 5,6,0,1'],
+    ['0 9 * * 7-2', '0 9 * * 0-2'],
+    ['0 22-6/2 * * *', '0 22,0,2,4,6 * * *'],
+    ['0 0 30-2 nov-feb *', '0 0 30,31,1,2 11,12,1,2 *'],
+    ['0 9 * April Monday-Friday', '0 9 * apr mon-fri'],
+    ['0 0 9 1 * ?', '0 9 1 * *'],
+    ['@DAILY', '@daily'],
+  ])('%s is %s, which version 0.3.0 can parse', (extended, plain) => {
+    const runsOf = (expression: string): string[] => runs(expression, 'UTC', '2026-01-29T12:00:00Z', 20);
+    expect(runsOf(extended)).toEqual(runsOf(plain));
+    expect([parseCron(extended).isExtended, parseCron(plain).isExtended]).toEqual([true, false]);
+  });
+
+  test('that version 0.3.0 misread keeps its times, and has a flaw', () => {
+    const flawed = ['*/61 * * * *', '0 */25 * * *', '0 0 */32 * *', '0 0 1 */13 *', '0 0 * * */8', '1-2-3 * * * *'];
+    const sound = ['*/60 */24 */31 */12 */7', '10-20/30 * * * *'];
+    expect([...flawed, ...sound].filter((expression) => parseCron(expression).flaw !== undefined)).toEqual(flawed);
+    expect(runs('*/90 * * * *', 'UTC', '2026-01-29T12:00:00Z', 2)).toEqual(['2026-01-29T13:00Z', '2026-01-29T14:00Z']);
   });
 
   test.each([
@@ -32,7 +59,12 @@ describe('an expression', () => {
     '60 * * * *',
     '0 24 * * *',
     '0 0 30 2 *',
-    '5-1 * * * *',
+    '0 0 * * 5#6',
+    '0 0 * * L',
+    '0 0 15W * *',
+    '0 12 * * ? *',
+    '0 12 ? * mon *',
+    'constructor',
     '*/0 * * * *',
     'a b c d e',
     '@reboot',

@@ -1,8 +1,8 @@
 /** Schedules when processes die, handlers fail or hang, and topics change. The broker's clock is simulated. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Client, connect, json, type ScheduledRun, type ScheduleInfo, utf8 } from '../../../src/client/index.ts';
-import type { ScheduleState } from '../../../src/client/schedule/state.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
+import type { ScheduleState } from '../../../src/protocol/schedule/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { hasReleased, Released } from '../../support/released.ts';

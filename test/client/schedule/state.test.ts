@@ -1,17 +1,22 @@
 /** The transitions of a schedule's state. */
 import { describe, expect, test } from 'vitest';
 import { targetOf } from '../../../src/client/schedule/scheduled-record.ts';
+import type { TopicInfo } from '../../../src/protocol/index.ts';
 import {
+  accepted,
   begun,
   charged,
   done,
+  type Missed,
   nextDueMs,
   nextStep,
   redefined,
+  requested,
+  requestedMsOf,
   type ScheduleState,
-} from '../../../src/client/schedule/state.ts';
-import { type Missed, timesOf } from '../../../src/client/schedule/times.ts';
-import type { TopicInfo } from '../../../src/protocol/index.ts';
+  statusOf,
+  timesOf,
+} from '../../../src/protocol/schedule/index.ts';
 
 const HOUR_MS = 3_600_000;
 const at = (hours: number): number => Date.UTC(2026, 0) + hours * HOUR_MS;
@@ -25,6 +30,10 @@ function runsOf(start: ScheduleState, nowMs: number): readonly number[] {
   const hours: number[] = [];
   for (let state = start; ; ) {
     const { kind, dueMs } = nextStep(state, nowMs, nowMs);
+    if (kind === 'accept') {
+      state = accepted(state, dueMs);
+      continue;
+    }
     if (kind !== 'run') return hours;
     hours.push((dueMs - at(0)) / HOUR_MS);
     state = done(begun(state, dueMs), dueMs);
@@ -87,6 +96,47 @@ describe('changed times', () => {
     let state = hourly('all');
     for (let hours = 2; hours < 100; hours += 2) state = change(state, `${hours % 60} * * * *`, hours);
     expect(state.owed).toHaveLength(8);
+  });
+});
+
+describe('a request to run now', () => {
+  const extra = (missed: Missed): ScheduleState => accepted(requested(hourly(missed), at(0.5)), at(0.5));
+
+  test.each(['one', 'all', 'none'] as const)("adds one run between the scheduled ones with missed: '%s'", (missed) => {
+    expect(runsOf(requested(hourly(missed), at(0.25)), at(0.5))).toEqual([0.5]);
+    expect(runsOf(extra(missed), at(0.75))).toEqual([0.5]);
+    expect(nextDueMs(done(extra(missed), at(0.5)))).toBe(at(1));
+  });
+
+  test('is fulfilled by a run that is due, even one that would be skipped', () => {
+    expect(runsOf(requested(hourly('none'), at(2.5)), at(2.5))).toEqual([2]);
+    expect(runsOf(requested(hourly('all'), at(2.5)), at(2.5))).toEqual([1, 2]);
+  });
+
+  test('is fulfilled by a run of a process of 0.3.0, which keeps the field', () => {
+    expect(requestedMsOf({ ...requested(hourly('one'), at(0.5)), runs: 1 })).toBeUndefined();
+  });
+
+  test('gets a second that no other run has', () => {
+    const again = requested(done(extra('one'), at(0.5)), at(0.5));
+    expect(nextStep(again, at(0.5) + 999, 0)).toEqual({ kind: 'wait', dueMs: at(0.5) + 1_000 });
+    const shifted = requested({ ...hourly('one'), afterMs: at(0) + 500 }, 0);
+    expect(nextStep(shifted, at(1) + 100, 0)).toEqual({ kind: 'wait', dueMs: at(1) + 500 });
+    expect(nextStep(requested(begun(hourly('one'), at(1)), 0), at(0.9), 0)).toEqual({ kind: 'wait', dueMs: at(1) });
+  });
+
+  test('leads to a run that is abandoned or owed like any other', () => {
+    expect(done(begun(extra('one'), at(1)), at(1))).toMatchObject({ runs: 1, abandoned: 1, owed: undefined });
+    expect(runsOf(extra('all'), at(1))).toEqual([0.5, 1]);
+    expect(runsOf(charged(charged(extra('all'), at(0.5), at(0.5)), at(0.5), at(1)), at(1))).toEqual([1]);
+    expect(runsOf(redefined(extra('all'), timesOf({ cron: '45 * * * *', missed: 'all' }), at(0.6)), at(1))).toEqual([
+      0.5, 0.75,
+    ]);
+  });
+
+  test('is overdue without a process', () => {
+    const statusAt = statusOf(requested(hourly('one'), at(0.5)));
+    expect([statusAt(at(0.51)), statusAt(at(0.6))]).toEqual(['waiting', 'overdue']);
   });
 });
 

@@ -6,11 +6,13 @@
  * - No handler begins a run that the schedule has listed as done.
  * - Missed runs are made up for as the policy says, also after a change of the options and after a run that failed.
  * - A run that has begun is repeated until it succeeds, or until the next one is due.
+ * - Each request to run now adds at most one run, and does not move the scheduled ones.
  */
 import type { ScheduledRun } from '../../../src/client/schedule/schedule.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { Violation } from '../invariants/view.ts';
 import { isStopped } from '../queues/settling.ts';
+import { MINUTE_MS } from '../workloads/skip-time.ts';
 import type { FastClock } from './fast-clock.ts';
 import type { Timetable } from './timetable.ts';
 
@@ -33,6 +35,8 @@ export class RunOracle {
   /** When the first call of schedule() resolved. */
   #definedMs: number | undefined;
   #listedMs = 0;
+  #requests = 0;
+  #phaseMs: number | undefined;
 
   constructor(timetable: Timetable, clock: FastClock, fail: (error: unknown) => void) {
     this.timetable = timetable;
@@ -42,6 +46,21 @@ export class RunOracle {
 
   get runs(): number {
     return this.#runs.size;
+  }
+
+  get succeeded(): number {
+    return [...this.#runs.values()].filter(Boolean).length;
+  }
+
+  /** The time of one scheduled run. It is known from the first request on. */
+  get phaseMs(): number | undefined {
+    return this.#phaseMs;
+  }
+
+  /** A request to run now is about to be sent. @param nextMs The next run, as it was listed just before. */
+  requesting(nextMs: number): void {
+    this.#phaseMs ??= nextMs;
+    this.#requests += 1;
   }
 
   get isDefined(): boolean {
@@ -75,6 +94,7 @@ export class RunOracle {
     this.#groups.set(dueMs, group);
     if (dueMs > this.#clock.nowMs()) this.#violated(dueMs, 'has appended its record early');
     this.#runs.set(dueMs, true);
+    this.#checkExtraRuns(dueMs);
   }
 
   began(process: SimClient, run: ScheduledRun): void {
@@ -88,6 +108,7 @@ export class RunOracle {
     this.#token = token;
     this.#running.set(run, process);
     if (!this.#runs.has(dueMs)) this.#runs.set(dueMs, false);
+    this.#checkExtraRuns(dueMs);
   }
 
   ended(run: ScheduledRun, hasSucceeded: boolean): void {
@@ -118,9 +139,21 @@ export class RunOracle {
       return `${what} has had no run since ${timeOf(lastMs)}, at ${timeOf(nowMs)}`;
     }
     const latestMs = Math.max(...this.#runs.keys());
-    const isCurrent = !hasExtraRuns && nowMs - latestMs < periodMs;
+    const isCurrent = !hasExtraRuns && this.#isScheduled(latestMs) && nowMs - latestMs < periodMs;
     if (!isCurrent || this.#runs.get(latestMs) === true || this.hopeless.has(latestMs)) return undefined;
     return `${what} has begun the run of ${timeOf(latestMs)}, and does not finish it`;
+  }
+
+  #isScheduled(dueMs: number): boolean {
+    if (this.#phaseMs === undefined) return true;
+    const { hasExtraRuns, periodMs } = this.timetable;
+    const offsetMs = (Math.floor(dueMs / ROUNDING_MS) - Math.floor(this.#phaseMs / ROUNDING_MS)) * ROUNDING_MS;
+    return offsetMs % (hasExtraRuns ? MINUTE_MS : periodMs) === 0;
+  }
+
+  #checkExtraRuns(dueMs: number): void {
+    const extra = [...this.#runs.keys()].filter((atMs) => !this.#isScheduled(atMs)).length;
+    if (extra > this.#requests) this.#violated(dueMs, `makes ${extra} unscheduled runs for ${this.#requests} requests`);
   }
 
   #violated(dueMs: number, what: string): void {

@@ -1,7 +1,9 @@
 /**
  * Processes share two schedules. They die, stall and start again with other options, handlers throw and hang, and the
- * topic of the records gets more partitions. After the faults, the owed runs have to happen, and the next ones.
+ * topic of the records gets more partitions. An operator requests runs. After the faults, the owed runs have to happen,
+ * then the next ones, and then one more on request.
  */
+import type { ScheduleInfo } from '../../../src/client/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members } from '../groups/members.ts';
@@ -63,12 +65,18 @@ async function useSchedules(
     workOf: (client) => new Application(client, { records, handlers, hangChance, released }),
   });
   members.startAll();
-  await Promise.all([members.disturbUntilHealed(), watch(it, handlers), random.chance(0.6) && addPartitions(it)]);
+  await Promise.all([
+    members.disturbUntilHealed(),
+    watch(it, handlers),
+    random.chance(0.6) && addPartitions(it),
+    ...[records, handlers].map((oracle) => random.chance(0.5) && requestRuns(it, oracle)),
+  ]);
   clock.slowDownAt(clock.nowMs());
   await untilOver(it);
   // First what is owed from the time of the faults. Then each schedule has to make its next run, whatever its policy.
   const upcoming = [records, handlers];
   const targets = new Map<RunOracle, number>();
+  const checks = [records, handlers].map((oracle) => requestCheck(it, oracle, clock));
   const problemOf = async (): Promise<string | undefined> => {
     members.startAll();
     const owed = records.owed(targets.get(records)) ?? handlers.owed(targets.get(handlers));
@@ -76,7 +84,8 @@ async function useSchedules(
     if (owed !== undefined && handlers.takeHopelessFailure())
       clock.slowDownAt(clock.nowMs() + handlers.timetable.periodMs);
     const [oracle] = upcoming;
-    if (owed !== undefined || oracle === undefined) return owed;
+    if (owed !== undefined) return owed;
+    if (oracle === undefined) return (await Promise.all(checks.map((check) => check()))).find(Boolean);
     const nextMs = await nextRunOf(it, oracle, clock);
     if (nextMs === undefined) return 'the schedules cannot be listed';
     clock.slowDownAt(nextMs);
@@ -90,19 +99,51 @@ async function useSchedules(
 }
 
 /** The next time that all versions of the schedule name. */
-async function nextRunOf(it: SimClient, { timetable }: RunOracle, clock: FastClock): Promise<number | undefined> {
-  const { name, periodMs } = timetable;
-  const info = (await listOf(it.sdk.schedules()).catch(none))?.find((each) => each.name === name);
+async function nextRunOf(it: SimClient, oracle: RunOracle, clock: FastClock): Promise<number | undefined> {
+  const { periodMs } = oracle.timetable;
+  const info = await infoOf(it, oracle);
   if (info === undefined) return undefined;
-  const phaseMs = info.cron === undefined ? info.nextMs : 0;
+  const phaseMs = info.cron === undefined ? (oracle.phaseMs ?? info.nextMs) : 0;
   return phaseMs + (Math.floor((clock.nowMs() - phaseMs) / periodMs) + 1) * periodMs;
 }
 
+async function infoOf(it: SimClient, { timetable }: RunOracle): Promise<ScheduleInfo | undefined> {
+  return (await listOf(it.sdk.schedules()).catch(none))?.find(({ name }) => name === timetable.name);
+}
+
 async function watch(it: SimClient, oracle: RunOracle): Promise<void> {
-  for (; !it.world.isHealed; await it.sleep(it.random.below(1_500))) {
-    const infos = await listOf(it.sdk.schedules()).catch(none);
-    oracle.listed(infos?.find(({ name }) => name === oracle.timetable.name)?.lastMs ?? 0);
+  for (; !it.world.isHealed; await it.sleep(it.random.below(1_500)))
+    oracle.listed((await infoOf(it, oracle))?.lastMs ?? 0);
+}
+
+/** @returns whether the request was acknowledged. */
+async function requestRun(it: SimClient, oracle: RunOracle, { name, nextMs }: ScheduleInfo): Promise<boolean> {
+  oracle.requesting(nextMs);
+  const isAcknowledged = await it.sdk.runSchedule(name).then(() => true, none);
+  if (isAcknowledged) it.count('scheduled run requested');
+  return isAcknowledged === true;
+}
+
+async function requestRuns(it: SimClient, oracle: RunOracle): Promise<void> {
+  for (; !it.world.isHealed; await it.sleep(it.random.below(3_000))) {
+    const info = await infoOf(it, oracle);
+    if (info !== undefined) await requestRun(it, oracle, info);
   }
+}
+
+/** Returns a check that requests a run of the idle schedule, and then reports a problem until that run has happened. */
+function requestCheck(it: SimClient, oracle: RunOracle, clock: FastClock): () => Promise<string | undefined> {
+  let succeededBefore: number | undefined;
+  return async () => {
+    if (succeededBefore === undefined) {
+      const { succeeded } = oracle;
+      const info = await infoOf(it, oracle);
+      const isIdle = info !== undefined && info.nextMs > clock.nowMs();
+      if (isIdle && (await requestRun(it, oracle, info))) succeededBefore = succeeded;
+    }
+    const hasRun = succeededBefore !== undefined && oracle.succeeded > succeededBefore;
+    return hasRun ? undefined : `schedule ${oracle.timetable.name} has not run on request`;
+  };
 }
 
 async function addPartitions(it: SimClient): Promise<void> {

@@ -207,6 +207,23 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: 'one schedule throws, and another has had no process for a day',
+    nodes: 1,
+    raises: ['LogdriveScheduleFailing', 'LogdriveScheduleOverdue'],
+    async cause({ client }) {
+      await client.schedule('payouts', { everyMs: 1_000 }, () => Promise.reject(new Error('the bank is closed')));
+      const state = {
+        cron: '@hourly',
+        timeZone: 'UTC',
+        missed: 'one',
+        id: 'a',
+        runs: 0,
+        afterMs: Date.now() - 86_400_000,
+      };
+      await client.topic('.schedules', utf8).stream('report').append(JSON.stringify(state));
+    },
+  },
+  {
     name: 'the process of an outbox ends before its verdict',
     nodes: 1,
     raises: ['LogdriveOutboxUnanswered'],

@@ -2,7 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const JOB_CHANGES = 'src/features/queues/job-changes.ts';
-const SCHEDULE_STATE = 'src/client/schedule/state.ts';
+const SCHEDULE_STATE = 'src/protocol/schedule/state.ts';
 
 export const JOB_MUTANTS: readonly Mutant[] = [
   {

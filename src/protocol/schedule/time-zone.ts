@@ -1,7 +1,9 @@
 /** Time zones, as the runtime knows them. */
-import { LogError, shown } from '../../protocol/index.ts';
+import { LogError, shown } from '../errors.ts';
 
 const FORMATS = new Map<string, Intl.DateTimeFormat>();
+/** Names are not case-sensitive, so stored states could fill the cache of a node without a limit. */
+const FORMATS_MAX = 1_000;
 
 /** @throws LogError INVALID for a time zone that the runtime does not know. */
 function formatOf(timeZone: string): Intl.DateTimeFormat {
@@ -12,6 +14,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
     const time = { hour: digits, minute: digits, second: digits, hourCycle: 'h23' } as const;
     const date = { year: 'numeric', month: digits, day: digits, era: 'short' } as const;
     const format = new Intl.DateTimeFormat('en-US', { timeZone, ...date, ...time });
+    if (FORMATS.size >= FORMATS_MAX) FORMATS.clear();
     FORMATS.set(timeZone, format);
     return format;
   } catch {

@@ -1,6 +1,5 @@
 /** The times at which the runs of a schedule are due. */
-import { LogError, shown } from '../../protocol/index.ts';
-import { integer } from '../connection/options.ts';
+import { LogError, shown } from '../errors.ts';
 import { nextRun, parseCron } from './cron.ts';
 
 export type Missed = 'one' | 'all' | 'none';
@@ -18,7 +17,7 @@ export interface Series extends Omit<Times, 'missed'> {
 }
 
 const EVERY_MS_MIN = 1_000;
-const EVERY_MS_MAX = 366 * 86_400_000;
+export const EVERY_MS_MAX: number = 366 * 86_400_000;
 
 /** @throws LogError INVALID */
 export function timesOf(options: Partial<Times>): Times {
@@ -29,8 +28,13 @@ export function timesOf(options: Partial<Times>): Times {
   if (!['one', 'all', 'none'].includes(missed)) {
     throw new LogError('INVALID', `missed is 'one', 'all' or 'none', not ${shown(missed)}.`);
   }
-  if (everyMs !== undefined) integer('everyMs', everyMs, EVERY_MS_MIN, EVERY_MS_MAX);
-  else nextRun(parseCron(cron!), timeZone, 0);
+  if (everyMs === undefined) nextRun(parseCron(cron!), timeZone, 0);
+  else if (!(Number.isSafeInteger(everyMs) && everyMs >= EVERY_MS_MIN && everyMs <= EVERY_MS_MAX)) {
+    throw new LogError(
+      'INVALID',
+      `everyMs is an integer from ${EVERY_MS_MIN} to ${EVERY_MS_MAX}, not ${shown(everyMs)}.`,
+    );
+  }
   return { cron, everyMs, timeZone, missed };
 }
 

@@ -7,7 +7,8 @@
  *                     skipped           '--> abandoned
  *
  * Done, skipped and abandoned runs are settled. Runs are settled in order, so one cursor stands for all of them, and
- * only the first unsettled run can be begun.
+ * only the first unsettled run can be begun. An extra run that an operator requests is an owed run: it precedes the
+ * next scheduled one, and leaves the cursor where it is.
  *
  * Processes of 0.3.0 share this state. They keep fields that they do not know when they move the cursor, so each newer
  * field carries what is needed to tell that it is outdated.
@@ -27,12 +28,18 @@ export interface ScheduleState extends Times {
   readonly abandoned?: number | undefined;
   /** Why the last attempt failed. The next success clears it. */
   readonly failure?: string | undefined;
+  /** The whole error of the last failed attempt. It is outdated once `runs` has changed. */
+  readonly lastError?: { readonly atMs: number; readonly runs: number; readonly error: unknown } | undefined;
+  /** A request to run now that no process has accepted yet. Any run that is done in the meantime fulfills it. */
+  readonly request?: { readonly atMs: number; readonly runs: number } | undefined;
+  /** When a process last worked on a run. */
+  readonly activeMs?: number | undefined;
   /** The due time of the begun run. Under this name, processes of 0.3.0 do not count that run as missed either. */
   readonly failedMs?: number | undefined;
   /** When a run failed for the first time. A process of 0.3.0 may have settled that run since. */
   readonly firstFailure?: { readonly dueMs: number; readonly atMs: number } | undefined;
   readonly target?: Target | undefined;
-  /** Runs of earlier times that were unsettled when the times changed, oldest first. */
+  /** Runs of earlier times that were unsettled when the times changed, and a requested run, oldest first. */
   readonly owed?: readonly Period[] | undefined;
 }
 
@@ -52,8 +59,11 @@ export interface Period extends Series {
 }
 
 export interface Step {
-  /** 'skip': all runs up to `dueMs` were missed, and none is made up for. */
-  readonly kind: 'wait' | 'run' | 'skip';
+  /**
+   * 'skip': all runs up to `dueMs` were missed, and none is made up for.
+   * 'accept': the run at `dueMs` fulfills the request to run now.
+   */
+  readonly kind: 'wait' | 'run' | 'skip' | 'accept';
   readonly dueMs: number;
 }
 
@@ -69,16 +79,45 @@ export function nextDueMs(state: ScheduleState): number {
 /** What a process is to do now. @param joinedMs When the process called schedule(). */
 export function nextStep(state: ScheduleState, nowMs: number, joinedMs: number): Step {
   const firstMs = nextDueMs(state);
-  if (firstMs > nowMs) return { kind: 'wait', dueMs: firstMs };
-  if (state.missed === 'all') return { kind: 'run', dueMs: firstMs };
-  const dueMs = latestDueMs(state, nowMs)!;
+  const isRequested = requestedMsOf(state) !== undefined;
+  if (firstMs > nowMs) return isRequested ? extraStep(state, nowMs, firstMs) : { kind: 'wait', dueMs: firstMs };
+  const dueMs = state.missed === 'all' ? firstMs : latestDueMs(state, nowMs)!;
+  if (isRequested) return { kind: 'accept', dueMs };
   // The clock may have been set back since the process joined.
   const isMissed = state.failedMs !== dueMs && Math.min(joinedMs, nowMs) - dueMs > GRACE_MS;
   return { kind: state.missed === 'none' && isMissed ? 'skip' : 'run', dueMs };
 }
 
+/** An extra run needs a second of its own, which is the epoch of its record. Otherwise the next run replaces it. */
+function extraStep(state: ScheduleState, nowMs: number, nextMs: number): Step {
+  const secondAfter = (ms: number): number => (Math.floor(ms / 1_000) + 1) * 1_000;
+  const dueMs = Math.max(nowMs, secondAfter(Math.max(state.afterMs, state.lastMs ?? 0)));
+  // A process whose clock is ahead may have begun the next run.
+  if (secondAfter(dueMs) > nextMs || isBegun(state)) return { kind: 'wait', dueMs: nextMs };
+  return { kind: dueMs > nowMs ? 'wait' : 'accept', dueMs };
+}
+
 export function isSettled(state: ScheduleState, dueMs: number): boolean {
-  return dueMs <= periodsOf(state)[0]!.afterMs;
+  return dueMs < nextDueMs(state);
+}
+
+export function isBegun(state: ScheduleState): boolean {
+  return state.failedMs !== undefined && !isSettled(state, state.failedMs);
+}
+
+/** When a run was requested, if that request is still open. */
+export function requestedMsOf({ request, runs }: ScheduleState): number | undefined {
+  return request?.runs === runs ? request.atMs : undefined;
+}
+
+export function requested(state: ScheduleState, nowMs: number): ScheduleState {
+  return requestedMsOf(state) === undefined ? { ...state, request: { atMs: nowMs, runs: state.runs } } : state;
+}
+
+/** Begins the run that fulfills the request. If that precedes the next scheduled run, it is an extra one. */
+export function accepted(state: ScheduleState, dueMs: number): ScheduleState {
+  const extra = { everyMs: 1_000, timeZone: 'UTC', afterMs: dueMs - 1_000, untilMs: dueMs };
+  return begun({ ...state, request: undefined, ...(dueMs < nextDueMs(state) && { owed: [extra] }) }, dueMs);
 }
 
 /** New times apply from now on. Runs that are already due under the old ones stay owed. */
@@ -86,7 +125,7 @@ export function redefined(state: ScheduleState, times: Times, nowMs: number): Sc
   const { cron, everyMs, timeZone } = state;
   if (cron === times.cron && everyMs === times.everyMs && timeZone === times.timeZone) return { ...state, ...times };
   // A process whose clock is ahead may have settled or begun a later run.
-  const untilMs = Math.max(nowMs, state.afterMs, state.failedMs ?? 0);
+  const untilMs = Math.max(nowMs, state.afterMs, state.lastMs ?? 0, state.failedMs ?? 0);
   const owed = withRuns([...owedOf(state), { cron, everyMs, timeZone, afterMs: state.afterMs, untilMs }]);
   return { ...state, ...times, afterMs: untilMs, owed: owed?.slice(-OWED_PERIODS_MAX) };
 }
@@ -101,7 +140,14 @@ export function begun(state: ScheduleState, dueMs: number): ScheduleState {
 
 export function done(state: ScheduleState, dueMs: number): ScheduleState {
   const settled = settledUntil({ ...state, failedMs: undefined }, dueMs);
-  return { ...settled, runs: state.runs + 1, lastMs: dueMs, failure: undefined };
+  return {
+    ...settled,
+    runs: state.runs + 1,
+    lastMs: dueMs,
+    failure: undefined,
+    lastError: undefined,
+    request: undefined,
+  };
 }
 
 /**
@@ -120,7 +166,8 @@ export function settledUntil(state: ScheduleState, dueMs: number): ScheduleState
   const isAbandoning = failedMs !== undefined && failedMs <= dueMs && !isSettled(state, failedMs);
   return {
     ...state,
-    afterMs: Math.max(state.afterMs, dueMs),
+    // An interval counts from the cursor, so an extra run must not move it.
+    afterMs: dueMs < runAfter(state) ? state.afterMs : dueMs,
     owed: withRuns(owedOf(state).map((period) => ({ ...period, afterMs: Math.max(period.afterMs, dueMs) }))),
     abandoned: isAbandoning ? (state.abandoned ?? 0) + 1 : state.abandoned,
     failedMs: undefined,
