@@ -14,7 +14,7 @@ import type { FoundJobs, JobDetails } from './job-details.ts';
 import type { LaterList } from './later.ts';
 import type { Decided, PreparedInfo, PreparedList } from './outbox.ts';
 import type { Overview } from './overview.ts';
-import type { JobExport, JobList, QueueInfo, QueueSettings } from './queues.ts';
+import type { Answered, JobExport, JobList, QueueInfo, QueueSettings } from './queues.ts';
 import type { StreamInfo, StreamList } from './streams.ts';
 import type { ClusterInfo, MissingPartition, TopicInfo } from './topics.ts';
 
@@ -101,6 +101,7 @@ interface ResultTypes {
   readonly jobs: JobList;
   readonly job: JobDetails;
   readonly foundJobs: FoundJobs;
+  readonly answered: Answered;
   readonly jobExport: JobExport;
   readonly stream: StreamInfo;
   readonly streams: StreamList;
@@ -631,7 +632,7 @@ export const QUEUE_OPERATIONS = {
     permission: 'work',
     fields: { topic: 'text', queue: 'text', job: 'text', name: 'text', value: 'json' },
     secretFields: ['value'],
-    result: 'done',
+    result: 'answered',
     level: 7,
   },
   exportJobs: {

@@ -41,3 +41,25 @@ test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and wit
   await eventually(() => results.length === 3, { what: 'all jobs continue' });
   expect(results).toStrictEqual(jobs.map(() => [Uint8Array.of(104, 105), {}]));
 });
+
+test.runIf(hasReleased)('sleeps and timeouts work on a node of 0.3.0, which refuses a late answer', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.3.0' } });
+  await using client = await connect(cluster.node('n1').address);
+  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true });
+  const orders = client.topic('orders', utf8);
+  await orders.append({ value: 'book' });
+  const results = new Set<unknown>();
+  const queue = orders.queue('ship');
+  queue.work(async (job) => {
+    await job.sleep('pause', 100);
+    results.add(await job.waitFor('approval', { timeoutMs: 100 }));
+    results.add(await job.waitFor('end'));
+  });
+  const isAtEnd = ({ error }: JobInfo): boolean => error === 'waits for "end"';
+  const { job } = await eventually(async () => (await postponed(client)).find(isAtEnd), { what: 'the last wait' });
+  await expect(queue.answer(job, 'approval', true)).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
+  await queue.answer(job, 'end', 'done');
+  await eventually(() => results.has('done'), { what: 'the job continues' });
+  expect([...results]).toEqual([undefined, 'done']);
+});

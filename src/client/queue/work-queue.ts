@@ -1,5 +1,5 @@
 /** A work queue of a topic, for workers. */
-import { checkedFields, LogError, nameProblem } from '../../protocol/index.ts';
+import { type Answered, checkedFields, LogError, nameProblem } from '../../protocol/index.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
@@ -36,9 +36,9 @@ export interface WorkQueue<V, K = Uint8Array> {
   work(handler: (job: Job<V, K>) => unknown, options?: WorkOptions<V, K>): Worker;
   /**
    * Sends a job the JSON value that it awaits, or will await, with `job.waitFor(name)`. The first answer wins.
-   * @throws LogError VERSION_CONFLICT for a second answer, NOT_FOUND if the job is done.
+   * @throws LogError VERSION_CONFLICT for a second answer or after a timeout, NOT_FOUND if the job is done.
    */
-  answer(job: string, name: string, value: unknown, options?: Pick<JobsOptions, 'signal'>): Promise<void>;
+  answer(job: string, name: string, value: unknown, options?: Pick<JobsOptions, 'signal'>): Promise<Answered>;
   /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
 }
@@ -72,11 +72,17 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
     });
   }
 
-  async answer(job: string, name: string, value: unknown, options: Pick<JobsOptions, 'signal'> = {}): Promise<void> {
+  async answer(
+    job: string,
+    name: string,
+    value: unknown,
+    options: Pick<JobsOptions, 'signal'> = {},
+  ): Promise<Answered> {
     checkOptions('answer()', options, { signal: true });
     const { topic, queue } = this.#ref;
     const fields = checkedFields('answerJob', { topic, queue, job, name, value });
-    await this.#host.requests.run('answerJob', fields, options);
+    const { wasWaiting } = await this.#host.requests.run('answerJob', fields, options);
+    return { wasWaiting };
   }
 
   async *jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {

@@ -159,7 +159,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return importJobs(this.#context, fields);
   }
 
-  answerJob(fields: FieldsOf<'answerJob'>): Promise<object> {
+  answerJob(fields: FieldsOf<'answerJob'>): Promise<ResultOf<'answerJob'>> {
     return this.#jobs.answer(fields);
   }
 

@@ -200,6 +200,6 @@ test('an answer is found at whatever moment it comes', { tags: 'slow' }, async (
     });
     return await job.waitFor('approval');
   });
-  expect(await Promise.all(answers)).toEqual(values.map(() => undefined));
+  expect(await Promise.all(answers)).toEqual(values.map(() => ({ wasWaiting: expect.any(Boolean) })));
   expect(results.sort()).toEqual(values.sort());
 });

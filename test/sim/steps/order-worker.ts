@@ -1,6 +1,7 @@
 /** A worker whose handler runs steps and waits for answers, as the value of each job says. */
 import type { Job } from '../../../src/client/queue/job.ts';
 import { json } from '../../../src/client/records/codec.ts';
+import { TIMED_OUT } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { SESSION_MS, type Work } from '../groups/members.ts';
 import { none } from '../queues/settling.ts';
@@ -9,6 +10,8 @@ import type { Attempt, StepOracle } from './step-oracle.ts';
 
 /** Longer than all the time that a run skips. */
 const PARKED_MS = 1_000 * 86_400_000;
+/** Sleeps and timeouts last about as long as people take to answer. */
+const LIMIT_MS_MAX = 1_500;
 
 export class OrderWorker implements Work {
   readonly #it: SimClient;
@@ -73,6 +76,19 @@ export class OrderWorker implements Work {
       case 'park':
         await this.#postpone(attempt, PARKED_MS);
         return this.#oracle.parked(attempt);
+      case 'sleep':
+        return await attempt.job.sleep(name, random.below(LIMIT_MS_MAX));
+      case 'timeout': {
+        const answer = await attempt.job.waitFor<string>(name, { timeoutMs: random.below(LIMIT_MS_MAX) });
+        if (answer === undefined) this.#it.count('wait timed out');
+        return this.#oracle.answered(attempt.story, name, answer ?? TIMED_OUT);
+      }
+      case 'remind': {
+        const { job, story } = attempt;
+        const winner = await Promise.race([job.waitFor<string>(name), job.sleep(name, random.below(LIMIT_MS_MAX))]);
+        if (winner !== undefined) this.#oracle.answered(story, name, winner);
+        return this.#oracle.raceEnded(story, name, winner ?? 'the sleep');
+      }
     }
   }
 

@@ -9,8 +9,20 @@ export const QUEUE = 'ship';
  * - `wait`: one answer. `either`: the first of two answers. `beside`: an answer and a step in Promise.all().
  * - `fallback`: a step whose failure is caught, and then an answer.
  * - `nap`: the job is postponed for a moment. `park`: it is postponed beyond the end of the run.
+ * - `sleep`: a sleep. `timeout`: an answer with a timeout. `remind`: an answer and a sleep in Promise.race().
  */
-export type Part = 'step' | 'parallel' | 'wait' | 'either' | 'beside' | 'fallback' | 'nap' | 'park';
+export type Part =
+  | 'step'
+  | 'parallel'
+  | 'wait'
+  | 'either'
+  | 'beside'
+  | 'fallback'
+  | 'nap'
+  | 'park'
+  | 'sleep'
+  | 'timeout'
+  | 'remind';
 
 export interface Order {
   readonly name: string;
@@ -18,6 +30,8 @@ export interface Order {
 }
 
 const WAITING: readonly Part[] = ['wait', 'either', 'beside', 'fallback'];
+const ASKING: readonly Part[] = [...WAITING, 'park', 'timeout', 'remind'];
+export const TIMED: readonly Part[] = ['sleep', 'timeout', 'remind'];
 const PARTS: readonly Part[] = [...WAITING, 'parallel', 'nap', 'park'];
 
 /** A run uses only some kinds of parts, so that these meet each other more often. */
@@ -27,7 +41,7 @@ export function someParts(random: Prng): readonly Part[] {
 
 /** The names under which people answer. Nobody gives the other answer of `either`. */
 export function questionsOf({ parts }: Order): readonly string[] {
-  return parts.flatMap((part, at) => (WAITING.includes(part) || part === 'park' ? [`${part}${at}`] : []));
+  return parts.flatMap((part, at) => (ASKING.includes(part) ? [`${part}${at}`] : []));
 }
 
 const PLAIN_RESULTS: readonly ((run: number) => unknown)[] = [

@@ -5,14 +5,16 @@
  * - step() returns what one execution returned, with its types, and the same in every attempt.
  * - No attempt begins while the handler or a step of another one runs, unless that worker was stopped or told to stop.
  * - waitFor() returns the first answer, and finds every answer that was acknowledged before.
+ * - A wait that has timed out has no acknowledged answer, and a race has the same winner in every attempt.
  * - A job that waits is not delivered without an answer, and an answer does not end a postponement.
  */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { Job } from '../../../src/client/queue/job.ts';
+import { TIMED_OUT } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { Violation } from '../invariants/view.ts';
 import { isStopped } from '../queues/settling.ts';
-import { type Order, questionsOf } from './orders.ts';
+import { type Order, questionsOf, TIMED } from './orders.ts';
 
 export interface Attempt {
   readonly worker: SimClient;
@@ -37,8 +39,10 @@ interface StepStory {
 interface Question {
   /** All answers that were sent, whatever their outcome. */
   readonly sent: Set<string>;
-  /** The answer that was acknowledged, or that waitFor() has returned. */
+  /** The answer that was acknowledged, or that waitFor() has returned, or TIMED_OUT. */
   first?: string;
+  /** The winner of the race between the answer and a sleep. */
+  winner?: string;
 }
 
 export interface OrderStory {
@@ -117,6 +121,8 @@ export class StepOracle {
     const latest = attempts?.toSorted((a, b) => a.job.grant - b.job.grant).at(-1);
     // Below the feature level, a waiting job runs once per hour.
     if (latest?.nodes === undefined || latest.nodes !== this.#nodesThatWake()) return;
+    // The list may show a wait that ends by itself.
+    if (latest.story.order.parts.some((part) => TIMED.includes(part))) return;
     // With several attempts, the list may show an earlier one.
     const isOnly = latest.story.attempts.filter(({ awaited }) => awaited.size > 0).every((each) => each === latest);
     if (isOnly && latest.awaited.size > 0) latest.story.waitsAfter = latest;
@@ -154,16 +160,23 @@ export class StepOracle {
     };
   }
 
-  /** The answer was acknowledged, or waitFor() has returned it. */
+  /** The answer was acknowledged, or waitFor() has returned it or has timed out. */
   answered(story: OrderStory, name: string, answer: string): void {
     const question = story.questions.get(name);
-    if (question?.sent.has(answer) !== true) {
+    if (question === undefined || !(answer === TIMED_OUT || question.sent.has(answer))) {
       this.#violated(story, `gets ${shown(answer)} for ${name}, which nobody sent`);
       return;
     }
     question.first ??= answer;
     if (question.first === answer || story.isFinished) return;
     this.#violated(story, `takes the answer of ${answer} to ${name} after that of ${question.first}`);
+  }
+
+  raceEnded(story: OrderStory, name: string, winner: string): void {
+    const question = story.questions.get(name)!;
+    question.winner ??= winner;
+    if (question.winner === winner || story.isFinished) return;
+    this.#violated(story, `lets ${winner} win the race ${name}, which ${question.winner} has won before`);
   }
 
   #violated({ id, order }: OrderStory, what: string): void {

@@ -13,7 +13,7 @@ import { listOf, none, settle, untilOver } from '../queues/settling.ts';
 import { HOUR_MS } from '../workloads/skip-time.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 import { OrderWorker } from './order-worker.ts';
-import { type Order, QUEUE, someParts, someResults, TOPIC } from './orders.ts';
+import { type Order, QUEUE, someParts, someResults, TIMED, TOPIC } from './orders.ts';
 import { type OrderStory, StepOracle } from './step-oracle.ts';
 
 /** Producers are forgotten after a week, and other workloads skip time too. */
@@ -92,7 +92,7 @@ class Shop {
   async #order(topicId: number, partitions: number): Promise<void> {
     const it = this.#it;
     const { random, sdk, world } = it;
-    const kinds = someParts(random);
+    const kinds = [...someParts(random), ...TIMED.filter(() => random.chance(0.5))];
     for (let made = 0; made === 0 || !world.isHealed; made += 1) {
       const parts = Array.from({ length: 1 + random.below(3) }, () => random.pick(kinds));
       const [value, partition] = [{ name: `order ${made}`, parts }, random.below(partitions)];

@@ -1,0 +1,232 @@
+/** Sleeps and timeouts of jobs, on a real broker in memory. */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { type Job, type JobInfo, type JobState, utf8 } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
+
+type Order = Job<string, string>;
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+const SLOW = { tags: 'slow' } as const;
+
+async function scene(records = 1) {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true, backoffMs: [1] });
+  const orders = client.topic('orders', utf8);
+  await orders.appendBatch(Array.from({ length: records }, () => ({ value: 'book' })));
+  const queue = orders.queue('ship');
+  const jobs = async (state: JobState): Promise<JobInfo[]> => {
+    const listed: JobInfo[] = [];
+    for await (const job of client.admin.listJobs('orders', 'ship', { state })) listed.push(job);
+    return listed;
+  };
+  const ids = (await jobs('waiting')).map(({ job }) => job);
+  return {
+    broker,
+    client,
+    queue,
+    jobs,
+    ids,
+    id: ids[0]!,
+    work: (handler: (job: Order) => unknown) => queue.work(handler, { onFailed: () => undefined }),
+    /** Resolves with the job once it is postponed for this reason. */
+    postponed: (reason: string) =>
+      eventually(async () => (await jobs('postponed')).find(({ error }) => error === reason), { what: reason }),
+    isDone: () =>
+      eventually(
+        async () => (await client.admin.describeQueue('orders', 'ship')).partitions[0]!.firstOpen === records,
+        { what: 'the jobs are done' },
+      ),
+  };
+}
+
+describe('sleep()', () => {
+  test('holds no worker, runs nothing before its end, and survives a restart', SLOW, async () => {
+    const { broker, work, postponed, isDone, jobs } = await scene();
+    const attempts: number[] = [];
+    const handler = async (job: Order): Promise<void> => {
+      attempts.push(job.deliveries);
+      await job.sleep('trial', 14 * DAY_MS);
+      attempts.push(0);
+    };
+    const first = work(handler);
+    const { dueMs } = await postponed('sleeps in "trial"');
+    expect(dueMs! - Date.now()).toBeGreaterThan(13 * DAY_MS);
+    await first.drain();
+    await broker.kill('n1');
+    await broker.restart();
+    work(handler);
+    await broker.advance(13 * DAY_MS);
+    expect(await jobs('postponed')).toMatchObject([{ dueMs }]);
+    await broker.advance(DAY_MS);
+    await isDone();
+    expect(attempts).toEqual([1, 1, 0]);
+  });
+
+  test('keeps its first deadline when the job runs early with another duration', SLOW, async () => {
+    const { broker, queue, id, work, postponed, isDone } = await scene();
+    let durationMs = 2 * DAY_MS;
+    work((job) => Promise.all([job.sleep('pause', durationMs), job.waitFor('approval')]));
+    const before = await postponed('waits for "approval"');
+    await broker.advance(DAY_MS);
+    durationMs = -1;
+    await queue.answer(id, 'approval', true);
+    const after = await postponed('sleeps in "pause"');
+    expect(Math.abs(after.dueMs! - before.dueMs!)).toBeLessThan(HOUR_MS);
+    await broker.advance(DAY_MS + HOUR_MS);
+    await isDone();
+  });
+
+  test('is not ended by an answer of its name', SLOW, async () => {
+    const { queue, id, work, postponed, jobs } = await scene();
+    work((job) => job.sleep('pause', DAY_MS));
+    const job = await postponed('sleeps in "pause"');
+    expect(await queue.answer(id, 'pause', true)).toEqual({ wasWaiting: false });
+    expect(await jobs('postponed')).toEqual([job]);
+  });
+
+  test('works in a loop over jobs()', SLOW, async () => {
+    const { broker, queue, postponed, isDone } = await scene();
+    const loop = (async () => {
+      for await (const job of queue.jobs()) {
+        if (await job.sleep('pause', DAY_MS).catch(() => 'asleep')) continue;
+        return await job.ack();
+      }
+    })();
+    await postponed('sleeps in "pause"');
+    await broker.advance(DAY_MS + HOUR_MS);
+    await Promise.all([loop, isDone()]);
+  });
+});
+
+describe('waitFor() with a timeout', () => {
+  test('returns an answer that comes in time', SLOW, async () => {
+    const { broker, queue, id, work, postponed, isDone } = await scene();
+    const results: unknown[] = [];
+    work(async (job) => results.push(await job.waitFor('approval', { timeoutMs: 3 * DAY_MS })));
+    await postponed('waits for "approval"');
+    await broker.advance(2 * DAY_MS);
+    expect(await queue.answer(id, 'other', 1)).toEqual({ wasWaiting: false });
+    expect(await queue.answer(id, 'approval', null)).toEqual({ wasWaiting: true });
+    await isDone();
+    expect(results).toEqual([null]);
+  });
+
+  test('refuses a late answer, and stays timed out even for code without a timeout', SLOW, async () => {
+    const { broker, queue, id, work, postponed, isDone } = await scene();
+    const results: unknown[] = [];
+    work(async (job) => {
+      results.push(await job.waitFor('approval', results.length === 0 ? { timeoutMs: 3 * DAY_MS } : {}));
+      await job.waitFor('end');
+    });
+    await postponed('waits for "approval"');
+    await broker.advance(3 * DAY_MS + HOUR_MS);
+    await postponed('waits for "end"');
+    for (const value of [true, null, 'timed out']) {
+      const refusal = { code: 'VERSION_CONFLICT', message: expect.stringContaining('the wait has timed out') };
+      await expect(queue.answer(id, 'approval', value)).rejects.toMatchObject(refusal);
+    }
+    await queue.answer(id, 'end', true);
+    await isDone();
+    expect(results).toEqual([undefined, undefined]);
+  });
+
+  test('returns an answer that was accepted after the deadline, while no worker ran', SLOW, async () => {
+    const { broker, queue, id, work, postponed, isDone } = await scene();
+    const results: unknown[] = [];
+    const handler = async (job: Order) => results.push(await job.waitFor('approval', { timeoutMs: DAY_MS }));
+    const first = work(handler);
+    await postponed('waits for "approval"');
+    await first.drain();
+    await broker.advance(2 * DAY_MS);
+    await queue.answer(id, 'approval', true);
+    work(handler);
+    await isDone();
+    expect(results).toEqual([true]);
+  });
+
+  test('agrees with answer() in every attempt when both happen at once', SLOW, async () => {
+    const { client, queue, ids, work, isDone } = await scene(12);
+    const seen = new Map(ids.map((id) => [id, new Set<unknown>()]));
+    const answers = new Map<string, Promise<unknown>>();
+    const roundTrips = async (count: number): Promise<void> => {
+      for (let left = count; left > 0; left -= 1) await client.topic('orders.steps', utf8).stream('other').append('x');
+    };
+    const answer = async ({ id, offset }: Order): Promise<unknown> => {
+      await roundTrips(offset / 3);
+      return await queue.answer(id, 'approval', 'yes').then(
+        () => 'yes',
+        ({ code }) => (code === 'VERSION_CONFLICT' ? undefined : code),
+      );
+    };
+    work(async (job) => {
+      if (!answers.has(job.id)) answers.set(job.id, answer(job));
+      seen.get(job.id)!.add(await job.waitFor('approval', { timeoutMs: 0 }));
+      await answers.get(job.id);
+      if (job.deliveries < 3) throw new Error('once more');
+    });
+    await isDone();
+    for (const id of ids) expect([...seen.get(id)!]).toEqual([await answers.get(id)]);
+  });
+});
+
+describe('a race keeps its winner', () => {
+  test('when the answer comes after the sleep, as with a reminder', SLOW, async () => {
+    const { broker, queue, id, work, postponed, isDone } = await scene();
+    const winners: unknown[] = [];
+    work(async (job) => {
+      const late = job.sleep('remind', DAY_MS).then(() => 'late');
+      winners.push(await Promise.race([job.waitFor('approval'), late.then(String).then(String)]));
+      await Promise.all([job.waitFor('approval'), job.waitFor('end')]);
+    });
+    await postponed('waits for "approval"');
+    await broker.advance(DAY_MS + HOUR_MS);
+    await postponed('waits for "approval", "end"');
+    await queue.answer(id, 'approval', 'yes');
+    await postponed('waits for "end"');
+    await queue.answer(id, 'end', true);
+    await isDone();
+    expect(winners).toEqual(['late', 'late', 'late']);
+  });
+
+  test('which is the earlier answer, if both answers and a deadline are there at once', SLOW, async () => {
+    const { broker, queue, id, work, isDone } = await scene();
+    await queue.answer(id, 'canceled', 'first');
+    await broker.advance(10);
+    await queue.answer(id, 'approved', 'second');
+    const winners: unknown[] = [];
+    work(async (job) => {
+      winners.push(await Promise.any([job.sleep('limit', 0), job.waitFor('approved'), job.waitFor('canceled')]));
+      if (job.deliveries === 1) throw new Error('once more');
+    });
+    await isDone();
+    expect(winners).toEqual(['first', 'first']);
+  });
+});
+
+test('bad arguments and a reused name are refused, and a name can be a callback argument', SLOW, async () => {
+  const { queue, id, work, isDone } = await scene();
+  await queue.answer(id, 'ann', 1);
+  let results: unknown[] = [];
+  work(async (job) => {
+    await job.sleep('twice', 0);
+    await job.waitFor('twice', { timeoutMs: 0 });
+    const refused = [
+      job.sleep('twice', 0),
+      job.waitFor('twice', { timeoutMs: 0 }),
+      job.sleep('', 1),
+      job.sleep('a', Number.NaN),
+      job.sleep('a', '1h' as never),
+      job.waitFor('a', 1_000 as never),
+      job.waitFor('a', { timeout: 1 } as never),
+      ...['ann'].map(job.waitFor as (name: string) => Promise<unknown>, job),
+    ];
+    results = await Promise.all(refused.map((call) => call.catch(({ code }) => code)));
+  });
+  await isDone();
+  expect(results).toEqual([...Array(7).fill('INVALID'), 1]);
+});
