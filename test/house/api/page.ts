@@ -85,11 +85,13 @@ function renderSignature({ code, doc }: Signature, isCodeFirst: boolean): string
 function paragraphsOf({ paragraphs, tags }: DocComment): string[] {
   return [
     ...paragraphs.map(({ isCode, text }) => (isCode ? codeBlock(text) : prose(text))),
-    ...tags.map(
-      ({ name, text }) =>
-        `**${TAG_LABELS[name]}** ${prose(text.replace(/^LogError (?=[A-Z])/, '').replace(/[^.]$/, '$&.'))}`,
-    ),
+    ...tags.map(({ name, text }) => `**${TAG_LABELS[name]}** ${prose(tagText(name, text))}`),
   ];
+}
+
+function tagText(name: string, text: string): string {
+  const sentence = text.endsWith('.') ? text : `${text}.`;
+  return name === 'param' ? sentence.replace(/^\w+/, '`$&`:') : sentence.replace(/^LogError (?=[A-Z])/, '');
 }
 
 function rowOf({ name, isOptional, code, doc, mentions }: Field, anchors: Anchors): string[] {

@@ -125,8 +125,18 @@ class Reader {
     const node = declarations[0]!;
     if (ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node)) this.#readObject(item, symbol, node);
     else if (ts.isTypeAliasDeclaration(node) && this.#hasFields(symbol, node)) this.#readObject(item, symbol, node);
+    else if (ts.isTypeAliasDeclaration(node) && /\btypeof\b/.test(node.type.getText()))
+      item.signatures.push(this.#expanded(symbol, node));
     else item.signatures.push(...withoutImplementation(declarations).map((each) => this.#signatureOf(each)));
     return item;
+  }
+
+  /** An alias that is derived from a private constant is shown with its values. */
+  #expanded(symbol: TsSymbol, node: ts.Node): Signature {
+    const { checker } = this.#project;
+    const type = checker.getDeclaredTypeOfSymbol(symbol);
+    const values = (type.isUnionType() ? type.getTypes() : [type]).map((each) => checker.typeToString(each));
+    return { code: `type ${symbol.name} = ${values.join(' | ').replaceAll('"', "'")}`, doc: docOf(node), mentions: [] };
   }
 
   /** Aliases of object types are easier to read as tables. All others, and those with methods, are shown as code. */
