@@ -132,7 +132,7 @@ export interface ListJobsOptions extends AdminCallOptions {
   readonly state?: JobState;
 }
 
-/** The queue settings to change. `null` removes a limit. */
+/** The queue settings to change. Omitted settings keep their current values, and `null` removes a limit. */
 export type QueueChanges = Partial<
   Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'deadLetters'> & {
     readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'expiresAfterMs']: number | null;

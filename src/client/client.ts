@@ -47,25 +47,25 @@ import { Turns } from './turns.ts';
 
 export type ClientState = 'connecting' | 'ready' | 'reconnecting' | 'draining' | 'closed';
 
+/** A connection to a cluster. It finds leaders, reconnects and retries automatically. */
 export interface Client extends AsyncDisposable {
   readonly state: ClientState;
   /**
    * The last known state; `id` is undefined before the cluster has formed. admin.cluster() requests the current state.
    */
   readonly cluster: { readonly id: string | undefined; readonly nodes: readonly NodeInfo[] };
+  /** Returns a handle for a topic whose keys and values are bytes. It does not create the topic. */
   topic(name: string): Topic<Uint8Array, Uint8Array>;
+  /** With a codec, keys and values are encoded and decoded automatically. */
   topic<V, K = Uint8Array, In = V>(name: string, codec: Codec<V, K, In>): Topic<V, K, In>;
   readonly admin: Admin;
-  /** Events from now on. A slow reader loses the oldest when 256 are unread. */
+  /** Iterates over the client's events from now on. Beyond 256 unread events, the oldest are dropped. */
   events(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<ClientEvent>;
-  /**
-   * Waits in line for a lock that one process has at a time. Resolves when it is this one's turn.
-   * @throws LogError ABORTED by the signal
-   */
+  /** Acquires a distributed lock, waiting in line until it is free. @throws LogError ABORTED if the signal aborts. */
   lock(name: string, options?: LockOptions): Promise<Lock>;
   /**
-   * Appends a record, or runs a handler, at certain times: once for all processes that have the same schedule. The
-   * times that were given last count for all. Resolves when they are safe.
+   * Appends a record or runs a handler at the given times, once among all processes that share the schedule. The most
+   * recently given times apply to all of them. Resolves when the times are durable.
    */
   schedule<T extends TopicOrName = string>(
     name: string,
@@ -79,33 +79,35 @@ export interface Client extends AsyncDisposable {
    */
   runSchedule(name: string): Promise<void>;
   /**
-   * Records that belong to transactions of a database: all are appended, or none. This process is asked what became of
-   * transactions whose own process died.
+   * Opens an outbox, which appends records only if a database transaction commits. This process also checks the
+   * transactions of processes that died.
    * @throws LogError INVALID
    */
   outbox(name: string, options: OutboxOptions): Outbox;
-  /** The schedules of all applications, with their last and their next run. */
+  /** Lists the schedules of all applications, with their last and next runs. */
   schedules(): AsyncIterable<ScheduleInfo>;
   /**
-   * Ends all work in order, then closes: workers, loops over jobs, consumers of groups and locks, then producers and
-   * append() calls. What has not begun goes to others at once; what runs may end.
-   * @throws the first failure of a producer, TIMEOUT if not all could end in order within `timeoutMs`.
+   * Shuts down gracefully. It stops workers, job loops, group consumers and locks, then flushes producers and append()
+   * calls, and closes the client. Unstarted work goes to other processes immediately, and running work may finish.
+   * @throws the first failure of a producer, or TIMEOUT if the shutdown takes longer than `timeoutMs`.
    */
   drain(options?: DrainOptions): Promise<void>;
-  /** Closes immediately: records that are not acknowledged fail with CLOSED, outcome none or unknown. */
+  /** Closes the client immediately. Unacknowledged records fail with CLOSED, with the outcome `none` or `unknown`. */
   close(): Promise<void>;
 }
 
 export interface DrainOptions {
-  /** Time for work that runs, ms. Then its signal aborts, and others get it. Default: no limit. */
+  /** How long running work may take. Then its signal aborts, and other processes take it over. Default: no limit. */
   readonly timeoutMs?: number;
 }
 
+/** One or more node addresses. */
 type Servers = string | URL | readonly (string | URL)[];
 
 /**
- * Resolves when a node is connected.
- * @throws LogError CONNECTION if none was within connectTimeoutMs, ABORTED by the signal, INVALID for invalid options.
+ * Connects like connect(), on a given platform.
+ * @throws LogError CONNECTION if no node responds within `connectTimeoutMs`, ABORTED if the signal aborts, INVALID for
+ * invalid options.
  */
 export async function connectWith(platform: Platform, servers: Servers, options: ConnectOptions = {}): Promise<Client> {
   const client = open(platform, servers, options);
@@ -119,7 +121,7 @@ export async function connectWith(platform: Platform, servers: Servers, options:
   }
 }
 
-/** As connectWith(), without waiting: if no server is available, the first operation fails. */
+/** Creates a client without waiting for a connection. If no server is available, the first operation fails. */
 export function createClient(platform: Platform, servers: Servers, options: ConnectOptions = {}): Client {
   return open(platform, servers, options);
 }

@@ -17,19 +17,20 @@ import { LAST_WORK_MS } from './ending.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from './session.ts';
 
 export interface LockOptions {
-  /** Silence after which another process gets the lock, ms. */
+  /** The session timeout: after this long without a heartbeat, another process gets the lock. Default: 30000. */
   readonly sessionMs?: number;
-  /** Aborting it ends the wait, or aborts the signal of the lock. */
+  /** Aborting it ends the wait, or aborts the `signal` of the acquired lock. */
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A distributed lock that this process holds. */
 export interface Lock extends AsyncDisposable {
   readonly name: string;
-  /** Grows with each owner: a storage that keeps the highest one can refuse the writes of earlier owners. */
+  /** A fencing token that increases with each owner, so that storage can refuse the writes of earlier owners. */
   readonly token: number;
   /** Aborted when the lock is lost, or may be soon. */
   readonly signal: AbortSignal;
-  /** Lets the next one in line have it. Harmless when it is lost already, and when the client is closed. */
+  /** Releases the lock. It is safe to call after the lock was lost or the client was closed. */
   release(): Promise<void>;
 }
 

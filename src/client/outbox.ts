@@ -28,11 +28,11 @@ import { activeTrace, withoutTrace } from './trace.ts';
 
 export interface OutboxOptions {
   /**
-   * Says what became of a transaction whose process is silent: `commit` if the database has it. Called in any process
-   * of the outbox, and again later if it throws or has not returned after 30 seconds.
+   * Returns the verdict of a transaction whose process is silent: `'commit'` if the database has it. Any process of the
+   * outbox may be asked, and is asked again if the function throws or takes more than 30 seconds.
    */
   readonly check: (ref: string) => Verdict | Promise<Verdict>;
-  /** When that is asked, ms: longer than any transaction takes. Default: a minute. */
+  /** How long to wait before calling `check`. It must exceed the longest transaction. Default: 60000. */
   readonly checkAfterMs?: number;
 }
 
@@ -52,15 +52,15 @@ interface AnyRecord extends Pick<PreparedRecord, 'headers'> {
 
 export interface PrepareOptions {
   /**
-   * Identifies the transaction: `check` finds it in the database by this. For a day after its commit, other attempts
-   * with the same `ref` append nothing. Default: the id.
+   * The transaction's identifier, which `check` looks up in the database. For a day after its commit, other attempts
+   * with the same `ref` append nothing. Default: the generated id.
    */
   readonly ref?: string | undefined;
-  /** Aborting it ends the waiting for the answer. Records that were prepared are rolled back after the next check. */
+  /** Aborting it stops waiting for the response. Records that were prepared are rolled back after the next check. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The records are safe, and wait for a verdict. */
+/** Durable records that await a verdict. */
 export interface Prepared {
   readonly id: string;
   readonly ref: string;
@@ -70,20 +70,21 @@ export interface Prepared {
    * @throws LogError DECIDED
    */
   commit(): Promise<Delivery>;
-  /** Resolves when the verdict is safe: none will be. @throws LogError DECIDED */
+  /** Discards the records. Resolves when the verdict is durable. @throws LogError DECIDED */
   rollback(): Promise<void>;
 }
 
+/** Appends records if, and only if, a database transaction commits. */
 export interface Outbox extends AsyncDisposable {
   readonly name: string;
-  /** Resolves when the records are safe. Begin the transaction after that. */
+  /** Stores records durably without appending them. Begin the transaction after it resolves. */
   prepare<T extends TopicOrName>(record: PreparedRecord<T>, options?: PrepareOptions): Promise<Prepared>;
   prepare<const Topics extends readonly TopicOrName[]>(
     records: { readonly [At in keyof Topics]: PreparedRecord<Topics[At]> },
     options?: PrepareOptions,
   ): Promise<Prepared>;
   prepare(records: PreparedRecord | readonly PreparedRecord[], options?: PrepareOptions): Promise<Prepared>;
-  /** This process is asked no more. Resolves when its last checks have ended or timed out. */
+  /** Stops answering checks in this process. Resolves when the running checks have ended or timed out. */
   stop(): Promise<void>;
 }
 

@@ -47,21 +47,21 @@ import {
 import { ClientStream, type Stream } from './stream/stream.ts';
 
 export interface ReadOptions {
-  /** Default 0. */
+  /** The partition to read. Default: 0. */
   readonly partition?: number;
-  /** Default 'earliest'. */
+  /** Where to start. Default: `'earliest'`. */
   readonly from?: StartAt;
-  /** Where to end. A read that is to end at a time waits until then at most. */
+  /** Where to end. A read that ends at a time waits no longer than until then. */
   readonly to?: EndAt;
-  /** Approximate limit; at least one batch is read if there is one. */
+  /** The approximate size limit. At least one batch is read if there is one. Default: 1 MiB. */
   readonly maxBytes?: number;
-  /** Most records to return. Default: all that were read. */
+  /** The maximum number of records to return. Default: all that were read. */
   readonly maxRecords?: number;
-  /** At the tail: wait this long for a record, ms; at most 30,000. */
+  /** How long to wait for a record at the tail, at most 30000. Default: 0. */
   readonly waitMs?: number;
-  /** Default 'any', or 'atLeast' with a token. */
+  /** The read level. Default: `'any'`, or `'atLeast'` with a token. */
   readonly level?: ReadLevel;
-  /** For level atLeast: from an append or a read of this partition. */
+  /** A read token from an append or a read of this partition, for the level `'atLeast'`. */
   readonly token?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -89,9 +89,9 @@ const READ_OPTIONS: OptionNames<ReadOptions> = { ...BATCH_READ_OPTIONS, maxRecor
 export interface ReadStamp {
   /** The actual level: 'lease' may be answered as 'linearizable'. */
   readonly level: ReadLevel;
-  /** Node id. */
+  /** The id of the responding node. */
   readonly node: string;
-  /** All records below it were visible on that node. */
+  /** The first offset that was not yet visible on that node. */
   readonly appliedOffset: number;
   readonly term: number;
 }
@@ -104,16 +104,16 @@ export interface ReadResult<V, K = Uint8Array> extends ReadStamp {
   readonly nextOffset: number;
   /** First offset still stored. */
   readonly earliest: number;
-  /** One past the last committed record. */
+  /** The offset after the last committed record. */
   readonly tail: number;
   /** Read token of the last record, for other reads at level atLeast; undefined without records. */
   readonly token: string | undefined;
 }
 
 export interface TailOptions {
-  /** Default 'linearizable', or 'atLeast' with a token. */
+  /** The read level. Default: `'linearizable'`, or `'atLeast'` with a token. */
   readonly level?: ReadLevel;
-  /** For level atLeast: from an append or a read of this partition. */
+  /** A read token from an append or a read of this partition, for the level `'atLeast'`. */
   readonly token?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -121,17 +121,17 @@ export interface TailOptions {
 export interface Tail extends ReadStamp {
   readonly topic: string;
   readonly partition: number;
-  /** One past the last committed record. */
+  /** The offset after the last committed record. */
   readonly offset: number;
   readonly earliest: number;
 }
 
-/** As ReadResult, but with whole record batches as they are stored. Their checksums were verified. */
+/** Like ReadResult, but with whole record batches as they are stored. Their checksums were verified. */
 export interface BatchReadResult extends ReadStamp {
   readonly topic: string;
   readonly topicId: number;
   readonly partition: number;
-  /** In order; the first may start before the requested offset. */
+  /** The batches in order. The first may start before the requested offset. */
   readonly batches: readonly ReceivedBatch[];
   /** Where the next read continues. */
   readonly nextOffset: number;
@@ -139,7 +139,10 @@ export interface BatchReadResult extends ReadStamp {
   readonly tail: number;
 }
 
-/** `In`: values to append, if a codec with a schema converts them for its readers. */
+/**
+ * A handle for appending to and reading from a topic. `V` is the type of its values, `K` that of its keys, and `In` the
+ * type to append if the codec's schema transforms it.
+ */
 export interface Topic<V, K = Uint8Array, In = V> {
   readonly name: string;
   /**
@@ -149,26 +152,33 @@ export interface Topic<V, K = Uint8Array, In = V> {
   /** Appends all records or none, at consecutive offsets of one partition. */
   appendBatch(records: readonly NewRecord<In, K>[], options?: AppendOptions): Promise<BatchAck>;
   /**
-   * Appends a record, or all records of a batch, after a time or at a time. Resolves once they are safe. They are then
-   * appended once, in the order of their times. With a queue of the topic, they are jobs from then on.
+   * Appends a record or a batch after a delay or at a time. Resolves once the records are durable. They are appended
+   * once, in due order, and only then become jobs of the topic's queues.
    */
   appendLater(records: NewRecord<In, K> | readonly NewRecord<In, K>[], options: LaterOptions): Promise<Later>;
+  /** Creates a producer, which batches records for high throughput and keeps their order. */
   producer(options?: ProducerOptions): Producer<In, K>;
-  /** Reads once. */
+  /** Reads one page of records from a partition. */
   read(options?: ReadOptions): Promise<ReadResult<V, K>>;
-  /** Reads once, and returns batches as they are stored, for tools that copy them. */
+  /** Reads one page of batches as they are stored, for tools that copy them. */
   readBatches(options?: Omit<ReadOptions, 'maxRecords'>): Promise<BatchReadResult>;
-  /** Appends existing batches to one partition, in order. */
+  /** Creates an appender that appends encoded batches to one partition, in order. */
   batchAppender(partition: number, options?: BatchAppenderOptions): Promise<BatchAppender>;
-  /** Reads as a consumer in a group: the group divides the partitions, and continues where it was. */
+  /**
+   * Reads continuously, optionally in a consumer group. With `group`, the consumers divide the partitions and resume
+   * from the saved positions.
+   */
   subscribe(options: GroupSubscribeOptions): GroupSubscription<V, K>;
-  /** Reads continuously, also new records as they are appended. */
+  /** Without `group`, the subscription reads on its own, and saves no positions. */
   subscribe(options?: SubscribeOptions): Subscription<V, K>;
-  /** A work queue of the topic: each record goes to one worker, until it is settled. */
+  /** Returns a handle for a work queue, which admin.ensureQueue() creates. */
   queue(name: string): WorkQueue<V, K>;
-  /** A stream of a topic that was created with `streams`: the records with one key. */
+  /** Returns a handle for the stream with this key. The topic must have `streams` enabled. */
   stream(name: string): Stream<V, In>;
-  /** The tail of a partition. Linearizable by default: after every record acknowledged before the call. */
+  /**
+   * Returns the offset after a partition's last committed record. By default it covers every record acknowledged before
+   * the call.
+   */
   tail(partition?: number, options?: TailOptions): Promise<Tail>;
 }
 

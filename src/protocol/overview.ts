@@ -22,15 +22,15 @@ export type SeriesName =
   | 'residentBytes'
   | 'eventLoopDelayMs';
 
-/** Something that a person should know. The most urgent ones come first. */
+/** A condition that an operator should know about. The most urgent problems are listed first. */
 export interface Problem {
   /** 'error': something does not work. 'warning': it soon will not. 'note': nothing has to be done at once. */
   readonly severity: 'error' | 'warning' | 'note';
-  /** The same for all problems of one kind. */
+  /** An identifier that all problems of this kind share. */
   readonly kind: string;
-  /** A sentence. It contains names that users have chosen. */
+  /** A description in one sentence. It may contain names that users chose. */
   readonly text: string;
-  /** What it is about. */
+  /** The affected node. */
   readonly node?: string | undefined;
   readonly topic?: string | undefined;
   readonly group?: string | undefined;
@@ -40,7 +40,7 @@ export interface Problem {
 
 export interface NodeOverview {
   readonly node: string;
-  /** Why nothing else is known of it. Absent: it answered. */
+  /** Why the node's state is unknown. Absent if it responded. */
   readonly missing?: string | undefined;
   readonly version?: string | undefined;
   /** The checks of /readyz. */
@@ -48,9 +48,9 @@ export interface NodeOverview {
   readonly diskFreeBytes?: number | undefined;
   readonly diskTotalBytes?: number | undefined;
   readonly certificateExpiresAtMs?: number | undefined;
-  /** To the other nodes, in the last seconds. */
+  /** The recent round-trip time to each other node. */
   readonly roundTripMs: Readonly<Record<string, number>>;
-  /** One value for each 10 s, the latest last, as many as were requested. Null: unknown. */
+  /** The requested chart points, 10 seconds apart, oldest first. Null means unknown. */
   readonly series: Readonly<Partial<Record<SeriesName, readonly (number | null)[]>>>;
 }
 
@@ -60,7 +60,7 @@ export interface TopicOverview {
   readonly bytesPerSecond: number;
   /** Size of all replicas together, before packing. */
   readonly storedBytes: number;
-  /** Their size on disk. Absent: the node that answered is older than 0.4.0. */
+  /** The size of all replicas on disk. Absent if the responding node is older than 0.4.0. */
   readonly diskBytes?: number;
   /** The consumer group that has the most left to read. */
   readonly furthest?: { readonly group: string; readonly records: number } | undefined;
@@ -75,11 +75,11 @@ export interface QueueOverview {
   readonly running: number;
   /** Jobs that wait for another attempt. */
   readonly postponed: number;
-  /** Jobs that workers complete in a second. */
+  /** Jobs completed per second. */
   readonly donePerSecond: number;
   /** Age of the oldest job that is not settled. */
   readonly oldestSeconds: number;
-  /** Jobs that were given up, and that nobody has handled since. */
+  /** Dead jobs that were neither redriven nor dropped. */
   readonly dead: number;
 }
 
@@ -89,8 +89,8 @@ export type QueueCount = 'waiting' | 'running' | 'postponed' | 'dead' | 'donePer
 export interface Overview {
   readonly problems: readonly Problem[];
   readonly nodes: readonly NodeOverview[];
-  /** The busiest ones. */
+  /** The busiest topics. */
   readonly topics: readonly TopicOverview[];
-  /** Those with the most jobs. */
+  /** The queues with the most jobs. */
   readonly queues: readonly QueueOverview[];
 }

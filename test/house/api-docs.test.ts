@@ -30,6 +30,11 @@ describe('a doc comment', () => {
     });
   });
 
+  test('keeps the items of a list apart', () => {
+    const [list] = parseDocComment('/**\n * States:\n * - a: the\n *   first\n * - b\n */').paragraphs;
+    expect(list?.text).toBe('States:\n- a: the first\n- b');
+  });
+
   test('that describes the file is not attributed to the first declaration', () => {
     expect(parseDocComment('/** The file. */\n\n')).toEqual({ paragraphs: [], tags: [] });
   });

@@ -12,26 +12,28 @@ export interface NewHeader {
   readonly value: string | Uint8Array;
 }
 
+/** A record to append. */
 export interface NewRecord<V, K = Uint8Array> {
   readonly value: V;
+  /** The key, which selects the partition. */
   readonly key?: K | undefined;
-  /** Use a list to repeat a key. Text is sent as UTF-8. */
+  /** The record's headers. Use an array to repeat a name. Strings are sent as UTF-8. */
   readonly headers?: Readonly<Record<string, string | Uint8Array>> | readonly NewHeader[] | undefined;
-  /** Ms since the epoch; default: the time of the call. It does not affect the order. */
+  /** The timestamp in ms since the epoch. It does not affect the order. Default: now. */
   readonly timestamp?: number | undefined;
-  /** Default: by the hash of the key; without a key, in turn. */
+  /** The partition to append to. Default: by key hash, or round robin without a key. */
   readonly partition?: number | undefined;
 }
 
 /** Received bytes are never shared memory, so their type is accepted by Blob, fetch() and Web Crypto. */
 export type Received<T> = T extends Uint8Array ? T & Bytes : T;
 
-/** Bytes in key, value and headers are views of the received batch: copy them if you keep them for long. */
+/** A record that was read. Its bytes are views of the received batch, so copy those that you keep for long. */
 export interface LogRecord<V, K = Uint8Array> {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** Set by the producer, in ms since the epoch. */
+  /** The producer's timestamp, in ms since the epoch. */
   readonly timestamp: number;
   /** When the leader appended it, in ms since the epoch; undefined from a node of version 0.1.0. */
   readonly appendTime?: number | undefined;
@@ -44,14 +46,15 @@ export interface LogRecord<V, K = Uint8Array> {
 export interface Ack {
   readonly topic: string;
   readonly partition: number;
-  /** undefined for a duplicate whose offset is not known any more. */
+  /** The record's offset. It is undefined for a duplicate whose offset is no longer known. */
   readonly offset: number | undefined;
   /** When the leader appended it, in ms since the epoch. */
   readonly timestamp: number;
+  /** The Raft term in which the record was appended. */
   readonly term: number;
-  /** The record was in the log already, from an earlier attempt or an earlier run with the same producer id. */
+  /** True if an earlier attempt, or an earlier run with the same producer id, had already appended the record. */
   readonly duplicate: boolean;
-  /** For reads at level atLeast that must include this record; undefined without an offset. */
+  /** A read token for `atLeast` reads that must include this record. It is undefined without an offset. */
   readonly token: string | undefined;
 }
 

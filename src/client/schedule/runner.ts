@@ -33,7 +33,7 @@ import type { ScheduleStore, Stored } from './store.ts';
 export interface ScheduledRun {
   /** When the run was due, in ms since the epoch. */
   readonly dueMs: number;
-  /** Grows with each run and each attempt: a storage that keeps the highest one can refuse late writes. */
+  /** A fencing token that increases with each run and attempt, so that storage can refuse late writes. */
   readonly token: number;
   /** Aborted when another process may take over the run, after `timeoutMs`, and when the client closes. */
   readonly signal: AbortSignal;

@@ -34,25 +34,26 @@ export type { AnyScheduledRecord, ScheduledRecord } from './scheduled-record.ts'
 export interface ScheduleOptions {
   /** Minute, hour, day of the month, month and day of the week, such as `0 3 * * *`. Seconds may come first. */
   readonly cron?: string;
-  /** In place of `cron`: the time between two runs. */
+  /** The interval between runs, instead of `cron`. */
   readonly everyMs?: number;
   /** The time zone of `cron`. Default: UTC. */
   readonly timeZone?: string;
-  /** How many of the runs that were due while no process was alive are made up for. Default: the latest one. */
+  /** Which runs to catch up on after no process was alive: the latest one, all or none. Default: `'one'`. */
   readonly missed?: Missed;
   /** Time limit of one attempt of a handler. Then its signal aborts and the attempt has failed. Default: none. */
   readonly timeoutMs?: number;
 }
 
+/** This process's participation in a schedule. */
 export interface Schedule extends AsyncDisposable {
   readonly name: string;
-  /** This process begins no more runs. Resolves when its handler has returned or timed out. */
+  /** Stops starting runs in this process. Resolves when its handler has returned or timed out. */
   stop(): Promise<void>;
 }
 
 export interface ScheduleInfo extends Times, Pick<ScheduleState, 'runs' | 'lastMs' | 'abandoned' | 'failure'> {
   readonly name: string;
-  /** When the next run is due. In the past: it is running or failing, or no process is alive. */
+  /** When the next run is due. A past time means that it is running or failing, or that no process is alive. */
   readonly nextMs: number;
   /** The status by the clock of this process. */
   readonly status: ScheduleStatus;

@@ -16,6 +16,13 @@ const TAG = /(?:^|\s)@(returns|throws|param|deprecated)\b/;
 
 const oneLine = (text: string): string => text.trim().replace(/\s+/g, ' ');
 
+/** Joins wrapped lines, but keeps each item of a list on its own line. */
+const unwrapped = (text: string): string =>
+  text
+    .split(/\n(?=- )/)
+    .map(oneLine)
+    .join('\n');
+
 /** @param trivia The comments and white space before a declaration. Only a doc comment at their end is used. */
 export function parseDocComment(trivia: string): DocComment {
   const last = [...trivia.matchAll(/\/\*\*([\s\S]*?)\*\/(\n\n)?/g)].at(-1);
@@ -27,7 +34,7 @@ export function parseDocComment(trivia: string): DocComment {
     .filter((text) => text.trim() !== '')
     .map((text) => {
       const isCode = text.startsWith('  ');
-      return { isCode, text: isCode ? text.replace(/^ {2}/gm, '').trimEnd() : oneLine(text) };
+      return { isCode, text: isCode ? text.replace(/^ {2}/gm, '').trimEnd() : unwrapped(text) };
     });
   const tags = tagged.flatMap((name, at) => (at % 2 === 0 ? [{ name, text: oneLine(tagged[at + 1]!) }] : []));
   return { paragraphs, tags };

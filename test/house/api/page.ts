@@ -95,7 +95,7 @@ function tagText(name: string, text: string): string {
 }
 
 function rowOf({ name, isOptional, code, doc, mentions }: Field, anchors: Anchors): string[] {
-  const { description, standard } = splitDefault(paragraphsOf(doc).join(' '));
+  const { description, standard } = splitDefault(paragraphsOf(doc).join(' ').replaceAll('\n', ' '));
   const type = code.replace(/\s+/g, ' ').replace(/\breadonly |^\| /g, '');
   const shown = `\`${isOptional ? type.replace(/ \| undefined$/, '') : type}\``;
   const [first, ...others] = mentions;

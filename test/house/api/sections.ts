@@ -1,6 +1,7 @@
 /**
  * The sections of the API reference. A section lists its items in reading order. An item is followed by the types that
- * it mentions and by its methods, unless they are listed somewhere themselves, so most additions need no entry here.
+ * it mentions and by its methods, unless they are listed somewhere themselves, so only new methods of
+ * Client, Topic and Admin need an entry.
  */
 
 export interface Section {
@@ -73,7 +74,7 @@ export const SECTIONS: readonly Section[] = [
     introduction:
       'Run code on a [schedule](schedules.md), elect one owner with a lock, or append together with a database transaction through an [outbox](outbox.md).',
     example: 'coordinating',
-    items: 'Client.schedule Client.schedules Client.lock Client.outbox',
+    items: 'Client.schedule Client.schedules Client.runSchedule Client.lock Client.outbox',
   },
   {
     title: 'Managing topics',
@@ -85,7 +86,7 @@ export const SECTIONS: readonly Section[] = [
     introduction: 'Create and inspect queues, handle dead jobs, and manage [delayed](later.md) and prepared records.',
     example: 'redriving',
     items: admin(
-      'ensureQueue setQueue listQueues describeQueue deleteQueue listJobs redriveQueue dropJobs resolveDeadLetters listLater cancelLater resolveLater listPrepared decidePrepared',
+      'ensureQueue setQueue listQueues describeQueue deleteQueue listJobs getJob findJobs runJob redriveQueue dropJobs resolveDeadLetters listLater cancelLater resolveLater listPrepared decidePrepared',
     ),
   },
   {
