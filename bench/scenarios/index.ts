@@ -8,6 +8,7 @@ import { codec } from './codec.ts';
 import { consume } from './consume.ts';
 import { durableStreams } from './durable-streams.ts';
 import { failover } from './failover.ts';
+import { failures } from './failures.ts';
 import { fanout } from './fanout.ts';
 import { groups } from './groups.ts';
 import { grow } from './grow.ts';
@@ -60,6 +61,7 @@ export const SCENARIOS: readonly Scenario[] = [
   streams,
   work,
   turns,
+  failures,
   mirror,
   memory,
   idle,

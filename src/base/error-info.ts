@@ -1,5 +1,5 @@
 /** Captures any thrown value as JSON of a bounded size, and formats the result for people. */
-import { type ErrorInfo, firstChars } from '../protocol/index.ts';
+import { type ErrorInfo, firstChars, REASON_CHARS_MAX } from '../protocol/index.ts';
 
 /** The size limit of a captured error with all its causes, as UTF-8 JSON. */
 export const ERROR_BYTES_MAX: number = 16 * 1024;
@@ -39,6 +39,11 @@ export function summarizeError({ name, message, code, cause, errors = [] }: Erro
   const inner = new Set([...errors, ...(cause === undefined ? [] : [cause])].map(summarizeError));
   const added = [...inner].filter((summary) => !message.includes(summary)).join('; ');
   return [message, added].filter((part) => part !== '').join(': ') || (code ?? name);
+}
+
+/** Fits the reason of a failure into a limit, and marks a cut. */
+export function shortReason(reason: string, charsMax: number = REASON_CHARS_MAX): string {
+  return reason.length <= charsMax ? reason : `${firstChars(reason, charsMax - 1)}…`;
 }
 
 /** The stack of an error, then those of its members and causes. Control characters are not escaped. */

@@ -5,6 +5,7 @@
  */
 import { escapeControls, escapeForTerminal } from '../base/control-characters.ts';
 import { captureError, formatError, summarizeError } from '../base/error-info.ts';
+import type { ErrorInfo } from '../protocol/index.ts';
 import type { ClientEvent, EventHub } from './connection/events.ts';
 import type { Platform } from './connection/platform.ts';
 
@@ -57,4 +58,9 @@ function whatFailed(failure: Failure): string {
   if (failure.kind === 'check-failed') return `A check of outbox "${failure.outbox}" failed`;
   const of = `of queue "${failure.queue}" of topic "${failure.topic}"`;
   return failure.kind === 'job-failed' ? `A job ${of} failed` : `A worker ${of} has ended`;
+}
+
+/** The JSON in which a captured error is sent to the cluster. */
+export function errorJsonOf(error: ErrorInfo, { omitsStacks }: Pick<Platform, 'omitsStacks'>): string {
+  return JSON.stringify(error, (name, value) => (omitsStacks === true && name === 'stack' ? undefined : value));
 }

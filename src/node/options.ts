@@ -77,6 +77,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly streamsBytesMax?: number;
   /** Longest time that the records of a deleted stream stay on a disk. Absent: a day. */
   readonly eraseMs?: number;
+  /** The retention of the failed attempts of jobs. Absent: 14 days and 1 GiB. */
+  readonly attemptsRetention?: { readonly maxAgeMs: number; readonly maxBytes: number };
   /** The part in use of the memory that the process may have, from 0 to 1. Absent: unknown. */
   readonly memoryShare?: () => number;
   /** Absent: the defaults in compaction.ts. */

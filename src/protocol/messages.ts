@@ -309,6 +309,7 @@ export const PARTS = {
     reason: [5, 'text?'],
     // with a return whose reason is `waits for "A", "B"`: at feature level 10, only an answer ends its delay
     isUntilAnswered: [6, 'flag?', 'until_answered'],
+    error: [7, 'text?'], // with a retry or a reject: JSON of the whole error, as in the HTTP API
     // with until_answered, also for a job that only sleeps: at feature level 10, its delay ends after this time
     timeoutMs: [8, 'u64?'],
   },

@@ -1,4 +1,5 @@
 /** Work queues, as requests and results have them. */
+import type { FailedAttempt } from './attempts.ts';
 import { LogError } from './errors.ts';
 import type { PartitionTimeline } from './messages.ts';
 import { readBatchHeader } from './record-batch.ts';
@@ -157,6 +158,8 @@ export interface ExportedJob {
   readonly worker?: string | undefined;
   /** The names of the answers that the job waits for. */
   readonly awaits?: readonly string[] | undefined;
+  /** The latest failed attempts. Only the first jobs of a partition have them. */
+  readonly attempts?: readonly FailedAttempt[] | undefined;
 }
 
 /** One page of the state of a queue in one partition. */

@@ -1,13 +1,15 @@
-"""What the reason of a failed job keeps of its traceback."""
+"""What the reason and the stored attempt of a failed job keep of its traceback."""
 
 import json
+import os
+import threading
 
 import pytest
 
 from logdrive import Job, Reject, Retry
 from logdrive._jobs import run_handler
 from support.calls import create_queue, is_settled, working
-from support.processes import eventually
+from support.processes import DEADLINE, eventually
 
 
 def reason_of(handler):
@@ -76,3 +78,54 @@ def test_the_dead_letter_of_a_rejection_shows_the_exception_that_led_to_it(clien
     assert (headline, last) == ("no image", "KeyError: 'url'")
     assert frame.endswith("in embed")
     assert [record.exc_info[0] for record in caplog.records] == [KeyError]
+
+
+def fail_all(client, count, handler):
+    """Make dead letters of `count` jobs, and return their topic."""
+    topic = create_queue(client, maxDeliveries=1)
+    client.append_batch(topic, range(count))
+    with working(client, topic, handler, concurrency=count) as worker:
+        eventually(lambda: worker.done() or is_settled(client, topic))
+    return topic
+
+
+def stored_attempts(client, topic):
+    jobs = client.request("GET", f"/v1/topics/{topic}/queues/jobs/state/0")["jobs"]
+    return all(job.get("attempts") for job in jobs) and [job["attempts"] for job in jobs]
+
+
+def test_the_attempt_has_the_whole_traceback_with_its_cause(client):
+    def handle(job):
+        try:
+            {}["url"]
+        except KeyError as error:
+            raise ValueError("x" * 3_000) from error
+
+    topic = fail_all(client, 1, handle)
+    [[attempt]] = eventually(lambda: stored_attempts(client, topic))
+    error = attempt["error"]
+    assert (error["name"], error["message"]) == ("ValueError", "x" * 3_000)
+    assert "KeyError: 'url'" in error["stack"]
+    assert error["stack"].endswith(f"ValueError: {'x' * 3_000}\n")
+    assert f":{os.getpid()}/" in attempt["worker"]
+
+
+def test_more_errors_than_one_request_carries_are_all_stored_with_a_marked_cut(client):
+    together = threading.Barrier(20)
+
+    def handle(job):
+        together.wait(DEADLINE)
+        raise ValueError(f"{job.value} {'€' * 50_000} end")
+
+    topic = fail_all(client, 20, handle)
+    errors = [attempt["error"] for [attempt] in eventually(lambda: stored_attempts(client, topic))]
+    assert [error["message"].split()[0] for error in errors] == [str(value) for value in range(20)]
+    assert all(error["truncated"] and "characters cut" in error["stack"] for error in errors)
+    assert all(error["stack"].endswith(" end\n") for error in errors)
+
+
+def test_a_node_of_0_3_0_gets_only_the_reason(released_node):
+    with released_node.client() as client:
+        topic = fail_all(client, 1, lambda job: job.reject("no image"))
+        [letter] = client.read(f"{topic}.dead")
+    assert json.loads(letter.headers["logdrive-dead"])["reason"] == "no image"

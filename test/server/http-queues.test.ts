@@ -204,3 +204,36 @@ test('an unknown queue or topic is refused', { tags: 'slow' }, async () => {
   const missing = await call('POST /v1/topics/none/queues/mails/take', { worker: 'w1' });
   expect([missing.status, missing.json.code]).toEqual([404, 'TOPIC_NOT_FOUND']);
 });
+
+test('a worker reports a whole error as an object, as a traceback, or as a long reason', { tags: 'slow' }, async () => {
+  await call('POST /v1/topics/orders/queues/mails/settings', { holdMs: 600_000 });
+  await append(0, 'a', 'b', 'c');
+  const jobs: Job[] = [];
+  await eventually(
+    async () => {
+      jobs.push(...(await take('w1', { max: 3, partition: 0, held: jobs.map(placeOf) })).json.jobs);
+      return jobs.length === 3;
+    },
+    { what: 'all jobs' },
+  );
+  const traceback = `Traceback:\n${'  File "worker.py"\n'.repeat(200)}KeyError: 'url'`;
+  const error = { name: 'IOError', message: 'no image', cause: { name: 'Timeout', message: 'after 5 s' } };
+  const failures = [{ error }, { reason: 'no url', error: traceback }, { reason: traceback }];
+  const settle = jobs.map((job) => ({ ...placeOf(job), how: 'reject', ...failures[job.offset] }));
+  const refused = await take('w1', { max: 0, settle: [{ ...settle[0], how: 'ack', error }] });
+  expect([refused.status, refused.json.code]).toEqual([400, 'INVALID']);
+  expect((await take('w1', { max: 0, settle })).status).toBe(200);
+  let exported: { readonly error: string; readonly attempts?: unknown }[] = [];
+  await eventually(
+    async () => {
+      exported = (await call('GET /v1/topics/orders/queues/mails/state/0')).json.jobs;
+      return exported.every(({ attempts }) => Array.isArray(attempts));
+    },
+    { what: 'their attempts' },
+  );
+  expect(exported).toMatchObject([
+    { error: 'no image: after 5 s', attempts: [{ worker: 'w1', delivery: 1, error }] },
+    { error: 'no url', attempts: [{ error: { message: 'no url', stack: traceback } }] },
+    { attempts: [{ error: { message: traceback } }] },
+  ]);
+});

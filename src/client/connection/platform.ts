@@ -40,6 +40,8 @@ export interface Platform {
   readonly agent: string;
   /** This process, for people: host and number. */
   readonly processName: string;
+  /** Errors are sent without their stacks. A simulation needs this, because stacks differ between machines. */
+  readonly omitsStacks?: true;
   /** Writes a line where the developer sees it. */
   warn(line: string): void;
 }

@@ -2,8 +2,6 @@
 import {
   type DecodedRecord,
   eventIdOf,
-  type JobRange,
-  type JobSettlement,
   type JobSource,
   jobIdOf,
   LogError,
@@ -18,16 +16,15 @@ import { Attempt, type Outcome, type Waiting } from './attempt.ts';
 import { settlementOfFailure } from './failure.ts';
 import type { Job, PostponeOptions, RetryOptions, WaitOptions } from './job.ts';
 import { watchRaces } from './races.ts';
+import type { HowSettled } from './settlements.ts';
 import { type JobSteps, stepsOf } from './steps.ts';
 import { JobWaits, limitOf, type WaitCall } from './waits.ts';
-
-export type HowSettled = Omit<JobSettlement, keyof JobRange>;
 
 /**
  * The settlement of an interrupted job. It counts as no attempt, unless the queue permits only one delivery: the reason
  * tells the cluster that the job had started.
  */
-export const INTERRUPTED: HowSettled = { how: 'return', reason: 'interrupted by the end of its worker' };
+export const INTERRUPTED = { how: 'return', reason: 'interrupted by the end of its worker' } as const;
 
 /** A leased job, as it was received from the cluster. */
 export class HeldJob {

@@ -1,14 +1,19 @@
 /** Chooses the settlement of a job whose handler or step has thrown. Applications can throw anything. */
 import { captureError, summarizeError } from '../../base/error-info.ts';
-import type { JobSettlement } from '../../protocol/index.ts';
 import { Reject } from './job.ts';
+import type { HowSettled } from './settlements.ts';
 
-export function settlementOfFailure(thrown: unknown): Pick<JobSettlement, 'how' | 'reason'> {
+export function settlementOfFailure(thrown: unknown): HowSettled {
   const error = captureError(thrown);
   // instanceof is not enough, because the class may come from another copy of this package.
-  if (!(thrown instanceof Reject) && error.name !== 'Reject') return { how: 'retry', reason: summarizeError(error) };
-  // The application has worded this reason, and may match it in dead letters.
-  return { how: 'reject', reason: error.message || summarizeError(error) };
+  const isReject = thrown instanceof Reject || error.name === 'Reject';
+  return isReject ? rejectionOf(thrown) : { how: 'retry', reason: summarizeError(error), error };
+}
+
+/** The reason is the error's own message, which applications may match in dead letters. */
+export function rejectionOf(thrown: unknown): HowSettled {
+  const error = captureError(thrown);
+  return { how: 'reject', reason: error.message || summarizeError(error), error };
 }
 
 /** Describes any thrown value in one string. */

@@ -8,7 +8,6 @@ import {
   type JobRange,
   type JobSettlement,
   LogError,
-  REASON_CHARS_MAX,
   recordsOfJobs,
   splitBatches,
   verifyBatch,
@@ -18,7 +17,8 @@ import { asLogError } from '../connection/requests.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import { REQUESTS_PER_SESSION, Session } from '../session.ts';
-import { HeldJob, type HowSettled, INTERRUPTED, type JobHolder } from './client-job.ts';
+import { HeldJob, INTERRUPTED, type JobHolder } from './client-job.ts';
+import { type HowSettled, merged, sendable, splitBySize } from './settlements.ts';
 
 export interface PartitionEvents {
   onAnswer(): void;
@@ -40,7 +40,7 @@ export interface Ask {
 
 interface Pending {
   readonly job: HeldJob;
-  readonly settlement: HowSettled;
+  readonly settlement: JobSettlement;
   readonly resolve: () => void;
   readonly reject: (error: LogError) => void;
 }
@@ -145,8 +145,8 @@ export class PartitionJobs implements JobHolder {
   }
 
   /** Settles a job. Resolves when the cluster has acknowledged that. @throws LogError NOT_HELD */
-  settle(job: HeldJob, { reason, ...how }: HowSettled): Promise<void> {
-    const settlement = reason === undefined ? how : { ...how, reason: sendable(reason) };
+  settle(job: HeldJob, how: HowSettled): Promise<void> {
+    const settlement = { ...rangeOf(job), ...sendable(how, this.#host.platform) };
     job.settled = new Promise((resolve, reject) => {
       if (this.#end !== undefined) reject(job.isLost ? new LogError('NOT_HELD') : this.#end);
       else this.#pending.push({ job, settlement, resolve, reject });
@@ -200,7 +200,8 @@ export class PartitionJobs implements JobHolder {
 
   /** Sends the pending settlements, and takes new jobs. */
   async ask({ places, ahead, waits }: Ask): Promise<void> {
-    const pending = this.#settling.length > 0 ? [] : this.#pending.splice(0);
+    const [pending, left] = this.#settling.length > 0 ? [[], this.#pending] : splitBySize(this.#pending);
+    this.#pending = left;
     if (pending.length > 0) this.#settling = pending;
     this.#lastRequest += 1;
     const request = this.#lastRequest;
@@ -211,7 +212,7 @@ export class PartitionJobs implements JobHolder {
     this.#isRenewalDue = false;
     const waitMs = isWaiting ? Math.min(WAIT_MS, Math.floor(this.#holdMs / REQUESTS_PER_SESSION)) : 0;
     try {
-      const settle = pending.map(({ job, settlement }) => ({ ...rangeOf(job), ...settlement }));
+      const settle = pending.map(({ settlement }) => settlement);
       const held = this.#heldRanges(pending);
       const answer = await this.#take({ held, settle, recordsMax: places, ahead, waitMs, isLeaving: false });
       const isInTime = this.#answered(sentMs, answer.holdMs);
@@ -365,13 +366,6 @@ export class PartitionJobs implements JobHolder {
   }
 }
 
-/** Makes a reason safe to send. Errors quote truncated strings, which may end in the middle of a character. */
-function sendable(reason: string): string {
-  return String(reason)
-    .slice(0, REASON_CHARS_MAX)
-    .replaceAll(/\p{Surrogate}/gu, '\ufffd');
-}
-
 function rangeOf({ record, grant }: HeldJob): JobRange {
   return { first: record.offset, last: record.offset, grant };
 }
@@ -384,24 +378,4 @@ function rangesOf(jobs: readonly HeldJob[]): JobRange[] {
   return merged(jobs.map((job) => ({ ...rangeOf(job), how: 'ack' as const }))).map(({ first, last, grant }) => {
     return { first, last, grant };
   });
-}
-
-/** Merges adjacent jobs with the same settlement into one range. */
-function merged(settlements: readonly JobSettlement[]): JobSettlement[] {
-  const ranges: { -readonly [Key in keyof JobSettlement]: JobSettlement[Key] }[] = [];
-  for (const settlement of [...settlements].sort((a, b) => a.first - b.first)) {
-    const { first, last, grant, how, delayMs, reason, isUntilAnswered, timeoutMs } = settlement;
-    const before = ranges.at(-1);
-    const isNext =
-      before?.last === first - 1 &&
-      before.grant === grant &&
-      before.how === how &&
-      before.delayMs === delayMs &&
-      before.reason === reason &&
-      before.timeoutMs === timeoutMs &&
-      before.isUntilAnswered === isUntilAnswered;
-    if (isNext) before.last = last;
-    else ranges.push({ ...settlement });
-  }
-  return ranges;
 }

@@ -17,6 +17,7 @@ import { decodeRecord } from '../records/decode.ts';
 import { isPromise } from '../records/schema.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { ClientJob, type HeldJob } from './client-job.ts';
+import { rejectionOf } from './failure.ts';
 import { PartitionJobs } from './partition-jobs.ts';
 
 export interface Taker {
@@ -321,7 +322,7 @@ export class TakenJobs<V, K> {
       this.#changes.notify();
     } catch (error) {
       // Another attempt would fail in the same way. If the settlement fails, the next worker repeats it.
-      partition.settle(held, { how: 'reject', reason: (error as Error).message }).catch(() => undefined);
+      partition.settle(held, rejectionOf(error)).catch(() => undefined);
       this.#host.failures.report({
         ...{ kind: 'job-failed', topic: this.#ref.topic, queue: this.#ref.queue, partition: number },
         ...{ offset: held.record.offset, deliveries: held.deliveries, error: error as Error },

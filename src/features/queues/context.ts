@@ -2,6 +2,7 @@ import type { Context } from '../../broker/feature.ts';
 import type { LeaderRequests } from '../../broker/leader-requests.ts';
 import type { RunningTime } from '../../broker/running-time.ts';
 import type { Streams } from '../streams/index.ts';
+import type { Attempts } from './attempts/index.ts';
 import type { QueueCalls } from './calls.ts';
 import type { DeadLetters } from './dead-letters/index.ts';
 import type { JobsLevel } from './jobs-level.ts';
@@ -9,6 +10,7 @@ import type { Slots } from './rate.ts';
 
 /** The dependencies that the parts of this feature share. */
 export interface QueueContext extends Context {
+  readonly attempts: Attempts;
   readonly deadLetters: DeadLetters;
   readonly streams: Streams;
   readonly jobsLevel: JobsLevel;

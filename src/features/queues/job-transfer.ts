@@ -13,13 +13,14 @@ import {
   REASON_CHARS_MAX,
   TIME_MS_MAX,
 } from '../../protocol/index.ts';
+import { checkedAttempts, withAttempts } from './attempts/index.ts';
 import type { PartitionExportedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { keyHashOf } from './key-hash.ts';
 import { type DeadLetterRef, IMPORT_LEVEL } from './machine/index.ts';
 import { expectQueue } from './settings.ts';
 
-const JOB_FIELDS = 'offset state timeMs deliveries losses keyHash letter error worker awaits'.split(' ');
+const JOB_FIELDS = 'offset state timeMs deliveries losses keyHash letter error worker awaits attempts'.split(' ');
 
 export async function exportJobs(context: QueueContext, fields: FieldsOf<'exportJobs'>): Promise<JobExport> {
   const { routes, host, env, ask } = context;
@@ -36,7 +37,8 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
     const placed = copy && letters.find((other) => other.groupId === copy.group);
     return { ...job, letter: placed && { partition: placed.partition, offset: copy.offset } };
   });
-  return { ...head.page, jobs, originalPartitions };
+  const source = { topic, queue, partition: partition.partition };
+  return { ...head.page, jobs: from === 0 ? await withAttempts(context, source, jobs) : jobs, originalPartitions };
 }
 
 export async function importJobs(context: QueueContext, fields: FieldsOf<'importJobs'>): Promise<object> {
@@ -55,12 +57,15 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     return { group: route.partition.groupId, offset: integerOf(letter.offset, 'letter.offset', 0) };
   };
   const jobs: PartitionExportedJob[] = [];
-  for (const job of (fields.jobs ?? []).map((given) => checkedJob(given, letterAt))) {
+  const checked = (fields.jobs ?? []).map((given) => checkedJob(given, letterAt));
+  for (const { attempts: _, ...job } of checked) {
     const letter = job.keyHash === undefined && job.copy ? await context.deadLetters.readRecord(job.copy) : undefined;
     jobs.push(letter === undefined ? job : { ...job, keyHash: keyHashOf(letter.key) });
   }
   const imported = { dispatched: (fields.dispatched ?? []).map(checkedSpan), jobs, unscannedBelow };
   const { groupId } = partition;
+  const failed = checked.map(({ offset, attempts = [] }) => ({ partition: partition.partition, offset, attempts }));
+  await context.attempts.import(topic, queue, failed);
   await ask(groupId, 'import-jobs', { groupId, queue, imported }, env.clock.monotonicMs() + REQUEST_MS);
   return {};
 }
@@ -90,6 +95,7 @@ function checkedJob(given: object, letterAt: (letter: unknown) => DeadLetterRef)
     error: optional('error', checkedText),
     worker: optional('worker', checkedText),
     awaits: optional('awaits', FIELD_CHECKS.texts),
+    attempts: optional('attempts', checkedAttempts),
   };
 }
 

@@ -3,7 +3,7 @@
 import { type JobState, type JobWait, TIME_MS_MAX, waitingReasonOf } from '../../protocol/index.ts';
 import { awaitedIn } from './awaited-names.ts';
 import type { InspectedJob, PartitionJob } from './calls.ts';
-import type { Queue } from './machine/index.ts';
+import { ERROR_CHARS_MAX, type Queue } from './machine/index.ts';
 
 export interface JobsView {
   readonly queue: Queue;
@@ -71,7 +71,7 @@ export function describe({ queue, nameOf }: JobsView, offset: number, state: Job
     copy,
     dueMs: state === 'postponed' && !isUntilAnswered ? record?.dueMs : undefined,
     deadSinceMs: row?.timeMs,
-    error: note?.error || record?.reason || (awaited && waitingReasonOf(awaited)),
+    error: marked(note?.error) || record?.reason || (awaited && waitingReasonOf(awaited)),
     worker: worker ?? (note?.worker || undefined),
   };
 }
@@ -112,4 +112,9 @@ export function dueCountOf(queue: Queue, nowMs: number): number {
     if (worker === undefined && reason === undefined && dueMs <= nowMs) count += 1;
   }
   return count;
+}
+
+/** The state keeps only the start of an error, so one that fills its limit is taken to be cut. */
+function marked(error: string | undefined): string | undefined {
+  return error?.length === ERROR_CHARS_MAX ? `${error}…` : error;
 }

@@ -21,6 +21,7 @@ import {
 } from '../../protocol/index.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
+import { expiredAttempts, reportedAttempts } from './attempts/index.ts';
 import type { TakeRequest } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { DelayGuard } from './delay-guard.ts';
@@ -133,7 +134,7 @@ export class QueueLeader {
     // A new request ends the worker's long poll, so that settlements never wait behind one.
     worker.endPoll?.();
     const unreported = unreportedJobs(state, request);
-    const settled = this.#settle(settle, settings, worker.name);
+    const settled = this.#storeAndSettle(settle, settings, worker);
     const resendCount = countOf(unreported);
     const recordsMax = Math.min(request.recordsMax, IN_HAND_MAX - countOf(request.held)) - resendCount;
     const capacity = { recordsMax, bytesMax, prefetch };
@@ -284,6 +285,19 @@ export class QueueLeader {
     if (this.#log.isEnded) throw new LogError('NOT_LEADER');
   }
 
+  /** Failed attempts are stored first: see attempts/attempts.ts. Without any, nothing is awaited before the proposal. */
+  #storeAndSettle(
+    settlements: readonly JobSettlement[],
+    settings: CatalogQueue,
+    { id, name }: Worker,
+  ): Promise<readonly JobRange[]> {
+    const { env, attempts } = this.#context;
+    const failed = reportedAttempts(this.#log.state, settlements, { worker: name || id, timeMs: env.clock.nowMs() });
+    const hasWholeError = failed.length > 0 && settlements.some(({ error }) => error !== undefined);
+    const settle = (): Promise<readonly JobRange[]> => this.#settle(settlements, settings, name);
+    return attempts.store(this.#queue, failed, settings.holdMs, hasWholeError)?.then(settle) ?? settle();
+  }
+
   /** @returns the jobs that were not settled because the worker's grant is outdated. */
   async #settle(
     settlements: readonly JobSettlement[],
@@ -361,12 +375,17 @@ export class QueueLeader {
     const { state } = this.#log;
     const leased = [...(state?.leasedBy(id).keys() ?? [])];
     if (state === undefined || leased.length === 0) return;
-    const { env, metrics, jobsLevel } = this.#context;
+    const { env, metrics, jobsLevel, attempts } = this.#context;
     const { topic, name } = this.#queue;
     env.logger.warn({ topic, queue: name, worker: id, jobs: leased.length }, 'a worker was silent for too long');
     metrics.add('logdrive_queue_workers_lost_total');
     const lost = { kind: 'lost', queue: name, worker: id, ahead: worker.notStarted(state) } as const;
+    const reporter = { worker: worker.name || id, timeMs: env.clock.nowMs() };
+    const expired = expiredAttempts(state.leasedBy(id), lost.ahead, reporter);
     await this.#log.propose(jobsLevel.isReached ? lost : { kind: 'lose', queue: name, worker: id });
+    // A settlement that was in flight may have completed a job before its lease was revoked.
+    const unsettled = expired.filter(({ offset }) => this.#log.state?.isDecided(offset) === false);
+    void attempts.store(this.#queue, unsettled, 0);
     for (const offset of leased) this.#dispatcher.candidates.add(offset);
     this.#dispatcher.wake();
   }

@@ -30,6 +30,7 @@ import {
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
 import type { Streams } from '../streams/index.ts';
+import { Attempts } from './attempts/index.ts';
 import { QUEUE_CALLS, type QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobPruner } from './dead-job-pruner.ts';
@@ -86,20 +87,23 @@ export class Queues implements Feature {
       },
     });
     const deadLetters = new DeadLetters(context);
+    const nextTick = onePerTick(context.env.timers);
+    const attempts = new Attempts(context, nextTick);
     this.#context = {
       ...context,
+      attempts,
       deadLetters,
       streams,
       jobsLevel: new JobsLevel(context),
       time: new RunningTime(context.env.clock),
       ask: this.#leaders.ask,
       requestSlots: (topicId, queue) => this.#requestSlots(topicId, queue),
-      nextTick: onePerTick(context.env.timers),
+      nextTick,
     };
     this.#operations = new QueueOperations(this.#context);
     this.#pruner = new DeadJobPruner(this.#context);
     this.operations = handlersOf(QUEUE_OPERATIONS, this.#operations);
-    this.calls = { ...this.#leaders.calls, ...deadLetters.calls };
+    this.calls = { ...this.#leaders.calls, ...deadLetters.calls, ...attempts.calls };
     this.topicMachine = {
       createMachine: () => new QueueMachine(),
       lead: (groupId, machine, log) => {
@@ -111,11 +115,12 @@ export class Queues implements Feature {
   }
 
   tick(): void {
-    const { time, jobsLevel, deadLetters } = this.#context;
+    const { time, jobsLevel, deadLetters, attempts } = this.#context;
     time.tick();
     for (const leader of this.#leaders.values()) leader.tick();
     if (jobsLevel.isReached) this.#pruner.tick(this.#leaders.values());
     deadLetters.tick();
+    attempts.tick();
   }
 
   proposeChange({ partition, command, ifVersion, append }: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {

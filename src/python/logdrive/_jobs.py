@@ -6,7 +6,7 @@ from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, NoReturn
 
 from ._errors import check_range
-from ._reasons import cause_of, describe_decision, describe_error
+from ._reasons import capture_error, cause_of, describe_decision, describe_error
 from ._records import Json, Record
 from ._transport import logger
 
@@ -80,6 +80,6 @@ def settle_failure(job: Job, error: BaseException) -> Json:
         message = "Job %s of %s ended in delivery %d with %r."
         logger.warning(message, job.id, job.topic, job.deliveries, error, exc_info=cause_of(error))
         how = {"how": "retry", "afterMs": error.after_ms} if isinstance(error, Retry) else {"how": "reject"}
-        return {**how, "reason": describe_decision(error)}
+        return {**how, "reason": describe_decision(error), "error": capture_error(error)}
     logger.error("Job %s of %s failed in delivery %d.", job.id, job.topic, job.deliveries, exc_info=error)
-    return {"how": "retry", "reason": describe_error(error)}
+    return {"how": "retry", "reason": describe_error(error), "error": capture_error(error)}

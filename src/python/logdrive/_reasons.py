@@ -1,4 +1,7 @@
-"""Fits an exception into the reason of a failed job. Lengths are in UTF-16 code units, as nodes count them."""
+"""Describes the exception of a failed job: whole for its attempt, and as a short reason for lists and dead letters.
+
+The lengths of reasons are in UTF-16 code units, as nodes count them.
+"""
 
 import os
 import sys
@@ -7,14 +10,31 @@ import traceback
 from pathlib import PurePath
 from types import TracebackType
 
-#: Nodes refuse a longer reason.
+#: Nodes keep no more of a reason, and those of 0.3.0 refuse a longer one.
 _REASON_MAX = 1_000
-#: Nodes keep only this much for a job that will be retried.
-_HEADLINE_MAX = 200
+#: Lists of jobs show 200 units of a reason. That includes the line break after the headline.
+_HEADLINE_MAX = 199
 _LOCATION_MAX = 60
 _LINE_MAX = 250
+#: Nodes keep 16 KiB of an error, so they would cut a longer string themselves.
+_ERROR_TEXT_MAX = 16 * 1024
 _CUT = "[…]"
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
+
+
+def capture_error(error: BaseException) -> dict[str, str | bool]:
+    """Return the `error` of a settlement. Its traceback includes the causes, and the members of an exception group."""
+    # The first frame is this package's call of the handler.
+    frames = error.__traceback__ and error.__traceback__.tb_next
+    try:
+        message = str(error)
+    except Exception:
+        message = _message_of(error).strip()
+    stack = "".join(traceback.format_exception(type(error), error, frames))
+    captured: dict[str, str | bool] = {"name": type(error).__name__, "message": _cut(message), "stack": _cut(stack)}
+    if max(len(message), len(stack)) > _ERROR_TEXT_MAX:
+        captured["truncated"] = True
+    return captured
 
 
 def describe_error(error: BaseException) -> str:
@@ -48,6 +68,14 @@ def shorten(text: str, units: int = _REASON_MAX) -> str:
     if _units(text) <= units:
         return text
     return text.encode("utf-16-le")[: 2 * (units - len(_CUT))].decode("utf-16-le", errors="ignore") + _CUT
+
+
+def _cut(text: str) -> str:
+    """Escape lone surrogates, and cut the middle with a mark if the text is too long."""
+    if len(text) > _ERROR_TEXT_MAX:
+        half = _ERROR_TEXT_MAX // 2
+        text = f"{text[:half]}[… {len(text) - 2 * half} characters cut …]{text[-half:]}"
+    return text.encode(errors="backslashreplace").decode()
 
 
 def _add_traceback(headline: str, error: BaseException, frames: TracebackType | None) -> str:

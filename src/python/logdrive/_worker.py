@@ -1,9 +1,11 @@
 """The loop of a worker: one `take` request settles finished jobs, renews leases and gets new jobs."""
 
 import contextlib
+import json
 import os
 import secrets
 import signal
+import socket
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -23,6 +25,8 @@ _SHORTEST_POLL = 0.01
 _LONGEST_POLL = 0.25
 #: A result waits this long for others, so that short jobs share a request.
 _LINGER = 0.001
+#: Once the results in a request have this many bytes, the others wait for the next request.
+_SETTLE_BYTES = 512 * 1024
 
 
 class _Lease(NamedTuple):
@@ -55,7 +59,8 @@ class Worker:
         self._transport = transport
         self._topic = topic
         self._path = route("topics", topic, "queues", queue, "take")
-        self._identity = {"worker": secrets.token_hex(16)} | ({} if partition is None else {"partition": partition})
+        name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
+        self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
         #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
         self._topic_id: int | None = None
         self._handler = handler
@@ -96,10 +101,12 @@ class Worker:
     def _take(self) -> bool:
         """Exchange results for new jobs, and tell whether there were any."""
         is_stopping = self._is_stopping()
-        room = 0 if is_stopping else self._free_slots
+        settle, unsent = self._next_settlements()
+        room = 0 if is_stopping or unsent else self._free_slots
         wait_ms = _IDLE_WAIT_MS if room and not self._running else 0
         held = [lease._asdict() for lease in self._running]
-        body = {**self._identity, "max": room, "waitMs": wait_ms, "held": held, "settle": self._settlements}
+        held += [{name: settlement[name] for name in _Lease._fields} for settlement in unsent]
+        body = {**self._identity, "max": room, "waitMs": wait_ms, "held": held, "settle": settle}
         if self._topic_id is not None:
             body["topicId"] = self._topic_id
         request = Request("POST", self._path, body, idempotent=True, wait_ms=wait_ms)
@@ -110,7 +117,7 @@ class Worker:
         try:
             response = self._transport.send(request) if is_last else self._transport.try_send(request)
         except LogError as error:
-            # Nodes of 0.3.0 refuse the field. After a lost response, their refusal is the cause of the error.
+            # Nodes of 0.3.0 refuse `topicId` and `error`. After a lost response, their refusal is the error's cause.
             refusal = error.__cause__ if isinstance(error.__cause__, LogError) else error
             if refusal.code != "INVALID" or self._topic_id is None:
                 raise
@@ -118,7 +125,7 @@ class Worker:
             return self._take()
         if response is None:
             return False
-        self._settlements = []
+        self._settlements = unsent
         self._topic_id = response.get("topicId")
         self._renewal_interval = response["holdMs"] / 3_000
         for fields in response["notHeld"]:
@@ -128,6 +135,17 @@ class Worker:
         for fields in response["jobs"]:
             self._start(Job(self._topic, fields))
         return bool(response["jobs"])
+
+    def _next_settlements(self) -> tuple[list[Json], list[Json]]:
+        """Split the results into those for the next request and the rest."""
+        if self._topic_id is None:
+            # Only a node that names the topic's id accepts whole errors.
+            return [{name: one[name] for name in one if name != "error"} for one in self._settlements], []
+        count = size = 0
+        while count < len(self._settlements) and size < _SETTLE_BYTES:
+            size += len(json.dumps(self._settlements[count]))
+            count += 1
+        return self._settlements[:count], self._settlements[count:]
 
     def _start(self, job: Job) -> None:
         lease = _Lease(job.partition, job.offset, job.grant)

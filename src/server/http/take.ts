@@ -7,6 +7,7 @@
 
 import type { BrokerApi, ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
+import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../../base/error-info.ts';
 import { parseJson } from '../../base/json.ts';
 import {
   eventIdOf,
@@ -22,6 +23,7 @@ import {
   LogError,
   objectOf,
   READ_BYTES_MAX,
+  REASON_CHARS_MAX,
   recordsOfJobs,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
@@ -34,6 +36,8 @@ const PARTITIONS_MAX = 64;
 const PARTITION_MS = 1_000;
 /** A worker that waits longer could lose the jobs that it has. */
 const HOLD_SHARE = 1 / 3;
+/** The errors of one request share this many bytes, so that it can be forwarded to a leader. */
+const ERRORS_BYTES_MAX = 2 * 1024 * 1024;
 
 export interface TakeDependencies {
   readonly broker: BrokerApi;
@@ -52,10 +56,12 @@ interface Settlement extends JobPlace {
   readonly how: JobSettlement['how'];
   readonly delayMs?: number | undefined;
   readonly reason?: string | undefined;
+  readonly error?: string | undefined;
 }
 
 interface TakeFields {
   readonly worker: string;
+  readonly workerName: string;
   /** The topic that the worker's jobs came from. A recreated topic reuses their offsets and grants. */
   readonly topicId: number | undefined;
   readonly partition: number | undefined;
@@ -114,7 +120,7 @@ class Taking {
   readonly #broker: BrokerApi;
   readonly #env: Env;
   readonly #names: QueueNames;
-  readonly #worker: string;
+  readonly #worker: Pick<TakeFields, 'worker' | 'workerName'>;
   readonly #partitions: readonly number[];
   readonly #max: number;
   /** Everything that the worker has. */
@@ -131,13 +137,13 @@ class Taking {
   constructor(
     { broker, env }: TakeDependencies,
     names: QueueNames,
-    { worker, held, settle, max }: TakeFields,
+    { worker, workerName, held, settle, max }: TakeFields,
     partitions: readonly number[],
   ) {
     this.#broker = broker;
     this.#env = env;
     this.#names = names;
-    this.#worker = worker;
+    this.#worker = { worker, workerName };
     this.#partitions = partitions;
     this.#unsettled = [...settle];
     const settled = new Set(settle.map(keyOf));
@@ -243,13 +249,13 @@ class Taking {
 
   async #ask(partition: number, max: number, waitMs = 0): Promise<void> {
     const isHere = (job: JobPlace): boolean => job.partition === partition;
-    const settle = this.#unsettled.filter(isHere).map(({ how, delayMs, reason, ...job }) => {
-      return { ...rangeOf(job), how, delayMs, reason };
+    const settle = this.#unsettled.filter(isHere).map(({ how, delayMs, reason, error, ...job }) => {
+      return { ...rangeOf(job), how, delayMs, reason, error };
     });
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const { topicId, queue } = this.#names;
     const { taken, notHeld, holdMs, batches, timelines } = await this.#broker.take({
-      ...{ topic: { id: topicId }, partition, queue, worker: this.#worker, settle, waitMs, isLeaving: false },
+      ...{ topic: { id: topicId }, partition, queue, ...this.#worker, settle, waitMs, isLeaving: false },
       held: [...this.#held.values()].filter(isHere).map(rangeOf),
       recordsMax: max,
       bytesMax: Math.max(1, this.#bytesLeft),
@@ -282,6 +288,7 @@ function placesOf(partition: number, ranges: readonly JobRange[]): JobPlace[] {
 }
 
 const PLACE = ['partition', 'offset', 'grant'] as const;
+const SETTLEMENT = [...PLACE, 'how', 'afterMs', 'reason', 'error'] as const;
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
 
 /** @throws LogError INVALID */
@@ -289,26 +296,49 @@ function fieldsOf(body: unknown): TakeFields {
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
   const members = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs'];
   const { worker, topicId, partition, held, settle, max, waitMs } = objectOf(parseJson(bytes), members, 'the body');
+  const workerName = FIELD_CHECKS.text(worker, 'worker');
+  const settled = listOf(settle, 'settle').map((job) => objectOf(job, SETTLEMENT, 'each of settle'));
+  const failures = settled.filter(({ reason, error }) => (reason ?? error) !== undefined).length;
+  const errorBytesMax = Math.min(ERROR_BYTES_MAX, Math.floor(ERRORS_BYTES_MAX / failures));
   return {
-    worker: idOf(FIELD_CHECKS.text(worker, 'worker')),
+    worker: idOf(workerName),
+    workerName,
     topicId: topicId === undefined ? undefined : integerOf(topicId, 'topicId', 0),
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
     held: listOf(held, 'held').map((job) => placeOf(objectOf(job, PLACE, 'each of held'), 'held')),
-    settle: listOf(settle, 'settle').map((job) => {
-      const fields = objectOf(job, [...PLACE, 'how', 'afterMs', 'reason'], 'each of settle');
-      const { how = 'ack', afterMs, reason } = fields;
+    settle: settled.map((fields) => {
+      const { how = 'ack', afterMs } = fields;
       const known = HOWS.find((name) => name === how);
       if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
       return {
         ...placeOf(fields, 'settle'),
         how: known,
         delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
-        reason: reason === undefined ? undefined : FIELD_CHECKS.text(reason, 'settle.reason'),
+        ...failureIn(fields, known, errorBytesMax),
       };
     }),
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
   };
+}
+
+/** The reason and the whole error of a settlement. Each stands in for the other, and neither is too long to accept. */
+function failureIn(
+  { reason, error }: Fields,
+  how: JobSettlement['how'],
+  bytesMax: number,
+): Pick<Settlement, 'reason' | 'error'> {
+  if (reason !== undefined && (typeof reason !== 'string' || reason === '')) {
+    throw new LogError('INVALID', 'settle.reason must be a string that is not empty');
+  }
+  const isFailure = how === 'retry' || how === 'reject';
+  if (error !== undefined && !isFailure) throw new LogError('INVALID', 'settle.error needs how: retry or reject');
+  const isCut = isFailure && reason !== undefined && reason.length > REASON_CHARS_MAX;
+  const traceback = typeof error === 'string' && reason !== undefined && { message: reason, stack: error };
+  const thrown = traceback || (error ?? (isCut ? reason : undefined));
+  const info = thrown === undefined ? undefined : captureError(thrown, bytesMax);
+  const summary = reason ?? (info && summarizeError(info));
+  return { reason: summary && shortReason(summary), error: info && JSON.stringify(info) };
 }
 
 function listOf(value: unknown, name: string): readonly unknown[] {

@@ -53,6 +53,7 @@ export const METHODS: readonly PeerMethod[] = [
   'later',
   'outbox',
   'inventory',
+  'attempts',
 ];
 
 interface PendingCall {

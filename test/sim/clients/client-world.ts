@@ -94,6 +94,7 @@ function platformOf(cluster: SimCluster, process: SimProcess): Platform {
     openSocket: (url) => cluster.clients.open(process, url),
     agent: 'logdrive-client sim',
     processName: 'simulated',
+    omitsStacks: true,
     warn: () => undefined,
   };
 }

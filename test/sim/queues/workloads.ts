@@ -2,8 +2,16 @@ import { SCHEDULES } from '../schedules/workload.ts';
 import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
+import { FAILED_ATTEMPTS } from './failed-attempts.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
 import { QUEUE_SETTINGS } from './queue-settings.ts';
 
 /** The workloads of schedules, steps and the administration of queues. */
-export const JOB_WORKLOADS: readonly Workload[] = [SCHEDULES, STEPS, QUEUE_SETTINGS, DROP_JOBS, QUEUE_EXPIRY];
+export const JOB_WORKLOADS: readonly Workload[] = [
+  SCHEDULES,
+  STEPS,
+  QUEUE_SETTINGS,
+  DROP_JOBS,
+  QUEUE_EXPIRY,
+  FAILED_ATTEMPTS,
+];

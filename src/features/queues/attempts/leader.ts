@@ -1,0 +1,70 @@
+/** Answers the calls of calls.ts, on the node that leads the topic of failed attempts. */
+import type { Context } from '../../../broker/feature.ts';
+import { answerOf, notIndexed } from '../../../broker/produce.ts';
+import { unreadable } from '../../../broker/stored-records.ts';
+import { type AnswerOf, type CallOf, type CallServer, serveCalls } from '../../../cluster/index.ts';
+import { crc32c, type Partition } from '../../../partition/index.ts';
+import { BATCH_BYTES_MAX, checkProducedBatch, LogError } from '../../../protocol/index.ts';
+import { ATTEMPT_CALLS, type AttemptCalls } from './calls.ts';
+import { attemptIn, distinct, type StoredAttempt } from './records.ts';
+
+type LeaderContext = Pick<Context, 'host' | 'levels'> & { nextTick(): Promise<void> };
+
+/** How many records of a stream are searched for the attempts of one job, from the newest one back. */
+const SEARCHED_MAX = 2_000;
+const RECORDS_PER_TICK = 50;
+
+export function serveAttemptCalls(context: LeaderContext): CallServer {
+  return serveCalls(ATTEMPT_CALLS, {
+    'read-attempts': (request) => readAttempts(context, request),
+    'store-attempts': async ({ groupId }, bytes) => {
+      // The partition takes ownership of the batch, and writes its offset into it.
+      const batch = new Uint8Array(bytes);
+      const header = checkProducedBatch(batch, { batchBytesMax: BATCH_BYTES_MAX }, crc32c);
+      answerOf(await ledPartition(context, groupId).append(batch, header, undefined), undefined, batch);
+      return {};
+    },
+  });
+}
+
+async function readAttempts(
+  context: LeaderContext,
+  { groupId, stream, job, max }: CallOf<'read-attempts', AttemptCalls>,
+): Promise<AnswerOf<'read-attempts', AttemptCalls>> {
+  const { reads } = ledPartition(context, groupId);
+  // A deposed leader would not know of later attempts.
+  await context.levels.readIndexHere({ groupId, mayLease: false });
+  const name = Buffer.from(stream);
+  const offsets = await newestOffsets(reads, name, SEARCHED_MAX + 1);
+  const found: StoredAttempt[] = [];
+  for (const [at, offset] of offsets.slice(-SEARCHED_MAX).reverse().entries()) {
+    if (at % RECORDS_PER_TICK === RECORDS_PER_TICK - 1) await context.nextTick();
+    const stored = await reads.streamRecord(name, offset);
+    // Retention has removed this record meanwhile, and all older ones.
+    if (stored === undefined && offset < reads.earliest) break;
+    if (stored === undefined) throw unreadable(offset, 'a failed attempt is unavailable');
+    const attempt = attemptIn(stored.record, job);
+    if (attempt !== undefined && found.unshift(attempt) > max && distinct(found).length > max) break;
+  }
+  const attempts = distinct(found);
+  return { attempts: attempts.slice(-max), hasEarlier: attempts.length > max || offsets.length > SEARCHED_MAX };
+}
+
+/** The offsets of the newest `max` records of a stream, in ascending order. */
+async function newestOffsets(reads: Partition['reads'], name: Uint8Array, max: number): Promise<readonly number[]> {
+  let newest: readonly number[] = [];
+  for (;;) {
+    const after = newest.at(-1) ?? reads.earliest - 1;
+    const page = await reads.offsetsOf(name, after, max);
+    if (page === undefined) throw notIndexed();
+    if ('kind' in page) throw unreadable(after + 1, page.kind);
+    newest = [...newest, ...page].slice(-max);
+    if (page.length < max) return newest;
+  }
+}
+
+function ledPartition({ host }: LeaderContext, groupId: number): Partition {
+  const partition = host.get(groupId);
+  if (partition?.isReadyLeader !== true) throw new LogError('NOT_LEADER');
+  return partition;
+}

@@ -1,0 +1,66 @@
+/** Turns what a queue's leader learns into failed attempts: the settlements of workers, and expired leases. */
+import { captureError } from '../../../base/error-info.ts';
+import type { ErrorInfo, JobSettlement } from '../../../protocol/index.ts';
+import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
+import type { StoredAttempt } from './records.ts';
+
+export interface JobAttempt extends StoredAttempt {
+  readonly offset: number;
+}
+
+export interface Reporter {
+  /** The worker's name, or its id if it has none. */
+  readonly worker: string;
+  readonly timeMs: number;
+}
+
+/** The attempts that these settlements end as failures. A settlement that will have no effect reports none. */
+export function reportedAttempts(
+  state: Queue | undefined,
+  settlements: readonly JobSettlement[],
+  reporter: Reporter,
+): readonly JobAttempt[] {
+  return settlements.flatMap((settlement) => {
+    const { how, grant } = settlement;
+    if (how !== 'retry' && how !== 'reject') return [];
+    const error = errorOf(settlement);
+    return offsetsOf([settlement]).flatMap((offset) => {
+      const job = state?.find(offset);
+      if (job?.grant !== grant || job.reason !== undefined) return [];
+      // A rejection still takes effect after the lease has expired.
+      if (job.worker === undefined && how === 'retry') return [];
+      return [{ offset, report: `${grant}`, ...reporter, delivery: job.deliveries, error }];
+    });
+  });
+}
+
+/** The attempts that end when the lease of a worker expires. @param prefetched The jobs that it had not started. */
+export function expiredAttempts(
+  leased: ReturnType<Queue['leasedBy']>,
+  prefetched: readonly OffsetRange[],
+  reporter: Reporter,
+): readonly JobAttempt[] {
+  const notStarted = new Set(offsetsOf(prefetched));
+  const message = 'The worker was silent for longer than holdMs: it crashed, was blocked or lost its connection.';
+  const error = { name: 'LeaseExpired', message };
+  return [...leased]
+    .filter(([offset]) => !notStarted.has(offset))
+    .map(([offset, { grant, deliveries }]) => {
+      return { offset, report: `${grant} expired`, ...reporter, delivery: deliveries, error };
+    });
+}
+
+/** Workers before 0.4.0, and calls of retry() and reject(), send only a reason. */
+function errorOf({ how, reason, error }: JobSettlement): ErrorInfo {
+  if (error !== undefined) return captureError(parsed(error));
+  return captureError({ name: how === 'reject' ? 'Reject' : 'Error', message: reason || 'no reason was given' });
+}
+
+/** Malformed JSON is kept as the message, because refusing it would fail the other settlements of its request. */
+function parsed(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return json;
+  }
+}
