@@ -13,7 +13,17 @@ import type { Client, MirrorMark, Timeline, TopicInfo } from '../../src/client/i
 import { forkOf, historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
 import { ignoring, isRefusal } from '../backup/refusal.ts';
 import { settingsOf, specOf } from '../backup/topic-settings.ts';
-import { DELAYED, exportState, type ItemId, isComplete, removeState, type StateItem } from '../state/index.ts';
+import {
+  copyCondition,
+  DELAYED,
+  exportState,
+  type ItemId,
+  ifCopy,
+  isComplete,
+  removeState,
+  type StateItem,
+} from '../state/index.ts';
+import { Lookups } from '../state/lookups.ts';
 import { firstDifference } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
 import { isCopy, isTooOld, tailOf } from './topics.ts';
@@ -84,7 +94,7 @@ export class Adoption {
       }
       // A copy that was made by version 0.3.0, or below feature level 10, has no history.
       if (copy.timelines === undefined || isSameTimeline(copy.timelines.at(-1)!, this.#historyOf(topic).at(-1)!)) {
-        return { copy: await this.#mark(topic, copy, false), isResumed: true };
+        return { copy: await this.#mark(topic, false), isResumed: true };
       }
     }
     return { copy: await this.#takeOver(topic, copy), isResumed: false };
@@ -101,17 +111,23 @@ export class Adoption {
       const what = `Topic "${copy.name}" has keys that the source has deleted: their tombstones were gone too early.`;
       throw new Undecided(`${what} To delete the copy and start over, add --discard-from ${flag}`);
     }
-    // The target refuses this if the topic was promoted meanwhile.
+    // A target before 0.4.0 ignores the condition of the deletion, but refuses this call if the topic was promoted.
     await target.admin.setMirror(copy.name, this.#markOf(topic));
-    await target.admin.deleteTopic(copy.name);
+    await this.#delete(copy, copyCondition(copy, this.#parts.mark.epoch));
+  }
+
+  async #delete({ name }: TopicInfo, condition: string | undefined): Promise<void> {
+    await ifCopy(condition, (fields) => this.#parts.target.admin.run('deleteTopic', { topic: name, ...fields }));
   }
 
   async #takeOver(topic: TopicInfo, copy: TopicInfo): Promise<TopicInfo> {
-    const { target, state, receipts } = this.#parts;
+    const { target, mark, state, receipts } = this.#parts;
     await this.#expectConsent(topic, copy);
     await state.clear(copy.name);
     const again = !isCopy(copy);
-    const isFenced = await this.#tryMark(topic, historyOf(copy, receipts.clusterId), again);
+    if (!again) await target.admin.setMirror(copy.name, this.#markOf(topic));
+    const isFenced = !again || (await this.#tryMark(topic, historyOf(copy, receipts.clusterId), again));
+    const conditions = new Map(isFenced ? [[copy.name, copyCondition(copy, mark.epoch)]] : []);
     const isReplaced = await this.#expectConsent(topic, copy);
     const delayed = await this.#export(copy.name, (items) => {
       // Queues and groups stay in place. They are noted, so that a round removes those that the source deleted.
@@ -119,11 +135,11 @@ export class Adoption {
       return state.store(received.map((item) => (item.feature === DELAYED ? item : { ...item, value: null })));
     });
     if (isReplaced) {
-      await target.admin.deleteTopic(copy.name);
+      await this.#delete(copy, conditions.get(copy.name));
       return await this.#create(topic);
     }
-    await removeState(target, delayed);
-    return await this.#mark(topic, copy, again && !isFenced);
+    await removeState(target, delayed, conditions);
+    return await this.#mark(topic, !isFenced);
   }
 
   /**
@@ -227,11 +243,13 @@ export class Adoption {
   }
 
   /** Makes the topic a copy for this mirror's epoch, with the history of its source if the target can store one. */
-  async #mark(topic: TopicInfo, copy: TopicInfo, again: boolean): Promise<TopicInfo> {
-    const [mirror, timelines] = [this.#markOf(topic), this.#historyOf(topic)];
-    if (await this.#tryMark(topic, timelines, again)) return { ...copy, mirror, timelines };
-    await this.#parts.target.admin.setMirror(topic.name, mirror, { again });
-    return { ...copy, mirror };
+  async #mark(topic: TopicInfo, again: boolean): Promise<TopicInfo> {
+    const { target } = this.#parts;
+    const mirror = this.#markOf(topic);
+    const isMarked = await this.#tryMark(topic, this.#historyOf(topic), again);
+    if (!isMarked) await target.admin.setMirror(topic.name, mirror, { again });
+    // An earlier mirror could change the settings until now.
+    return { ...(await new Lookups(target).run('describeTopic', { topic: topic.name })), mirror };
   }
 
   /** @returns false if the target is below feature level 10. Nothing has changed then. */

@@ -1,18 +1,27 @@
 /**
  * Ends the copying of topics, so that applications can write to them. A promotion that was interrupted can be repeated:
  *
- *   1. While the topic is still a copy, its queues and positions are imported. A repetition replaces them.
- *   2. The state notes that the promotion has begun. Then the cluster fences the mirror and starts a new timeline.
- *      From here on applications may write, so a repetition skips step 1.
+ *   1. The cluster fences the mirror, so that no record, trim or position arrives during the import. Then queues and
+ *      positions are imported. A repetition replaces them.
+ *   2. The state notes that this is done. Then the cluster starts a new timeline. From here on applications may write,
+ *      so a repetition skips step 1.
  *   3. Delayed records are imported in slices, and each slice is then replaced by receipts. Schedules follow.
  *   4. The other items are replaced by receipts, and the note is deleted.
  */
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client } from '../../src/client/index.ts';
 import { isCovered, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
-import { isRefusal } from '../backup/refusal.ts';
+import { ignoring, isRefusal } from '../backup/refusal.ts';
 import { concurrently } from '../state/concurrently.ts';
-import { DELAYED, dependenciesOf, dueMsOf, type ItemId, importState, type StateItem } from '../state/index.ts';
+import {
+  copyCondition,
+  DELAYED,
+  dependenciesOf,
+  dueMsOf,
+  type ItemId,
+  importState,
+  type StateItem,
+} from '../state/index.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
 import type { Rows } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
@@ -60,13 +69,25 @@ export async function promote(parts: PromotionParts): Promise<readonly Promoted[
   const [marked] = await Promise.all([markedIn(target, patterns), rows.refresh()]);
   const copies = new Set<Marked>();
   await concurrently(marked.filter(isCopy), async (topic) => {
-    if (await isStillCopy(target, topic)) copies.add(topic);
+    if (await fence(target, stateOf(rows, topic), topic)) copies.add(topic);
   });
   const isUnfinished = (topic: Marked): boolean => topic.isPromoting ?? hasPromotion(stateOf(rows, topic), topic.name);
   const topics = marked.filter((topic) => copies.has(topic) || isUnfinished(topic));
   return topics.length === 0
     ? []
     : await new Promotion(parts, rows, topics).run(topics.filter((one) => copies.has(one)));
+}
+
+/** Stops the mirror of a topic, unless the target is below feature level 10. @returns whether step 1 is still due. */
+async function fence(target: Client, state: MirrorState, topic: Marked): Promise<boolean> {
+  const { name } = topic;
+  const isCopied = await isStillCopy(target, topic);
+  // Below that level, the mirror goes on after a promotion that was interrupted in step 2.
+  if (isCopied && state.promotionOf(name) !== undefined) await state.setPromotion(name, undefined);
+  const fenced = await target.admin
+    .run('promoteTopic', { topic: name, fenceOnly: true })
+    .catch(ignoring('UNSUPPORTED'));
+  return isCopied || (fenced?.isPromoting === true && !hasPromotion(state, name));
 }
 
 /**
@@ -111,18 +132,19 @@ class Promotion {
     this.#topics = topics;
   }
 
-  /** @param copies The topics to which their mirror can still write. */
+  /** @param copies The topics whose queues and positions are still to be imported. */
   async run(copies: readonly Marked[]): Promise<readonly Promoted[]> {
     const { target, warn } = this.#parts;
     await this.#refresh();
     for (const [name, tails] of await tailsOf(target, copies)) this.#tails.set(name, tails);
     await this.#warnOfLosses(copies);
+    const conditions = new Map(copies.map((topic) => [topic.name, copyCondition(topic)]));
     const prepared = await importState(
-      { client: target, stage: 'prepare', tails: this.#tails, warn },
+      { client: target, stage: 'prepare', tails: this.#tails, conditions, warn },
       this.#load(copies),
     );
     await concurrently(this.#topics, (topic) => this.#release(topic));
-    // The mirror could write until now.
+    // A round of the mirror may still have been storing items.
     await this.#refresh();
     const waiting = new Map<string, number>();
     await concurrently(this.#topics, async (topic) => void waiting.set(topic.name, await this.#activate(topic)));

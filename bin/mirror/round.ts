@@ -11,6 +11,7 @@ import { sleep } from '../../src/base/sleep.ts';
 import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { concurrently } from '../state/concurrently.ts';
 import {
+  copyCondition,
   DELAYED,
   dependenciesOf,
   exportState,
@@ -29,7 +30,7 @@ import { isCopy, tailOf, topicsOf } from './topics.ts';
 
 export type RoundParts = Pick<
   TopicCopyParts,
-  'env' | 'intervals' | 'source' | 'target' | 'state' | 'log' | 'expectSameCluster'
+  'env' | 'intervals' | 'source' | 'target' | 'mark' | 'state' | 'log' | 'expectSameCluster'
 >;
 
 /** What a round has found out about one topic. */
@@ -46,6 +47,7 @@ interface Visit {
 export class Round {
   readonly #parts: RoundParts;
   readonly #visits: ReadonlyMap<string, Visit>;
+  readonly #conditions: ReadonlyMap<string, string>;
   readonly #startedAtMs: number;
   readonly #request: number | undefined;
   /** The names of all exported items. */
@@ -57,6 +59,7 @@ export class Round {
     this.#parts = parts;
     this.#startedAtMs = parts.env.clock.nowMs();
     this.#request = parts.state.lastRequest;
+    this.#conditions = new Map(copies.map(({ name, info }) => [name, copyCondition(info, parts.mark.epoch)]));
     this.#visits = new Map(
       copies.map((copy) => {
         const earliest = copy.partitions.map((partition) => partition.earliest);
@@ -160,7 +163,7 @@ export class Round {
       }
     }
     await importState(
-      { client: target, stage: 'follow', tails, warn: log },
+      { client: target, stage: 'follow', tails, conditions: this.#conditions, warn: log },
       changed.map(({ item }) => item),
     );
     for (const { item, copy, version } of changed) copy.rounds.imported.set(nameOf(item), version);
@@ -175,7 +178,7 @@ export class Round {
     const vanished = reached.flatMap((checkpoint) => checkpoint.vanished);
     // The delayed records of a copy exist only as items.
     const present = vanished.filter(({ feature }) => feature !== DELAYED);
-    await removeState(target, present);
+    await removeState(target, present, this.#conditions);
     await state.remove([...vanished, ...this.#vanished(SCHEDULES_TOPIC)]);
     for (const { rounds, vanished: gone, isComplete: isWhole, startedAtMs, request } of reached) {
       for (const id of gone) rounds.imported.delete(nameOf(id));

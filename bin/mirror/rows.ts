@@ -5,6 +5,7 @@
 import type { Client } from '../../src/client/index.ts';
 import { decodeRecords } from '../../src/protocol/index.ts';
 import { isRefusal } from '../backup/refusal.ts';
+import { type LockHolder, type RowRecord, RowWriter } from './row-writer.ts';
 
 export const STATE_TOPIC = 'logdrive-mirror';
 
@@ -24,10 +25,14 @@ const BATCH_ROWS_MAX = 500;
 const BATCH_BYTES_MAX = 2 * 1024 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
+function bytesOf(key: RowKey): Buffer {
+  return Buffer.from(key.join(' '));
+}
+
 export class Rows {
   readonly #client: Client;
   readonly #retain: (key: RowKey, value: Uint8Array) => Uint8Array;
-  readonly #signal: AbortSignal | undefined;
+  readonly #writer: RowWriter | undefined;
   #reading: Promise<unknown> = Promise.resolve();
   /** The read that starts when the current one has ended. All calls until then share it. */
   #queued: Promise<void> | undefined;
@@ -38,12 +43,21 @@ export class Rows {
 
   /**
    * @param retain Returns the part of a value that stays in memory.
-   * @param signal Ends all writes and their retries, so that a mirror without its lock does not overwrite newer rows.
+   * @param holder The mirror whose writes are fenced. Commands pass none.
    */
-  constructor(client: Client, retain: (key: RowKey, value: Uint8Array) => Uint8Array, signal?: AbortSignal) {
-    this.#signal = signal;
+  constructor(client: Client, retain: (key: RowKey, value: Uint8Array) => Uint8Array, holder?: LockHolder) {
     this.#client = client;
     this.#retain = retain;
+    if (holder === undefined) return;
+    // The key names the target, because the tokens of locks start again in a cluster that has restored this topic.
+    const key: RowKey = [holder.sourceId, 'claim', '-', holder.targetId, '-'];
+    const readClaim = async (): Promise<Buffer | undefined> => {
+      await this.refresh();
+      if (this.#position !== undefined) return this.get(key)?.value;
+      await this.#ensureTopic();
+      return undefined;
+    };
+    this.#writer = new RowWriter({ ...holder, client, topic: STATE_TOPIC, claimKey: bytesOf(key), readClaim });
   }
 
   topics(): readonly string[] {
@@ -78,23 +92,38 @@ export class Rows {
     return this.#queued;
   }
 
+  /** Like refresh(), but no write that has failed, and none of an earlier mirror, changes the rows afterward. */
+  async refreshFenced(): Promise<void> {
+    // The first read notices if the topic was deleted, which ends the epoch.
+    await this.refresh();
+    await this.#writer?.fence();
+    await this.refresh();
+  }
+
   /** Applies the changes in order. A failure leaves a prefix of them. @returns the offset of the last one. */
   async write(changes: readonly RowChange[]): Promise<number | undefined> {
     if (changes.length === 0) return undefined;
-    if (this.#position === undefined) await this.#client.admin.ensureTopic({ name: STATE_TOPIC, compaction: {} });
-    const topic = this.#client.topic(STATE_TOPIC);
-    const options = { signal: this.#signal };
-    let batch: { readonly key: Uint8Array; readonly value: Uint8Array }[] = [];
+    let batch: RowRecord[] = [];
     let bytes = 0;
     for (const [key, value = NO_BYTES] of changes) {
       if (batch.length === BATCH_ROWS_MAX || (batch.length > 0 && bytes + value.length > BATCH_BYTES_MAX)) {
-        await topic.appendBatch(batch, options);
+        await this.#append(batch);
         [batch, bytes] = [[], 0];
       }
-      batch.push({ key: Buffer.from(key.join(' ')), value });
+      batch.push({ key: bytesOf(key), value });
       bytes += value.length;
     }
-    return (await topic.appendBatch(batch, options)).lastOffset;
+    return await this.#append(batch);
+  }
+
+  async #append(batch: readonly RowRecord[]): Promise<number | undefined> {
+    if (this.#writer !== undefined) return await this.#writer.append(batch);
+    if (this.#position === undefined) await this.#ensureTopic();
+    return (await this.#client.topic(STATE_TOPIC).appendBatch(batch)).lastOffset;
+  }
+
+  async #ensureTopic(): Promise<void> {
+    await this.#client.admin.ensureTopic({ name: STATE_TOPIC, compaction: {} });
   }
 
   /**
@@ -124,6 +153,7 @@ export class Rows {
   #reset(): void {
     this.#position = undefined;
     this.#topics.clear();
+    this.#writer?.endEpoch();
   }
 
   #apply(keyBytes: Uint8Array, value: Uint8Array, offset: number): void {

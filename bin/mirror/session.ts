@@ -58,7 +58,8 @@ export class Session {
     this.#signal = AbortSignal.any([held, this.#failed.signal]);
     // The loop of each topic listens while it pauses.
     setMaxListeners(0, this.#signal);
-    const rows = stateRows(target, (kind) => kind === LEGACY_DELAYED, this.#signal);
+    const holder = { env: parts.env, sourceId, targetId, token: epoch, signal: this.#signal };
+    const rows = stateRows(target, (kind) => kind === LEGACY_DELAYED, holder);
     this.#patterns = parts.topics;
     this.#parts = {
       ...parts,
@@ -144,7 +145,9 @@ export class Session {
   }
 
   async #runRound(copies: readonly ActiveCopy[]): Promise<void> {
-    await this.#parts.state.rows.refresh();
+    const { rows } = this.#parts.state;
+    // A round stores only what differs from the rows, so no late write may change them.
+    await (copies.length === 0 ? rows.refresh() : rows.refreshFenced());
     // The state of a stopped topic stays as it is, like its records.
     const running = copies.filter((copy) => {
       const { active, isRefused } = this.#topics.get(copy.name)!;

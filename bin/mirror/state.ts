@@ -8,6 +8,7 @@
  *   CLUSTER promotion TOPIC                     a promotion has begun and has not finished
  *   CLUSTER unchecked TOPIC PARTITION           the copy may lack a tombstone
  *   CLUSTER request   -                         `mirror switch` asks for a round of state
+ *   CLUSTER claim     - TARGET                  the mirror that may write, as row-writer.ts describes
  *
  * Version 0.3.0 reads the same topic, and ignores rows of unknown kinds if their keys have five words. So shorter keys
  * are padded.
@@ -15,6 +16,7 @@
 import { createHash } from 'node:crypto';
 import type { Client } from '../../src/client/index.ts';
 import type { ItemId, StateItem } from '../state/index.ts';
+import type { LockHolder } from './row-writer.ts';
 import { type RowChange, type RowKey, Rows, STATE_TOPIC } from './rows.ts';
 
 /** How far the copy of a partition has come. Times are those of the mirror's clock. */
@@ -70,14 +72,14 @@ export function lockOf(clusterId: string): string {
 export function stateRows(
   client: Client,
   keepsBody: (kind: string, topic: string) => boolean = () => false,
-  signal?: AbortSignal,
+  holder?: LockHolder,
 ): Rows {
   const retain = ([, kind, topic]: RowKey, value: Uint8Array): Uint8Array => {
     if (keepsBody(kind, topic)) return value;
     if (kind === 'item') return value.subarray(0, value.indexOf(NEWLINE) + 1);
     return kind === 'part' || kind === LEGACY_DELAYED ? NO_BYTES : value;
   };
-  return new Rows(client, retain, signal);
+  return new Rows(client, retain, holder);
 }
 
 /** The rows that concern one source cluster. Reads return what the last `rows.refresh()` found. */

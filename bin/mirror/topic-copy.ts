@@ -5,6 +5,7 @@ import { CopyWriter } from '../backup/copy-writer.ts';
 import { emptyAs, erasedAs } from '../backup/fill-gaps.ts';
 import { isRefusal } from '../backup/refusal.ts';
 import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
+import { copyCondition, ifCopy } from '../state/index.ts';
 import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
 import { FillingWriter, type Writer } from './filling-writer.ts';
 import { FollowedPartition } from './followed-partition.ts';
@@ -45,6 +46,8 @@ export class TopicCopy {
   #error: LogError | undefined;
   #adoptionError: unknown;
   #pollAtMs = 0;
+  /** The retention that this session has asked the target for. */
+  #sentRetention: string | undefined;
 
   constructor(parts: TopicCopyParts, name: string) {
     this.name = name;
@@ -196,12 +199,18 @@ export class TopicCopy {
 
   /** The retention of a copy has no effect until it is promoted. */
   async #followSettings(active: ActiveCopy, topic: TopicInfo): Promise<void> {
-    const { admin } = this.#parts.target;
+    const { target, mark } = this.#parts;
+    const { admin } = target;
     const { name, info: copy, partitions } = active;
     const [wanted, present] = [boundsOf(settingsOf(topic)), boundsOf(settingsOf(copy))];
     const isSwitching = topic.streams === true && copy.streams !== true;
     // A topic without streams refuses `streamIdleMs`.
-    const isChanged = !isSwitching && JSON.stringify(wanted) !== JSON.stringify(present);
+    const retention = JSON.stringify(wanted);
+    const isChanged = !isSwitching && retention !== JSON.stringify(present);
+    if ((this.#sentRetention ?? retention) !== retention) {
+      // A late repetition of the earlier request could undo this change, unless a new session fences it.
+      throw new LogError('PRODUCER_FENCED', `The retention of topic "${name}" has changed again.`);
+    }
     const isGrown = topic.partitions.length > copy.partitions.length;
     const isSwitchDue =
       isSwitching &&
@@ -209,12 +218,19 @@ export class TopicCopy {
         return state === 'ok' && (partitions[partition]?.next ?? -1) >= streamsFrom;
       });
     if (!isGrown && !isChanged && !isSwitchDue) return;
-    // These changes carry no epoch. The target refuses this call if the topic was promoted since the last append.
+    // A target before 0.4.0 ignores the condition, but refuses this call if the topic was promoted.
     await admin.setMirror(name, copy.mirror!);
-    if (isGrown) await admin.setPartitions(name, topic.partitions.length);
-    if (isChanged) await admin.setRetention(name, wanted);
+    const condition = copyCondition(copy, mark.epoch);
+    if (isGrown) {
+      const grown = { topic: name, partitions: topic.partitions.length };
+      await ifCopy(condition, (fields) => admin.run('setPartitions', { ...grown, ...fields }));
+    }
+    if (isChanged) {
+      this.#sentRetention = retention;
+      await ifCopy(condition, (fields) => admin.run('setRetention', { topic: name, ...wanted, ...fields }));
+    }
     if (isSwitchDue) {
-      await admin.enableStreams(name);
+      await ifCopy(condition, (fields) => admin.run('enableStreams', { topic: name, ...fields }));
       this.drop();
     } else active.info = { ...(await admin.describeTopic(name)), mirror: copy.mirror };
   }

@@ -2,6 +2,7 @@
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import type { LogError } from '../../src/protocol/index.ts';
 import type { SavedGroup, SavedQueue } from '../backup/format.ts';
+import type { CopyConditions } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
 import type { Lookups } from './lookups.ts';
 
@@ -54,6 +55,7 @@ export interface ImportContext {
   readonly tails: ReadonlyMap<string, readonly number[]>;
   /** A group keeps the positions that it already has in a topic. */
   readonly keepsPositions: boolean;
+  readonly conditions: CopyConditions;
   importedIn(topic: string): Imported;
   warn(line: string): void;
 }
@@ -67,5 +69,5 @@ export interface FeatureState<Value = unknown> {
   exportState(context: ExportContext): Promise<void>;
   importState(context: ImportContext, items: readonly StateItem<Value>[]): Promise<void>;
   /** Removes state that the source no longer has, or that a topic had before it became a copy. */
-  removeState(client: Client, ids: readonly ItemId[]): Promise<void>;
+  removeState(client: Client, ids: readonly ItemId[], conditions: CopyConditions): Promise<void>;
 }

@@ -1,10 +1,12 @@
 /** The state of consumer groups: one item for the positions of each group in each topic. */
-import type { Client, PositionUpdate } from '../../src/client/index.ts';
+import type { Client } from '../../src/client/index.ts';
+import type { FieldsOf } from '../../src/protocol/index.ts';
 import type { SavedGroup } from '../backup/format.ts';
 import { ignoring, isRefusal, isUnknownField } from '../backup/refusal.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from './concurrently.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
+import { ifCopy } from './if-copy.ts';
 import type { StateItem } from './items.ts';
 
 export const GROUPS = 'groups';
@@ -34,7 +36,7 @@ export const groupsState: FeatureState<GroupValue> = {
 
   importState: (context, items) =>
     concurrently(items, async ({ topic, value: group }) => {
-      const { client, stage, keepsPositions } = context;
+      const { client, stage, keepsPositions, conditions } = context;
       const { name, expiresAfterMs } = group;
       if (stage === 'activate' && keepsPositions) return;
       const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
@@ -42,14 +44,16 @@ export const groupsState: FeatureState<GroupValue> = {
       // Nobody uses the group in a copy, so it must not expire there.
       const expiry = stage === 'activate' || keepsPositions ? expiresAfterMs : null;
       try {
-        await client.admin.setGroup(name, { expiresAfterMs: expiry });
+        await ifCopy(conditions.get(topic), (condition) =>
+          client.admin.setGroup(name, { expiresAfterMs: expiry, ...condition }),
+        );
       } catch (error) {
         if (!isRefusal(error, 'UNSUPPORTED', 'GROUP_NOT_FOUND', 'WRONG_KIND')) throw error;
         if (expiry !== null) context.warn(`${topic}: the expiry of group ${name} was not restored. ${error.message}`);
       }
     }),
 
-  removeState: ({ admin }, ids) =>
+  removeState: ({ admin }, ids, conditions) =>
     concurrently(
       groupedBy(ids, ({ key }) => decodeURIComponent(key)),
       async ([name, removed]) => {
@@ -57,8 +61,10 @@ export const groupsState: FeatureState<GroupValue> = {
         const isRemoved = (row: { readonly topic: string }): boolean =>
           removed.some(({ topic }) => topic === row.topic);
         if (group?.kind !== 'group' || !group.partitions.every(isRemoved)) return;
-        // FORBIDDEN means that the group also reads a topic that the caller cannot see.
-        await admin.deleteGroup(name).catch(ignoring('GROUP_NOT_FOUND', 'GROUP_IN_USE', 'FORBIDDEN'));
+        // FORBIDDEN means that the group also reads a topic that the caller cannot see, or one that was promoted.
+        await ifCopy(conditions.get(removed[0]!.topic), (condition) =>
+          admin.run('deleteGroup', { group: name, ...condition }),
+        ).catch(ignoring('GROUP_NOT_FOUND', 'GROUP_IN_USE', 'FORBIDDEN'));
       },
     ),
 };
@@ -93,7 +99,7 @@ async function exportGroup(
 
 /** @returns whether any position was saved. */
 async function importPositions(context: ImportContext, topic: string, group: GroupValue): Promise<boolean> {
-  const { client, stage, keepsPositions, warn } = context;
+  const { client, stage, keepsPositions, conditions, warn } = context;
   const tails = context.tails.get(topic)!;
   const { name, assigned = tails.length } = group;
   // New records will get the offsets after the tail, and the group must read them.
@@ -106,7 +112,10 @@ async function importPositions(context: ImportContext, topic: string, group: Gro
   for (const some of keepsPositions ? wanted.map((position) => [position]) : [wanted]) {
     const rows = some.map((position) => ({ topic, ...position, ...(keepsPositions && { ifWas: null }) }));
     try {
-      await save(client, name, rows, stage === 'prepare' && assigned < tails.length);
+      const wereAssigned = stage === 'prepare' && assigned < tails.length;
+      await ifCopy(conditions.get(topic), (condition) =>
+        save(client, { group: name, positions: rows, ...condition }, wereAssigned),
+      );
       positions.push(...some);
     } catch (error) {
       if (!isRefusal(error, 'POSITION_MOVED', 'GROUP_IN_USE', 'WRONG_KIND', 'UNSUPPORTED')) throw error;
@@ -122,17 +131,12 @@ async function importPositions(context: ImportContext, topic: string, group: Gro
   return positions.length > 0;
 }
 
-async function save(
-  { admin }: Client,
-  group: string,
-  positions: readonly PositionUpdate[],
-  wereAssigned: boolean,
-): Promise<void> {
+async function save({ admin }: Client, fields: FieldsOf<'savePositions'>, wereAssigned: boolean): Promise<void> {
   try {
-    if (wereAssigned) return void (await admin.run('savePositions', { group, positions, wereAssigned }));
+    if (wereAssigned) return void (await admin.run('savePositions', { ...fields, wereAssigned }));
   } catch (error) {
     // Below feature level 10, the group starts on all partitions at once.
     if (!isRefusal(error, 'UNSUPPORTED') && !isUnknownField(error, 'wereAssigned')) throw error;
   }
-  await admin.savePositions(group, positions);
+  await admin.run('savePositions', fields);
 }

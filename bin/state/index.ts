@@ -12,6 +12,7 @@ import type { TopicState } from '../backup/format.ts';
 import { groupedBy } from './concurrently.ts';
 import type { ExportContext, FeatureState, Gap, ImportContext, Imported } from './feature-state.ts';
 import { GROUPS, groupItem, groupsState, savedGroups } from './groups.ts';
+import type { CopyConditions } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
 import { DELAYED, laterState } from './later.ts';
 import { Lookups } from './lookups.ts';
@@ -28,6 +29,7 @@ import { queuesState } from './queues.ts';
 import { SCHEDULES, schedulesState } from './schedules.ts';
 
 export type { Gap, Imported, Stage } from './feature-state.ts';
+export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, dueMsOf } from './later.ts';
 export { scheduleItem } from './schedules.ts';
@@ -123,6 +125,7 @@ export function isComplete(gaps: readonly Gap[], { feature, topic }: Omit<ItemId
 
 export interface ImportOptions extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'warn'> {
   readonly keepsPositions?: boolean;
+  readonly conditions?: CopyConditions;
 }
 
 /**
@@ -133,13 +136,13 @@ export async function importState(
   options: ImportOptions,
   items: Iterable<StateItem> | AsyncIterable<StateItem>,
 ): Promise<ReadonlyMap<string, Imported>> {
-  const { client, stage, tails, keepsPositions = false } = options;
+  const { client, stage, tails, keepsPositions = false, conditions = new Map() } = options;
   const imported = new Map<string, Imported>();
   const importedIn = (topic: string): Imported => {
     if (!imported.has(topic)) imported.set(topic, { groups: [], queues: [], delayed: 0, schedules: 0 });
     return imported.get(topic)!;
   };
-  const context = { ...options, keepsPositions, lookups: new Lookups(client), importedIn };
+  const context = { ...options, keepsPositions, conditions, lookups: new Lookups(client), importedIn };
   const pending = new Map([...STATES.values()].map((state) => [state, [] as StateItem[]]));
   let chars = 0;
   for await (const item of items) {
@@ -168,8 +171,8 @@ export function dependenciesOf(item: StateItem): readonly string[] {
 }
 
 /** Cancels delayed records, and deletes queues and the groups that have no other topic. Schedules stay. */
-export async function removeState(client: Client, ids: Iterable<ItemId>): Promise<void> {
-  for (const [state, some] of groupedBy(ids, stateOf)) await state.removeState(client, some);
+export async function removeState(client: Client, ids: Iterable<ItemId>, conditions: CopyConditions): Promise<void> {
+  for (const [state, some] of groupedBy(ids, stateOf)) await state.removeState(client, some, conditions);
 }
 
 /** The items for the state that backups and mirrors of 0.3.0 stored for a topic. */

@@ -15,6 +15,7 @@ import { ignoring, isRefusal, isUnknownField } from '../backup/refusal.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from './concurrently.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
+import { ifCopy } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
 
 export const DELAYED = 'later';
@@ -57,10 +58,12 @@ export const laterState: FeatureState<DelayedValue> = {
     ),
 
   // The batches of a committed transaction are due, and cannot be canceled.
-  removeState: ({ admin }, ids) =>
+  removeState: ({ admin }, ids, conditions) =>
     concurrently(
       ids.filter(({ key }) => !isCommitted(key)),
-      async ({ topic, key }) => void (await admin.cancelLater(topic, key)),
+      async ({ topic, key: id }) => {
+        await ifCopy(conditions.get(topic), (condition) => admin.run('cancelLater', { topic, id, ...condition }));
+      },
     ),
 };
 

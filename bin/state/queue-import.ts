@@ -9,6 +9,7 @@ import { countOf } from '../cli/render.ts';
 import { concurrently } from './concurrently.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { ImportContext } from './feature-state.ts';
+import { ifCopy } from './if-copy.ts';
 import { type ExportedQueue, isExact, savedQueue } from './queue-items.ts';
 
 export interface QueueTarget {
@@ -24,6 +25,7 @@ const RANGES_AT_ONCE = 4_000;
 export async function importQueue(context: ImportContext, target: QueueTarget, given: ExportedQueue): Promise<boolean> {
   const { client, lookups, warn } = context;
   const { topic } = target;
+  const condition = context.conditions.get(topic);
   const { name, deadLetters } = given.settings;
   const isHidden = deadLetters === HIDDEN_TOPIC;
   if (isHidden) {
@@ -37,10 +39,13 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   const info = await lookups.run('describeTopic', { topic });
   let isPaused: boolean;
   try {
-    await client.admin.deleteQueue(topic, name).catch(ignoring('QUEUE_NOT_FOUND'));
-    isPaused = isExact(queue) && (await createPaused(client, topic, queue));
+    await deleteQueue(client, topic, name, condition);
+    isPaused = isExact(queue) && (await createPaused(context, topic, queue));
     const starts = info.partitions.map(({ partition }) => saved.firstOffsets[partition] ?? 0);
-    if (!isPaused) await client.admin.ensureQueue({ topic, ...settings, firstOffsets: starts });
+    if (!isPaused)
+      await ifCopy(condition, (fields) =>
+        client.admin.ensureQueue({ topic, ...settings, firstOffsets: starts, ...fields }),
+      );
   } catch (error) {
     // The cluster has nodes of 0.1.0, or a topic that cannot take the dead letters.
     if (!isRefusal(error, 'UNSUPPORTED', 'INVALID')) throw error;
@@ -57,14 +62,30 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   return true;
 }
 
+export async function deleteQueue(
+  { admin }: Client,
+  topic: string,
+  queue: string,
+  condition: string | undefined,
+): Promise<void> {
+  await ifCopy(condition, (fields) => admin.run('deleteQueue', { topic, queue, ...fields })).catch(
+    ignoring('QUEUE_NOT_FOUND'),
+  );
+}
+
 /** @returns false if the cluster is below feature level 10. */
-async function createPaused({ admin }: Client, topic: string, exported: ExportedQueue): Promise<boolean> {
+async function createPaused(
+  { client, conditions }: ImportContext,
+  topic: string,
+  exported: ExportedQueue,
+): Promise<boolean> {
   // The queue must not expire during the import.
   const { name: queue, expiresAfterMs: _, ...settings }: QueueSettings = exported.settings;
   const [first] = exported.partitions.values();
   const { originalPartitions } = first!.exact!;
   try {
-    await admin.run('createQueue', { topic, queue, ...settings, paused: true, originalPartitions });
+    const fields = { topic, queue, ...settings, paused: true, originalPartitions };
+    await ifCopy(conditions.get(topic), (condition) => client.admin.run('createQueue', { ...fields, ...condition }));
     return true;
   } catch (error) {
     const isTooOld = ['paused', 'originalPartitions'].some((field) => isUnknownField(error, field));
@@ -80,10 +101,11 @@ async function importJobs(
   exported: ExportedQueue,
 ): Promise<void> {
   const { admin } = context.client;
+  const condition = context.conditions.get(topic);
   const { name: queue, deadLetters, paused = false, expiresAfterMs } = exported.settings;
   const { partitions, unlinked } = await linkDeadLetters(context, info, exported, removesSettled);
   await concurrently(partitions, async ({ partition, jobs, dispatched, unscannedBelow }) => {
-    const fields = { topic, queue, partition };
+    const fields = { topic, queue, partition, ifCopy: condition };
     for (let at = 0; at < jobs.length; at += JOBS_AT_ONCE) {
       await admin.run('importJobs', { ...fields, jobs: jobs.slice(at, at + JOBS_AT_ONCE) });
     }
@@ -95,7 +117,7 @@ async function importJobs(
       });
     }
   });
-  await admin.setQueue(topic, queue, { paused, ...(expiresAfterMs !== undefined && { expiresAfterMs }) });
+  await admin.run('setQueue', { topic, queue, paused, expiresAfterMs, ifCopy: condition });
   if (unlinked === 0) return;
   const what = `queue ${queue} lacks ${countOf(unlinked, 'dead or redriven job')} without topic ${deadLetters}`;
   const remedy = 'Once that topic is restored, a redrive finds all its letters, including those that were handled.';

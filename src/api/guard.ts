@@ -18,6 +18,7 @@ import { withClientProducer } from '../broker/cluster-producers.ts';
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
 import { expectCurrentCatalog } from '../broker/find-internal-topic.ts';
+import { expectCopy, parseCopyCondition } from '../broker/mirrored-topic.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
 import type { TakeResult } from '../features/queues/index.ts';
 import type { HealthCheck } from '../node/index.ts';
@@ -357,17 +358,18 @@ export class Guard implements BrokerApi {
     }
   }
 
-  async #runChecked(name: OperationName, fields: Fields, signal: AbortSignal | undefined): Promise<object> {
+  async #runChecked(name: OperationName, { ifCopy, ...fields }: Fields, signal?: AbortSignal): Promise<object> {
     const permissions = this.#permissions;
     const operation = this.#operations[name];
     const { permission, isRoutine } = OPERATIONS[name];
     if (isRoutine !== true) permissions.quota?.use('requestsPerSecond', 1);
-    if (fields.linearizable === true) await expectCurrentCatalog(this.#context);
+    if (fields.linearizable === true || ifCopy !== undefined) await expectCurrentCatalog(this.#context);
     const resources = operation.resources(fields);
     if (operation.authorize !== undefined) await operation.authorize(fields, permissions);
     const wait = { waitMs: Number(fields.waitMs ?? 0), signal };
     const expectAllowed = (): void => permissions.expect(permission, resources);
     const handle = async (waitSignal?: AbortSignal): Promise<object> => {
+      if (typeof ifCopy === 'string') this.#expectCopy(ifCopy);
       const hidden = operation.hiddenTopic?.(fields, permissions.principal.rights);
       try {
         return await operation.handle(fields, waitSignal, permissions);
@@ -380,6 +382,13 @@ export class Guard implements BrokerApi {
     );
     // The permissions are read only if needed, because a caller that has just deleted its own token has none.
     return operation.visible?.(result, permissions.principal.rights, fields) ?? result;
+  }
+
+  #expectCopy(ifCopy: string): void {
+    const condition = parseCopyCondition(ifCopy);
+    const topic = { id: condition.topicId };
+    this.#permissions.expect('manage', { topics: [topic] });
+    expectCopy(this.#context.routes.topic(topic), condition);
   }
 }
 

@@ -29,3 +29,26 @@ export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
     details: { ...details, epoch: mirror.epoch },
   });
 }
+
+/** The condition of a change in the field `ifCopy`: a topic must still be a copy, optionally of one mirror. */
+export interface CopyCondition {
+  readonly topicId: number;
+  readonly mirrorEpoch: number | undefined;
+}
+
+/** @throws LogError INVALID */
+export function parseCopyCondition(text: string): CopyCondition {
+  const [, topicId, epoch] = /^(\d{1,15})(?:@(\d{1,15}))?$/.exec(text) ?? [];
+  if (topicId === undefined) throw new LogError('INVALID', 'ifCopy must be TOPIC_ID or TOPIC_ID@EPOCH.');
+  return { topicId: Number(topicId), mirrorEpoch: epoch === undefined ? undefined : Number(epoch) };
+}
+
+/**
+ * Without an epoch, a copy whose promotion has begun passes too, because that promotion still imports its state.
+ * @throws LogError FORBIDDEN, PRODUCER_FENCED
+ */
+export function expectCopy(topic: CatalogTopic, { mirrorEpoch }: CopyCondition): void {
+  if (mirrorEpoch !== undefined) expectWriter(topic, mirrorEpoch);
+  if (mirrorOf(topic) !== undefined) return;
+  throw new LogError('FORBIDDEN', `Topic "${topic.name}" is no copy any more.`, { details: { topic: topic.name } });
+}

@@ -31,12 +31,15 @@ export interface PromotionParts {
 const NUMBER_MIN = 2 ** 32;
 const NUMBER_BYTES = 6;
 
-/** Does nothing to a topic that is not a copy. */
-export async function promote(parts: PromotionParts, { topic, forgetSource }: FieldsOf<'promoteTopic'>): Promise<void> {
+/** Does nothing to a topic that is not a copy. With `fenceOnly` it stops after step 2. */
+export async function promote(parts: PromotionParts, fields: FieldsOf<'promoteTopic'>): Promise<void> {
+  const { topic, forgetSource, fenceOnly } = fields;
+  if (fenceOnly === true && forgetSource === true) throw new LogError('INVALID', 'fenceOnly excludes forgetSource.');
   const { id: topicId } = parts.topic();
   let outcome = await parts.change({ kind: 'fence-mirror', topicId });
   if (outcome === 'done') {
     const firstOffsets = await Promise.all(parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId)));
+    if (fenceOnly === true) return;
     const number = NUMBER_MIN + parts.random.bytes(NUMBER_BYTES).reduce((sum, byte) => sum * 256 + byte, 0);
     outcome = await parts.change({ kind: 'start-timeline', topicId, number, firstOffsets, forgetSource });
   }

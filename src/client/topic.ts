@@ -26,7 +26,7 @@ import { type Later, type LaterOptions, laterOf, whenOf } from './later.ts';
 import { BatchAppender, type BatchAppenderOptions } from './producer/batch-appender.ts';
 import type { OneShotAppends } from './producer/one-shot.ts';
 import type { AppendOptions, Producer } from './producer/producer.ts';
-import type { ProducerOptions } from './producer/producer-options.ts';
+import { type ProducerOptions, producerIdOf, producerSettings } from './producer/producer-options.ts';
 import { type ProducerHost, TopicProducer } from './producer/topic-producer.ts';
 import { ClientQueue, type WorkQueue } from './queue/work-queue.ts';
 import type { Codec, Encoder } from './records/codec.ts';
@@ -367,10 +367,14 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
   }
 
   async batchAppender(partition: number, options: BatchAppenderOptions = {}): Promise<BatchAppender> {
-    checkOptions('batchAppender()', options, { mirrorEpoch: true });
+    checkOptions('batchAppender()', options, { mirrorEpoch: true, producer: true });
     this.#host.checkOpen();
+    const { producer = {}, mirrorEpoch } = options;
+    checkOptions('producer', producer, { id: true, epoch: true });
+    const { id: producerName, epoch } = producerSettings(producer);
+    const producerId = await producerIdOf(producerName, this.#host.platform);
     const { id, name } = await this.#host.directory.refresh(this.name);
-    return new BatchAppender(this.#host, { topic: name, topicId: id, partition }, options);
+    return new BatchAppender(this.#host, { topic: name, topicId: id, partition }, { producerId, epoch }, mirrorEpoch);
   }
 
   /** Retries once with new metadata if the cached topic was deleted and another one has its name now. */

@@ -10,7 +10,7 @@ afterEach(crashAll);
 const MARK = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
 const TIMELINES = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
 const TOPIC = { topic: 'orders' };
-const PROMOTE = { ...TOPIC, forgetSource: false };
+const PROMOTE = { ...TOPIC, forgetSource: false, fenceOnly: false };
 
 async function withCopy(spec: { readonly partitions?: number; readonly replicas?: number } = {}): Promise<SimCluster> {
   const cluster = await started(THREE);

@@ -1,12 +1,11 @@
 /**
  * Appends existing record batches to one partition, byte for byte and in order, for tools that move records without
- * decoding them. It has an internal producer id, so that retries do not duplicate a batch.
+ * decoding them. It has a producer id, so that retries do not duplicate a batch.
  */
 import { type AckMessage, LogError } from '../../protocol/index.ts';
 import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
-import { PartitionSender, type SenderHost } from './partition-sender.ts';
-import { randomProducerId } from './producer-options.ts';
+import { PartitionSender, type SenderHost, type SenderIdentity } from './partition-sender.ts';
 
 /** Batches in flight: enough that the leader always has the next ones before it ends a flush. */
 const IN_FLIGHT_MAX = 32;
@@ -17,21 +16,17 @@ export interface BatchAppenderOptions {
    * OUT_OF_RANGE.
    */
   readonly mirrorEpoch?: number | undefined;
+  /** Appends as a named producer, which fences its lower epochs. See ProducerOptions. */
+  readonly producer?: { readonly id: string; readonly epoch: number } | undefined;
 }
 
 export class BatchAppender {
   readonly #sender: PartitionSender;
   readonly #mirrorEpoch: number | undefined;
 
-  constructor(host: SenderHost, ref: PartitionRef, { mirrorEpoch }: BatchAppenderOptions = {}) {
+  constructor(host: SenderHost, ref: PartitionRef, identity: SenderIdentity, mirrorEpoch: number | undefined) {
     this.#mirrorEpoch = mirrorEpoch;
-    this.#sender = new PartitionSender(
-      host,
-      ref,
-      { producerId: randomProducerId(host.platform), epoch: 0 },
-      IN_FLIGHT_MAX,
-      () => {},
-    );
+    this.#sender = new PartitionSender(host, ref, identity, IN_FLIGHT_MAX, () => {});
   }
 
   /** Batches that are not answered; the caller has to limit them. */

@@ -59,8 +59,9 @@ export function applyToCopy(
 
 function setMirror(
   topic: CatalogTopic,
-  { mirror, again, timelines = topic.timelines }: Extract<CopyCommand, { kind: 'set-mirror' }>,
+  command: Extract<CopyCommand, { kind: 'set-mirror' }>,
 ): CatalogTopic | CatalogOutcome {
+  const { mirror, again, timelines = topic.timelines } = command;
   const { isPromoted, epoch = 0, clusterId } = topic.mirror ?? {};
   if (mirror.isPromoted === true) {
     // New records would continue the timeline of the source, and get the ids of records that were lost.
@@ -70,6 +71,9 @@ function setMirror(
     if ((isPromoted === true || topic.isPromoting === true) && again !== true) return 'exists';
     // An earlier holder of the lock is late.
     if (clusterId === mirror.clusterId && mirror.epoch < epoch) return 'used-up';
+    // An epoch takes a topic over only once, so that a late repetition undoes neither its later steps nor a promotion.
+    const isTakeover = again === true && command.timelines !== undefined;
+    if (isTakeover && clusterId === mirror.clusterId && mirror.epoch === epoch) return 'used-up';
   }
   return { ...topic, mirror: mirrorInOrder(mirror), timelines, isPromoting: undefined };
 }

@@ -31,7 +31,15 @@ const WITHOUT_BODY: ReadonlySet<OperationName> = new Set([
 ]);
 
 /** Earlier versions ignored the body of these operations, so it is only read if it names one of their fields. */
-const OPTIONAL_BODY: ReadonlySet<OperationName> = new Set(['closeStream', 'deleteStream', 'cancelLater']);
+const OPTIONAL_BODY: ReadonlySet<OperationName> = new Set([
+  'closeStream',
+  'deleteStream',
+  'cancelLater',
+  'deleteTopic',
+  'enableStreams',
+  'deleteQueue',
+  'deleteGroup',
+]);
 
 /** @returns JSON. */
 export async function runOperation(

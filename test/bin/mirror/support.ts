@@ -5,6 +5,7 @@ import { type Promoted, promote } from '../../../bin/mirror/promotion.ts';
 import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
 import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
+import type { Platform } from '../../../src/client/connection/platform.ts';
 import { type Client, createClient, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -46,8 +47,8 @@ export class Region implements AsyncDisposable {
     return this.client.admin;
   }
 
-  connect(requestTimeoutMs: number = WAIT_MS): Client {
-    return createClient(nodePlatform, this.url, { requestTimeoutMs });
+  connect(requestTimeoutMs: number = WAIT_MS, platform: Platform = nodePlatform): Client {
+    return createClient(platform, this.url, { requestTimeoutMs });
   }
 
   async append(topic: string, ...values: readonly string[]): Promise<void> {
@@ -110,6 +111,8 @@ export interface MirrorOptions {
   readonly discarded?: readonly string[];
   readonly topics?: readonly string[];
   readonly requestTimeoutMs?: number;
+  /** The platform of the mirror's client for the target. */
+  readonly platform?: Platform;
   /** Replace the mirror's clients. */
   source?(client: Client): Client;
   target?(client: Client): Client;
@@ -126,7 +129,7 @@ export class Mirror implements AsyncDisposable {
 
   constructor(from: Region, to: Region, options: MirrorOptions = {}) {
     const { discarded = [], topics = ['*'], requestTimeoutMs } = options;
-    const [source, target] = [from.connect(requestTimeoutMs), to.connect()];
+    const [source, target] = [from.connect(requestTimeoutMs), to.connect(WAIT_MS, options.platform)];
     this.#from = from;
     this.#to = to;
     this.#clients = [source, target];
@@ -205,15 +208,17 @@ export async function listOf<T>(items: AsyncIterable<T>): Promise<T[]> {
 
 type Interceptor = (method: string, words: readonly unknown[], call: () => Promise<unknown>) => Promise<unknown>;
 
-/** Passes the asynchronous calls of `admin` and of topics to `intercept`. A topic's name is its first argument. */
+/** Passes the asynchronous calls of `admin`, topics and appenders to `intercept`. A topic's name is the first word. */
 export function intercepted(client: Client, intercept: Interceptor): Client {
   const wrap = <T extends object>(object: T, ...first: readonly unknown[]): T =>
     new Proxy(object, {
       get(_, name: string) {
         const member: unknown = Reflect.get(object, name);
         if (typeof member !== 'function') return member;
-        if (/^(list|stream$)/.test(name)) return member.bind(object);
-        return (...words: unknown[]) => intercept(name, [...first, ...words], () => member.apply(object, words));
+        if (/^(list|stream$|close$)/.test(name)) return member.bind(object);
+        const call = (...words: unknown[]) => intercept(name, [...first, ...words], () => member.apply(object, words));
+        if (name !== 'batchAppender') return call;
+        return async (...words: unknown[]) => wrap((await call(...words)) as object, ...first);
       },
     });
   return new Proxy(client, {

@@ -165,8 +165,12 @@ test('delayed records are imported once per timeline, and again after a failback
   expect(await waiting()).toEqual([bob.id]);
 
   const { mirror, timelines } = await target.admin.describeTopic('orders');
-  await target.admin.setMirror('orders', { ...MARK, clusterId: mirror!.clusterId }, { again: true, timelines });
-  await removeState(target, await exported(target));
+  await target.admin.setMirror(
+    'orders',
+    { ...MARK, clusterId: mirror!.clusterId, epoch: 2 },
+    { again: true, timelines },
+  );
+  await removeState(target, await exported(target), new Map());
   expect(await waiting()).toEqual([]);
   await promote(scene, items);
   expect(await waiting()).toEqual([ann.id, bob.id]);
