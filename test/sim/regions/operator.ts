@@ -39,8 +39,6 @@ export class Operator {
   #deployment: Deployment | undefined;
   #mirror: MirrorService | undefined;
   #stranded = new Stranded();
-  /** A topic of the second cluster whose settings differ from those of the first, until the first move. */
-  #misfit: string | undefined;
 
   constructor(world: World) {
     this.#world = world;
@@ -108,12 +106,12 @@ export class Operator {
     await this.#deleteInStandby(name);
   }
 
+  /** Creates a topic in the second cluster whose settings differ from those in the first. */
   async #createMisfit(): Promise<void> {
     const { random } = this.#world;
     const spec = { name: random.pick(this.#topics).name, partitions: MISFIT_PARTITIONS, streams: random.chance(0.7) };
     await this.#start(this.#standby);
     await this.#world.command(this.#standby, 'setup', ({ sdk }) => sdk.admin.ensureTopic(spec));
-    this.#misfit = spec.name;
   }
 
   #deploy(): void {
@@ -205,10 +203,6 @@ export class Operator {
     const stranded = this.#stranded;
     const mirror = new MirrorService({ world, source: this.#active, target: this.#standby, topics, stranded });
     this.#mirror = mirror;
-    if (this.#misfit !== undefined) {
-      await world.sleep(2 * COMMAND_MS);
-      if (!this.#standby.isCopy(this.#misfit)) await this.#deleteInStandby(this.#misfit);
-    }
     world.allowFaults(world.plan.chaosMs / 2);
     await mirror.catchUp();
     if (world.plan.has('drill')) await this.#drill();
@@ -252,7 +246,6 @@ export class Operator {
     if (!world.plan.has('old-mirror')) this.#stopMirror();
     const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs);
     [this.#active, this.#standby] = [this.#standby, this.#active];
-    this.#misfit = undefined;
     this.#stranded = new Stranded();
     for (const [topic, records] of lost) {
       const partitions = this.#standby.partitionsOf(topic);
