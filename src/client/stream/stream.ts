@@ -20,6 +20,7 @@ import {
 } from '../../protocol/index.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
 import { checkData } from '../connection/received-data.ts';
+import type { PartitionRef } from '../connection/topic-directory.ts';
 import { type SubscriptionHost, TopicSubscription } from '../consumer/topic-subscription.ts';
 import { type Later, type LaterOptions, laterOf, whenOf } from '../later.ts';
 import type { OneShotAppends } from '../producer/one-shot.ts';
@@ -189,7 +190,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const batch = encodeBatch(records, this.#host);
     return await oneShots.run(this.#topic, async () => {
       await whenChecked(records);
-      const ack = await oneShots.append([await this.#place()], batch, records.length, options);
+      const ack = await this.#atPlace((place) => oneShots.append([place], batch, records.length, options));
       const { baseOffset, recordCount, appendTimeMs: timestamp } = ack;
       return { offset: baseOffset === undefined ? undefined : baseOffset + recordCount - 1, timestamp };
     });
@@ -202,8 +203,9 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const batch = encodeBatch(records, this.#host);
     return await laterAppends.run(this.#topic, async () => {
       await whenChecked(records);
-      const place = await this.#place();
-      const ack = await laterAppends.append([place], batch, 1, { signal: options.signal, later });
+      const ack = await this.#atPlace((place) =>
+        laterAppends.append([place], batch, 1, { signal: options.signal, later }),
+      );
       return laterOf(requests, this.#topic, ack);
     });
   }
@@ -269,16 +271,21 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     signal?: AbortSignal,
     onMarker?: (marker: string, record: DecodedRecord) => void,
   ): AsyncGenerator<LogRecord<V, string>> {
-    const { topic, topicId: id, partition } = await this.#place();
     const { requests, directory, settings, platform, turns } = this.#host;
-    // Without a zone the connected node is asked: it forwards the read, and the replicas may be out of reach.
-    const prefer = { oneOf: settings.zone ? directory.known(topic)?.partitions[partition]?.replicas : undefined };
+    let place: PartitionRef | undefined;
     let steps = 0;
     for (let offset = from; ; ) {
-      const start = offset === 0 ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
-      const where = { topic: { id }, partition, start, stream: this.name, bytesMax: READ_BYTES, waitMs: 0 };
-      const request = { kind: 'read', ...where, level: 'linearizable' } as const;
-      const { body, payload } = await requests.read(request, { prefer, signal });
+      const read = (ref: PartitionRef): ReturnType<typeof requests.read> => {
+        place = ref;
+        const { topic, topicId: id, partition } = ref;
+        // Without a zone the connected node is asked: it forwards the read, and the replicas may be out of reach.
+        const prefer = { oneOf: settings.zone ? directory.known(topic)?.partitions[partition]?.replicas : undefined };
+        const start = offset === 0 ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
+        const where = { topic: { id }, partition, start, stream: this.name, bytesMax: READ_BYTES, waitMs: 0 };
+        return requests.read({ kind: 'read', ...where, level: 'linearizable' }, { prefer, signal });
+      };
+      // All pages must come from the same topic.
+      const { body, payload } = await (place === undefined ? this.#atPlace(read) : read(place));
       const data = { ...body, compacted: true, filtered: true };
       const batches = checkData(data, payload, Math.max(offset, body.fromOffset), platform.crc32c);
       for (const batch of batches) {
@@ -293,7 +300,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
             ({ steps } = turns);
           }
           steps -= 1;
-          yield decodeRecord(record, batch, this.#topic, partition, this.#decoder);
+          yield decodeRecord(record, batch, this.#topic, place!.partition, this.#decoder);
         }
       }
       if (body.nextOffset >= body.tail) return;
@@ -349,7 +356,19 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     return this.#host.requests.run('describeStream', { topic: this.#topic, stream: this.name });
   }
 
-  async #place(): Promise<{ readonly topic: string; readonly topicId: number; readonly partition: number }> {
+  /** Retries once with new metadata if the cached topic was deleted and another one has its name now. */
+  async #atPlace<T>(work: (place: PartitionRef) => Promise<T>): Promise<T> {
+    const place = await this.#place();
+    try {
+      return await work(place);
+    } catch (error) {
+      if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
+      if ((await this.#host.directory.refresh(this.#topic)).id === place.topicId) throw error;
+      return await work(await this.#place());
+    }
+  }
+
+  async #place(): Promise<PartitionRef> {
     const { directory } = this.#host;
     let topic: TopicInfo = await directory.lookup(this.#topic);
     // It may have been switched since it was looked up.
