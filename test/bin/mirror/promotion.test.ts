@@ -179,3 +179,37 @@ test('delivers overdue records in the order of their times, whichever round copi
   await until('the records', async () => (await us.values('orders')).length === 3);
   expect(await us.values('orders')).toEqual(['hour 1', 'hour 2', 'hour 3']);
 });
+
+test('copies no answer after the waiting jobs were imported, because it would not wake its job', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'ship', from: 'earliest', steps: true });
+  await eu.append('orders', 'a');
+  const [inEu, inUs] = [eu, us].map(({ client }) => client.topic('orders', utf8).queue('ship'));
+  const asking = inEu!.work((job) => job.waitFor('approval'));
+  const { job } = await until('the wait', async () => {
+    return (await listOf(eu.admin.listJobs('orders', 'ship', { state: 'postponed' })))[0];
+  });
+  await asking.drain();
+  await using mirror = new Mirror(eu, us);
+  await mirror.round('orders', 'orders.steps', 'orders.dead');
+  const tailOfSteps = async (): Promise<number> => (await us.client.topic('orders.steps').tail()).offset;
+  const before = await tailOfSteps();
+  let answering: Promise<unknown> | undefined;
+  const answerInSource = async (): Promise<void> => {
+    await inEu!.answer(job, 'approval', 'early');
+    const isRefused = (): boolean => mirror.log.includes('"orders.steps" is being promoted');
+    await until('the mirror', async () => isRefused() || (await tailOfSteps()) > before);
+  };
+  const slow = intercepted(us.client, async (method, _, call) => {
+    if (method === 'promoteTopic') answering ??= answerInSource();
+    if (method === 'promoteTopic') await answering;
+    return await call();
+  });
+  await us.promote(['orders*'], slow);
+  expect(await tailOfSteps()).toBe(before);
+  const answers: unknown[] = [];
+  const worker = inUs!.work(async (woken) => void answers.push(await woken.waitFor('approval')));
+  await inUs!.answer(job, 'approval', 'repeated');
+  expect(await until('the job', () => answers[0] as string | undefined)).toBe('repeated');
+  await worker.drain();
+});
