@@ -154,12 +154,16 @@ export class PartitionCopy {
     return 'copied';
   }
 
-  /** The copy is trimmed at once: its readers must get TRIMMED for the records that it lacks, not skip them. */
+  /**
+   * The copy is trimmed at once: its readers must get TRIMMED for the records that it lacks, and its queues must take
+   * them from the dead letters. The trim is noted first, so that a promotion right after the gap can make up for it.
+   */
   async #skipTrimmed(earliest: number): Promise<Step> {
-    const { source, topic, partition } = this.#parts;
+    const { source, topic, partition, state } = this.#parts;
     // The error does not say which topic of this name has answered.
     const { topicId } = await source.topic(topic).readBatches({ partition, from: 'latest' });
     this.#parts.expectSource(topicId);
+    await state.setTrim(topic, partition, earliest);
     await this.#append([], earliest);
     await this.#trim(earliest);
     return 'copied';

@@ -137,6 +137,7 @@ class Promotion {
     const { target, warn } = this.#parts;
     await this.#refresh();
     for (const [name, tails] of await tailsOf(target, copies)) this.#tails.set(name, tails);
+    await concurrently(copies, (topic) => this.#finishTrims(topic));
     await this.#warnOfLosses(copies);
     const conditions = new Map(copies.map((topic) => [topic.name, copyCondition(topic)]));
     const prepared = await importState(
@@ -175,6 +176,20 @@ class Promotion {
     for (const topic of topics) {
       const state = stateOf(this.#rows, topic);
       yield* state.load(state.itemsOf(topic.name).filter(({ feature }) => feature !== DELAYED));
+    }
+  }
+
+  /** Trims the gaps that the mirror has left for trimmed records, in case it was stopped before it could. */
+  async #finishTrims(topic: Marked): Promise<void> {
+    const { admin } = this.#parts.target;
+    for (const [partition, tail] of this.#tails.get(topic.name)!.entries()) {
+      const before = stateOf(this.#rows, topic).trimOf(topic.name, partition);
+      if (before === undefined || before > tail) continue;
+      // Below feature level 10 the mirror is not fenced yet, and the copy accepts only its epoch.
+      await admin.trim(topic.name, before, partition).catch((error: unknown) => {
+        if (!isRefusal(error, 'FORBIDDEN')) throw error;
+        return admin.trim(topic.name, before, partition, { mirrorEpoch: topic.mirror.epoch });
+      });
     }
   }
 

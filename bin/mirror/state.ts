@@ -7,6 +7,7 @@
  *   CLUSTER received  TOPIC FEATURE KEY         a promotion has imported this item
  *   CLUSTER promotion TOPIC                     a promotion has begun and has not finished
  *   CLUSTER unchecked TOPIC PARTITION           the copy may lack a tombstone
+ *   CLUSTER trimmed   TOPIC PARTITION           the source had trimmed to this offset, beyond the end of the copy
  *   CLUSTER request   -                         `mirror switch` asks for a round of state
  *   CLUSTER claim     - TARGET                  the mirror that may write, as row-writer.ts describes
  *
@@ -176,6 +177,15 @@ export class MirrorState {
 
   async setUnchecked(topic: string, partition: number, isUnchecked: boolean): Promise<void> {
     await this.rows.write([[this.#padded('unchecked', topic, String(partition)), isUnchecked ? PRESENT : undefined]]);
+  }
+
+  trimOf(topic: string, partition: number): number | undefined {
+    const row = this.rows.get(this.#padded('trimmed', topic, String(partition)));
+    return row && Number(row.value.toString());
+  }
+
+  async setTrim(topic: string, partition: number, earliest: number): Promise<void> {
+    await this.rows.write([[this.#padded('trimmed', topic, String(partition)), json(earliest)]]);
   }
 
   /** A request is numbered by its offset, so no clocks are compared to tell that a round began after it. */

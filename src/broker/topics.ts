@@ -365,7 +365,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   /** Advances the earliest readable offset on all replicas, at most to the tail. */
   async trim({ topic, partition = 0, before, mirrorEpoch }: FieldsOf<'trim'>): Promise<object> {
     const route = this.#parts.routes.partition({ name: topic }, partition);
-    expectWriter(route.topic, mirrorEpoch);
+    // A promotion finishes the trims of the mirror that it has fenced.
+    if (route.topic.isPromoting !== true || mirrorEpoch !== undefined) expectWriter(route.topic, mirrorEpoch);
     const { groupId } = route.partition;
     await this.#requests.send(groupId, 'trim', { groupId, before }, this.#deadline());
     return { topic, partition, before };

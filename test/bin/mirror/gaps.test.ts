@@ -2,8 +2,8 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { lacksTombstone } from '../../../bin/mirror/records.ts';
-import { utf8 } from '../../../src/client/index.ts';
-import { copy, HOUR_MS, Mirror, Region, until } from './support.ts';
+import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
+import { copy, HOUR_MS, intercepted, Mirror, Region, until } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -96,6 +96,26 @@ test('trims the copy when the source has trimmed past its tail, so that a reused
   await copy(eu, us, ['runs']);
   expect(await us.values('runs')).toEqual(['today']);
   await expect(us.client.topic('runs').read({ from: { offset: offset! } })).rejects.toMatchObject({ code: 'TRIMMED' });
+});
+
+test('keeps a redriven job whose record was trimmed, if the mirror stops between the gap and its trim', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
+  await copy(eu, us, ['orders', 'orders.dead']);
+  await eu.append('orders', 'a');
+  for await (const job of eu.client.topic('orders').queue('mails').jobs()) {
+    await job.reject('no');
+    break;
+  }
+  await until('the redrive', async () => (await eu.admin.redriveQueue('orders', 'mails')) === 1);
+  await eu.admin.trim('orders', 1);
+  const target = (client: Client): Client =>
+    intercepted(client, (method, _, call) => (method === 'trim' ? Promise.reject(new LogError('TIMEOUT')) : call()));
+  await copy(eu, us, ['orders', 'orders.dead'], { target });
+  expect(await us.client.topic('orders').tail()).toMatchObject({ earliest: 0, offset: 1 });
+  await us.promote();
+  expect(await us.work('orders', 'mails', 1)).toEqual(['a']);
+  await expect(us.client.topic('orders').read({ from: { offset: 0 } })).rejects.toMatchObject({ code: 'TRIMMED' });
 });
 
 test('starts the streams of a copy at the offset of its source', async () => {
