@@ -56,7 +56,7 @@ export function visitPlaces(
 
 export class PlaceFiles {
   readonly #parts: PlaceFilesParts;
-  /** The files, oldest first and without gaps. */
+  /** The files, oldest first. Offsets between two files have no record of a stream. */
   #files: readonly PlaceFile[];
   #dropped: readonly PlaceFile[] = [];
   /** The running searches. They may still read files that have been replaced. */
@@ -70,8 +70,8 @@ export class PlaceFiles {
   }
 
   /**
-   * Opens the files that form a contiguous sequence from the start of the log. Others are removed, and their contents
-   * are read from the log again.
+   * Opens the files that cover all records of streams from the start of the log up to some offset. Others are removed,
+   * and their contents are read from the log again.
    * @param secret Files with a different secret are removed too. By default the first file decides.
    */
   static async open(parts: PlaceFilesParts, logStart: Offset, secret?: HashSecret): Promise<PlaceFiles> {
@@ -85,9 +85,12 @@ export class PlaceFiles {
     ranges.sort((x, y) => x.from - y.from || y.to - x.to);
     const files: PlaceFile[] = [];
     const useless = names.filter((name) => name.endsWith(`.streams${UNFINISHED}`));
+    let isFileLost = false;
     for (const { name, from, to } of ranges) {
       const next = files.at(-1)?.to ?? Math.floor(logStart / span) * span;
-      const isWanted = to > logStart && (files.length === 0 ? from <= next : from === next);
+      // A range without records of streams has no file, for example inside a gap of a copy.
+      isFileLost ||= from > next && (await hasPlaces(parts, Math.max(next, logStart), from));
+      const isWanted = !isFileLost && to > logStart && (files.length === 0 || from >= next);
       const file = isWanted ? await openOrSkip(disk, `${directory}/${name}`) : undefined;
       const [a, b] = secret ?? files[0]?.secret ?? file?.secret ?? [];
       if (file === undefined || file.secret[0] !== a || file.secret[1] !== b) {
@@ -512,6 +515,19 @@ function* sortedByDigit(order: Uint32Array, hash: Uint32Array, shift: number): C
     yield;
   }
   return result;
+}
+
+/** Whether the log has a record of a stream at an offset in [from, to). */
+async function hasPlaces(parts: PlaceFilesParts, from: Offset, to: Offset): Promise<boolean> {
+  let isFound = false;
+  await parts.read(from, to, (batch) => {
+    if (isFound) return undefined;
+    visitPlaces(batch, parts, (offset) => {
+      isFound ||= offset >= from && offset < to;
+    });
+    return undefined;
+  });
+  return isFound;
 }
 
 async function removeIfThere(disk: Disk, path: string): Promise<void> {
