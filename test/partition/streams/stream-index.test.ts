@@ -212,32 +212,35 @@ test('a long stream has its records counted, its markers listed and its end foun
   await index.close();
 });
 
-test.each([0, 5 * SPAN])('files after a gap are kept, but not those after a lost file (log start %i)', async (logStart) => {
-  const disk = new MemoryDisk();
-  await disk.makeDirectory('/log');
-  const offsets = [0, 2 ** 32, 2 ** 33, 2 ** 34].filter((offset) => offset >= logStart);
-  const visited: number[] = [];
-  const read = async (from: number, to: number, visit: (batch: Uint8Array) => unknown): Promise<void> => {
-    for (const offset of offsets.filter((each) => each >= from && each < to)) {
-      visited.push(offset);
-      visit(batchOf([{ key: 's', mark: MARKS.none }], offset));
-    }
-  };
-  /** @returns the offsets that were read from the log. */
-  const start = async (): Promise<readonly number[]> => {
-    const parts = { disk, directory: '/log', timers, span: SPAN, read };
-    const index = await indexOf(parts, logStart, () => SECRET, { committed: 2 ** 34 + 1 });
-    await index.store();
-    const places = await index.places(Buffer.from('s'), -1, 10, 2 ** 34 + 1);
-    expect(places.map(({ offset }) => offset)).toEqual(offsets);
-    await index.close();
-    return [...new Set(visited.splice(0))];
-  };
-  expect(await start()).toEqual(offsets);
-  expect(await start()).toEqual([2 ** 34]);
-  await disk.remove(`/log/${2 ** 32}-${2 ** 32 + SPAN}.streams`);
-  expect(await start()).toEqual([2 ** 32, 2 ** 33, 2 ** 34]);
-});
+test.each([0, 5 * SPAN])(
+  'files after a gap are kept, but not those after a lost file (log start %i)',
+  async (logStart) => {
+    const disk = new MemoryDisk();
+    await disk.makeDirectory('/log');
+    const offsets = [0, 2 ** 32, 2 ** 33, 2 ** 34].filter((offset) => offset >= logStart);
+    const visited: number[] = [];
+    const read = async (from: number, to: number, visit: (batch: Uint8Array) => unknown): Promise<void> => {
+      for (const offset of offsets.filter((each) => each >= from && each < to)) {
+        visited.push(offset);
+        visit(batchOf([{ key: 's', mark: MARKS.none }], offset));
+      }
+    };
+    /** @returns the offsets that were read from the log. */
+    const start = async (): Promise<readonly number[]> => {
+      const parts = { disk, directory: '/log', timers, span: SPAN, read };
+      const index = await indexOf(parts, logStart, () => SECRET, { committed: 2 ** 34 + 1 });
+      await index.store();
+      const places = await index.places(Buffer.from('s'), -1, 10, 2 ** 34 + 1);
+      expect(places.map(({ offset }) => offset)).toEqual(offsets);
+      await index.close();
+      return [...new Set(visited.splice(0))];
+    };
+    expect(await start()).toEqual(offsets);
+    expect(await start()).toEqual([2 ** 34]);
+    await disk.remove(`/log/${2 ** 32}-${2 ** 32 + SPAN}.streams`);
+    expect(await start()).toEqual([2 ** 32, 2 ** 33, 2 ** 34]);
+  },
+);
 
 describe('a list of streams', () => {
   test('has each one once, over its pages, and goes through the table once for many of them', {
