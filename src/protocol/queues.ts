@@ -6,32 +6,32 @@ import { readBatchHeader } from './record-batch.ts';
 import { type DecodedRecord, decodeRecords, type RecordHeader } from './records.ts';
 import type { MissingPartition } from './topics.ts';
 
-/** The rules of a queue. Every replica applies them as they are at the time. */
+/** The settings of a work queue. Every replica applies those that are current at the time. */
 export interface QueueSettings {
   readonly name: string;
-  /** Where it began: with the first record of the topic, or with the first one that was appended after it. */
+  /** Where the queue starts: at the topic's first record, or at the next one appended. Default: `'earliest'`. */
   readonly from: 'earliest' | 'latest';
-  /** Silence after which a worker loses its jobs. */
+  /** The lease: a worker that is silent for this long loses its jobs. Default: 30000. */
   readonly holdMs: number;
-  /** How often a record is given out before it goes to the dead letters. */
+  /** The number of deliveries before a job is dead-lettered. Default: 8. */
   readonly maxDeliveries: number;
-  /** Delays before the second delivery, the third one, and so on; the last one repeats. */
+  /** The delays before successive retries. The last one repeats. Default: `[1000, 10000, 60000, 600000]`. */
   readonly backoffMs: readonly number[];
-  /** The topic that gets rejected records, and those that were given out too often. False: they are dropped. */
+  /** The topic for rejected and exhausted jobs, or `false` to drop them. Default: `TOPIC.dead`. */
   readonly deadLetters: string | false;
-  /** Records a second that are given out, of all partitions. Absent: as many as workers take. */
+  /** The maximum number of deliveries per second, across all partitions. Default: no limit. */
   readonly ratePerSecond?: number | undefined;
-  /** Records of a key that are given out in a second. */
+  /** The maximum number of deliveries per second for each key. Default: no limit. */
   readonly ratePerKey?: number | undefined;
-  /** Records of a key are given out one after the other, each when the one before it is settled. */
+  /** With `'key'`, a job waits until the previous job of its key is settled. */
   readonly order?: 'key' | undefined;
-  /** Keys that have records take turns. */
+  /** With `'key'`, keys are served in round-robin order. */
   readonly share?: 'key' | undefined;
-  /** Records of a key that workers may have at a time. */
+  /** The maximum number of running jobs per key. Default: no limit. */
   readonly perKey?: number | undefined;
-  /** Nothing is given out. */
+  /** Stops new deliveries. */
   readonly paused?: true | undefined;
-  /** A queue without workers for so long is deleted. */
+  /** Deletes the queue after this long without workers. Default: never. */
   readonly expiresAfterMs?: number | undefined;
 }
 
@@ -63,31 +63,33 @@ export interface QueuePartitionInfo {
   readonly partition: number;
   /** The number of jobs in each state, as listJobs() lists them. Absent from a node of 0.3.0. */
   readonly jobs?: JobCounts | undefined;
-  /** Running jobs, jobs that await another delivery, and rejected jobs whose dead letter is not written yet. */
+  /** The number of running jobs. */
   readonly held: number;
+  /** The number of postponed jobs, despite the name. */
   readonly waiting: number;
+  /** The number of jobs on their way to the dead-letter topic. */
   readonly leaving: number;
-  /** Why those stay, if they cannot reach the topic of the dead letters. */
+  /** Why dead letters cannot reach their topic, if they are stalled. */
   readonly stopped?: string | undefined;
-  /** Dead letters that nobody has worked on again, nor dropped. Absent: the leader is of version 0.2.0. */
+  /** The number of dead jobs that were neither redriven nor dropped. Absent if the leader runs 0.2.0. */
   readonly dead?: number | undefined;
-  /** Never given out. */
+  /** The number of jobs that were never delivered. */
   readonly lag: number;
-  /** Age of the oldest job that is not settled; 0: there is none. Absent: the leader is of version 0.2.0. */
+  /** The age of the oldest unsettled job, or 0 if there is none. Absent if the leader runs 0.2.0. */
   readonly oldestSeconds?: number | undefined;
-  /** Jobs that workers complete in a second. Absent: as above. */
+  /** Jobs completed per second. Absent if the leader runs 0.2.0. */
   readonly donePerSecond?: number | undefined;
   /** All records before this offset are settled. */
   readonly firstOpen: number;
-  /** Why nothing new is given out, if that is so. */
+  /** Why no new jobs are delivered, if the partition is blocked. */
   readonly blocked?: string | undefined;
 }
 
 export const JOB_STATES = ['waiting', 'running', 'postponed', 'dead'] as const;
 
 /**
- * 'waiting': a worker can have it. 'running': a worker has it. 'postponed': it waits for its next delivery. 'dead': no
- * worker gets it until it is sent back.
+ * The state of a job: `waiting` for a worker, `running`, `postponed` until its next delivery, or `dead` until it is
+ * redriven.
  */
 export type JobState = (typeof JOB_STATES)[number];
 
@@ -98,7 +100,7 @@ export function jobCountsOf({ lag, held, waiting, leaving, dead = 0 }: QueuePart
   return { waiting: lag + due, running: held, postponed: waiting - due, dead: dead + leaving };
 }
 
-/** A job of a queue, as people see it. Its record is in the topic, at this partition and offset. */
+/** A job as operators see it. Its record is in the topic, at this partition and offset. */
 export interface JobInfo {
   /** The `id` that its handler gets. */
   readonly job: string;
@@ -109,17 +111,17 @@ export interface JobInfo {
   /** The record could not be read, so the job may have a key. */
   readonly isKeyUnknown?: true | undefined;
   readonly state: JobState;
-  /** How often workers began it. */
+  /** The number of times that a worker started the job. */
   readonly deliveries: number;
-  /** Of a postponed one: when it is delivered again, in ms since the epoch. */
+  /** When a postponed job is delivered again, in ms since the epoch. */
   readonly dueMs?: number | undefined;
-  /** Of a dead one: since when it is, in ms since the epoch. */
+  /** When a dead job was dead-lettered, in ms since the epoch. */
   readonly deadSinceMs?: number | undefined;
-  /** Why the last delivery failed. Absent: none did, or there are too many jobs to keep all reasons. */
+  /** Why the last delivery failed. Absent if none failed, or if there are too many jobs to keep all reasons. */
   readonly error?: string | undefined;
   /** The name of the worker that has it, or had it last. */
   readonly worker?: string | undefined;
-  /** Where a dead one was copied to, in the topic of the dead letters. */
+  /** The position of a dead job's copy in the dead-letter topic. */
   readonly deadLetter?: { readonly partition: number; readonly offset: number } | undefined;
 }
 
@@ -181,7 +183,7 @@ export interface QueueInfo extends QueueSettings {
   readonly topic: string;
   readonly workers: number;
   readonly partitions: readonly QueuePartitionInfo[];
-  /** Those that did not answer. Absent: none. */
+  /** The partitions that did not respond, if any. */
   readonly missing?: readonly MissingPartition[];
 }
 

@@ -6,23 +6,28 @@ import type { Clock, Random, TimerHandle, Timers } from '../../base/env.ts';
 import type { Crc32c } from '../../protocol/index.ts';
 import type { SocketLike } from './socket.ts';
 
-/** Certificate authorities, in the form of the runtime. */
+/** CA certificates in the runtime's own representation. */
 export type Trust = object;
 
+/** Timers that follow the wall clock. */
 export interface WallTimers {
-  /** @param fn What it returns is awaited before the test goes on. */
+  /** Calls `fn` after a delay. A test clock awaits its result before advancing further. */
   after(delayMs: number, fn: () => Promise<void>): TimerHandle;
 }
 
+/** The runtime services that a client uses: time, randomness, checksums and sockets. */
 export interface Platform {
   readonly clock: Clock;
-  /** Timers of after() may keep a process alive, unlike those of a node: a caller waits for a response. */
+  /** The timers of the client. Unlike those of a node, they may keep the process alive. */
   readonly timers: Timers;
-  /** Timers of the wall clock, where a test advances it. Absent: it goes as fast as the others. */
+  /** Wall-clock timers, for tests that advance that clock separately. */
   readonly wallTimers?: WallTimers;
   readonly random: Random;
   readonly crc32c: Crc32c;
-  /** @throws LogError UNSUPPORTED where the runtime has none (pages that were not loaded securely). */
+  /**
+   * Computes a SHA-256 hash.
+   * @throws LogError UNSUPPORTED if the runtime cannot, as on pages that were not loaded securely.
+   */
   sha256(bytes: Uint8Array): Promise<Uint8Array>;
   /**
    * Prepares the authorities of the option `ca` for openSocket(). Absent where the runtime chooses them, as in
@@ -38,7 +43,7 @@ export interface Platform {
   openSocket(url: string, trust?: Trust): SocketLike;
   /** Library and runtime, for the node's log; without versions, which would help an attacker. */
   readonly agent: string;
-  /** This process, for people: host and number. */
+  /** A readable name of this process: its host and process id. */
   readonly processName: string;
   /** Errors are sent without their stacks. A simulation needs this, because stacks differ between machines. */
   readonly omitsStacks?: true;

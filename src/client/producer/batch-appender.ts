@@ -12,7 +12,7 @@ const IN_FLIGHT_MAX = 32;
 
 export interface BatchAppenderOptions {
   /**
-   * Of the mirror that has the topic as its copy. A batch is then appended at its own base offset, or fails with
+   * The epoch of the mirror, if the topic is its copy. A batch is then appended at its own base offset, or fails with
    * OUT_OF_RANGE.
    */
   readonly mirrorEpoch?: number | undefined;
@@ -20,6 +20,7 @@ export interface BatchAppenderOptions {
   readonly producer?: { readonly id: string; readonly epoch: number } | undefined;
 }
 
+/** Appends encoded record batches to one partition. */
 export class BatchAppender {
   readonly #sender: PartitionSender;
   readonly #mirrorEpoch: number | undefined;
@@ -29,14 +30,14 @@ export class BatchAppender {
     this.#sender = new PartitionSender(host, ref, identity, IN_FLIGHT_MAX, () => {});
   }
 
-  /** Batches that are not answered; the caller has to limit them. */
+  /** The number of unacknowledged batches. The caller must limit it. */
   get pendingCount(): number {
     return this.#sender.pendingCount;
   }
 
   /**
-   * Resolves with the offset of the batch's first record. Batches are appended in the order of the calls. A failed one
-   * leaves no gap in the offsets.
+   * Appends one batch, and resolves with its first offset. Batches are appended in call order, and a failed one leaves
+   * no gap.
    * @param bytes One record batch, which must not change before the promise settles.
    */
   append(bytes: Uint8Array, recordCount: number): Promise<number> {
@@ -47,6 +48,7 @@ export class BatchAppender {
     });
   }
 
+  /** Closes the appender. */
   close(): void {
     this.#sender.close(closedError('producer'));
   }
