@@ -285,7 +285,7 @@ export class QueueLeader {
     if (this.#log.isEnded) throw new LogError('NOT_LEADER');
   }
 
-  /** Failed attempts are stored first: see attempts/attempts.ts. Without any, nothing is awaited before the proposal. */
+  /** Failed attempts are stored first: see attempts/attempts.ts. Without any, the proposal is made at once. */
   #storeAndSettle(
     settlements: readonly JobSettlement[],
     settings: CatalogQueue,
