@@ -13,11 +13,11 @@ export const ERASE_MS: number = 24 * 3_600_000;
 
 /** Periods of compaction, ms. */
 export interface CompactionPeriods {
-  /** Between two searches for a partition that needs a pass. */
+  /** The interval between two searches for a partition that needs a pass. */
   readonly lookMs: number;
   /** How long a partition waits after a pass that was interrupted. */
   readonly retryMs: number;
-  /** Between two checks of the progress of all replicas. */
+  /** The interval between two checks of the progress of all replicas. */
   readonly reportMs: number;
 }
 
@@ -39,14 +39,14 @@ export interface BrokerOptions extends ClientUrls {
    * or only the latter. Absent: none.
    */
   readonly anonymous?: 'yes' | 'no' | 'local' | 'until-users';
-  /** SHA-256, base64url, of a token with all rights on this node alone. Absent: there is none. */
+  /** SHA-256, base64url, of a token with all permissions on this node alone. Absent: there is none. */
   readonly ownerTokenHash?: string;
   readonly tickMs: number;
   readonly timing: RaftTiming;
   /** Leases for reads. Absent: this node takes none, and makes no promises for those of others. */
   readonly lease?: { readonly driftPercent: number } | undefined;
   readonly segmentBytes: number;
-  /** Absent: only the size of a batch is limited. */
+  /** The size limit of a record. If it is absent, only the size of a batch is limited. */
   readonly recordBytesMax?: number;
   readonly batchBytesMax: number;
   /** Limit of the delayed records that wait for one partition. Absent or 0: there is none. */
@@ -57,7 +57,7 @@ export interface BrokerOptions extends ClientUrls {
   readonly cacheBytesMax: number;
   /** Limits for snapshots and for entries to learners. Absent: chunks of the default size, at any rate. */
   readonly snapshots?: { readonly bytesPerSecond: number; readonly chunkBytes?: number };
-  /** Levels of free space (DiskHealth): each is the lesser of its bytes and its share of the disk. */
+  /** Levels of free space (DiskHealth): each is the lesser of its bytes and its percentage of the disk. */
   readonly space: {
     readonly warnBelowBytes: number;
     readonly warnBelowPercent: number;
@@ -65,13 +65,13 @@ export interface BrokerOptions extends ClientUrls {
     readonly rejectBelowPercent: number;
   };
   readonly scrub: ScrubOptions;
-  /** Bytes a second that compaction reads and writes, for all partitions of this node together. */
+  /** Bytes per second that compaction reads and writes, for all partitions of this node together. */
   readonly compactionBytesPerSecond: number;
   /** Age at which a sealed segment is packed. Absent: never. */
   readonly packAfterMs?: number | undefined;
   /** Memory for the table of keys of one pass. */
   readonly compactionMapBytes: number;
-  /** The topic of the Durable Streams, which end by themselves. Absent: none. */
+  /** The topic of the Durable Streams, which expire by themselves. It is absent if there is none. */
   readonly durableStreamsTopic?: string;
   /** Memory for the tables of streams. Absent: no limit. */
   readonly streamsBytesMax?: number;
@@ -79,13 +79,15 @@ export interface BrokerOptions extends ClientUrls {
   readonly eraseMs?: number;
   /** The retention of the failed attempts of jobs. Absent: 14 days and 1 GiB. */
   readonly attemptsRetention?: { readonly maxAgeMs: number; readonly maxBytes: number };
-  /** The part in use of the memory that the process may have, from 0 to 1. Absent: unknown. */
+  /**
+   * Returns the used fraction of the memory that the process may have, from 0 to 1. It is absent if that is unknown.
+   */
   readonly memoryShare?: () => number;
-  /** Absent: the defaults in compaction.ts. */
+  /** Overrides the default periods in compaction.ts. */
   readonly compactionPeriods?: CompactionPeriods;
-  /** Absent: none. */
+  /** The internal topics of the features. By default there are none. */
   readonly internalTopics?: readonly InternalTopic[];
-  /** Absent: none. */
+  /** The state machine of the partitions of users' topics. By default they have none. */
   readonly topicMachine?: TopicMachine;
   /** See PartitionOptions. Tests use shorter ranges than the default. */
   readonly streamSpan?: number;
@@ -111,6 +113,6 @@ export interface BrokerDependencies {
   readonly directory: DataDirectory;
   readonly peers: Peers;
   readonly fetchKeySet: FetchKeySet;
-  /** Absent: charts are empty. */
+  /** The source of the node's measurements. Without it the charts are empty. */
   readonly measure?: MeasureNode;
 }

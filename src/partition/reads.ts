@@ -80,7 +80,7 @@ export interface ReadsParts {
   readonly state: Pick<PartitionState, 'logStart' | 'highWatermark' | 'appliedIndex' | 'compactedByAll'> &
     Partial<Pick<PartitionState, 'streamsFrom'>>;
   readonly cache: TailCache;
-  /** Undefined: the topic has no streams, or its index is not there. */
+  /** The stream index. It is undefined if the topic has no streams, or the index is not ready. */
   readonly streams?: StreamIndex | undefined;
   /** Repairs a damaged entry from a peer. False: no peer could supply it. */
   repair(index: LogIndex): Promise<boolean>;

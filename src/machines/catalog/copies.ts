@@ -28,7 +28,7 @@ export type CopyCommand =
       readonly forgetSource?: boolean | undefined;
     };
 
-/** Undefined: everybody may write to the topic. */
+/** Returns the mark of the mirror that alone may write to the topic, or undefined if everybody may. */
 export function mirrorOf({ mirror }: Pick<CatalogTopic, 'mirror'>): MirrorMark | undefined {
   return mirror?.isPromoted === true ? undefined : mirror;
 }
@@ -67,7 +67,7 @@ function setMirror(
     // New records would continue the timeline of the source, and get the ids of records that were lost.
     if (timelines !== undefined && mirrorOf(topic) !== undefined) return 'changed';
   } else {
-    // A mirror that goes on, or starts again, must not take the topic from those who write to it now.
+    // A mirror that continues, or starts again, must not take the topic from those who write to it now.
     if ((isPromoted === true || topic.isPromoting === true) && again !== true) return 'exists';
     // An earlier holder of the lock is late.
     if (clusterId === mirror.clusterId && mirror.epoch < epoch) return 'used-up';

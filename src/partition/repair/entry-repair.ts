@@ -209,7 +209,7 @@ export class EntryRepair {
     try {
       return (await this.#rewrite(first)) === 'done';
     } catch (error) {
-      // In place, an entry needs no free space.
+      // Repairing an entry in place needs no free space.
       if (isStorageError(error, 'FULL')) return false;
       throw error;
     }

@@ -153,7 +153,8 @@ export class Drive {
     for (const send of ready.sends) this.#parts.sendEntries(send.peer, send.from, send.bytesMax);
     for (const peer of ready.snapshotsTo) this.#parts.sendSnapshot(peer);
     if (ready.install !== undefined) this.#parts.install(ready.install);
-    // Before the status is reported, so that a new leader is announced with the state up to its commit index.
+    // Entries are applied before the status is reported, so that a new leader is announced with the state up to its
+    // commit index.
     if (ready.commit !== undefined) this.#apply(ready.commit);
     for (const lost of ready.lostAcks) this.#parts.onLostAcks(lost);
     if (ready.status !== undefined) this.#parts.onStatus(ready.status);
