@@ -93,6 +93,7 @@ export type MetricName =
   | 'logdrive_queue_settled_total'
   | 'logdrive_queue_workers_lost_total'
   | 'logdrive_queue_trimmed_total'
+  | 'logdrive_queue_attempts_dropped_total'
   | 'logdrive_audit_lost_total'
   | 'logdrive_relay_open'
   | 'logdrive_relay_stopped'
@@ -200,6 +201,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_queue_settled_total: { kind: 'counter', help: 'Jobs settled by workers.', labels: ['how'] },
   logdrive_audit_lost_total: { kind: 'counter', help: "Audit events that reached this node's log but not the topic .audit.", labels: [] },
   logdrive_queue_trimmed_total: { kind: 'counter', help: 'Jobs removed by retention or a trim before they were settled.', labels: [] },
+  logdrive_queue_attempts_dropped_total: { kind: 'counter', help: 'Failed attempts whose errors could not be stored.', labels: [] },
   logdrive_queue_workers_lost_total: { kind: 'counter', help: 'Workers whose lease expired while they had jobs.', labels: [] },
   logdrive_relay_open: { kind: 'gauge', help: 'Records in transit to another topic, such as dead letters.', labels: [] },
   logdrive_relay_stopped: { kind: 'gauge', help: 'Stalled deliveries to another topic: it is full, leaderless or deleted, or an operator must decide.', labels: [] },

@@ -66,6 +66,7 @@ export interface Config {
   readonly scrub: { readonly periodMs: number; readonly ioBytesPerSecond: number };
   readonly compaction: { readonly ioBytesPerSecond: number; readonly mapBytes: number };
   readonly streams: { readonly eraseMs: number; readonly memoryBytes: number };
+  readonly attempts: { readonly retentionMs: number; readonly retentionBytes: number };
   readonly limits: {
     readonly recordBytesMax: number;
     readonly batchBytesMax: number;
@@ -185,6 +186,7 @@ export type ConfigInput = {
     | 'scrub'
     | 'compaction'
     | 'streams'
+    | 'attempts'
     | 'limits'
     | 'ws'
     | 'http'

@@ -185,6 +185,15 @@ const schema = group({
       'Memory for stream names, 24 to 42 bytes each. Beyond it, new streams fail with STREAMS_FULL.',
     ),
   }),
+  attempts: group({
+    retentionMs: integer(
+      14 * 24 * 3_600_000,
+      60_000,
+      3_650 * 24 * 3_600_000,
+      'How long the errors of failed jobs are kept.',
+    ),
+    retentionBytes: integer(1 * GiB, 1 * MiB, 1024 * GiB, 'Disk space for these errors. The oldest go first.'),
+  }),
   limits: group({
     recordBytesMax: integer(1 * MiB, 1 * KiB, 4 * MiB, 'Maximum size of one record: key, value and headers.'),
     batchBytesMax: integer(4 * MiB, 4 * KiB, 4 * MiB, 'Maximum size of one encoded record batch.'),

@@ -449,7 +449,7 @@ export class NodeServer {
   }
 
   #brokerOptions(): Parameters<typeof Broker.start>[0] {
-    const { nodeId, peers, bootstrap, raft, wal, disk, scrub, compaction, streams, limits } = this.#config;
+    const { nodeId, peers, bootstrap, raft, wal, disk, scrub, compaction, streams, attempts, limits } = this.#config;
     const ticks = (ms: number): number => Math.max(1, Math.round(ms / raft.tickMs));
     const nodeIds = Object.keys(peers);
     return {
@@ -486,6 +486,7 @@ export class NodeServer {
       compactionBytesPerSecond: compaction.ioBytesPerSecond,
       compactionMapBytes: compaction.mapBytes,
       eraseMs: streams.eraseMs,
+      attemptsRetention: { maxAgeMs: attempts.retentionMs, maxBytes: attempts.retentionBytes },
       streamsBytesMax: streams.memoryBytes,
       durableStreamsTopic: this.#config.http.streamsTopic,
       memoryShare,

@@ -12,8 +12,9 @@ import {
   type StateItem,
   scheduleItem,
 } from '../../../bin/state/index.ts';
-import { type Client, utf8 } from '../../../src/client/index.ts';
+import { type Client, Reject, utf8 } from '../../../src/client/index.ts';
 import { type ErrorCode, historyOf, LogError, type Rights, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
+import { eventually } from '../../support/eventually.ts';
 import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from '../backup/support/scene.ts';
 
 const MARK = { source: 'eu', topicId: 1, epoch: 1 };
@@ -73,6 +74,27 @@ describe('a queue', () => {
     await lettersWritten(scene.target);
     expect(await jobsIn(scene.target)).toMatchObject([{ state: 'dead', error: 'down', deadLetter: { offset: 0 } }]);
     expect((await scene.target.topic('orders.dead', utf8).read()).records).toMatchObject([{ value: 'a' }]);
+  });
+
+  test('keeps the failed attempts of its jobs, once, even if the import is repeated', async () => {
+    await using scene = await Scene.start();
+    const attemptsIn = async ({ admin }: Client) =>
+      (await admin.run('exportJobs', { topic: 'orders', queue: 'mails', partition: 0 })).jobs[0]?.attempts;
+    await createJobs(scene.source, ['a']);
+    const error = new Reject('down', { cause: new Error('refused') });
+    const worker = scene.source
+      .topic('orders')
+      .queue('mails')
+      .work(() => Promise.reject(error), { onFailed: () => undefined });
+    const attempts = await eventually(() => attemptsIn(scene.source), { what: 'the attempt' });
+    await worker.drain();
+    expect(attempts).toMatchObject([{ error: { stack: error.stack, cause: { message: 'refused' } } }]);
+    await lettersWritten(scene.source);
+    const items = await exported(scene.source);
+    for (const name of ['orders', 'orders.dead']) await copy(scene, name);
+    await importAt('prepare', scene, items);
+    await promote(scene, items);
+    expect(await attemptsIn(scene.target)).toEqual(attempts);
   });
 
   test('finds a job that died after the export and whose record was trimmed, but no handled letter', async () => {

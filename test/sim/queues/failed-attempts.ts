@@ -55,5 +55,4 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
     return jobs.map(({ offset, attempts = [] }) => oracle.missing(offset, attempts)).find(Boolean);
   });
   await worker.drain().catch(none);
-  world.done['job with attempts'] = last + 1;
 }

@@ -138,7 +138,8 @@ export class Attempts {
   }
 
   #reportDropped(attempts: number, error: LogError | undefined): void {
-    const { env } = this.#context;
+    const { env, metrics } = this.#context;
+    metrics.add('logdrive_queue_attempts_dropped_total', attempts);
     const nowMs = env.clock.monotonicMs();
     if (nowMs - this.#warnedMs < WARNING_MS) return;
     this.#warnedMs = nowMs;
