@@ -104,7 +104,7 @@ export class LogStreams {
       this.#gap ??= index;
     };
     const parts = this.#filesParts(from, onGap);
-    const files = await PlaceFiles.open(parts, state.logStart);
+    const files = await PlaceFiles.open(parts, state.logStart, { logEnd: log.nextOffset });
     const { secret = this.#newSecret(), to = 0 } = files;
     await files.close();
     // The files have the older records, or the log has none any more.

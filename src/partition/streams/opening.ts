@@ -54,7 +54,7 @@ async function loaded(
   secret: HashSecret | undefined,
 ): Promise<{ readonly index: StreamIndex; readonly from: Offset }> {
   for (;;) {
-    const files = await PlaceFiles.open(parts, logStart, secret);
+    const files = await PlaceFiles.open(parts, logStart, { secret });
     const index = new StreamIndex(secret ?? files.secret ?? makeSecret(), files);
     try {
       await index.load(logStart);

@@ -43,6 +43,13 @@ export interface PlaceFilesParts {
   read(from: Offset, to: Offset, visit: (batch: Uint8Array) => Promise<void> | undefined): Promise<void>;
 }
 
+interface WantedFiles {
+  /** Files with a different secret are removed. By default the first file decides. */
+  readonly secret?: HashSecret | undefined;
+  /** Files that reach past this offset are removed. They exist only if the disk has lost flushed entries. */
+  readonly logEnd?: Offset;
+}
+
 /** Like visitStreams(), but skips records that only look like markers. They are part of no stream. */
 export function visitPlaces(
   batch: Uint8Array,
@@ -72,9 +79,9 @@ export class PlaceFiles {
   /**
    * Opens the files that cover all records of streams from the start of the log up to some offset. Others are removed,
    * and their contents are read from the log again.
-   * @param secret Files with a different secret are removed too. By default the first file decides.
    */
-  static async open(parts: PlaceFilesParts, logStart: Offset, secret?: HashSecret): Promise<PlaceFiles> {
+  static async open(parts: PlaceFilesParts, logStart: Offset, wanted: WantedFiles): Promise<PlaceFiles> {
+    const { secret, logEnd = Number.POSITIVE_INFINITY } = wanted;
     const { disk, directory, span } = parts;
     const names = (await disk.list(directory)).map(({ name }) => name);
     const ranges = names.flatMap((name) => {
@@ -90,7 +97,7 @@ export class PlaceFiles {
       const next = files.at(-1)?.to ?? Math.floor(logStart / span) * span;
       // A range without records of streams has no file, for example inside a gap of a copy.
       isFileLost ||= from > next && (await hasPlaces(parts, Math.max(next, logStart), from));
-      const isWanted = !isFileLost && to > logStart && (files.length === 0 || from >= next);
+      const isWanted = !isFileLost && to > logStart && to <= logEnd && (files.length === 0 || from >= next);
       const file = isWanted ? await openOrSkip(disk, `${directory}/${name}`) : undefined;
       const [a, b] = secret ?? files[0]?.secret ?? file?.secret ?? [];
       if (file === undefined || file.secret[0] !== a || file.secret[1] !== b) {

@@ -88,6 +88,29 @@ test('an entry that is repaired after the start is in its streams', async () => 
   await replica.close();
 });
 
+test('an index file is not used if the disk has lost the end of the log that it covers', async () => {
+  const disk = new ModelDisk();
+  const replica = await Replica.open({ disk, streamSpan: 4, streamsFrom: 0 });
+  const entries: LogEntry[] = [];
+  for (let at = 0; at < 6; at += 1) entries.push(entryOf(entries.at(-1), [['a', `a${at}`]]));
+  replica.feed(entries.slice(0, 3), { commit: 3 });
+  await replica.settle(10);
+  const shorter = disk.peek(SEGMENT).slice();
+  replica.feed(entries.slice(3), { commit: 6, previous: entries[2]! });
+  await replica.settle(10);
+  await replica.close();
+  expect(disk.files().filter((path) => path.endsWith('.streams'))).toHaveLength(1);
+  disk.damage(SEGMENT, () => shorter);
+
+  await replica.open();
+  await replica.settle(50);
+  expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 2]);
+  replica.feed(entries.slice(3), { commit: 6, previous: entries[2]! });
+  await replica.settle(50);
+  expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 2, 3, 4, 5]);
+  await replica.close();
+});
+
 describe('the log of a topic that is switched', () => {
   /** Old records, the entry that begins the streams, and the end of one. */
   function switched(): LogEntry[] {
