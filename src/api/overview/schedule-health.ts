@@ -40,6 +40,8 @@ export class ScheduleHealth {
   readonly #streams: Pick<Streams, 'listStreams'>;
   readonly #caller: Caller = { name: 'schedules', address: '', protocol: 'in-process', inflightBytes: 0 };
   readonly #known = new Map<string, Known>();
+  /** The tail of `.schedules` when the last complete refresh began. Every write and every deletion moves the tail. */
+  #knownTail: number | undefined;
   /** Resolves with the reason if the refresh fails. */
   #refreshing: Promise<string | undefined> | undefined;
 
@@ -52,11 +54,9 @@ export class ScheduleHealth {
   async report(): Promise<ScheduleReport | undefined> {
     const { env, host } = this.#context;
     const groupId = host.catalog.topic(SCHEDULES_TOPIC)?.partitions[0]?.groupId;
-    if (groupId === undefined || host.get(groupId)?.role !== 'leader') {
-      this.#known.clear();
-      return undefined;
-    }
-    this.#refreshing ??= this.#refresh()
+    const partition = groupId === undefined ? undefined : host.get(groupId);
+    if (partition?.role !== 'leader') return undefined;
+    this.#refreshing ??= this.#refresh(partition.reads.tail)
       .then(
         () => undefined,
         onLogError(({ message }) => message),
@@ -75,7 +75,8 @@ export class ScheduleHealth {
     return { problems, missing };
   }
 
-  async #refresh(): Promise<void> {
+  async #refresh(tail: number): Promise<void> {
+    if (tail === this.#knownTail) return;
     const versions = new Map<string, number>();
     let after: string | undefined;
     do {
@@ -89,6 +90,7 @@ export class ScheduleHealth {
       else if (!versions.has(name) || reason === undefined) this.#known.delete(name);
     }
     for (const [name, version] of versions) await this.#read(name, version);
+    this.#knownTail = tail;
   }
 
   async #read(stream: string, version: number): Promise<void> {

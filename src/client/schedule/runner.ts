@@ -23,6 +23,7 @@ import {
 } from '../../protocol/schedule/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { asLogError } from '../connection/requests.ts';
+import { errorJsonOf } from '../failures.ts';
 import { acquireLock, type Lock, type LockHost } from '../lock.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
 import type { StreamHost } from '../stream/stream.ts';
@@ -281,7 +282,8 @@ export class Runner {
   async #fail(known: Stored, dueMs: number, error: LogError, thrown: unknown, isCharged = false): Promise<Outcome> {
     this.#report(error);
     const failure = error.message.slice(0, FAILURE_CHARS_MAX);
-    const captured = { atMs: this.#nowMs, error: captureError(thrown, ERROR_BYTES_MAX) };
+    const json = errorJsonOf(captureError(thrown, ERROR_BYTES_MAX), this.#host.platform);
+    const captured = { atMs: this.#nowMs, error: JSON.parse(json) };
     const stored = await this.#updateRun(known, dueMs, (state) => {
       const failed = { ...begun(state, dueMs), failure, lastError: { ...captured, runs: state.runs } };
       return isCharged ? charged(failed, dueMs, this.#nowMs) : failed;

@@ -127,11 +127,14 @@ test('a schedule is run on request, and its whole error is shown', { tags: 'slow
   });
   expect(await run('schedule', 'run', 'payouts')).toContain('is requested');
   await eventually(async () => (await run('schedule', 'info', 'payouts')).includes('failing'), { what: 'the failure' });
-  expect(await run('schedule', 'info', 'payouts')).toMatch(/Error: fetch failed\n +at .*payOut.*Caused by: Error: \\u001b\[2Jrefused/s);
+  expect(await run('schedule', 'info', 'payouts')).toMatch(
+    /Error: fetch failed\n +at .*payOut.*Caused by: Error: \\u001b\[2Jrefused/s,
+  );
   const problem = 'warning: Schedule payouts is failing: fetch failed: \\u001b[2Jrefused';
   await eventually(async () => (await run('cluster', 'info')).includes(problem), { what: 'the problem' });
   await run('schedule', 'rm', 'payouts');
-  for (const command of ['info', 'run']) await expect(run('schedule', command, 'payouts')).rejects.toThrow('no schedule');
+  for (const command of ['info', 'run'])
+    await expect(run('schedule', command, 'payouts')).rejects.toThrow('no schedule');
 });
 
 test('a backup has what waits, and a restore lets it wait again', { tags: 'slow' }, async () => {

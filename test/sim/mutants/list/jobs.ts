@@ -111,6 +111,16 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     edits: [{ file: SCHEDULE_STATE, from: 'owed?.slice(-OWED_PERIODS_MAX)', to: 'undefined' }],
   },
   {
+    id: 'extra-run-moves-schedule',
+    mistake: 'A run on request moves the cursor, and with it all later runs of an interval.',
+    edits: [{ file: SCHEDULE_STATE, from: 'dueMs < runAfter(state) ?', to: 'dueMs < state.afterMs ?' }],
+  },
+  {
+    id: 'run-request-ignored',
+    mistake: 'A request to run a schedule now waits for the next scheduled run.',
+    edits: [{ file: SCHEDULE_STATE, from: 'return isRequested ? extraStep(', to: 'return false ? extraStep(' }],
+  },
+  {
     id: 'bad-run-never-abandoned',
     mistake: "With `missed: 'all'`, a run that always fails blocks all later ones.",
     edits: [{ file: SCHEDULE_STATE, from: "if (state.missed !== 'all') return state;", to: 'return state;' }],
