@@ -4,7 +4,7 @@
  * thread. All other partitions of a node have to wait during such a turn.
  */
 import { readFileSync } from 'node:fs';
-import { runInChunks } from '../../src/base/pieces.ts';
+import { runInChunks } from '../../src/base/chunks.ts';
 import { Snapshots } from '../../src/partition/snapshots/snapshots.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { encodeRecordBatch, PRODUCERS_MAX } from '../../src/protocol/index.ts';

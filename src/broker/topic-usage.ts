@@ -1,8 +1,9 @@
 /**
  * The per-topic metrics of this node: what clients append through it, what is read from its replicas, and their size.
  */
+
+import { type Chunked, runInChunks } from '../base/chunks.ts';
 import type { Timers } from '../base/env.ts';
-import { type Chunked, runInChunks } from '../base/pieces.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 import type { Host } from '../node/index.ts';
 

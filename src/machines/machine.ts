@@ -5,7 +5,7 @@
  * releases while replicas stay equal.
  */
 import { ByteReader, MalformedBytes } from '../base/byte-fields.ts';
-import type { Chunked } from '../base/pieces.ts';
+import type { Chunked } from '../base/chunks.ts';
 
 /** The position of a command in the log. */
 export interface AppliedAt {

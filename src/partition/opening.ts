@@ -3,7 +3,7 @@
  * Events of the log that come meanwhile either reach the partition later, or do not matter yet.
  */
 import type { EntryId, Log, Marker } from '../../storage/index.ts';
-import { runInChunks } from '../base/pieces.ts';
+import { runInChunks } from '../base/chunks.ts';
 import type { PartitionDependencies, PartitionEvents, PartitionOptions } from './options.ts';
 import { EntryRepair } from './repair/entry-repair.ts';
 import type { LostEntry } from './repair/lost-entries.ts';

@@ -26,7 +26,7 @@ interface Module {
 
 const BELOW_BROKER: readonly string[] = [
   ...['node', 'cluster', 'partition', 'machines', 'protocol'],
-  ...['env', 'metrics', 'byte-fields', 'pieces', 'fifo', 'due-queue', 'json', 'url', 'sleep', 'backoff', 'background'],
+  ...['env', 'metrics', 'byte-fields', 'chunks', 'fifo', 'due-queue', 'json', 'url', 'sleep', 'backoff', 'background'],
   'serial-queue',
   'error-info',
 ];
@@ -41,7 +41,7 @@ function modulesOfFeature(name: string): readonly Module[] {
   const others = name === 'queues' ? ['streams'] : [];
   const homes = name === 'later' ? { 'outbox/verdicts.ts': ['node:crypto'] } : {};
   return [
-    { name: machine, at: `${at}machine/`, modules: ['machines', 'protocol', 'pieces', 'byte-fields'], packages },
+    { name: machine, at: `${at}machine/`, modules: ['machines', 'protocol', 'chunks', 'byte-fields'], packages },
     { name, at, modules: [machine, ...others, 'broker', ...BELOW_BROKER], packages, homes },
   ];
 }
@@ -95,19 +95,19 @@ const MODULES: readonly Module[] = [
   { name: 'background', at: 'src/base/background.ts', modules: ['env', 'protocol'], packages: [] },
   { name: 'fifo', at: 'src/base/fifo.ts', modules: [], packages: [] },
   { name: 'due-queue', at: 'src/base/due-queue.ts', modules: [], packages: [] },
-  { name: 'pieces', at: 'src/base/pieces.ts', modules: ['env'], packages: [] },
+  { name: 'chunks', at: 'src/base/chunks.ts', modules: ['env'], packages: [] },
   { name: 'url', at: 'src/base/url.ts', modules: [], packages: [] },
   { name: 'byte-fields', at: 'src/base/byte-fields.ts', modules: [], packages: ['node:assert'] },
   {
     name: 'machines',
     at: 'src/machines/',
-    modules: ['storage', 'protocol', 'pieces', 'byte-fields'],
+    modules: ['storage', 'protocol', 'chunks', 'byte-fields'],
     packages: ['node:assert'],
   },
   {
     name: 'partition',
     at: 'src/partition/',
-    modules: ['machines', 'raft', 'storage', 'protocol', 'env', 'metrics', 'pieces', 'byte-fields'],
+    modules: ['machines', 'raft', 'storage', 'protocol', 'env', 'metrics', 'chunks', 'byte-fields'],
     packages: ['node:assert'],
   },
   {

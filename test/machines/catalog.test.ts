@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Chunked } from '../../src/base/pieces.ts';
+import type { Chunked } from '../../src/base/chunks.ts';
 import { Catalog, type CatalogCommand, commandProblem } from '../../src/machines/catalog/catalog.ts';
 import { UnsupportedEntry } from '../../src/machines/machine.ts';
 import { TOPICS_MAX } from '../../src/protocol/index.ts';

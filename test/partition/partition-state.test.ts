@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Chunked } from '../../src/base/pieces.ts';
+import type { Chunked } from '../../src/base/chunks.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../src/machines/machine.ts';
 import { encodeControl, encodeMembershipEntry } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';

@@ -1,7 +1,7 @@
 /** One replica among played peers: what it does with what they send. */
 
 import { afterEach, describe, expect, test } from 'vitest';
-import type { Chunked } from '../../src/base/pieces.ts';
+import type { Chunked } from '../../src/base/chunks.ts';
 import { type StateMachine, UnsupportedEntry } from '../../src/machines/machine.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';

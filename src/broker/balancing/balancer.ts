@@ -5,7 +5,7 @@
  * The plan lives in memory, and a few of its moves are proposed for each receiving node at a time. It is recomputed
  * periodically and by every new leader, from the replicas as they will be after the moves under way.
  */
-import { runInChunks } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/chunks.ts';
 import {
   BALANCING_LEVEL,
   CATALOG_GROUP,

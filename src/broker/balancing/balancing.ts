@@ -2,7 +2,7 @@
  * The operations that move replicas between nodes that stay. Each one records a request in the catalog: balancer.ts
  * begins the moves, and reassignment.ts carries them out. This node's zone and machine reach the catalog from here too.
  */
-import { runInChunks } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/chunks.ts';
 import type { CallServer } from '../../cluster/index.ts';
 import {
   BALANCING_LEVEL,

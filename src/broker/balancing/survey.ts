@@ -1,5 +1,5 @@
 /** Turns the catalog and the inventories of the nodes into the planner's input. */
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import {
   type Catalog,
   type CatalogMember,

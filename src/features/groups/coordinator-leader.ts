@@ -7,9 +7,9 @@
  */
 
 import { Background } from '../../base/background.ts';
+import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import type { Env } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import { type Chunked, runInChunks } from '../../base/pieces.ts';
 import { expectAppended } from '../../broker/leader-requests.ts';
 import type { Leader } from '../../broker/leaders.ts';
 import type { RemovalClock } from '../../broker/removal-clock.ts';

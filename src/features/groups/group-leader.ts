@@ -7,9 +7,9 @@
  */
 
 import { Background } from '../../base/background.ts';
+import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import { type Chunked, runInChunks } from '../../base/pieces.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import { isSilent, TICK_MS } from '../../broker/running-time.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';

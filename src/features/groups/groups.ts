@@ -3,7 +3,7 @@
  * coordinator partition that owns the name. Clients use topic names, and the coordinator uses topic ids.
  */
 
-import { onePerTick } from '../../base/pieces.ts';
+import { onePerTick } from '../../base/chunks.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
 import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';

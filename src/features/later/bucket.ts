@@ -1,6 +1,7 @@
 /** One time bucket of a partition of `.later`, loaded from the log: the batches that are due in one minute. */
+
+import { runInChunks, sortedInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
-import { runInChunks, sortedInChunks } from '../../base/pieces.ts';
 import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';

@@ -2,7 +2,7 @@
  * The work queues feature. The settings of a queue are in the catalog, and its state is in the partitions of its topic.
  * Any node accepts a request, and forwards it to the leader of the partition.
  */
-import { onePerTick } from '../../base/pieces.ts';
+import { onePerTick } from '../../base/chunks.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';

@@ -6,7 +6,7 @@
  * proposed it receives the outcome. Commands are JSON, written by encodeControl.
  */
 
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import {
   type Compaction,
   FEATURE_LEVEL,

@@ -8,7 +8,7 @@
  * Users and issuers come last, as `access`, which is absent if there never were any.
  */
 
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import {
   type Compaction,
   FEATURE_LEVEL,

@@ -2,7 +2,7 @@
  * Evens out the preferred leaders, which copies nothing. Two nodes may share no partition, so a leadership is passed
  * along a chain of nodes: each one in between gives one away and gets another.
  */
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import type { Item, Layout, Site } from './layout.ts';
 
 interface Leader {

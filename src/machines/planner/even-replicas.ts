@@ -3,7 +3,7 @@
  * with at least two fewer, so each move lowers the sum of the squared numbers, and the search ends. Sizes only decide
  * which replica moves.
  */
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import { cheapest, type Item, type Layout, mayMove, move, ofTopic, type Site } from './layout.ts';
 
 /**

@@ -11,7 +11,7 @@
  *   4. The numbers of replicas are evened out (even-replicas.ts).
  *   5. The preferred leaders are evened out (even-leaders.ts).
  */
-import { type Chunked, sortedInChunks } from '../../base/pieces.ts';
+import { type Chunked, sortedInChunks } from '../../base/chunks.ts';
 import { evenLeaders } from './even-leaders.ts';
 import { evenReplicas } from './even-replicas.ts';
 import {

@@ -4,8 +4,8 @@
  * is ahead of what the core knows.
  */
 import { type Log, type Snapshot, StorageError } from '../../../storage/index.ts';
+import { runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
-import { runInChunks } from '../../base/pieces.ts';
 import type { InstallSnapshot, Raft } from '../../raft/index.ts';
 import type { Drive } from '../replication/drive.ts';
 import type { DecodedState, PartitionState } from '../state/partition-state.ts';

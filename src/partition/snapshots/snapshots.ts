@@ -18,8 +18,8 @@ import {
   type Snapshot,
   StorageError,
 } from '../../../storage/index.ts';
+import { runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
-import { runInChunks } from '../../base/pieces.ts';
 import type { FrozenState, StateMachine } from '../../machines/index.ts';
 import { isFatal } from '../state/disk-failure.ts';
 import { PartitionState } from '../state/partition-state.ts';

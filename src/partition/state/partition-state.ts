@@ -13,7 +13,7 @@
 import assert from 'node:assert';
 import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
 import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../machines/index.ts';
 import type { Membership } from '../../raft/index.ts';
 import { decodeControl, decodeMembershipEntry } from './control.ts';

@@ -15,7 +15,7 @@
  */
 import type { EntryHeader, ProducerTuple } from '../../../storage/index.ts';
 import type { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import { UnsupportedEntry } from '../../machines/index.ts';
 import { PRODUCERS_MAX } from '../../protocol/index.ts';
 import {

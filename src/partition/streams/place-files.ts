@@ -4,8 +4,8 @@
  * however long the log is.
  */
 import { type Disk, isStorageError, type Offset } from '../../../storage/index.ts';
+import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
-import { type Chunked, runInChunks } from '../../base/pieces.ts';
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import {
   FILE_SPAN_MAX,

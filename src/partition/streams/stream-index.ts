@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert';
 import type { Offset } from '../../../storage/index.ts';
-import { runInChunks } from '../../base/pieces.ts';
+import { runInChunks } from '../../base/chunks.ts';
 import type { FeedWaiter } from '../state/commit-feed.ts';
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import { markOf, offsetOf, type Runs } from './place-file.ts';

@@ -4,7 +4,7 @@
  *
  * The rows are in 256 parts, each of which grows by itself, so that no append waits for a large copy.
  */
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import type { KeyHash } from './key-hash.ts';
 
 export interface StreamRow {

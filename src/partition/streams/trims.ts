@@ -4,7 +4,7 @@
  * leaves nothing has one (protocol/streams.ts).
  */
 import type { Offset } from '../../../storage/index.ts';
-import type { Chunked } from '../../base/pieces.ts';
+import type { Chunked } from '../../base/chunks.ts';
 import type { KeyHash } from './key-hash.ts';
 import { newRow, StreamTable } from './stream-table.ts';
 

@@ -1,6 +1,6 @@
 /** A small state machine for tests. */
 
-import type { Chunked } from '../../../src/base/pieces.ts';
+import type { Chunked } from '../../../src/base/chunks.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../../src/machines/index.ts';
 
 /** Adds up the bytes that it is given. */

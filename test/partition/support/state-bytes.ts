@@ -1,6 +1,6 @@
 /** States as bytes and back, all at once; and turns that are counted. */
 
-import type { Chunked } from '../../../src/base/pieces.ts';
+import type { Chunked } from '../../../src/base/chunks.ts';
 import type { PartitionState } from '../../../src/partition/state/partition-state.ts';
 
 export function atOnce<T>(work: Chunked<T>): T {

@@ -7,7 +7,7 @@
  * - A consumer saves positions only for partitions that it owns. An unconditional save never moves a position backward,
  *   so a delayed one is harmless.
  */
-import type { Chunked } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/chunks.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
 import { decodeCommand } from './commands.ts';
 import { decodeState, encodeState, ROWS_PER_YIELD } from './state.ts';

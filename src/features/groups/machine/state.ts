@@ -6,7 +6,7 @@
  * `afterMs` after the epoch, and `usedAtMs` if `afterMs` is not 0. It is written only if some group has an expiry.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
-import type { Chunked } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/chunks.ts';
 import { flag, list, struct, UnsupportedEntry, u32, u53 } from '../../../machines/index.ts';
 import { CONSUMER } from './commands.ts';
 import type { Group, GroupConsumer, GroupPartition } from './types.ts';

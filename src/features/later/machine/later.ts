@@ -3,7 +3,7 @@
  * themselves are in the log, so the state has one row per target and none per record.
  */
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
-import type { Chunked } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/chunks.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../../../machines/index.ts';
 import { DUE, decodeLaterCommand, IN_FLIGHT_BATCH } from './commands.ts';
 import type { DeliveryState, Due, LaterCommand, LaterOutcome, Watermark } from './types.ts';

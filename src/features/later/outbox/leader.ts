@@ -29,8 +29,8 @@
 
 import { onLogError } from '../../../base/background.ts';
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
+import { onePerTick } from '../../../base/chunks.ts';
 import type { Env } from '../../../base/env.ts';
-import { onePerTick } from '../../../base/pieces.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { answerOf } from '../../../broker/produce.ts';
 import { unreadable } from '../../../broker/stored-records.ts';

@@ -4,7 +4,7 @@
  * copied on write.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
-import type { Chunked } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/chunks.ts';
 import type { OffsetRange } from './offset-set.ts';
 import type { DeadLetterRef } from './types.ts';
 

@@ -3,7 +3,7 @@
  * that is neither open nor postponed is settled, so the state stores only the exceptions.
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
-import type { Chunked } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/chunks.ts';
 import { firstChars } from '../../../protocol/index.ts';
 import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';

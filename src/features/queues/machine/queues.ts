@@ -2,7 +2,7 @@
  * The state machine of a topic partition: its work queues. The leader chooses which worker gets which record, but
  * applying a command leases only records that are free, so a record never has two workers.
  */
-import type { Chunked } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/chunks.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
 import { decodeQueueCommand } from './commands.ts';
 import { Queue } from './queue.ts';

@@ -1,6 +1,6 @@
 /** The postponed jobs that wait for an answer, with the names that they wait for. From feature level 10 on. */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
-import type { Chunked } from '../../../base/pieces.ts';
+import type { Chunked } from '../../../base/chunks.ts';
 import { NAMES } from './commands.ts';
 
 /** How many jobs are encoded or decoded between two yields. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sortedInChunks } from '../../src/base/pieces.ts';
+import { sortedInChunks } from '../../src/base/chunks.ts';
 import { Prng } from '../raft/support/prng.ts';
 
 test.each([0, 1, 5_000, 12_345, 60_000])('%i items are sorted as at once, and equal ones keep their order', (count) => {
