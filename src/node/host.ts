@@ -468,7 +468,7 @@ export class Host {
       ...(firstOffset !== undefined && { firstOffset }),
       streamSpan: this.#options.streamSpan,
       streamsFrom: this.catalog.streamsFromOf(groupId),
-      streamPlace: (isSoon) => this.catalog.streamPlaceOf(groupId, isSoon),
+      streamPlacement: (isSoon) => this.catalog.streamPlacementOf(groupId, isSoon),
       createMachine: live === undefined ? undefined : takeMachine,
     });
     let opened: Partition | undefined;
@@ -590,7 +590,7 @@ function partitionOptions(
     | 'firstOffset'
     | 'streamSpan'
     | 'streamsFrom'
-    | 'streamPlace'
+    | 'streamPlacement'
     | 'createMachine'
     | 'heartbeatPhase'
     | 'mayCampaignNow'

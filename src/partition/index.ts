@@ -56,5 +56,5 @@ export type { WantedVersion } from './streams/append-check.ts';
 export type { ErasePolicy } from './streams/eraser.ts';
 export { hashKey, type KeyHash } from './streams/key-hash.ts';
 export type { KnownStream, PlannedTrim, StreamsSize } from './streams/stream-index.ts';
-export { KEY_CHECK_MS, type Misplaced, misplacedIn, type StreamPlace } from './streams/stream-place.ts';
+export { KEY_CHECK_MS, type Misplaced, misplacedIn, type StreamPlacement } from './streams/stream-placement.ts';
 export type { CompactionOutcome } from './thinning.ts';

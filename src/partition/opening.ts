@@ -11,8 +11,8 @@ import { RecoveringLog } from './repair/recovering-log.ts';
 import { PartitionState } from './state/partition-state.ts';
 import type { PendingEntries } from './state/pending-entries.ts';
 import { replay } from './state/replay.ts';
+import { SPAN } from './streams/index-range.ts';
 import { LogStreams } from './streams/log-streams.ts';
-import { SPAN } from './streams/places.ts';
 
 /** Receives the events of the log. */
 export interface LogListener {

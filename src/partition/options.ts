@@ -12,7 +12,7 @@ import type { RecoveringLog } from './repair/recovering-log.ts';
 import type { Transport } from './replication/transport.ts';
 import type { SnapshotPace } from './snapshots/snapshot-pace.ts';
 import type { CacheBudget } from './state/tail-cache.ts';
-import type { StreamPlace } from './streams/stream-place.ts';
+import type { StreamPlacement } from './streams/stream-placement.ts';
 
 export interface RaftTiming {
   /** Election timeouts are drawn from [min, max), in ticks. */
@@ -56,10 +56,10 @@ export interface PartitionOptions {
    */
   readonly streamsFrom?: number | undefined;
   /**
-   * Returns the StreamPlace of this partition, or undefined if the topic has no streams.
+   * Returns the StreamPlacement of this partition, or undefined if the topic has no streams.
    * @param isSoon The topic is about to get streams.
    */
-  streamPlace?(isSoon: boolean): StreamPlace | undefined;
+  streamPlacement?(isSoon: boolean): StreamPlacement | undefined;
   /** Creates the state machine: the live one first, then a fresh one each time a past state is rebuilt. */
   readonly createMachine: (() => StateMachine) | undefined;
 }

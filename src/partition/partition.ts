@@ -38,7 +38,7 @@ import { type PartitionStatus, statusOf } from './status.ts';
 import { Eraser } from './streams/eraser.ts';
 import type { LogStreams } from './streams/log-streams.ts';
 import type { StreamIndex, StreamsSize } from './streams/stream-index.ts';
-import { KEY_CHECK_MS } from './streams/stream-place.ts';
+import { KEY_CHECK_MS } from './streams/stream-placement.ts';
 import { endsStreams } from './streams/stream-records.ts';
 
 export class Partition implements Replica {
@@ -169,12 +169,12 @@ export class Partition implements Replica {
       ...{ raft, log, state, pending, drive: this.#drive, streams, clock, timers },
       ...{ mayTake, isLeading },
       isMajorityFull: () => eligibility.isMajorityFull,
-      streamPlace: () => {
-        if (options.streamPlace === undefined) return undefined;
+      streamPlacement: () => {
+        if (options.streamPlacement === undefined) return undefined;
         const isSwitching = clock.monotonicMs() < this.#switchingUntilMs || streams.hasKeyCheckAt(clock.nowMs());
-        const place = options.streamPlace(isSwitching);
+        const placement = options.streamPlacement(isSwitching);
         // According to its log the topic has streams, so this node's catalog lags, and may lack partitions too.
-        return place ?? (streams.followed && 'unknown');
+        return placement ?? (streams.followed && 'unknown');
       },
     });
     this.reads = new Reads({

@@ -27,8 +27,8 @@ import { CommitFeed, type FeedWaiter, type WakeReason } from './state/commit-fee
 import type { PartitionState } from './state/partition-state.ts';
 import type { ReadBatch } from './state/read-cache.ts';
 import type { TailCache } from './state/tail-cache.ts';
+import { type IndexEntry, MARKS, type Mark } from './streams/index-range.ts';
 import { LargeBatches } from './streams/large-batches.ts';
-import { MARKS, type Mark, type Place } from './streams/places.ts';
 import type { KnownStream, StreamIndex } from './streams/stream-index.ts';
 import { markOf } from './streams/stream-records.ts';
 import type { StreamRow } from './streams/stream-table.ts';
@@ -138,11 +138,11 @@ export interface StreamView {
 
 const TEXT = new TextDecoder();
 /** The number of index entries that one read of a stream looks up. */
-const PLACES_PER_READ = 1_000;
+const ENTRIES_PER_READ = 1_000;
 /** A listing yields to the event loop after this many streams, because reads from memory never wait. */
-const LISTED_PER_TURN = 50;
+const LISTED_PER_CHUNK = 50;
 /** The number of index entries per lookup of a stream's first record. As a rule, not all of them are markers. */
-const PLACES_TO_FIRST = 16;
+const ENTRIES_TO_FIRST = 16;
 /** Bytes of one read across entries without records: each is only a header, so thousands fit. */
 const HOLE_BYTES = 256 * 1024;
 const CLOSED = { kind: 'closed' } as const;
@@ -238,9 +238,9 @@ export class Reads {
     let outcome = await this.#readAt(offset, bytesMax);
     // Skips a hole that compaction left, so that the caller need not read each of its empty entries.
     while (outcome.kind === 'batches' && outcome.batches.length === 0 && outcome.nextOffset < this.tail) {
-      const behind = await this.#readAt(outcome.nextOffset, Math.min(bytesMax, HOLE_BYTES));
-      if (behind.kind !== 'batches') return behind.kind === 'at-tail' ? outcome : behind;
-      outcome = { ...behind, isCompacted: true };
+      const next = await this.#readAt(outcome.nextOffset, Math.min(bytesMax, HOLE_BYTES));
+      if (next.kind !== 'batches') return next.kind === 'at-tail' ? outcome : next;
+      outcome = { ...next, isCompacted: true };
     }
     return outcome;
   }
@@ -263,21 +263,21 @@ export class Reads {
     // After a restart the log may begin after the log start, until the trim is applied again.
     if (offset < Math.max(this.earliestOf(name), log.firstOffset)) return { kind: 'trimmed' };
     const found = await this.#fromDisk(async () => ({
-      kind: 'places' as const,
-      places: await this.#placesFor(streams, name, offset - 1, view),
+      kind: 'entries' as const,
+      entries: await this.#entriesFor(streams, name, offset - 1, view),
     }));
-    if (found.kind !== 'places') return found;
-    const offsets = found.places.map((place) => place.offset).filter((place) => place < tail);
-    const isAll = found.places.length < PLACES_PER_READ || offsets.length < found.places.length;
+    if (found.kind !== 'entries') return found;
+    const offsets = found.entries.map((entry) => entry.offset).filter((at) => at < tail);
+    const isAll = found.entries.length < ENTRIES_PER_READ || offsets.length < found.entries.length;
     // A deleted stream yields only its final markers, even if their batch contains more of its records.
-    const only = found.places.some(({ mark }) => mark === MARKS.none) ? undefined : new Set(offsets);
+    const only = found.entries.some(({ mark }) => mark === MARKS.none) ? undefined : new Set(offsets);
     const batches: Uint8Array[] = [];
     const appendTimes: number[] = [];
     let [nextOffset, bytes] = [offset, 0];
     for (const [at, next] of offsets.entries()) {
       if (next < nextOffset) continue;
       if (bytes >= bytesMax) return { kind: 'batches', batches, appendTimes, nextOffset, isCompacted: true };
-      const outcome = await this.#readPlaces(offsets.slice(at), isAll);
+      const outcome = await this.#readEntries(offsets.slice(at), isAll);
       if (outcome.kind !== 'batches') return outcome;
       nextOffset = Math.max(next + 1, outcome.nextOffset);
       for (const [at, batch] of outcome.batches.entries()) {
@@ -289,7 +289,7 @@ export class Reads {
             keyBytes === name.length &&
             isAt(few, keyStart, name) &&
             only?.has(found) !== false &&
-            (!isTombstone || isPlace(markOf(record), found >= streams.markersFrom))
+            (!isTombstone || hasIndexEntry(markOf(record), found >= streams.markersFrom))
           );
         };
         const own = thinBatch(few, isOwn, crc32c);
@@ -307,27 +307,27 @@ export class Reads {
     const { streams } = this.#parts;
     if (streams === undefined) return undefined;
     const { tail } = this;
-    const found = await this.#fromDisk(async () => ({ places: await streams.places(name, after, max, tail) }));
-    if (!('places' in found)) return found.kind === 'closed' ? undefined : found;
-    return found.places.map(({ offset }) => offset).filter((offset) => offset < tail);
+    const found = await this.#fromDisk(async () => ({ entries: await streams.entries(name, after, max, tail) }));
+    if (!('entries' in found)) return found.kind === 'closed' ? undefined : found;
+    return found.entries.map(({ offset }) => offset).filter((offset) => offset < tail);
   }
 
   /** Returns the index entries of the next records that a reader of the stream sees. */
-  async #placesFor(
+  async #entriesFor(
     streams: StreamIndex,
     name: Uint8Array,
     after: Offset,
     { isContinued, isSource }: StreamView,
-  ): Promise<readonly Place[]> {
+  ): Promise<readonly IndexEntry[]> {
     const { tail } = this;
-    const deletion = isContinued === true ? await streams.deletionBehind(name, after, tail) : undefined;
+    const deletion = isContinued === true ? await streams.deletionAfter(name, after, tail) : undefined;
     if (deletion !== undefined) return [{ offset: deletion, mark: MARKS.delete }];
     const row = streams.row(name, this.earliest, tail);
     if (isSource !== true && row !== undefined && (await this.isGone(name, row))) {
-      const markers = await streams.markers(name, { after, before: tail, max: PLACES_PER_READ }, tail);
+      const markers = await streams.markers(name, { after, before: tail, max: ENTRIES_PER_READ }, tail);
       return markers.filter(({ mark }) => mark === MARKS.close);
     }
-    return await streams.places(name, after, PLACES_PER_READ, tail);
+    return await streams.entries(name, after, ENTRIES_PER_READ, tail);
   }
 
   /** Whether a stream was deleted, and is kept only for its forks. */
@@ -338,8 +338,8 @@ export class Reads {
 
   /** The first record of a stream that is still stored. */
   async firstStored(name: Uint8Array, { last }: StreamRow): Promise<StreamRecord | undefined> {
-    const [place] = await this.#parts.streams!.places(name, this.earliest - 1, 1, last + 1);
-    return place && (await this.streamRecord(name, place.offset));
+    const [entry] = await this.#parts.streams!.entries(name, this.earliest - 1, 1, last + 1);
+    return entry && (await this.streamRecord(name, entry.offset));
   }
 
   /**
@@ -347,7 +347,7 @@ export class Reads {
    * records.
    * @param isAll Whether the stream has no further records after these.
    */
-  #readPlaces(offsets: readonly Offset[], isAll: boolean): Promise<ReadOutcome> {
+  #readEntries(offsets: readonly Offset[], isAll: boolean): Promise<ReadOutcome> {
     const offset = offsets[0]!;
     if (this.isInMemory(offset)) return this.#readAt(offset, 1);
     const { cache } = this.#parts;
@@ -379,7 +379,7 @@ export class Reads {
     const listed: ListedStream[] = [];
     const offsets = await streams.newest(before, max, Math.min(end, this.tail));
     for (const [at, offset] of offsets.entries()) {
-      if (at % LISTED_PER_TURN === LISTED_PER_TURN - 1) await streams.nextTurn();
+      if (at % LISTED_PER_CHUNK === LISTED_PER_CHUNK - 1) await streams.yieldToEventLoop();
       const found = await this.#recordAt(offset);
       const key = found?.record.key;
       if (found === undefined || key === undefined) continue;
@@ -445,13 +445,13 @@ export class Reads {
    */
   async streamMarkers(name: Uint8Array, row: StreamRow, before: Offset, max: number): Promise<StreamMarkers> {
     const wanted = { after: this.earliest - 1, before, max };
-    const places = await this.#parts.streams!.markers(name, wanted, row.last + 1);
+    const entries = await this.#parts.streams!.markers(name, wanted, row.last + 1);
     const markers: DecodedRecord[] = [];
-    for (const { offset, mark } of places) {
+    for (const { offset, mark } of entries) {
       const found = mark === MARKS.other ? await this.streamRecord(name, offset) : undefined;
       if (found !== undefined) markers.push(found.record);
     }
-    return { markers, ...(places.length === max && { next: places[0]!.offset }) };
+    return { markers, ...(entries.length === max && { next: entries[0]!.offset }) };
   }
 
   /** Yields the records of a stream from its last one back to an offset. For `row`, see describeStream(). */
@@ -471,7 +471,7 @@ export class Reads {
 
   /** The record of any stream at an offset below the tail. Undefined: it is not stored, or cannot be read. */
   async #recordAt(offset: Offset): Promise<StreamRecord | undefined> {
-    const outcome = offset < this.earliest ? undefined : await this.#readPlaces([offset], true);
+    const outcome = offset < this.earliest ? undefined : await this.#readEntries([offset], true);
     if (outcome?.kind !== 'batches' || outcome.batches.length === 0) return undefined;
     const [record] = decodeRecords(recordsAt(outcome.batches[0]!, [offset], true), offset, 1);
     return record?.offset === offset ? { record, appendTimeMs: outcome.appendTimes[0]! } : undefined;
@@ -594,11 +594,11 @@ async function firstRecord(
   after: Offset,
   end: Offset,
 ): Promise<Offset | undefined> {
-  for (let behind = after; ; ) {
-    const places = await streams.places(name, behind, PLACES_TO_FIRST, end);
-    const first = places.find(({ mark }) => mark === MARKS.none);
-    if (first !== undefined || places.length < PLACES_TO_FIRST) return first?.offset;
-    behind = places.at(-1)!.offset;
+  for (let last = after; ; ) {
+    const entries = await streams.entries(name, last, ENTRIES_TO_FIRST, end);
+    const first = entries.find(({ mark }) => mark === MARKS.none);
+    if (first !== undefined || entries.length < ENTRIES_TO_FIRST) return first?.offset;
+    last = entries.at(-1)!.offset;
   }
 }
 
@@ -625,7 +625,7 @@ function batchesOf(entries: readonly LogEntry[]): ReadOutcome | undefined {
 }
 
 /** Whether a record with this mark has an index entry, and so belongs to its stream. */
-function isPlace(mark: Mark, mayBeMarker: boolean): boolean {
+function hasIndexEntry(mark: Mark, mayBeMarker: boolean): boolean {
   return mayBeMarker ? mark !== MARKS.trim : mark === MARKS.none;
 }
 

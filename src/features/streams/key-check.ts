@@ -32,8 +32,8 @@ const COMMIT_MS = 5_000;
 export async function checkKeys(context: Context, partition: Partition, from: number): Promise<CheckedKeys> {
   const { host, levels, env } = context;
   const { groupId } = partition;
-  const place = host.catalog.streamPlaceOf(groupId, true);
-  if (place === undefined) throw new LogError('NOT_LEADER');
+  const placement = host.catalog.streamPlacementOf(groupId, true);
+  if (placement === undefined) throw new LogError('NOT_LEADER');
   partition.expectStreams();
   if (await context.topics.tryRaiseLevel(ANNOUNCEMENT_LEVEL)) {
     const { kind } = await partition.announceKeyCheck();
@@ -55,7 +55,7 @@ export async function checkKeys(context: Context, partition: Partition, from: nu
   if (outcome.kind !== 'batches') throw unreadable(first, outcome.kind);
   for (const batch of outcome.batches) {
     const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
-    if (misplacedIn(batch, place) !== undefined) wrongBefore = baseOffset + lastOffsetDelta + 1;
+    if (misplacedIn(batch, placement) !== undefined) wrongBefore = baseOffset + lastOffsetDelta + 1;
   }
   return { next: outcome.nextOffset, isAll: outcome.nextOffset >= reads.tail, wrongBefore };
 }

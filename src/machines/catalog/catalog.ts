@@ -300,7 +300,7 @@ export class Catalog implements StateMachine {
    * The partition number and count that keys are checked against. Undefined: the topic has no streams.
    * @param isSoon The topic is about to get streams.
    */
-  streamPlaceOf(groupId: number, isSoon: boolean): { partition: number; partitions: number } | undefined {
+  streamPlacementOf(groupId: number, isSoon: boolean): { partition: number; partitions: number } | undefined {
     const topic = this.#index.byGroup.get(groupId);
     if (topic === undefined || !(isSoon || topic.streams === true || topic.wasSwitched === true)) return undefined;
     return { partition: this.partitionOf(groupId)!.partition, partitions: topic.partitions.length };

@@ -33,7 +33,7 @@ import type { CommitWaiter, PendingEntries } from '../state/pending-entries.ts';
 import { nextEpochOf, type ProducerVerdict, sequencesOf } from '../state/producer-table.ts';
 import { refusalOf } from '../streams/append-check.ts';
 import type { LogStreams } from '../streams/log-streams.ts';
-import { misplacedIn, type StreamPlace } from '../streams/stream-place.ts';
+import { misplacedIn, type StreamPlacement } from '../streams/stream-placement.ts';
 import { endsStreams } from '../streams/stream-records.ts';
 import type { AppendOutcome, AppendRefusal, QueuedAppend, QueuedBatch, QueuedCommand } from './appends.ts';
 import type { Drive } from './drive.ts';
@@ -60,7 +60,7 @@ export interface AppendQueueParts {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Returns undefined if the topic has no streams, and 'unknown' if this node's catalog does not show them yet. */
-  streamPlace(): StreamPlace | 'unknown' | undefined;
+  streamPlacement(): StreamPlacement | 'unknown' | undefined;
   /** False while the disk is full. Entries that free space are accepted longer than others. */
   mayTake(isFreeing: boolean): boolean;
   /** Whether too few replicas have space for records. They still accept entries that free space. */
@@ -231,12 +231,12 @@ export class AppendQueue {
     // The source has committed these records. Its streams may have been trimmed since, and its limits may be higher.
     if (append.isCopy === true && append.ifVersion === undefined) return append;
     const { streams, state, pending, isLeading } = this.#parts;
-    const place = append.isAnywhere === true ? undefined : this.#parts.streamPlace();
-    if (place === 'unknown') {
+    const placement = append.isAnywhere === true ? undefined : this.#parts.streamPlacement();
+    if (placement === 'unknown') {
       append.settle({ kind: 'not-leader' });
       return undefined;
     }
-    const misplaced = place && misplacedIn(append.batch, place);
+    const misplaced = placement && misplacedIn(append.batch, placement);
     if (misplaced !== undefined) {
       append.settle(misplaced);
       return undefined;

@@ -2,7 +2,7 @@
 import type { ProducerTuple } from '../../../storage/index.ts';
 import type { BatchHeader, LogError, PartlyKnown } from '../../protocol/index.ts';
 import type { StreamRefusal, WantedVersion } from '../streams/append-check.ts';
-import type { Misplaced } from '../streams/stream-place.ts';
+import type { Misplaced } from '../streams/stream-placement.ts';
 
 export type AppendRefusal =
   | { readonly kind: 'not-leader' }

@@ -5,7 +5,7 @@
  */
 import type { Offset } from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
-import { MARKS } from './places.ts';
+import { MARKS } from './index-range.ts';
 import type { StreamIndex } from './stream-index.ts';
 import { mayHaveMarkers, visitStreams } from './stream-records.ts';
 
@@ -69,7 +69,7 @@ export function refusalOf(
   if (typeof wanted === 'object') {
     // The start of a stream may be known wrongly if it was trimmed, or lies too far back to fit into the row.
     const isSame = actual !== undefined && (row!.first === wanted.began || row!.first < logStart);
-    if (isSame && (wanted.marked === undefined || !streams.isMarkedBehind(name, wanted.marked))) return undefined;
+    if (isSame && (wanted.marked === undefined || !streams.isMarkedAfter(name, wanted.marked))) return undefined;
   } else if (actual === (wanted === 'new' ? undefined : wanted)) return undefined;
   return { refusal: { kind: 'version', actual }, by: row?.last };
 }

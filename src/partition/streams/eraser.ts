@@ -25,8 +25,8 @@ import type { KeyMap } from '../state/key-map.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { TailCache } from '../state/tail-cache.ts';
 import { type CompactionOutcome, type PassRun, thinSegments } from '../thinning.ts';
+import { MARKS } from './index-range.ts';
 import type { LogStreams } from './log-streams.ts';
-import { MARKS } from './places.ts';
 import { markOf, trimmedBefore } from './stream-records.ts';
 
 export interface EraserParts {

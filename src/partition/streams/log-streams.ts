@@ -14,11 +14,11 @@ import type { Env, TimerHandle } from '../../base/env.ts';
 import { announcesKeyCheck, beginsStreams } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { PendingEntries, PendingEntry } from '../state/pending-entries.ts';
+import { IndexFiles, type IndexFilesParts } from './index-files.ts';
 import type { HashSecret } from './key-hash.ts';
 import { indexOf, type LogReadParts, readLog } from './opening.ts';
-import { PlaceFiles, type PlaceFilesParts } from './place-files.ts';
 import { StreamIndex, type StreamIndexSize } from './stream-index.ts';
-import { KEY_CHECK_MS } from './stream-place.ts';
+import { KEY_CHECK_MS } from './stream-placement.ts';
 
 export interface LogStreamsParts extends LogReadParts {
   readonly log: Log;
@@ -27,7 +27,7 @@ export interface LogStreamsParts extends LogReadParts {
     'logStart' | 'highWatermark' | 'streamsFrom' | 'keyCheckAtMs' | 'compactedByAll'
   >;
   readonly env: Env;
-  /** See PlaceFiles. */
+  /** See IndexFiles. */
   readonly span: number;
   /** The offset from which markers count, if the topic was created with streams. Otherwise the log says so. */
   readonly createdFrom: Offset | undefined;
@@ -35,7 +35,7 @@ export interface LogStreamsParts extends LogReadParts {
 }
 
 /** The number of records copied between indexes before yielding to the event loop. They take about 2 ms. */
-const COPIED_PER_TURN = 10_000;
+const COPIED_PER_CHUNK = 10_000;
 /** The delay before a retry after a failure, such as a full disk, and while an entry is missing. */
 const PAUSE_MS = 10_000;
 
@@ -104,7 +104,7 @@ export class LogStreams {
       this.#gap ??= index;
     };
     const parts = this.#filesParts(from, onGap);
-    const files = await PlaceFiles.open(parts, state.logStart, { logEnd: log.nextOffset });
+    const files = await IndexFiles.open(parts, state.logStart, { logEnd: log.nextOffset });
     const { secret = this.#newSecret(), to = 0 } = files;
     await files.close();
     // The files have the older records, or the log has none any more.
@@ -124,14 +124,14 @@ export class LogStreams {
     this.#index = index;
   }
 
-  #filesParts(markersFrom: Offset, onGap?: (index: LogIndex) => void): PlaceFilesParts {
+  #filesParts(markersFrom: Offset, onGap?: (index: LogIndex) => void): IndexFilesParts {
     const { log, env, span } = this.#parts;
-    const read: PlaceFilesParts['read'] = (from, to, visit) => readLog(this.#parts, from, to, visit, onGap);
+    const read: IndexFilesParts['read'] = (from, to, visit) => readLog(this.#parts, from, to, visit, onGap);
     return { ...log.home, timers: env.timers, span, markersFrom, read };
   }
 
   #emptyIndex(from: Offset, secret: HashSecret = this.#newSecret()): StreamIndex {
-    return new StreamIndex(secret, PlaceFiles.none(this.#filesParts(from)));
+    return new StreamIndex(secret, IndexFiles.none(this.#filesParts(from)));
   }
 
   #newSecret(): HashSecret {
@@ -302,8 +302,8 @@ export class LogStreams {
     try {
       made = await indexOf(this.#filesParts(from), state.logStart, () => secret, options);
       this.#made = made;
-      for (; next + COPIED_PER_TURN < state.highWatermark; next += COPIED_PER_TURN) {
-        made.copy(followed, next, next + COPIED_PER_TURN);
+      for (; next + COPIED_PER_CHUNK < state.highWatermark; next += COPIED_PER_CHUNK) {
+        made.copy(followed, next, next + COPIED_PER_CHUNK);
         made.committed(next);
         await onGrown(made);
         await new Promise<void>((resolve) => env.timers.soon(resolve));

@@ -2,8 +2,8 @@
 import { isStorageError, type Log, type LogEntry, type LogIndex, type Offset } from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
 import type { EntryRepair } from '../repair/entry-repair.ts';
+import { IndexFiles, type IndexFilesParts } from './index-files.ts';
 import type { HashSecret } from './key-hash.ts';
-import { PlaceFiles, type PlaceFilesParts } from './place-files.ts';
 import { StreamIndex } from './stream-index.ts';
 
 /** Reads are small, because the event loop is blocked while their records are indexed. */
@@ -25,7 +25,7 @@ export interface IndexOptions {
 
 /** Loads the index files, then indexes the log from where they end. */
 export async function indexOf(
-  parts: PlaceFilesParts,
+  parts: IndexFilesParts,
   logStart: Offset,
   makeSecret: () => HashSecret,
   options: IndexOptions = {},
@@ -48,13 +48,13 @@ export async function indexOf(
 }
 
 async function loaded(
-  parts: PlaceFilesParts,
+  parts: IndexFilesParts,
   logStart: Offset,
   makeSecret: () => HashSecret,
   secret: HashSecret | undefined,
 ): Promise<{ readonly index: StreamIndex; readonly from: Offset }> {
   for (;;) {
-    const files = await PlaceFiles.open(parts, logStart, { secret });
+    const files = await IndexFiles.open(parts, logStart, { secret });
     const index = new StreamIndex(secret ?? files.secret ?? makeSecret(), files);
     try {
       await index.load(logStart);
@@ -85,7 +85,7 @@ export async function readLog(
   visit: (batch: Uint8Array) => Promise<void> | undefined,
   onGap?: (index: LogIndex) => void,
 ): Promise<void> {
-  for (let next = await indexBehind(log, from); next <= log.lastIndex; ) {
+  for (let next = await firstIndexFrom(log, from); next <= log.lastIndex; ) {
     let entries: readonly LogEntry[] = [];
     try {
       entries = await log.read(next, READ_BYTES);
@@ -99,7 +99,7 @@ export async function readLog(
           onGap(error.index);
         }
         // No replica supplied the entry. Its records cannot be read, so the index skips them.
-        next = behindDamage(log, error.index);
+        next = indexAfterDamage(log, error.index);
       }
       continue;
     }
@@ -112,7 +112,7 @@ export async function readLog(
   }
 }
 
-async function indexBehind(log: Log, offset: Offset): Promise<LogIndex> {
+async function firstIndexFrom(log: Log, offset: Offset): Promise<LogIndex> {
   for (;;) {
     const first = Math.max(offset, log.firstOffset);
     if (first >= log.nextOffset) return log.lastIndex + 1;
@@ -124,7 +124,7 @@ async function indexBehind(log: Log, offset: Offset): Promise<LogIndex> {
   }
 }
 
-function behindDamage(log: Log, index: LogIndex): LogIndex {
+function indexAfterDamage(log: Log, index: LogIndex): LogIndex {
   const damage = log.damage.find(({ firstIndex, lastIndex }) => firstIndex <= index && index <= lastIndex);
   return (damage?.lastIndex ?? index) + 1;
 }

@@ -3,17 +3,17 @@
  * by record, committed or not, so that a leader can check an append against everything before it. It is derived: each
  * replica builds its own from its log, and nothing of it is replicated.
  *
- * A table has a row for each stream. Index entries (places.ts) link each newer record to the one before it in its
- * stream; older ones are in files (place-files.ts).
+ * A table has a row for each stream. Index entries (index-range.ts) link each newer record to the one before it in its
+ * stream; older ones are in files (index-files.ts).
  */
 import assert from 'node:assert';
 import type { Offset } from '../../../storage/index.ts';
 import { runInChunks } from '../../base/chunks.ts';
 import type { FeedWaiter } from '../state/commit-feed.ts';
+import { markOf, offsetOf, type Runs } from './index-file.ts';
+import { type IndexFiles, visitEntries } from './index-files.ts';
+import { type IndexEntry, IndexRange, MARKS, type Mark, type WantedMarkers } from './index-range.ts';
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
-import { markOf, offsetOf, type Runs } from './place-file.ts';
-import { type PlaceFiles, visitPlaces } from './place-files.ts';
-import { MARKS, type Mark, type Place, Places, type WantedMarkers } from './places.ts';
 import { StreamFeed, type StreamWake } from './stream-feed.ts';
 import { trimmedBefore } from './stream-records.ts';
 import { type NewestRecord, NewestRecords, newRow, type StreamRow, StreamTable } from './stream-table.ts';
@@ -32,7 +32,7 @@ export interface PlannedTrim {
 /** The records of a stream after one offset, up to and including another. */
 interface Extent {
   readonly hash: KeyHash;
-  readonly behind: Offset;
+  readonly startAfter: Offset;
   readonly last: Offset;
   /** The entries in memory are at or after this offset. */
   readonly stored: Offset;
@@ -59,10 +59,10 @@ const NOT_LISTED = { from: -1, end: -1, records: [] };
 
 export class StreamIndex {
   readonly #secret: HashSecret;
-  readonly #files: PlaceFiles;
+  readonly #files: IndexFiles;
   #table = new StreamTable();
   /** Ranges that are in no file, oldest first. */
-  #ranges: Places[] = [];
+  #ranges: IndexRange[] = [];
   /** The previous row for each uncommitted record that changed more than `last`, or undefined if there was no row. */
   readonly #before = new Map<Offset, StreamRow | undefined>();
   #trims = new Trims();
@@ -83,7 +83,7 @@ export class StreamIndex {
   #listed: { readonly from: Offset; readonly end: Offset; readonly records: readonly NewestRecord[] } = NOT_LISTED;
   #cuts = 0;
 
-  constructor(secret: HashSecret, files: PlaceFiles) {
+  constructor(secret: HashSecret, files: IndexFiles) {
     this.#secret = secret;
     this.#files = files;
   }
@@ -129,7 +129,7 @@ export class StreamIndex {
   }
 
   /** Yields to the event loop, for work on many streams. */
-  nextTurn(): Promise<void> {
+  yieldToEventLoop(): Promise<void> {
     return new Promise((resolve) => this.#files.timers.soon(resolve));
   }
 
@@ -160,7 +160,7 @@ export class StreamIndex {
   /** Follows a batch that was appended to the log: its records with offsets in [from, to). */
   append(batch: Uint8Array, from: Offset = 0, to: Offset = Number.POSITIVE_INFINITY): void {
     const hash = this.#hash;
-    visitPlaces(batch, this.#files, (offset, key, mark, record) => {
+    visitEntries(batch, this.#files, (offset, key, mark, record) => {
       if (offset < from || offset >= to) return;
       hashKey(this.#secret, key, hash);
       if (mark >= MARKS.trim) this.#addTrim({ ...hash, offset, first: trimmedBefore(record) });
@@ -206,11 +206,11 @@ export class StreamIndex {
     this.#table.set(hash, row);
   }
 
-  #rangeOf(offset: Offset): Places {
+  #rangeOf(offset: Offset): IndexRange {
     const last = this.#ranges.at(-1);
     if (last !== undefined && offset < last.to) return last;
     const { span } = this.#files;
-    const range = new Places(Math.floor(offset / span) * span, span);
+    const range = new IndexRange(Math.floor(offset / span) * span, span);
     this.#ranges.push(range);
     return range;
   }
@@ -229,7 +229,7 @@ export class StreamIndex {
     }
   }
 
-  #remove(range: Places, offset: Offset): void {
+  #remove(range: IndexRange, offset: Offset): void {
     const [a, b] = range.hashAt(offset);
     if (a === 0 && b === 0) return;
     const [hash, row] = [{ a, b }, newRow()];
@@ -286,7 +286,7 @@ export class StreamIndex {
   }
 
   /** Whether the stream has or may have a marker after an offset. Only records in memory are examined. */
-  isMarkedBehind(key: Uint8Array, after: Offset): boolean {
+  isMarkedAfter(key: Uint8Array, after: Offset): boolean {
     hashKey(this.#secret, key, this.#hash);
     const row = this.#row;
     if (!this.#table.get(this.#hash, row)) return false;
@@ -316,13 +316,13 @@ export class StreamIndex {
     const after = Math.max(logStart, this.firstOf(key)) - 1;
     const extent = this.#extent(key, after, end);
     if (extent === undefined) return undefined;
-    const { hash, last, behind, stored } = extent;
+    const { hash, last, startAfter, stored } = extent;
     let offset: Offset | undefined;
-    this.#visitRecent(extent, (place, mark) => {
-      if (place < before && mark === MARKS.none) offset = place;
-      return place < before;
+    this.#visitRecent(extent, (found, mark) => {
+      if (found < before && mark === MARKS.none) offset = found;
+      return found < before;
     });
-    offset ??= (await this.#files.findLast(hash, behind, Math.min(before, stored), true))?.offset;
+    offset ??= (await this.#files.findLast(hash, startAfter, Math.min(before, stored), true))?.offset;
     return offset === undefined ? undefined : { first: offset + 1, isAll: offset === last };
   }
 
@@ -335,21 +335,21 @@ export class StreamIndex {
       if (mark === MARKS.none) count += 1;
       return true;
     });
-    return count + (await this.#files.countRecords(extent.hash, extent.behind, extent.stored));
+    return count + (await this.#files.countRecords(extent.hash, extent.startAfter, extent.stored));
   }
 
   /** Returns the wanted markers of a stream, in order. @param end See newest(). */
-  async markers(key: Uint8Array, { after, before, max }: WantedMarkers, end: Offset): Promise<readonly Place[]> {
+  async markers(key: Uint8Array, { after, before, max }: WantedMarkers, end: Offset): Promise<readonly IndexEntry[]> {
     const extent = this.#extent(key, after, end);
     if (extent === undefined) return [];
-    const recent: Place[] = [];
+    const recent: IndexEntry[] = [];
     this.#visitRecent(extent, (offset, mark) => {
       if (mark !== MARKS.none && offset < before) recent.push({ offset, mark });
       return offset < before;
     });
-    const { hash, behind, stored } = extent;
+    const { hash, startAfter, stored } = extent;
     if (recent.length >= max) return recent.slice(-max);
-    const older = { after: behind, before: Math.min(before, stored), max: max - recent.length };
+    const older = { after: startAfter, before: Math.min(before, stored), max: max - recent.length };
     return [...(await this.#files.findMarkers(hash, older)), ...recent];
   }
 
@@ -357,27 +357,27 @@ export class StreamIndex {
   async *backwards(key: Uint8Array, end: Offset): AsyncGenerator<Offset> {
     const extent = this.#extent(key, -1, end);
     if (extent === undefined) return;
-    const { hash, behind } = extent;
-    for (let offset: Offset | undefined = extent.last; offset !== undefined && offset > behind; ) {
+    const { hash, startAfter } = extent;
+    for (let offset: Offset | undefined = extent.last; offset !== undefined && offset > startAfter; ) {
       yield offset;
       const range = this.#rangeWith(offset);
-      offset = range ? range.before(offset) : (await this.#files.findLast(hash, behind, offset, false))?.offset;
+      offset = range ? range.before(offset) : (await this.#files.findLast(hash, startAfter, offset, false))?.offset;
     }
   }
 
   /** Offsets of the records that delete or trim a stream, in order: those in [from, to). */
   deletions(from: Offset, to: Offset): readonly Offset[] {
-    return this.#deletions.slice(placeIn(this.#deletions, from), placeIn(this.#deletions, to));
+    return this.#deletions.slice(countBelow(this.#deletions, from), countBelow(this.#deletions, to));
   }
 
   /** Counts the records in [from, to) that delete or trim a stream. */
   countDeletions(from: Offset, to: Offset): number {
-    return placeIn(this.#deletions, to) - placeIn(this.#deletions, from);
+    return countBelow(this.#deletions, to) - countBelow(this.#deletions, from);
   }
 
   /** The first record at or after an offset that deletes or trims a stream. Undefined: there is none. */
   nextDeletion(from: Offset): Offset | undefined {
-    return this.#deletions[placeIn(this.#deletions, from)];
+    return this.#deletions[countBelow(this.#deletions, from)];
   }
 
   /** The record that last deleted or trimmed the stream, whatever followed. Undefined: the log no longer has one. */
@@ -393,7 +393,7 @@ export class StreamIndex {
    * it, even if the name was reused.
    * @param end See newest().
    */
-  async deletionBehind(key: Uint8Array, after: Offset, end: Offset): Promise<Offset | undefined> {
+  async deletionAfter(key: Uint8Array, after: Offset, end: Offset): Promise<Offset | undefined> {
     const hash = { a: 0, b: 0 };
     hashKey(this.#secret, key, hash);
     const row = newRow();
@@ -431,7 +431,7 @@ export class StreamIndex {
       if ((a !== 0 || b !== 0) && (await this.#isNewest({ a, b, last: next }, end))) found.push(next);
       if (left > 0) continue;
       left = LISTED;
-      await this.nextTurn();
+      await this.yieldToEventLoop();
     }
     while (found.length < max) {
       const listed = await this.#listedBelow(next, end);
@@ -501,22 +501,22 @@ export class StreamIndex {
    *
    * @param end See newest(). A deletion that may still vanish hides nothing.
    */
-  async places(
+  async entries(
     key: Uint8Array,
     after: Offset,
     max: number,
     end: Offset = Number.POSITIVE_INFINITY,
-  ): Promise<readonly Place[]> {
+  ): Promise<readonly IndexEntry[]> {
     const extent = this.#extent(key, after, end);
     if (extent === undefined) return [];
-    const { hash, last, behind } = extent;
+    const { hash, last, startAfter } = extent;
     // The entries in memory are collected first, because a range may move to a file while the files are searched.
-    const recent: Place[] = [];
+    const recent: IndexEntry[] = [];
     this.#visitRecent(extent, (offset, mark) => {
       recent.push({ offset, mark });
       return recent.length < max;
     });
-    const stored = await this.#files.find(hash, behind, recent[0]?.offset ?? last + 1, max);
+    const stored = await this.#files.find(hash, startAfter, recent[0]?.offset ?? last + 1, max);
     return [...stored, ...recent.slice(0, max - stored.length)];
   }
 
@@ -528,7 +528,7 @@ export class StreamIndex {
     if (!this.#table.get(hash, row) || !this.#goBack(row, end) || row.last <= after) return undefined;
     const { last, first } = row;
     const stored = Math.min(last + 1, this.#ranges[0]?.from ?? Number.POSITIVE_INFINITY);
-    return { hash, last, behind: Math.max(after, first - 1), stored };
+    return { hash, last, startAfter: Math.max(after, first - 1), stored };
   }
 
   /** Rewinds the row to its state before the record at `end`. Returns false if the stream did not exist then. */
@@ -549,15 +549,15 @@ export class StreamIndex {
   }
 
   /** Calls `visit` for the entries in memory, in order, until it returns false. */
-  #visitRecent({ hash, last, behind }: Extent, visit: (offset: Offset, mark: Mark) => boolean): void {
-    const few: Place[] = [];
-    for (let offset: Offset | undefined = last; offset !== undefined && offset > behind; ) {
+  #visitRecent({ hash, last, startAfter }: Extent, visit: (offset: Offset, mark: Mark) => boolean): void {
+    const few: IndexEntry[] = [];
+    for (let offset: Offset | undefined = last; offset !== undefined && offset > startAfter; ) {
       const range = this.#rangeWith(offset);
       if (range === undefined) break;
       few.push({ offset, mark: range.markAt(offset) });
       offset = range.before(offset);
       if (few.length <= FOLLOWED_MAX) continue;
-      this.#ranges.every((each) => each.visitStream(hash, behind + 1, last + 1, visit));
+      this.#ranges.every((each) => each.visitStream(hash, startAfter + 1, last + 1, visit));
       return;
     }
     while (few.length > 0) {
@@ -566,7 +566,7 @@ export class StreamIndex {
     }
   }
 
-  #rangeWith(offset: Offset): Places | undefined {
+  #rangeWith(offset: Offset): IndexRange | undefined {
     return this.#ranges.findLast(({ from }) => from <= offset);
   }
 
@@ -604,7 +604,7 @@ export class StreamIndex {
     const isNews = this.countDeletions(this.#forgotten, before) > 0;
     this.#forgotten = Math.max(this.#forgotten, before);
     this.#leftOut = Math.min(this.#forgotten, erasedBefore);
-    this.#deletions = this.#deletions.slice(placeIn(this.#deletions, this.#leftOut));
+    this.#deletions = this.#deletions.slice(countBelow(this.#deletions, this.#leftOut));
     if (!isNews) return;
     const { timers } = this.#files;
     await runInChunks(
@@ -642,7 +642,7 @@ export class StreamIndex {
    * @param firstOffset The first stored offset of the log, whose oldest segment may begin below the log start.
    */
   async trim(logStart: Offset, firstOffset: Offset = logStart): Promise<void> {
-    this.#deletions = this.#deletions.slice(placeIn(this.#deletions, firstOffset));
+    this.#deletions = this.#deletions.slice(countBelow(this.#deletions, firstOffset));
     await runInChunks(this.#table.deleteBelow(logStart), this.#files.timers);
     await runInChunks(this.#trims.deleteBelow(logStart), this.#files.timers);
     while (this.#ranges.length > 1 && this.#ranges[0]!.to <= logStart) this.#ranges.shift();
@@ -668,7 +668,7 @@ function isFirst({ isDeleted, isClosed }: StreamRow, isKnown: boolean, mark: Mar
 }
 
 /** Returns how many of the sorted offsets are below `offset`. */
-function placeIn(offsets: readonly Offset[], offset: Offset): number {
+function countBelow(offsets: readonly Offset[], offset: Offset): number {
   let [low, high] = [0, offsets.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -12,7 +12,7 @@ import {
   STREAM_NAME_BYTES_MAX,
   visitKeys,
 } from '../../protocol/index.ts';
-import { MARKS, type Mark } from './places.ts';
+import { MARKS, type Mark } from './index-range.ts';
 
 const { close, delete: deletion, create, trim, clear } = MARKS;
 const MARK_OF: Readonly<Record<string, Mark | undefined>> = { close, delete: deletion, create, trim, clear };

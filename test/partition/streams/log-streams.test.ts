@@ -1,6 +1,6 @@
 /** The streams of one replica: how its index comes to be whole, whatever happens to the log meanwhile. */
 import { describe, expect, test } from 'vitest';
-import type { StreamPlace } from '../../../src/partition/index.ts';
+import type { StreamPlacement } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
 import {
@@ -46,7 +46,7 @@ function append({ partition }: Replica, rows: readonly Row[], ifVersion?: number
 }
 
 function offsetsOf({ partition }: Replica, stream: string): Promise<number[] | undefined> | undefined {
-  const places = partition.streams?.places(Buffer.from(stream), -1, 1_000);
+  const places = partition.streams?.entries(Buffer.from(stream), -1, 1_000);
   return places?.then((found) => found.map(({ offset }) => offset));
 }
 
@@ -153,13 +153,13 @@ describe('the log of a topic that is switched', () => {
   });
 
   test('takes nothing while the node does not know yet that the topic has streams', async () => {
-    let place: StreamPlace | undefined;
-    const replica = await Replica.open({ streamSpan: 4, streamPlace: () => place });
+    let placement: StreamPlacement | undefined;
+    const replica = await Replica.open({ streamSpan: 4, streamPlacement: () => placement });
     replica.feed(switched(), { commit: 1 });
     await replica.lead();
     const key = ['c', 'd', 'e'].find((name) => partitionOfKey(Buffer.from(name), 2) === 1)!;
     expect(await replica.wait(append(replica, [[key, 'x']]))).toEqual({ kind: 'not-leader' });
-    place = { partition: 0, partitions: 2 };
+    placement = { partition: 0, partitions: 2 };
     expect(await replica.wait(append(replica, [[key, 'x']]))).toEqual({ kind: 'misplaced', at: [0], partition: 1 });
     await replica.close();
   });

@@ -1,7 +1,7 @@
 /** The index by stream against a walk over the whole log, through cuts, trims, restarts and lost files. */
 import { describe, expect, test, vi } from 'vitest';
+import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
 import { indexOf } from '../../../src/partition/streams/opening.ts';
-import { MARKS, type Mark } from '../../../src/partition/streams/places.ts';
 import type { StreamIndex } from '../../../src/partition/streams/stream-index.ts';
 import { StreamTable } from '../../../src/partition/streams/stream-table.ts';
 import { Trims } from '../../../src/partition/streams/trims.ts';
@@ -153,10 +153,10 @@ describe('the index', () => {
           const max = 1 + below(30);
           const expected = readable.filter(({ offset }) => offset > after).slice(0, max);
           const all = Number.POSITIVE_INFINITY;
-          expect({ ...at, places: await index.places(name, after, max) }).toEqual({ ...at, places: expected });
+          expect({ ...at, places: await index.entries(name, after, max) }).toEqual({ ...at, places: expected });
           // What is not committed hides nothing, and adds nothing.
           const settled = walk(log.slice(0, committed), key, logStart);
-          const seen = await index.places(name, logStart - 1, all, committed);
+          const seen = await index.entries(name, logStart - 1, all, committed);
           const isGone = seen.length === 0 && mayBeForgotten(settled);
           const sure = isGone ? [] : settled.places.filter(({ offset }) => offset >= logStart);
           expect({ ...at, places: seen }).toEqual({ ...at, places: sure });
@@ -203,7 +203,7 @@ test('a long stream has its records counted, its markers listed and its end foun
     expect(await index.countRecords(name, after, records)).toBe(behind.filter((offset) => !isMarker(offset)).length);
     const markers = await index.markers(name, { after, before: records, max: 1_000 }, records);
     expect(markers.map(({ offset }) => offset)).toEqual(behind.filter(isMarker));
-    const places = await index.places(name, after, 5, records);
+    const places = await index.entries(name, after, 5, records);
     expect(places.map(({ offset }) => offset)).toEqual(behind.slice(0, 5));
     const last = offsets.slice(0, after + 1).findLast((offset) => !isMarker(offset));
     const trim = last === undefined ? undefined : { first: last + 1, isAll: last === records - 1 };
@@ -230,7 +230,7 @@ test.each([0, 5 * SPAN])(
       const parts = { disk, directory: '/log', timers, span: SPAN, read };
       const index = await indexOf(parts, logStart, () => SECRET, { committed: 2 ** 34 + 1 });
       await index.store();
-      const places = await index.places(Buffer.from('s'), -1, 10, 2 ** 34 + 1);
+      const places = await index.entries(Buffer.from('s'), -1, 10, 2 ** 34 + 1);
       expect(places.map(({ offset }) => offset)).toEqual(offsets);
       await index.close();
       return [...new Set(visited.splice(0))];
@@ -330,23 +330,23 @@ test('on a full disk the places stay in memory, until there is space for their f
   const parts = { disk, directory: '/log', timers, span: SPAN, read };
   const index = await indexOf(parts, 0, () => SECRET);
   index.committed(16 * SPAN);
-  const expected = await index.places(Buffer.from('s3'), -1, 1_000);
+  const expected = await index.entries(Buffer.from('s3'), -1, 1_000);
   expect(expected).toHaveLength(208);
   // Room for a few files.
   const filler = await disk.open('/filler', 'create');
   await filler.write(0, [new Uint8Array(20 * 65_536)]);
   await expect(index.store()).rejects.toMatchObject({ code: 'FULL' });
   expect((await disk.list('/log')).filter(({ name }) => !name.endsWith('.streams'))).toEqual([]);
-  expect(await index.places(Buffer.from('s3'), -1, 1_000)).toEqual(expected);
+  expect(await index.entries(Buffer.from('s3'), -1, 1_000)).toEqual(expected);
   await filler.close();
   await disk.remove('/filler');
   await index.store();
   expect(index.isStoreDue).toBe(false);
   expect((await disk.list('/log')).map(({ name }) => name)).toEqual(['0-512.streams', '512-1024.streams']);
-  expect(await index.places(Buffer.from('s3'), -1, 1_000)).toEqual(expected);
+  expect(await index.entries(Buffer.from('s3'), -1, 1_000)).toEqual(expected);
   await index.close();
   const again = await indexOf(parts, 0, () => SECRET);
-  expect(await again.places(Buffer.from('s3'), -1, 1_000)).toEqual(expected);
+  expect(await again.entries(Buffer.from('s3'), -1, 1_000)).toEqual(expected);
   await again.close();
 });
 

@@ -9,7 +9,7 @@ import {
   type LeaseOptions,
   Partition,
   type PartitionStatus,
-  type StreamPlace,
+  type StreamPlacement,
   type Supply,
 } from '../../../src/partition/index.ts';
 import {
@@ -41,7 +41,7 @@ export interface ReplicaOptions {
   readonly lease?: LeaseOptions;
   readonly streamSpan?: number;
   readonly streamsFrom?: number;
-  streamPlace?(): StreamPlace | undefined;
+  streamPlacement?(): StreamPlacement | undefined;
   onLogEvent?(event: LogEvent): void;
   fetchEntry?(index: number): Promise<Supply | undefined>;
 }
@@ -117,7 +117,7 @@ export class Replica {
         createMachine: options.createMachine,
         streamSpan: options.streamSpan,
         streamsFrom: options.streamsFrom,
-        ...(options.streamPlace && { streamPlace: options.streamPlace }),
+        ...(options.streamPlacement && { streamPlacement: options.streamPlacement }),
       },
       {
         env,

@@ -1,5 +1,5 @@
 /** What is committed in the target topics of a workload. Every value of a workload is unique. */
-import { MARKS } from '../../../src/partition/streams/places.ts';
+import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import { followCommitted, type LoggedRecord } from '../invariants/logged-records.ts';
 import type { Invariant } from '../invariants/view.ts';
 import type { Anomalies } from '../workloads/anomalies.ts';

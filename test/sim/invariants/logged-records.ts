@@ -1,5 +1,5 @@
 /** The records of all batches that replicas have appended, with their streams, also after a log was cut or trimmed. */
-import { MARKS, type Mark } from '../../../src/partition/streams/places.ts';
+import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
 import { decodeRecords, firstLeftBy, markerOf, type RecordHeader } from '../../../src/protocol/index.ts';
 import type { GroupView, Invariant } from './view.ts';
 

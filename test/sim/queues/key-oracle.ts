@@ -8,7 +8,7 @@
  */
 import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
-import { MARKS, type Mark } from '../../../src/partition/streams/places.ts';
+import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
 import { followCommitted, type LoggedRecords } from '../invariants/logged-records.ts';
 import { changeOf, firstSteps, isSame } from '../invariants/queue-rules.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';

@@ -3,7 +3,7 @@
  * committed since. It checks the first part of P26: a copy is a prefix of its source, up to the recovery point.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { MARKS } from '../../../src/partition/streams/places.ts';
+import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { type Committed, type CommittedPartition, EMPTY } from './committed-records.ts';
 import type { Region } from './region.ts';

@@ -1,6 +1,6 @@
 /** Compares the index by stream of each replica with a walk over its log, after each event that changed the log. */
 import type { Partition } from '../../../src/partition/partition.ts';
-import { MARKS } from '../../../src/partition/streams/places.ts';
+import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import { walk } from '../../partition/streams/support/walk.ts';
 import type { LoggedRecord, LoggedRecords } from '../invariants/logged-records.ts';
 import { type ReplicaView, type View, Violation } from '../invariants/view.ts';

@@ -6,7 +6,7 @@
  * - Nothing follows the end of a closed stream but its deletion.
  * - A reader gets each record of its stream once and in order, none of others, and nothing that was deleted before.
  */
-import { MARKS } from '../../../src/partition/streams/places.ts';
+import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import type { ListedStream, LogError } from '../../../src/protocol/index.ts';
 import { followCommitted, type LoggedRecord, type LoggedRecords } from '../invariants/logged-records.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';

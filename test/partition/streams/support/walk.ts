@@ -1,5 +1,5 @@
 /** A log of streams as its records show it, without any index. */
-import { MARKS, type Mark, type Place } from '../../../../src/partition/streams/places.ts';
+import { type IndexEntry, MARKS, type Mark } from '../../../../src/partition/streams/index-range.ts';
 import type { StreamRow } from '../../../../src/partition/streams/stream-table.ts';
 
 export interface MarkedRecord {
@@ -14,9 +14,9 @@ export function walk(
   log: readonly (MarkedRecord | undefined)[],
   key: string,
   logStart: number,
-): { readonly row: StreamRow | undefined; readonly places: readonly Place[] } {
+): { readonly row: StreamRow | undefined; readonly places: readonly IndexEntry[] } {
   let row: StreamRow | undefined;
-  const places: Place[] = [];
+  const places: IndexEntry[] = [];
   for (const [offset, record] of log.entries()) {
     if (record?.key !== key) continue;
     if (record.mark === MARKS.trim) continue;

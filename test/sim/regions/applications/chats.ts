@@ -1,6 +1,6 @@
 /** Streams that are closed, deleted and trimmed away, and whose names are used again. */
 import { utf8 } from '../../../../src/client/records/codec.ts';
-import { MARKS } from '../../../../src/partition/streams/places.ts';
+import { MARKS } from '../../../../src/partition/streams/index-range.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { listOf, none } from '../../queues/settling.ts';
 import type { TopicRules } from '../lineage.ts';

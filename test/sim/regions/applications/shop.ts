@@ -1,7 +1,7 @@
 /** Jobs with steps that wait for people (P25). The workers and the oracle are those of the `steps` workload. */
 import type { Job } from '../../../../src/client/queue/job.ts';
 import { json } from '../../../../src/client/records/codec.ts';
-import { MARKS } from '../../../../src/partition/streams/places.ts';
+import { MARKS } from '../../../../src/partition/streams/index-range.ts';
 import { answerStreamOf, LogError, stepsTopicOf } from '../../../../src/protocol/index.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { SESSION_MS } from '../../groups/members.ts';

@@ -9,7 +9,7 @@ import { isStreamName, visitWhole } from './stream-records.ts';
 export const KEY_CHECK_MS = 60_000;
 
 /** A partition of a topic with streams. */
-export interface StreamPlace {
+export interface StreamPlacement {
   readonly partition: number;
   /** The number of partitions of the topic. */
   readonly partitions: number;
@@ -24,7 +24,7 @@ export interface Misplaced {
 }
 
 /** The records whose streams lie in other partitions. Undefined: there are none. */
-export function misplacedIn(batch: Uint8Array, { partition, partitions }: StreamPlace): Misplaced | undefined {
+export function misplacedIn(batch: Uint8Array, { partition, partitions }: StreamPlacement): Misplaced | undefined {
   if (partitions === 1) return undefined;
   const at: number[] = [];
   let [index, first] = [0, 0];

@@ -12,8 +12,8 @@
  * A file is derived from the log. It is never changed, and one that fails a check is rebuilt.
  */
 import { crc32c, type Disk, type File, type Offset, StorageError } from '../../../storage/index.ts';
+import { type IndexEntry, MARKS, type Mark, type WantedMarkers } from './index-range.ts';
 import type { HashSecret, KeyHash } from './key-hash.ts';
-import { MARKS, type Mark, type Place, type WantedMarkers } from './places.ts';
 import { TRIM_WORDS } from './trims.ts';
 
 const BLOCK_BYTES = 4_096;
@@ -50,7 +50,7 @@ export interface FileRange {
 }
 
 /** A stream in a file: the number of its first index entry, and how many it has. */
-interface StreamPlaces {
+interface StreamEntries {
   readonly start: number;
   readonly count: number;
 }
@@ -58,15 +58,15 @@ interface StreamPlaces {
 interface Layout extends FileRange {
   readonly secret: HashSecret;
   readonly streams: number;
-  readonly places: number;
+  readonly entries: number;
   /** The number of blocks before the entries. Blocks reserved for streams but never written take no space. */
-  readonly placesAt: number;
+  readonly entriesAt: number;
   readonly fencesAt: number;
   readonly trimsAt: number;
   readonly trims: number;
 }
 
-export class PlaceFile implements FileRange {
+export class IndexFile implements FileRange {
   readonly path: string;
   readonly bytes: number;
   readonly #file: File;
@@ -84,7 +84,7 @@ export class PlaceFile implements FileRange {
   }
 
   /** @throws StorageError CORRUPT when the file is incomplete or of another version. */
-  static async open(disk: Disk, path: string): Promise<PlaceFile> {
+  static async open(disk: Disk, path: string): Promise<IndexFile> {
     const file = await disk.open(path, 'read');
     try {
       const header = await readBlocks(file, path, 0, 1);
@@ -94,12 +94,12 @@ export class PlaceFile implements FileRange {
       const u53 = (at: number): number => Number(view.getBigUint64(at, true));
       const layout: Layout = {
         secret: [view.getInt32(4, true), view.getInt32(8, true)],
-        ...{ from: u53(12), to: u53(20), streams: u53(28), places: u53(36), placesAt: u53(44), fencesAt: u53(52) },
+        ...{ from: u53(12), to: u53(20), streams: u53(28), entries: u53(36), entriesAt: u53(44), fencesAt: u53(52) },
         ...{ trimsAt: u53(60), trims: u53(68) },
       };
       const blocks = Math.ceil(layout.streams / STREAMS_PER_BLOCK);
       const fences = await readWords(file, path, layout.fencesAt, blocks);
-      return new PlaceFile(path, file, await file.bytes(), layout, fences);
+      return new IndexFile(path, file, await file.bytes(), layout, fences);
     } catch (error) {
       await file.close();
       throw error;
@@ -127,12 +127,12 @@ export class PlaceFile implements FileRange {
   }
 
   /** Returns the first `max` index entries of a stream after an offset. */
-  async find({ a, b }: KeyHash, after: Offset, max: number): Promise<readonly Place[]> {
+  async find({ a, b }: KeyHash, after: Offset, max: number): Promise<readonly IndexEntry[]> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return [];
     let low = await this.#near(row, after + 1);
     const end = row.start + row.count;
-    const found: Place[] = [];
+    const found: IndexEntry[] = [];
     while (low < end && found.length < max) {
       const words = await this.#words(low, Math.min(end - low, WORDS_PER_BLOCK));
       for (const word of words) {
@@ -145,16 +145,16 @@ export class PlaceFile implements FileRange {
   }
 
   /** Returns the last entry of a stream between two offsets, both excluded. @param isRecord Skips markers. */
-  async findLast({ a, b }: KeyHash, after: Offset, before: Offset, isRecord: boolean): Promise<Place | undefined> {
+  async findLast({ a, b }: KeyHash, after: Offset, before: Offset, isRecord: boolean): Promise<IndexEntry | undefined> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return undefined;
-    for (let end = await this.#placeAt(row, before); end > row.start; ) {
+    for (let end = await this.#entryAt(row, before); end > row.start; ) {
       const start = Math.max(row.start, end - WORDS_PER_BLOCK);
       const words = await this.#words(start, end - start);
       for (let at = words.length - 1; at >= 0; at -= 1) {
-        const place = { offset: offsetOf(words[at]!, this.from), mark: markOf(words[at]!) };
-        if (place.offset <= after) return undefined;
-        if (!isRecord || place.mark === MARKS.none) return place;
+        const entry = { offset: offsetOf(words[at]!, this.from), mark: markOf(words[at]!) };
+        if (entry.offset <= after) return undefined;
+        if (!isRecord || entry.mark === MARKS.none) return entry;
       }
       end = start;
     }
@@ -165,36 +165,36 @@ export class PlaceFile implements FileRange {
   async countRecords({ a, b }: KeyHash, after: Offset, before: Offset): Promise<number> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return 0;
-    const [start, end] = [await this.#placeAt(row, after + 1), await this.#placeAt(row, before)];
+    const [start, end] = [await this.#entryAt(row, after + 1), await this.#entryAt(row, before)];
     if (start >= end) return 0;
     return end - start - ((await this.#countMarkers(row, end)) - (await this.#countMarkers(row, start)));
   }
 
   /** Returns the wanted markers of a stream, in order. */
-  async findMarkers({ a, b }: KeyHash, { after, before, max }: WantedMarkers): Promise<readonly Place[]> {
+  async findMarkers({ a, b }: KeyHash, { after, before, max }: WantedMarkers): Promise<readonly IndexEntry[]> {
     const row = await this.#row(a >>> 0, b >>> 0);
     if (row === undefined) return [];
     const counts = await this.#markersByBlock(row);
     /** The markers of each block, last block first. */
-    const found: Place[][] = [];
+    const found: IndexEntry[][] = [];
     for (let [block, left] = [counts.length - 1, max]; block >= 0 && left > 0; block -= 1) {
       // Blocks without markers are skipped. The last block is partial and has no count, so it is always read.
       if (counts[block + 1] === counts[block]) continue;
       const first = block * WORDS_PER_BLOCK;
       const words = await this.#words(row.start + first, Math.min(row.count - first, WORDS_PER_BLOCK));
-      const places: Place[] = [];
+      const entries: IndexEntry[] = [];
       for (const word of words) {
         const [offset, mark] = [offsetOf(word, this.from), markOf(word)];
-        if (mark !== MARKS.none && offset > after && offset < before) places.push({ offset, mark });
+        if (mark !== MARKS.none && offset > after && offset < before) entries.push({ offset, mark });
       }
-      found.push(places);
-      left -= places.length;
+      found.push(entries);
+      left -= entries.length;
     }
     return found.reverse().flat().slice(-max);
   }
 
   /** Counts the markers of a stream before one of its entries. */
-  async #countMarkers(row: StreamPlaces, end: number): Promise<number> {
+  async #countMarkers(row: StreamEntries, end: number): Promise<number> {
     const blocks = Math.floor((end - row.start) / WORDS_PER_BLOCK);
     const first = row.start + blocks * WORDS_PER_BLOCK;
     const counts = await this.#markersByBlock(row);
@@ -202,7 +202,7 @@ export class PlaceFile implements FileRange {
   }
 
   /** Counts the markers of a stream before each of its blocks. A file never changes, so the result is cached. */
-  async #markersByBlock({ start, count }: StreamPlaces): Promise<Uint32Array> {
+  async #markersByBlock({ start, count }: StreamEntries): Promise<Uint32Array> {
     const known = this.#markersBefore.get(start);
     if (known !== undefined) return known;
     const blocks = Math.floor(count / WORDS_PER_BLOCK);
@@ -234,7 +234,7 @@ export class PlaceFile implements FileRange {
   }
 
   /** Returns the number of a stream's first entry at or after an offset. */
-  async #placeAt(row: StreamPlaces, offset: Offset): Promise<number> {
+  async #entryAt(row: StreamEntries, offset: Offset): Promise<number> {
     const end = row.start + row.count;
     if (offset <= this.from) return row.start;
     if (offset >= this.to) return end;
@@ -245,7 +245,7 @@ export class PlaceFile implements FileRange {
   }
 
   /** Returns the number of an entry at most one block before a stream's first entry at or after an offset. */
-  async #near({ start, count }: StreamPlaces, offset: Offset): Promise<number> {
+  async #near({ start, count }: StreamEntries, offset: Offset): Promise<number> {
     let low = start;
     for (let high = start + count; high - low > WORDS_PER_BLOCK; ) {
       const middle = (low + high) >>> 1;
@@ -256,7 +256,7 @@ export class PlaceFile implements FileRange {
     return low;
   }
 
-  async #row(a: number, b: number): Promise<StreamPlaces | undefined> {
+  async #row(a: number, b: number): Promise<StreamEntries | undefined> {
     const fences = this.#fences;
     let low = 0;
     let high = fences.length;
@@ -283,7 +283,7 @@ export class PlaceFile implements FileRange {
 
   async #words(start: number, count: number): Promise<Uint32Array> {
     const skipped = start % WORDS_PER_BLOCK;
-    const block = this.#layout.placesAt + Math.floor(start / WORDS_PER_BLOCK);
+    const block = this.#layout.entriesAt + Math.floor(start / WORDS_PER_BLOCK);
     return (await readWords(this.#file, this.path, block, skipped + count)).subarray(skipped);
   }
 }
@@ -317,7 +317,7 @@ export class Runs implements FileRange {
   #row = 0;
   /** The same for `words`: the numbers of the first entry that was read, and of the next one. */
   #wordsFrom = 0;
-  #place = 0;
+  #entry = 0;
   /** The number of this stream's entries after the run. */
   #left = 0;
 
@@ -340,11 +340,11 @@ export class Runs implements FileRange {
       this.#left = this.#rows.getUint32(at + 12, true);
       this.#row += 1;
     }
-    this.start = this.#place - this.#wordsFrom;
+    this.start = this.#entry - this.#wordsFrom;
     if (this.start === this.words.length) return this.#readWords();
     const count = Math.min(this.#left, this.words.length - this.start);
     this.end = this.start + count;
-    this.#place += count;
+    this.#entry += count;
     this.#left -= count;
     return true;
   }
@@ -357,15 +357,15 @@ export class Runs implements FileRange {
   }
 
   async #readWords(): Promise<boolean> {
-    const { places, placesAt } = this.#layout;
-    const count = Math.min(CHUNK_BLOCKS * WORDS_PER_BLOCK, places - this.#place);
+    const { entries, entriesAt } = this.#layout;
+    const count = Math.min(CHUNK_BLOCKS * WORDS_PER_BLOCK, entries - this.#entry);
     // A row that claims more entries than there are would cause an endless loop.
     if (count <= 0)
       throw new StorageError('CORRUPT', 'a stream index file has fewer entries than its streams claim', {
         file: this.#path,
       });
-    this.words = await readWords(this.#file, this.#path, placesAt + this.#place / WORDS_PER_BLOCK, count);
-    this.#wordsFrom = this.#place;
+    this.words = await readWords(this.#file, this.#path, entriesAt + this.#entry / WORDS_PER_BLOCK, count);
+    this.#wordsFrom = this.#entry;
     return this.next();
   }
 }
@@ -377,16 +377,16 @@ function rowAt(stream: number): number {
 }
 
 /** Writes a file from index entries that come in the order of their streams' hashes, and of their offsets. */
-export class PlaceFileWriter {
+export class IndexFileWriter {
   readonly #file: File;
   readonly #range: FileRange;
   readonly #secret: HashSecret;
   readonly #streams: BlockWriter;
-  readonly #places: BlockWriter;
-  readonly #placesAt: number;
+  readonly #entries: BlockWriter;
+  readonly #entriesAt: number;
   readonly #fences: number[] = [];
   #streamCount = 0;
-  #placeCount = 0;
+  #entryCount = 0;
   /** The hash of the last entry's stream, and the number of its entries. */
   #a = 0;
   #b = 0;
@@ -397,9 +397,9 @@ export class PlaceFileWriter {
     this.#file = file;
     this.#range = range;
     this.#secret = secret;
-    this.#placesAt = 1 + Math.ceil(streamsMax / STREAMS_PER_BLOCK);
+    this.#entriesAt = 1 + Math.ceil(streamsMax / STREAMS_PER_BLOCK);
     this.#streams = new BlockWriter(file, 1);
-    this.#places = new BlockWriter(file, this.#placesAt);
+    this.#entries = new BlockWriter(file, this.#entriesAt);
   }
 
   /** Adds an entry. @param word The result of wordOf(), relative to the first offset of this file. */
@@ -409,32 +409,32 @@ export class PlaceFileWriter {
       this.#a = a;
       this.#b = b;
     }
-    this.#places.word(word);
+    this.#entries.word(word);
     this.#ownCount += 1;
   }
 
   /** Writes the buffered blocks to the file. To be called every few thousand entries. */
   async write(): Promise<void> {
     await this.#streams.write();
-    await this.#places.write();
+    await this.#entries.write();
   }
 
   #endStream(): void {
     if (this.#ownCount === 0) return;
     if (this.#streamCount % STREAMS_PER_BLOCK === 0) this.#fences.push(this.#a);
-    for (const word of [this.#a, this.#b, this.#placeCount, this.#ownCount]) this.#streams.word(word);
+    for (const word of [this.#a, this.#b, this.#entryCount, this.#ownCount]) this.#streams.word(word);
     this.#streamCount += 1;
-    this.#placeCount += this.#ownCount;
+    this.#entryCount += this.#ownCount;
     this.#ownCount = 0;
     // A block of streams has no room for a part of the next one.
     if (this.#streamCount % STREAMS_PER_BLOCK === 0) this.#streams.endBlock();
   }
 
-  /** Completes the file, which is durable when this resolves. @param trims Words as PlaceFile.trims() yields them. */
+  /** Completes the file, which is durable when this resolves. @param trims Words as IndexFile.trims() yields them. */
   async finish(trims: AsyncIterable<Uint32Array> | Iterable<Uint32Array>): Promise<void> {
     this.#endStream();
     await this.#streams.end();
-    const fencesAt = await this.#places.end();
+    const fencesAt = await this.#entries.end();
     const fences = new BlockWriter(this.#file, fencesAt);
     for (const fence of this.#fences) fences.word(fence);
     const trimsAt = await fences.end();
@@ -452,7 +452,7 @@ export class PlaceFileWriter {
     view.setInt32(4, this.#secret[0], true);
     view.setInt32(8, this.#secret[1], true);
     const { from, to } = this.#range;
-    const counts = [this.#streamCount, this.#placeCount, this.#placesAt, fencesAt, trimsAt, trimWords / TRIM_WORDS];
+    const counts = [this.#streamCount, this.#entryCount, this.#entriesAt, fencesAt, trimsAt, trimWords / TRIM_WORDS];
     const numbers = [from, to, ...counts];
     for (const [at, number] of numbers.entries()) view.setBigUint64(12 + 8 * at, BigInt(number), true);
     seal(header);

@@ -6,18 +6,18 @@
 import { type Disk, isStorageError, type Offset } from '../../../storage/index.ts';
 import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
-import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import {
   FILE_SPAN_MAX,
   type FileRange,
+  IndexFile,
+  IndexFileWriter,
   markOf,
   offsetOf,
-  PlaceFile,
-  PlaceFileWriter,
   type Runs,
   wordOf,
-} from './place-file.ts';
-import { MARKS, type Mark, type Place, Places, type WantedMarkers } from './places.ts';
+} from './index-file.ts';
+import { type IndexEntry, IndexRange, MARKS, type Mark, type WantedMarkers } from './index-range.ts';
+import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import { trimmedBefore, visitStreams } from './stream-records.ts';
 import { type Trim, trimsIn, wordsOfTrims } from './trims.ts';
 
@@ -25,10 +25,10 @@ const JOINED = 8;
 const NAME = /^(\d+)-(\d+)\.streams$/;
 const UNFINISHED = '.tmp';
 /** The number of entries read or written before yielding to the event loop. They take about 1 ms. */
-const PLACES_PER_TURN = 10_000;
+const ENTRIES_PER_CHUNK = 10_000;
 const DIGIT_BITS = 16;
 
-export interface PlaceFilesParts {
+export interface IndexFilesParts {
   readonly disk: Disk;
   readonly directory: string;
   readonly timers: Pick<Timers, 'soon'>;
@@ -51,9 +51,9 @@ interface WantedFiles {
 }
 
 /** Like visitStreams(), but skips records that only look like markers. They are part of no stream. */
-export function visitPlaces(
+export function visitEntries(
   batch: Uint8Array,
-  { markersFrom = 0 }: Pick<PlaceFilesParts, 'markersFrom'>,
+  { markersFrom = 0 }: Pick<IndexFilesParts, 'markersFrom'>,
   visit: Parameters<typeof visitStreams>[1],
 ): void {
   visitStreams(batch, (offset, key, mark, record) => {
@@ -61,17 +61,17 @@ export function visitPlaces(
   });
 }
 
-export class PlaceFiles {
-  readonly #parts: PlaceFilesParts;
+export class IndexFiles {
+  readonly #parts: IndexFilesParts;
   /** The files, oldest first. Offsets between two files have no record of a stream. */
-  #files: readonly PlaceFile[];
-  #dropped: readonly PlaceFile[] = [];
+  #files: readonly IndexFile[];
+  #dropped: readonly IndexFile[] = [];
   /** The running searches. They may still read files that have been replaced. */
   readonly #searches = new Set<Promise<unknown>>();
   /** The latest change of the files. Changes run one at a time. */
   #change: Promise<unknown> = Promise.resolve();
 
-  private constructor(parts: PlaceFilesParts, files: readonly PlaceFile[]) {
+  private constructor(parts: IndexFilesParts, files: readonly IndexFile[]) {
     this.#parts = parts;
     this.#files = files;
   }
@@ -80,7 +80,7 @@ export class PlaceFiles {
    * Opens the files that cover all records of streams from the start of the log up to some offset. Others are removed,
    * and their contents are read from the log again.
    */
-  static async open(parts: PlaceFilesParts, logStart: Offset, wanted: WantedFiles): Promise<PlaceFiles> {
+  static async open(parts: IndexFilesParts, logStart: Offset, wanted: WantedFiles): Promise<IndexFiles> {
     const { secret, logEnd = Number.POSITIVE_INFINITY } = wanted;
     const { disk, directory, span } = parts;
     const names = (await disk.list(directory)).map(({ name }) => name);
@@ -90,13 +90,13 @@ export class PlaceFiles {
     });
     // If two files begin at the same offset, the longer one was merged from the shorter one.
     ranges.sort((x, y) => x.from - y.from || y.to - x.to);
-    const files: PlaceFile[] = [];
+    const files: IndexFile[] = [];
     const useless = names.filter((name) => name.endsWith(`.streams${UNFINISHED}`));
     let isFileLost = false;
     for (const { name, from, to } of ranges) {
       const next = files.at(-1)?.to ?? Math.floor(logStart / span) * span;
       // A range without records of streams has no file, for example inside a gap of a copy.
-      isFileLost ||= from > next && (await hasPlaces(parts, Math.max(next, logStart), from));
+      isFileLost ||= from > next && (await hasEntries(parts, Math.max(next, logStart), from));
       const isWanted = !isFileLost && to > logStart && to <= logEnd && (files.length === 0 || from >= next);
       const file = isWanted ? await openOrSkip(disk, `${directory}/${name}`) : undefined;
       const [a, b] = secret ?? files[0]?.secret ?? file?.secret ?? [];
@@ -108,19 +108,19 @@ export class PlaceFiles {
       }
     }
     for (const name of useless) await disk.remove(`${directory}/${name}`);
-    return new PlaceFiles(parts, files);
+    return new IndexFiles(parts, files);
   }
 
   /** Returns an empty set of files, for an index that has stored nothing yet. */
-  static none(parts: PlaceFilesParts): PlaceFiles {
-    return new PlaceFiles(parts, []);
+  static none(parts: IndexFilesParts): IndexFiles {
+    return new IndexFiles(parts, []);
   }
 
-  get timers(): PlaceFilesParts['timers'] {
+  get timers(): IndexFilesParts['timers'] {
     return this.#parts.timers;
   }
 
-  /** See PlaceFilesParts. */
+  /** See IndexFilesParts. */
   get markersFrom(): Offset | undefined {
     return this.#parts.markersFrom;
   }
@@ -144,12 +144,12 @@ export class PlaceFiles {
 
   /** Calls `visit` for each run of entries in each file, oldest file first. */
   async each(visit: (run: Runs) => void): Promise<void> {
-    const turns = new Turns(this.#parts.timers);
+    const chunks = new ChunkCounter(this.#parts.timers);
     for (const file of this.#files) {
       const runs = file.runs();
       for (let more = await runs.next(); more; ) {
         visit(runs);
-        if (turns.isDue(runs.end - runs.start)) await turns.next();
+        if (chunks.isDue(runs.end - runs.start)) await chunks.next();
         const next = runs.next();
         // An await for each run would take longer than its work.
         more = typeof next === 'boolean' ? next : await next;
@@ -168,7 +168,7 @@ export class PlaceFiles {
   async markAt(offset: Offset): Promise<Mark | undefined> {
     let found: Mark | undefined;
     await this.#parts.read(offset, offset + 1, (batch) => {
-      visitPlaces(batch, this.#parts, (each, _key, mark) => {
+      visitEntries(batch, this.#parts, (each, _key, mark) => {
         if (each === offset) found = mark;
       });
       return undefined;
@@ -177,12 +177,12 @@ export class PlaceFiles {
   }
 
   /** Returns the first `max` entries of a stream between two offsets, both excluded. */
-  find(hash: KeyHash, after: Offset, before: Offset, max: number): Promise<readonly Place[]> {
+  find(hash: KeyHash, after: Offset, before: Offset, max: number): Promise<readonly IndexEntry[]> {
     return this.#search(() => this.#find(hash, after, before, max));
   }
 
   /** Returns the last entry of a stream between two offsets, both excluded. @param isRecord Skips markers. */
-  findLast(hash: KeyHash, after: Offset, before: Offset, isRecord: boolean): Promise<Place | undefined> {
+  findLast(hash: KeyHash, after: Offset, before: Offset, isRecord: boolean): Promise<IndexEntry | undefined> {
     return this.#search(async () => {
       for (const file of this.#files.toReversed()) {
         if (file.from >= before || file.to <= after + 1) continue;
@@ -205,15 +205,15 @@ export class PlaceFiles {
   }
 
   /** Returns the wanted markers of a stream, in order. */
-  findMarkers(hash: KeyHash, { after, before, max }: WantedMarkers): Promise<readonly Place[]> {
+  findMarkers(hash: KeyHash, { after, before, max }: WantedMarkers): Promise<readonly IndexEntry[]> {
     return this.#search(async () => {
-      const found: (readonly Place[])[] = [];
+      const found: (readonly IndexEntry[])[] = [];
       let left = max;
       for (const file of this.#files.toReversed()) {
         if (file.from >= before || file.to <= after + 1 || left === 0) continue;
-        const places = await file.findMarkers(hash, { after, before, max: left });
-        found.push(places);
-        left -= places.length;
+        const entries = await file.findMarkers(hash, { after, before, max: left });
+        found.push(entries);
+        left -= entries.length;
       }
       return found.reverse().flat();
     });
@@ -226,48 +226,48 @@ export class PlaceFiles {
 
   /** Runs a search. If it finds a damaged file, it rebuilds the file and searches again. */
   async #search<T>(begin: () => Promise<T>): Promise<T> {
-    for (let mended: string | undefined; ; ) {
+    for (let rebuilt: string | undefined; ; ) {
       const search = begin();
       this.#searches.add(search);
       try {
         return await search;
       } catch (error) {
         // If a file fails again right after it was rebuilt, the disk is at fault.
-        if (!isStorageError(error, 'CORRUPT') || error.file === mended) throw error;
-        mended = error.file;
+        if (!isStorageError(error, 'CORRUPT') || error.file === rebuilt) throw error;
+        rebuilt = error.file;
       } finally {
         this.#searches.delete(search);
       }
-      await this.#inTurn(() => this.#mend(mended));
+      await this.#serialized(() => this.#rebuild(rebuilt));
     }
   }
 
-  async #find(hash: KeyHash, after: Offset, before: Offset, max: number): Promise<readonly Place[]> {
-    const found: Place[] = [];
+  async #find(hash: KeyHash, after: Offset, before: Offset, max: number): Promise<readonly IndexEntry[]> {
+    const found: IndexEntry[] = [];
     for (const file of this.#files) {
       if (file.to <= after + 1 || found.length >= max) continue;
       if (file.from >= before) break;
-      for (const place of await file.find(hash, after, max - found.length))
-        if (place.offset < before) found.push(place);
+      for (const entry of await file.find(hash, after, max - found.length))
+        if (entry.offset < before) found.push(entry);
     }
     return found;
   }
 
   /** Writes a file for a range after the last one. */
-  add(range: Places, secret: HashSecret): Promise<void> {
-    return this.#inTurn(async () => this.#replace([], [await this.#store(range, secret)]));
+  add(range: IndexRange, secret: HashSecret): Promise<void> {
+    return this.#serialized(async () => this.#replace([], [await this.#store(range, secret)]));
   }
 
-  async #store(range: Places, secret: HashSecret): Promise<PlaceFile> {
+  async #store(range: IndexRange, secret: HashSecret): Promise<IndexFile> {
     const { hashes, words, order } = await this.#sorted(range);
     const trims = [wordsOfTrims(range.trims)];
     return this.#write(range, secret, order.length, trims, async (writer) => {
-      const turns = new Turns(this.#parts.timers);
+      const chunks = new ChunkCounter(this.#parts.timers);
       for (const at of order) {
         writer.add(hashes[0][at]!, hashes[1][at]!, words[at]!);
-        if (!turns.isDue(1)) continue;
+        if (!chunks.isDue(1)) continue;
         await writer.write();
-        await turns.next();
+        await chunks.next();
       }
     });
   }
@@ -277,19 +277,19 @@ export class PlaceFiles {
    * @param forgotten Streams that were deleted below this offset are left out.
    */
   join(forgotten: Offset = 0): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       for (let files = this.#joinable(); files !== undefined; files = this.#joinable()) {
         try {
           await this.#replace(files, [await this.#joined(files, forgotten)]);
         } catch (error) {
           if (!isStorageError(error, 'CORRUPT')) throw error;
-          await this.#mend(error.file);
+          await this.#rebuild(error.file);
         }
       }
     });
   }
 
-  #joined(files: readonly PlaceFile[], forgotten: Offset): Promise<PlaceFile> {
+  #joined(files: readonly IndexFile[], forgotten: Offset): Promise<IndexFile> {
     const [{ from, secret }, { to }] = [files[0]!, files.at(-1)!];
     const streamsMax = files.reduce((sum, { streams }) => sum + streams, 0);
     return this.#write({ from, to }, secret, streamsMax, trimsOf(files), (writer) =>
@@ -298,17 +298,17 @@ export class PlaceFiles {
   }
 
   /** Rebuilds a damaged file from the log, as one file per range. They are merged later. */
-  async #mend(path: string | undefined): Promise<void> {
+  async #rebuild(path: string | undefined): Promise<void> {
     const damaged = this.#files.find((file) => file.path === path);
     // The file was replaced meanwhile.
     if (damaged === undefined) return;
     const { secret } = damaged;
-    const made: PlaceFile[] = [];
+    const made: IndexFile[] = [];
     const hash = { a: 0, b: 0 };
     for (let { from } = damaged; from < damaged.to; from += this.span) {
-      const range = new Places(from, this.span);
+      const range = new IndexRange(from, this.span);
       await this.#parts.read(from, range.to, (batch) => {
-        visitPlaces(batch, this.#parts, (offset, key, mark, record) => {
+        visitEntries(batch, this.#parts, (offset, key, mark, record) => {
           if (offset < range.from || offset >= range.to) return;
           hashKey(secret, key, hash);
           if (mark >= MARKS.trim) range.addTrim({ ...hash, offset, first: trimmedBefore(record) });
@@ -321,7 +321,7 @@ export class PlaceFiles {
     await this.#replace([damaged], made);
   }
 
-  #inTurn(change: () => Promise<void>): Promise<void> {
+  #serialized(change: () => Promise<void>): Promise<void> {
     const changed = this.#change.then(change);
     // The caller gets the failure, and the next change runs regardless.
     this.#change = changed.catch(() => undefined);
@@ -329,7 +329,7 @@ export class PlaceFiles {
   }
 
   /** Returns adjacent files that fill a longer range, preferring the shortest such range. */
-  #joinable(): readonly PlaceFile[] | undefined {
+  #joinable(): readonly IndexFile[] | undefined {
     for (let span = this.span * JOINED; span <= FILE_SPAN_MAX; span *= JOINED) {
       for (const { to: end } of this.#files) {
         if (end % span !== 0) continue;
@@ -341,9 +341,9 @@ export class PlaceFiles {
   }
 
   /** Merges the entries of several files, given oldest first, by stream. */
-  async #merge(files: readonly PlaceFile[], writer: PlaceFileWriter, forgotten: Offset): Promise<void> {
+  async #merge(files: readonly IndexFile[], writer: IndexFileWriter, forgotten: Offset): Promise<void> {
     const { from } = files[0]!;
-    const turns = new Turns(this.#parts.timers);
+    const chunks = new ChunkCounter(this.#parts.timers);
     let left: Runs[] = [];
     for (const file of files) {
       const runs = file.runs();
@@ -366,15 +366,15 @@ export class PlaceFiles {
       const next = least.next();
       const more = typeof next === 'boolean' ? next : await next;
       if (!more) left = left.filter((runs) => runs !== least);
-      if (!turns.isDue(end - start)) continue;
+      if (!chunks.isDue(end - start)) continue;
       await writer.write();
-      await turns.next();
+      await chunks.next();
     }
   }
 
   /** Removes the files that end below an offset. */
   trim(logStart: Offset): Promise<void> {
-    return this.#inTurn(() => {
+    return this.#serialized(() => {
       const old = this.#files.filter(({ to }) => to <= logStart);
       return this.#replace(old, []);
     });
@@ -398,15 +398,15 @@ export class PlaceFiles {
     secret: HashSecret,
     streamsMax: number,
     trims: AsyncIterable<Uint32Array> | Iterable<Uint32Array>,
-    fill: (writer: PlaceFileWriter) => Promise<void>,
-  ): Promise<PlaceFile> {
+    fill: (writer: IndexFileWriter) => Promise<void>,
+  ): Promise<IndexFile> {
     const { disk, directory } = this.#parts;
     const path = `${directory}/${range.from}-${range.to}.streams`;
     const unfinished = path + UNFINISHED;
     await removeIfThere(disk, unfinished);
     const file = await disk.open(unfinished, 'create');
     try {
-      const writer = new PlaceFileWriter(file, range, secret, streamsMax);
+      const writer = new IndexFileWriter(file, range, secret, streamsMax);
       await fill(writer);
       await writer.finish(trims);
     } catch (error) {
@@ -416,10 +416,10 @@ export class PlaceFiles {
     }
     await file.close();
     await disk.rename(unfinished, path);
-    return PlaceFile.open(disk, path);
+    return IndexFile.open(disk, path);
   }
 
-  async #replace(replaced: readonly PlaceFile[], by: readonly PlaceFile[]): Promise<void> {
+  async #replace(replaced: readonly IndexFile[], by: readonly IndexFile[]): Promise<void> {
     const left = this.#files.filter((file) => !replaced.includes(file));
     this.#files = [...left, ...by].sort((x, y) => x.from - y.from);
     const old = [...this.#dropped, ...replaced];
@@ -433,12 +433,12 @@ export class PlaceFiles {
   }
 
   /** Sorts the entries of a range by hash. It uses a radix sort, since comparing 262,144 records would take longer. */
-  async #sorted(range: Places): Promise<SortedPlaces> {
+  async #sorted(range: IndexRange): Promise<SortedEntries> {
     const hashes = [new Uint32Array(this.span), new Uint32Array(this.span)] as const;
     const words = new Uint32Array(this.span);
     let count = 0;
-    for (let first = range.from; first < range.to; first += PLACES_PER_TURN) {
-      range.visit(first, first + PLACES_PER_TURN, (offset, a, b, mark) => {
+    for (let first = range.from; first < range.to; first += ENTRIES_PER_CHUNK) {
+      range.visit(first, first + ENTRIES_PER_CHUNK, (offset, a, b, mark) => {
         hashes[0][count] = a;
         hashes[1][count] = b;
         words[count] = wordOf(offset, range.from, mark);
@@ -464,38 +464,38 @@ function lastDeletionIn(all: readonly Runs[], a: number, b: number, before: Offs
   return last;
 }
 
-async function* trimsOf(files: readonly PlaceFile[]): AsyncGenerator<Uint32Array> {
+async function* trimsOf(files: readonly IndexFile[]): AsyncGenerator<Uint32Array> {
   for (const file of files) yield* file.trims();
 }
 
 /** `order` lists the positions in `hashes` and `words` in sorted order. */
-interface SortedPlaces {
+interface SortedEntries {
   readonly hashes: readonly [Uint32Array, Uint32Array];
   readonly words: Uint32Array;
   readonly order: Uint32Array;
 }
 
 /** Counts the work done since the last yield to the event loop. */
-class Turns {
-  readonly #timers: PlaceFilesParts['timers'];
-  #left = PLACES_PER_TURN;
+class ChunkCounter {
+  readonly #timers: IndexFilesParts['timers'];
+  #left = ENTRIES_PER_CHUNK;
 
-  constructor(timers: PlaceFilesParts['timers']) {
+  constructor(timers: IndexFilesParts['timers']) {
     this.#timers = timers;
   }
 
-  isDue(places: number): boolean {
-    this.#left -= places;
+  isDue(entries: number): boolean {
+    this.#left -= entries;
     return this.#left <= 0;
   }
 
   next(): Promise<void> {
-    this.#left = PLACES_PER_TURN;
+    this.#left = ENTRIES_PER_CHUNK;
     return new Promise((resolve) => this.#timers.soon(resolve));
   }
 }
 
-function* sorted([a, b]: SortedPlaces['hashes'], count: number): Chunked<Uint32Array> {
+function* sorted([a, b]: SortedEntries['hashes'], count: number): Chunked<Uint32Array> {
   let order = new Uint32Array(count);
   for (let at = 0; at < count; at += 1) order[at] = at;
   for (const hash of [b, a]) {
@@ -507,14 +507,14 @@ function* sorted([a, b]: SortedPlaces['hashes'], count: number): Chunked<Uint32A
 function* sortedByDigit(order: Uint32Array, hash: Uint32Array, shift: number): Chunked<Uint32Array<ArrayBuffer>> {
   const mask = 2 ** DIGIT_BITS - 1;
   const starts = new Uint32Array(mask + 2);
-  for (let first = 0; first < order.length; first += PLACES_PER_TURN) {
-    for (const at of order.subarray(first, first + PLACES_PER_TURN)) starts[((hash[at]! >>> shift) & mask) + 1]! += 1;
+  for (let first = 0; first < order.length; first += ENTRIES_PER_CHUNK) {
+    for (const at of order.subarray(first, first + ENTRIES_PER_CHUNK)) starts[((hash[at]! >>> shift) & mask) + 1]! += 1;
     yield;
   }
   for (let digit = 1; digit <= mask; digit += 1) starts[digit]! += starts[digit - 1]!;
   const result = new Uint32Array(order.length);
-  for (let first = 0; first < order.length; first += PLACES_PER_TURN) {
-    for (const at of order.subarray(first, first + PLACES_PER_TURN)) {
+  for (let first = 0; first < order.length; first += ENTRIES_PER_CHUNK) {
+    for (const at of order.subarray(first, first + ENTRIES_PER_CHUNK)) {
       const digit = (hash[at]! >>> shift) & mask;
       result[starts[digit]!] = at;
       starts[digit]! += 1;
@@ -525,11 +525,11 @@ function* sortedByDigit(order: Uint32Array, hash: Uint32Array, shift: number): C
 }
 
 /** Whether the log has a record of a stream at an offset in [from, to). */
-async function hasPlaces(parts: PlaceFilesParts, from: Offset, to: Offset): Promise<boolean> {
+async function hasEntries(parts: IndexFilesParts, from: Offset, to: Offset): Promise<boolean> {
   let isFound = false;
   await parts.read(from, to, (batch) => {
     if (isFound) return undefined;
-    visitPlaces(batch, parts, (offset) => {
+    visitEntries(batch, parts, (offset) => {
       isFound ||= offset >= from && offset < to;
     });
     return undefined;
@@ -541,9 +541,9 @@ async function removeIfThere(disk: Disk, path: string): Promise<void> {
   if ((await disk.stat(path)) !== undefined) await disk.remove(path);
 }
 
-async function openOrSkip(disk: Disk, path: string): Promise<PlaceFile | undefined> {
+async function openOrSkip(disk: Disk, path: string): Promise<IndexFile | undefined> {
   try {
-    return await PlaceFile.open(disk, path);
+    return await IndexFile.open(disk, path);
   } catch (error) {
     if (isStorageError(error, 'CORRUPT')) return undefined;
     throw error;

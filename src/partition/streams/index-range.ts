@@ -19,7 +19,7 @@ export const SPAN: number = 2 ** 18;
 export const MARKS = { none: 0, close: 1, delete: 2, other: 3, create: 4, trim: 5, clear: 6 } as const;
 export type Mark = (typeof MARKS)[keyof typeof MARKS];
 
-export interface Place {
+export interface IndexEntry {
   readonly offset: Offset;
   readonly mark: Mark;
 }
@@ -40,7 +40,7 @@ const SLOTS_MIN = 1_024;
 const MARK_BITS = 2;
 const DISTANCE_MAX = 2 ** 30 - 1;
 
-export class Places {
+export class IndexRange {
   readonly from: Offset;
   /** The offset after the last one of the range. */
   readonly to: Offset;
