@@ -16,6 +16,7 @@ import { REGION_MUTANTS } from './list/regions.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
 import { STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
+import { WAIT_MUTANTS } from './list/waits.ts';
 import type { Mutant, TestedMutant } from './mutant.ts';
 
 /** Those that a test finds. */
@@ -42,5 +43,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,
   ...JOB_MUTANTS,
+  ...WAIT_MUTANTS,
   ...REGION_MUTANTS,
 ];

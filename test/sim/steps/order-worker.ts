@@ -78,17 +78,37 @@ export class OrderWorker implements Work {
         return this.#oracle.parked(attempt);
       case 'sleep':
         return await attempt.job.sleep(name, random.below(LIMIT_MS_MAX));
-      case 'timeout': {
-        const answer = await attempt.job.waitFor<string>(name, { timeoutMs: random.below(LIMIT_MS_MAX) });
-        if (answer === undefined) this.#it.count('wait timed out');
-        return this.#oracle.answered(attempt.story, name, answer ?? TIMED_OUT);
-      }
+      case 'timeout':
+        return await this.#waitWithTimeout(attempt, name);
       case 'remind': {
         const { job, story } = attempt;
         const winner = await Promise.race([job.waitFor<string>(name), job.sleep(name, random.below(LIMIT_MS_MAX))]);
         if (winner !== undefined) this.#oracle.answered(story, name, winner);
         return this.#oracle.raceEnded(story, name, winner ?? 'the sleep');
       }
+    }
+  }
+
+  /** People seldom answer close to a deadline, so the worker sends answers itself, at a timeout and after it. */
+  async #waitWithTimeout({ job, story }: Attempt, name: string): Promise<void> {
+    const it = this.#it;
+    const { random, sdk } = it;
+    const send = async (): Promise<void> => {
+      await it.sleep(random.below(30));
+      story.questions.get(name)!.sent.add('worker');
+      const sent = await sdk.topic(TOPIC).queue(QUEUE).answer(job.id, name, 'worker').catch(none);
+      if (sent !== undefined) this.#oracle.answered(story, name, 'worker');
+    };
+    const isClose = random.chance(0.5);
+    const sending = isClose && send();
+    try {
+      const answer = await job.waitFor<string>(name, { timeoutMs: isClose ? 0 : random.below(LIMIT_MS_MAX) });
+      this.#oracle.answered(story, name, answer ?? TIMED_OUT);
+      if (answer !== undefined) return;
+      it.count('wait timed out');
+      await send();
+    } finally {
+      await sending;
     }
   }
 

@@ -92,7 +92,7 @@ class Shop {
   async #order(topicId: number, partitions: number): Promise<void> {
     const it = this.#it;
     const { random, sdk, world } = it;
-    const kinds = [...someParts(random), ...TIMED.filter(() => random.chance(0.5))];
+    const kinds = [...someParts(random), ...TIMED.filter((part) => part === 'timeout' || random.chance(0.5))];
     for (let made = 0; made === 0 || !world.isHealed; made += 1) {
       const parts = Array.from({ length: 1 + random.below(3) }, () => random.pick(kinds));
       const [value, partition] = [{ name: `order ${made}`, parts }, random.below(partitions)];
