@@ -27,6 +27,9 @@ import { CircuitBreaker } from './producer/circuit-breaker.ts';
 import { LeaderlessPartitions } from './producer/leaderless.ts';
 import { OneShotAppends } from './producer/one-shot.ts';
 import type { OpenProducer } from './producer/topic-producer.ts';
+import type { Job } from './queue/job.ts';
+import { ClientQueue, type PriorityOptions, type WorkQueue } from './queue/work-queue.ts';
+import type { Worker } from './queue/worker.ts';
 import { bytes, type Codec } from './records/codec.ts';
 import {
   type AnyScheduledRecord,
@@ -58,6 +61,16 @@ export interface Client extends AsyncDisposable {
   topic(name: string): Topic<Uint8Array, Uint8Array>;
   /** With a codec, keys and values are encoded and decoded automatically. */
   topic<V, K = Uint8Array, In = V>(name: string, codec: Codec<V, K, In>): Topic<V, K, In>;
+  /**
+   * Like `queue.work()`, for several queues with one concurrency limit. Earlier queues have priority. Unless `strict`
+   * is set, a queue still gets one job for every nine from the queues before it.
+   * @throws LogError INVALID
+   */
+  work<V, K>(
+    queues: readonly WorkQueue<V, K>[],
+    handler: (job: Job<V, K>) => unknown,
+    options?: PriorityOptions<V, K>,
+  ): Worker;
   readonly admin: Admin;
   /** Iterates over the client's events from now on. Beyond 256 unread events, the oldest are dropped. */
   events(options?: { readonly signal?: AbortSignal | undefined }): AsyncIterable<ClientEvent>;
@@ -229,6 +242,15 @@ class PooledClient implements Client {
   events(options: { readonly signal?: AbortSignal | undefined } = {}): AsyncIterable<ClientEvent> {
     checkOptions('events()', options, { signal: true });
     return this.#hub.listen(options.signal);
+  }
+
+  work<V, K>(
+    queues: readonly WorkQueue<V, K>[],
+    handler: (job: Job<V, K>) => unknown,
+    options: PriorityOptions<V, K> = {},
+  ): Worker {
+    this.#checkOpen();
+    return ClientQueue.work(this.#core, queues, handler, options);
   }
 
   lock(name: string, options: LockOptions = {}): Promise<Lock> {

@@ -1,5 +1,6 @@
 /** What both entry points export: index.ts for Node.js, browser.ts for browsers. */
 export type {
+  Answered,
   DecodedHeader as RecordHeader,
   JobCounts,
   JobDetails,
@@ -87,8 +88,8 @@ export type { Outbox, OutboxOptions, Prepared, PreparedRecord, PrepareOptions } 
 export type { BatchAppender, BatchAppenderOptions } from './producer/batch-appender.ts';
 export type { AppendOptions, Producer } from './producer/producer.ts';
 export type { ProducerOptions } from './producer/producer-options.ts';
-export { type Job, type PostponeOptions, Reject, type RetryOptions } from './queue/job.ts';
-export type { JobsOptions, WorkOptions, WorkQueue } from './queue/work-queue.ts';
+export { type Job, type PostponeOptions, Reject, type RetryOptions, type WaitOptions } from './queue/job.ts';
+export type { JobsOptions, PriorityOptions, WorkOptions, WorkQueue } from './queue/work-queue.ts';
 export type { Worker } from './queue/worker.ts';
 export { bytes, type Codec, type Decoder, type Encoder, json, type RecordMeta, utf8 } from './records/codec.ts';
 export type { RecordBatch } from './records/decode.ts';

@@ -125,6 +125,18 @@ export class PartitionJobs implements JobHolder {
     return this.#hadJobs;
   }
 
+  /** Makes `hadJobs` true until the next response, because the last one is outdated. */
+  assumeJobs(): void {
+    this.#hadJobs = true;
+  }
+
+  /** Whether the last request succeeded, and none that was sent before `sinceMs` is overdue. */
+  isResponsive(sinceMs: number): boolean {
+    if (this.#silentSinceMs !== undefined) return false;
+    for (const { sentMs, isWaiting } of this.#inFlight.values()) if (!isWaiting && sentMs < sinceMs) return false;
+    return true;
+  }
+
   /** The monotonic time of the last request for jobs. */
   get askedMs(): number {
     return this.#askedMs;

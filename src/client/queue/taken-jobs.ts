@@ -29,6 +29,15 @@ export interface Taker {
   onLate(): void;
 }
 
+/** Connects a queue with the other queues of its worker. See PrioritizedJobs. */
+export interface Sharing {
+  readonly changes: Changes;
+  /** How many jobs the queue may request now. */
+  quota(): number;
+  /** Reports a job that was settled without a handler, and so has used a turn without starting. */
+  onSkipped(): void;
+}
+
 export interface QueueRef<V, K> {
   readonly topic: string;
   readonly queue: string;
@@ -42,6 +51,8 @@ const BEGIN_MS = 50;
 const TICK_MS = 250;
 /** A request reserves slots for at most this long. It may take longer, for example if its partition has no leader. */
 const RESERVED_MS = 250;
+/** A partition holds back the queues after its own for at most this long without a response. */
+const SILENT_MS = 1_000;
 /** Long polls end once the worker has been busy for this long, so that the next jobs go directly to other workers. */
 const BUSY_MS = 1_000;
 /**
@@ -58,7 +69,8 @@ export class TakenJobs<V, K> {
   readonly #ref: QueueRef<V, K>;
   readonly #taker: Taker;
   readonly #worker: string;
-  readonly #changes = new Changes();
+  readonly #sharing: Sharing | undefined;
+  readonly #changes: Changes;
   readonly #backoff: Backoff;
   readonly #stopWatching: () => void;
   readonly #ticks: TimerHandle;
@@ -82,10 +94,12 @@ export class TakenJobs<V, K> {
   readonly #offEnding: (() => void)[] = [];
   #isOver = false;
 
-  constructor(host: StreamHost, ref: QueueRef<V, K>, taker: Taker) {
+  constructor(host: StreamHost, ref: QueueRef<V, K>, taker: Taker, sharing?: Sharing) {
     this.#host = host;
     this.#ref = ref;
     this.#taker = taker;
+    this.#sharing = sharing;
+    this.#changes = sharing?.changes ?? new Changes();
     const { random, timers } = host.platform;
     this.#worker = [...random.bytes(16)].map((byte) => byte.toString(16).padStart(2, '0')).join('');
     this.#backoff = new Backoff(random, host.settings.backoff);
@@ -97,6 +111,26 @@ export class TakenJobs<V, K> {
   /** The lease duration: a worker that is silent for this long loses its jobs. */
   get holdMs(): number {
     return Math.max(0, ...this.#partitions.map(({ holdMs }) => holdMs));
+  }
+
+  get ref(): QueueRef<V, K> {
+    return this.#ref;
+  }
+
+  /** Whether it has stopped taking jobs. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  get hasBuffered(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Whether a request is likely to get jobs. That is assumed until the cluster responds, but not during an outage. */
+  get mayHaveJobs(): boolean {
+    if (this.#partitions.length === 0) return this.#troubleSinceMs === undefined;
+    const sinceMs = this.#host.platform.clock.monotonicMs() - SILENT_MS;
+    return this.#partitions.some((partition) => partition.hadJobs && partition.isResponsive(sinceMs));
   }
 
   /** Returns the next job once a slot is free, or undefined at the end. @throws LogError if the worker has failed. */
@@ -111,12 +145,17 @@ export class TakenJobs<V, K> {
         await pause;
         continue;
       }
-      const job = this.#waiting.shift();
-      // A lost job belongs to another worker.
-      if (job === undefined || job.isLost) continue;
-      job.begin();
-      return job;
+      const job = this.beginNext();
+      if (job !== undefined) return job;
     }
+  }
+
+  /** Starts the oldest buffered job. Returns undefined if there is none, or if it belongs to another worker by now. */
+  beginNext(): ClientJob<V, K> | undefined {
+    const job = this.#waiting.shift();
+    if (job === undefined || job.isLost) return undefined;
+    job.begin();
+    return job;
   }
 
   until(isReached: () => boolean): Promise<void> {
@@ -270,17 +309,19 @@ export class TakenJobs<V, K> {
     this.#hasNew = false;
     this.#watchWaiting(nowMs);
     this.#busySinceMs = room > this.#waiting.length ? undefined : (this.#busySinceMs ?? nowMs);
+    const wanted = Math.min(room, this.#sharing?.quota() ?? room);
     const able = this.#partitions.filter(({ mayAsk }) => mayAsk);
     if (able.length === 0) return;
     const reserved = this.#partitions.reduce((sum, each) => sum + each.reservedSince(nowMs - RESERVED_MS), 0);
-    let free = Math.max(0, room - this.#waiting.length - this.#converting - reserved);
-    let ahead = Math.min(free, Math.max(0, room - places));
-    const isDue = ({ askedMs, isWaiting }: PartitionJobs): boolean =>
-      !isWaiting && nowMs - askedMs >= TURN_MS * this.#partitions.length;
+    let free = Math.max(0, wanted - this.#waiting.length - this.#converting - reserved);
+    let ahead = Math.min(free, Math.max(0, wanted - places));
+    const isDue = (partition: PartitionJobs): boolean => this.#isDue(partition, nowMs);
     const settling = able.filter(({ mustSend }) => mustSend);
     const busy = able.filter((each) => each.hadJobs && !each.mustSend);
     if (settling.length === 0 && busy.length <= 1 && reserved === 0) {
-      if (free > 0) for (const partition of able) void partition.ask({ places: free, ahead, waits: true });
+      // Other queues wait to learn whether this one is empty, which a long poll would not tell.
+      const waits = ({ hadJobs }: PartitionJobs): boolean => this.#sharing === undefined || !hadJobs;
+      if (free > 0) for (const each of able) void each.ask({ places: free, ahead, waits: waits(each) });
       return;
     }
     // Partitions that are due for a poll come first, then those that must send a request anyway.
@@ -296,12 +337,22 @@ export class TakenJobs<V, K> {
     }
   }
 
+  /** Whether the partition has not been polled for a while. */
+  #isDue({ askedMs, isWaiting }: PartitionJobs, nowMs: number): boolean {
+    return !isWaiting && nowMs - askedMs >= TURN_MS * this.#partitions.length;
+  }
+
   #tick(): void {
+    const nowMs = this.#host.platform.clock.monotonicMs();
     const waiting = this.#partitions.filter(({ isWaiting }) => isWaiting);
-    const busyMs = this.#host.platform.clock.monotonicMs() - (this.#busySinceMs ?? Number.POSITIVE_INFINITY);
+    const busyMs = nowMs - (this.#busySinceMs ?? Number.POSITIVE_INFINITY);
     if (busyMs >= BUSY_MS) for (const partition of waiting) void partition.ask({ places: 0, ahead: 0, waits: false });
     // An idle worker, with a long poll on every partition, has nothing to do.
     else if (waiting.length < this.#partitions.length) this.#schedule();
+    if (this.#sharing === undefined) return;
+    // Jobs may have arrived unnoticed in a partition without a long poll.
+    for (const partition of busyMs >= BUSY_MS ? waiting : []) partition.assumeJobs();
+    for (const partition of this.#partitions) if (this.#isDue(partition, nowMs)) partition.assumeJobs();
   }
 
   // Jobs.
@@ -311,6 +362,7 @@ export class TakenJobs<V, K> {
     if (!isForQueue(held.record, this.#ref.queue)) {
       // If the settlement fails, the next worker repeats it.
       partition.settle(held, { how: 'ack' }).catch(() => undefined);
+      this.#sharing?.onSkipped();
       return;
     }
     try {
@@ -321,6 +373,7 @@ export class TakenJobs<V, K> {
       this.#hasNew = true;
       this.#changes.notify();
     } catch (error) {
+      this.#sharing?.onSkipped();
       // Another attempt would fail in the same way. If the settlement fails, the next worker repeats it.
       partition.settle(held, rejectionOf(error)).catch(() => undefined);
       this.#host.failures.report({

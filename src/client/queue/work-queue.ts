@@ -1,6 +1,6 @@
 /** A work queue of a topic, for workers. */
-import { type Answered, checkedFields, LogError, nameProblem } from '../../protocol/index.ts';
-import { checkOptions, integer } from '../connection/options.ts';
+import { type Answered, checkedFields, LogError, nameProblem, shown } from '../../protocol/index.ts';
+import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
@@ -17,6 +17,11 @@ export interface WorkOptions<V = unknown, K = unknown> {
   readonly signal?: AbortSignal | undefined;
   /** Called when a handler has failed, before the job is retried or dead-lettered. */
   readonly onFailed?: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
+}
+
+export interface PriorityOptions<V = unknown, K = unknown> extends WorkOptions<V, K> {
+  /** Serves a queue only while those before it are empty, so that it can starve. */
+  readonly strict?: boolean;
 }
 
 export interface JobsOptions {
@@ -43,6 +48,7 @@ export interface WorkQueue<V, K = Uint8Array> {
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
 }
 
+const WORK_OPTIONS: OptionNames<WorkOptions> = { concurrency: true, timeoutMs: true, signal: true, onFailed: true };
 const CONCURRENCY_DEFAULT = 10;
 const CONCURRENCY_MAX = 1_000;
 const TIMEOUT_MS_DEFAULT = 600_000;
@@ -62,9 +68,31 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
   }
 
   work(handler: (job: Job<V, K>) => unknown, options: WorkOptions<V, K> = {}): Worker {
-    checkOptions('work()', options, { concurrency: true, timeoutMs: true, signal: true, onFailed: true });
-    return new HandlerWorker(this.#host, this.#ref, {
-      handler: (job: Job<V, K>) => continueTrace(job, () => handler(job), this.#host.settings),
+    checkOptions('work()', options, WORK_OPTIONS);
+    return ClientQueue.work(this.#host, [this], handler, options);
+  }
+
+  /** Starts one worker for the queues, which are in the order of their priority. @throws LogError INVALID */
+  static work<V, K>(
+    host: StreamHost,
+    queues: readonly WorkQueue<V, K>[],
+    handler: (job: Job<V, K>) => unknown,
+    options: PriorityOptions<V, K>,
+  ): Worker {
+    checkOptions('work()', options, { ...WORK_OPTIONS, strict: true });
+    const { strict = false } = options;
+    if (typeof strict !== 'boolean') throw new LogError('INVALID', `strict is true or false, not ${shown(strict)}.`);
+    const isOwn = (queue: unknown): queue is ClientQueue<V, K> => queue instanceof ClientQueue && queue.#host === host;
+    if (!Array.isArray(queues) || queues.length === 0 || !queues.every(isOwn)) {
+      throw new LogError('INVALID', 'work() takes a list of one or more queues of this client, from topic().queue().');
+    }
+    const refs = queues.map((queue) => queue.#ref);
+    if (new Set(refs.map(({ topic, queue }) => `${topic}/${queue}`)).size < refs.length) {
+      throw new LogError('INVALID', 'work() takes each queue once.');
+    }
+    return new HandlerWorker(host, refs, {
+      handler: (job: Job<V, K>) => continueTrace(job, () => handler(job), host.settings),
+      strict,
       concurrency: integer('concurrency', options.concurrency ?? CONCURRENCY_DEFAULT, 1, CONCURRENCY_MAX),
       timeoutMs: integer('timeoutMs', options.timeoutMs ?? TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX),
       signal: options.signal,

@@ -19,7 +19,8 @@ import type { ClientJob } from './client-job.ts';
 import { textOf } from './failure.ts';
 import type { Job } from './job.ts';
 import { Pace } from './pace.ts';
-import { type QueueRef, TakenJobs } from './taken-jobs.ts';
+import { PrioritizedJobs } from './prioritized-jobs.ts';
+import { type QueueRef, TakenJobs, type Taker } from './taken-jobs.ts';
 
 /** A running worker, as returned by work(). */
 export interface Worker extends AsyncDisposable {
@@ -37,6 +38,7 @@ export interface LoopOptions {
 export interface HandlerOptions<V, K> {
   readonly concurrency: number;
   readonly timeoutMs: number;
+  readonly strict: boolean;
   readonly signal: AbortSignal | undefined;
   handler(job: Job<V, K>): unknown;
   readonly onFailed: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
@@ -170,25 +172,25 @@ export class JobLoop<V, K> implements OpenSubscription {
 export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   readonly closed: Promise<void>;
   readonly #host: StreamHost;
-  readonly #ref: QueueRef<V, K>;
   readonly #options: HandlerOptions<V, K>;
-  readonly #jobs: TakenJobs<V, K>;
+  readonly #jobs: TakenJobs<V, K> | PrioritizedJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
   readonly #pace = new Pace();
   #running = 0;
   #isDraining = false;
   #failure: LogError | undefined;
 
-  constructor(host: StreamHost, ref: QueueRef<V, K>, options: HandlerOptions<V, K>) {
+  constructor(host: StreamHost, refs: readonly QueueRef<V, K>[], options: HandlerOptions<V, K>) {
     this.#host = host;
-    this.#ref = ref;
     this.#options = options;
-    const { concurrency, signal } = options;
-    this.#jobs = new TakenJobs(host, ref, {
+    const { concurrency, strict, signal } = options;
+    const taker: Taker = {
       places: () => concurrency - this.#running,
       ahead: () => this.#pace.ahead(concurrency, Math.max(2, concurrency)),
       onLate: () => this.#pace.pause(),
-    });
+    };
+    this.#jobs =
+      refs.length === 1 ? new TakenJobs(host, refs[0]!, taker) : new PrioritizedJobs(host, refs, taker, strict);
     host.onSubscriptionOpened(this);
     this.closed = this.#run();
     // The application may await this promise later, or never.
@@ -222,7 +224,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
       for (let job = await this.#jobs.next(); job !== undefined; job = await this.#jobs.next()) this.#begin(job);
     } catch (error) {
       this.#failure = asLogError(error);
-      const { topic, queue } = this.#ref;
+      const { topic, queue } = this.#jobs.ref;
       this.#host.failures.report({ kind: 'worker-ended', topic, queue, error: this.#failure });
     }
     try {
@@ -302,12 +304,12 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
 
   async #report(job: ClientJob<V, K>, error: Error): Promise<void> {
     const { onFailed } = this.#options;
-    this.#host.failures.report(failureOf(job, this.#ref.queue, error), onFailed !== undefined);
+    this.#host.failures.report(failureOf(job, error), onFailed !== undefined);
     try {
-      await warnIfSlow(this.#host.platform, `onFailed of queue "${this.#ref.queue}"`, onFailed?.(job, error));
+      await warnIfSlow(this.#host.platform, `onFailed of queue "${job.queue}"`, onFailed?.(job, error));
     } catch (thrown) {
       const cause = new Error(`onFailed threw: ${textOf(thrown)}`, { cause: thrown });
-      this.#host.failures.report(failureOf(job, this.#ref.queue, cause));
+      this.#host.failures.report(failureOf(job, cause));
     }
   }
 
@@ -317,8 +319,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   }
 }
 
-function failureOf(job: Job<unknown, unknown>, queue: string, error: Error): Failure {
-  const { topic, partition, offset, id, deliveries } = job;
+function failureOf(job: Job<unknown, unknown>, error: Error): Failure {
+  const { topic, queue, partition, offset, id, deliveries } = job;
   return { kind: 'job-failed', topic, queue, partition, offset, job: id, deliveries, error };
 }
 

@@ -1,0 +1,146 @@
+/**
+ * The jobs that one worker takes from several queues, which share its slots. A queue requests jobs only while the
+ * queues before it seem empty, so jobs are not leased just to be returned. Unless the order is strict, a queue earns a
+ * turn for every JOBS_PER_TURN jobs that start from the queues before it, and then goes first for one job.
+ */
+import type { LogError } from '../../protocol/index.ts';
+import { Changes } from '../changes.ts';
+import type { Ending } from '../ending.ts';
+import type { StreamHost } from '../stream/stream.ts';
+import type { ClientJob } from './client-job.ts';
+import { type QueueRef, TakenJobs, type Taker } from './taken-jobs.ts';
+
+const JOBS_PER_TURN = 9;
+
+interface Lane<V, K> {
+  readonly jobs: TakenJobs<V, K>;
+  /** The jobs of earlier queues that have started while this one had jobs, less those that its turns have used. */
+  credit: number;
+  /** Whether its last request was limited in favor of another queue. */
+  isHeldBack: boolean;
+}
+
+export class PrioritizedJobs<V, K> {
+  readonly #host: StreamHost;
+  readonly #taker: Taker;
+  readonly #isStrict: boolean;
+  readonly #changes = new Changes();
+  readonly #lanes: readonly Lane<V, K>[];
+  #ref: QueueRef<V, K>;
+
+  constructor(host: StreamHost, refs: readonly QueueRef<V, K>[], taker: Taker, isStrict: boolean) {
+    this.#host = host;
+    this.#taker = taker;
+    this.#isStrict = isStrict;
+    this.#ref = refs[0]!;
+    this.#lanes = refs.map((ref, at) => {
+      const sharing = {
+        changes: this.#changes,
+        quota: () => this.#onRequest(this.#lanes[at]!),
+        onSkipped: () => this.#count(this.#lanes[at]!),
+      };
+      return { jobs: new TakenJobs(host, ref, taker, sharing), credit: 0, isHeldBack: false };
+    });
+  }
+
+  /** The queue that next() has used last. After an error, it is the one that failed. */
+  get ref(): QueueRef<V, K> {
+    return this.#ref;
+  }
+
+  /** See TakenJobs.next(). If one queue fails, all of them stop taking jobs. */
+  async next(): Promise<ClientJob<V, K> | undefined> {
+    for (;;) {
+      if (this.#ready === undefined) await this.#changes.until(() => this.#ready !== undefined);
+      const pause = this.#host.turns.next();
+      if (pause !== undefined) await pause;
+      const lane = this.#ready;
+      if (lane === undefined) continue;
+      this.#ref = lane.jobs.ref;
+      if (lane.jobs.isOver) {
+        this.end();
+        // This throws if the queue has failed.
+        return await lane.jobs.next();
+      }
+      const job = lane.jobs.beginNext();
+      if (job === undefined) continue;
+      this.#count(lane);
+      return job;
+    }
+  }
+
+  /** The queue that has ended, or whose job can start now. */
+  get #ready(): Lane<V, K> | undefined {
+    const over = this.#lanes.find(({ jobs }) => jobs.isOver);
+    if (over !== undefined || this.#taker.places() <= 0) return over;
+    const ready = this.#lanes.filter(({ jobs }) => jobs.hasBuffered);
+    return ready.find(({ credit }) => credit >= JOBS_PER_TURN) ?? ready[0];
+  }
+
+  #count(started: Lane<V, K>): void {
+    if (this.#isStrict) return;
+    started.credit = Math.max(0, started.credit - JOBS_PER_TURN);
+    for (const lane of this.#lanes.slice(this.#lanes.indexOf(started) + 1)) {
+      lane.credit = lane.jobs.mayHaveJobs ? lane.credit + 1 : 0;
+    }
+  }
+
+  /** Returns the quota of a queue that is about to request jobs. What it has learned may also unblock the others. */
+  #onRequest(asking: Lane<V, K>): number {
+    for (const lane of this.#lanes) {
+      if (lane === asking || !lane.isHeldBack || this.#quotaOf(lane) === 0) continue;
+      lane.isHeldBack = false;
+      lane.jobs.changed();
+    }
+    const quota = this.#quotaOf(asking);
+    asking.isHeldBack = quota === 0;
+    return quota;
+  }
+
+  /** How many jobs the queue may request now. */
+  #quotaOf(lane: Lane<V, K>): number {
+    const busy = this.#lanes.filter(({ jobs }) => jobs.mayHaveJobs);
+    const first = busy.find(({ credit }) => credit >= JOBS_PER_TURN) ?? busy[0];
+    if (first === undefined) return Number.POSITIVE_INFINITY;
+    if (first === lane && first !== busy[0]) return Math.floor(lane.credit / JOBS_PER_TURN);
+    // An empty queue before all busy ones keeps its long polls, so that its next job is noticed at once.
+    const isFirst =
+      first === lane || (!busy.includes(lane) && this.#lanes.indexOf(lane) < this.#lanes.indexOf(busy[0]!));
+    return isFirst ? Number.POSITIVE_INFINITY : 0;
+  }
+
+  until(isReached: () => boolean): Promise<void> {
+    return this.#changes.until(isReached);
+  }
+
+  changed(): void {
+    for (const { jobs } of this.#lanes) jobs.changed();
+  }
+
+  end(): void {
+    for (const { jobs } of this.#lanes) jobs.end();
+  }
+
+  limit(ending: Ending): void {
+    for (const { jobs } of this.#lanes) jobs.limit(ending);
+  }
+
+  get isStopped(): boolean {
+    return this.#lanes.some(({ jobs }) => jobs.isStopped);
+  }
+
+  get isTimeOver(): boolean {
+    return this.#lanes.some(({ jobs }) => jobs.isTimeOver);
+  }
+
+  /** Every queue gets to return its jobs, even if another one fails to. */
+  async leave(): Promise<void> {
+    for (const result of await Promise.allSettled(this.#lanes.map(({ jobs }) => jobs.leave()))) {
+      if (result.status === 'rejected') throw result.reason;
+    }
+  }
+
+  stop(why: LogError): void {
+    for (const { jobs } of this.#lanes) jobs.stop(why);
+  }
+}
