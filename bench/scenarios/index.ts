@@ -15,6 +15,7 @@ import { grow } from './grow.ts';
 import { growth } from './growth.ts';
 import { http } from './http.ts';
 import { idle } from './idle.ts';
+import { job } from './job.ts';
 import { latency } from './latency.ts';
 import { limit } from './limit.ts';
 import { memory } from './memory.ts';
@@ -61,6 +62,7 @@ export const SCENARIOS: readonly Scenario[] = [
   streams,
   work,
   turns,
+  job,
   failures,
   mirror,
   memory,
