@@ -3,6 +3,7 @@ import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
 import { FAILED_ATTEMPTS } from './failed-attempts.ts';
+import { ON_CALL } from './on-call.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
 import { QUEUE_SETTINGS } from './queue-settings.ts';
 
@@ -14,4 +15,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   DROP_JOBS,
   QUEUE_EXPIRY,
   FAILED_ATTEMPTS,
+  ON_CALL,
 ];
