@@ -77,7 +77,7 @@ export function jobDocument(job: ListedJob): ListedJob {
 }
 
 export function jobDetailsDocument(job: JobDetails): JobDetails {
-  return { ...jobDocument(job), ...withFields(job, ['record', 'waitsFor', 'steps', 'missing']) };
+  return { ...jobDocument(job), ...withFields(job, ['record', 'waitsFor', 'attempts', 'steps', 'missing']) };
 }
 
 export function queueDocument(queue: QueueInfo): QueueInfo {

@@ -1,6 +1,14 @@
 /** `logdrive queue job | run`: one job of a work queue. */
-import { escapeControls } from '../../src/base/control-characters.ts';
-import { type JobDetails, type JobRecord, type JobStep, type JobWait, stepsTopicOf } from '../../src/protocol/index.ts';
+import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
+import { formatError } from '../../src/base/error-info.ts';
+import {
+  type FailedAttempt,
+  type JobDetails,
+  type JobRecord,
+  type JobStep,
+  type JobWait,
+  stepsTopicOf,
+} from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command } from '../cli/command.ts';
 import { jobDetailsDocument } from '../cli/documents.ts';
 import { EXIT_OTHER, ExitError } from '../cli/exit.ts';
@@ -54,7 +62,7 @@ export const queueRun: Command = {
 };
 
 function describeJob(job: JobDetails): string {
-  const { state, deliveries, worker, deadSinceMs, waitsFor, error, record, steps = [] } = job;
+  const { state, deliveries, worker, deadSinceMs, waitsFor, error, record, attempts = [], steps = [] } = job;
   const facts = [
     ['Job', job.job],
     ['State', deadSinceMs === undefined ? state : `${state} since ${timeOf(deadSinceMs)}`],
@@ -64,7 +72,17 @@ function describeJob(job: JobDetails): string {
     ['Last error', waitsFor?.kind === 'answer' ? undefined : error],
     ...(record === undefined ? [] : recordFacts(record)),
   ].flatMap(([name, text]) => (text === undefined ? [] : [`${name!.padEnd(10)}  ${escapeControls(text)}\n`]));
-  return [facts.join(''), ...(steps.length === 0 ? [] : [renderTable(STEP_COLUMNS, steps)])].join('\n');
+  return [
+    facts.join(''),
+    ...(steps.length === 0 ? [] : [renderTable(STEP_COLUMNS, steps)]),
+    ...(job.hasEarlierAttempts ? [`Only the last ${countOf(attempts.length, 'failed attempt')} are shown.\n`] : []),
+    ...attempts.map(describeAttempt),
+  ].join('\n');
+}
+
+function describeAttempt({ delivery, timeMs, worker, error }: FailedAttempt): string {
+  const lines = escapeForTerminal(formatError(error)).replace(/^/gm, '  ');
+  return `Delivery ${delivery} failed at ${timeOf(timeMs)} on ${escapeControls(worker)}:\n${lines}\n`;
 }
 
 function recordFacts(record: JobRecord): readonly (readonly [string, string | undefined])[] {

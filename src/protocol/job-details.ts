@@ -1,4 +1,5 @@
 /** The results of the operations `getJob` and `findJobs`. */
+import type { FailedAttempt } from './attempts.ts';
 import type { JobInfo, JobState } from './queues.ts';
 
 /** A job that may be settled already. */
@@ -18,6 +19,10 @@ export interface JobDetails extends ListedJob {
   readonly record?: JobRecord | undefined;
   /** Present for waiting and postponed jobs. */
   readonly waitsFor?: JobWait | undefined;
+  /** The latest failed attempts, oldest first. They are stored from feature level 10 on. */
+  readonly attempts?: readonly FailedAttempt[] | undefined;
+  /** The list of attempts has reached its limit, so earlier ones may be missing. */
+  readonly hasEarlierAttempts?: true | undefined;
   /** The timeline, oldest first. A job's steps are deleted when it completes. */
   readonly steps?: readonly JobStep[] | undefined;
   /** The steps have no results, because the caller lacks the permission `read` on the steps topic. */

@@ -52,12 +52,16 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   // A record that was appended again from a dead letter keeps its steps under the id of the first job.
   const stepsId = record === undefined ? placed.job : jobIdOf({ ...record, offset }, jobSourceOf(topic, partition));
   const awaited = waitsFor?.kind === 'answer' ? waitsFor.names : [];
-  const timeline = await readPart('steps', readTimeline(context, topic.name, queue, stepsId, awaited));
+  const [attempts, timeline] = await Promise.all([
+    readPart('attempts', context.attempts.read(topic, queue, { partition, offset })),
+    readPart('steps', readTimeline(context, topic.name, queue, stepsId, awaited)),
+  ]);
   if (timeline?.omission !== undefined) missing.push({ part: 'steps', reason: timeline.omission });
   return {
     ...placed,
     ...(record === undefined ? { isKeyUnknown: true } : { ...keyField(record.key), record: jobRecordOf(record) }),
     waitsFor,
+    ...attempts,
     steps: timeline?.steps,
     ...(missing.length > 0 && { missing }),
   };

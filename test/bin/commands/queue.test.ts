@@ -61,21 +61,27 @@ test('job shows one job by its id or key, and run ends its backoff', { tags: 'sl
   await client.admin.ensureQueue({ topic: 'refunds', name: 'pay', steps: true, backoffMs: [3_600_000] });
   const refunds = client.topic('refunds', utf8);
   await refunds.append({ key: 'order 7/a', value: 'five euros' });
-  for await (const job of refunds.queue('pay').jobs()) {
-    await job.step('check', () => ({ isValid: true }));
-    await job.retry({ reason: 'the bank is closed' });
-    break;
-  }
+  const worker = refunds.queue('pay').work(
+    async (job) => {
+      await job.step('check', () => ({ isValid: true }));
+      throw new Error('the bank is closed');
+    },
+    { onFailed: () => {} },
+  );
   const id = `${topicId}-0-0`;
-  const isPostponed = async (): Promise<boolean> =>
-    (await client.admin.getJob('refunds', 'pay', id)).state === 'postponed';
-  await eventually(isPostponed, { what: 'the postponed job' });
+  const hasFailed = async (): Promise<boolean> => {
+    const { state, attempts } = await client.admin.getJob('refunds', 'pay', id);
+    return state === 'postponed' && attempts?.length === 1;
+  };
+  await eventually(hasFailed, { what: 'the failed attempt' });
+  await worker.drain();
 
   const text = (await logdriveOk(['queue', 'job', 'refunds', 'pay', id, '-s', node.httpUrl!])).stdout.toString();
   for (const line of [
     /^State +postponed$/m,
     /^Key +order 7\/a$/m,
     /^Value +five euros$/m,
+    /^Delivery 1 failed at .*:\n {2}Error: the bank is closed\n +at /m,
     /step +check +\{"isValid":true\}$/m,
   ])
     expect(text).toMatch(line);

@@ -97,6 +97,40 @@ describe('getJob()', () => {
     expect([done.waitsFor, done.missing]).toEqual([undefined, undefined]);
   });
 
+  test('shows every failed attempt with its whole error, also after the job has completed', async () => {
+    const id = await append('order-7');
+    await fail(id);
+    await admin.runJob('orders', 'ship', id);
+    const thrown = new TypeError('fetch failed', { cause: new Error('connection refused') });
+    await workUntil(
+      id,
+      ({ attempts, state }) => attempts?.length === 2 && state === 'postponed',
+      () => Promise.reject(thrown),
+    );
+    await admin.runJob('orders', 'ship', id);
+    expect((await complete(id)).attempts).toMatchObject([
+      { delivery: 1, error: { message: 'timeout' } },
+      { delivery: 2, error: { name: 'TypeError', stack: thrown.stack, cause: { message: 'connection refused' } } },
+    ]);
+  });
+
+  test('shows sleeps and timeouts, and takes no timeout for an answer', async () => {
+    const id = await append('order-7');
+    const handler = async (job: Job<string, string>): Promise<void> => {
+      await job.waitFor('approval', { timeoutMs: DAY_MS });
+      await job.sleep('cool down', 30 * DAY_MS);
+    };
+    const waiting = await workUntil(id, ({ waitsFor }) => waitsFor?.kind === 'answer', handler);
+    expect(waiting.waitsFor).toEqual({ kind: 'answer', names: ['approval'], untilMs: expect.any(Number) });
+    await broker.advance(DAY_MS + 60_000);
+    const { steps } = await workUntil(id, ({ waitsFor }) => waitsFor?.kind === 'time', handler);
+    expect(steps?.filter(({ kind }) => kind !== 'attempt')).toMatchObject([
+      { kind: 'wait', name: 'approval', untilMs: expect.any(Number) },
+      { kind: 'wait', name: 'approval', end: 'timed-out' },
+      { kind: 'sleep', name: 'cool down', untilMs: expect.any(Number) },
+    ]);
+  });
+
   test('refuses ids that name no job', async () => {
     await expect(get(`${topicId}-0-0`)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     await expect(get({ key: 'none' })).rejects.toMatchObject({ code: 'NOT_FOUND' });
