@@ -92,4 +92,17 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     test: 'test/broker/catalog-snapshot.test.ts',
     edits: [{ file: 'src/machines/catalog/catalog.ts', from: 'topics: [...topics], members', to: 'topics, members' }],
   },
+  {
+    // Only one seed in thousands crashes a follower between a trim and the cut that it has overtaken.
+    id: 'hint-covers-cut-entries',
+    mistake: 'The commit hint is stored while the files still hold entries that were cut.',
+    test: 'test/storage/hint-during-cut.test.ts',
+    edits: [
+      {
+        file: 'storage/log/group-commit.ts',
+        from: 'this.#pendingCut?.index ?? Number.MAX_SAFE_INTEGER',
+        to: 'Number.MAX_SAFE_INTEGER',
+      },
+    ],
+  },
 ];
