@@ -5,9 +5,9 @@
  * Thread pool: its size is fixed at its first use, which is loading a module. With the default of four threads, flushes
  * of four logs would leave no thread for reads.
  *
- * Garbage collector, only for a node: received data lies outside the JavaScript heap but counts towards the heap limit
- * that starts the next marking. The heap of a node is small, so V8's defaults make it mark far too often
- * (docs/performance.md). A higher growth limit avoids most of that.
+ * Garbage collector, only for a node or a mirror: received data lies outside the JavaScript heap but counts towards the
+ * heap limit that starts the next marking. Their heaps are small, so V8's defaults make them mark far too often
+ * (docs/performance.md). A higher growth limit avoids most of that. A mirror has the smaller heap, and needs more.
  *
  * Signals: tools that rotate logs send SIGUSR1 or SIGUSR2, after which many servers open their log files again. There
  * are none here, so these signals do nothing. Without a listener, the first would make Node.js open a debugger port,
@@ -27,5 +27,7 @@ if (process.pid === 1) {
 process.env.UV_THREADPOOL_SIZE ??= '12';
 if (process.argv[2] === 'serve') {
   v8.setFlagsFromString('--heap-growing-percent=200');
+} else if (process.argv[2] === 'mirror' && process.argv[3]?.startsWith('-') === true) {
+  v8.setFlagsFromString('--heap-growing-percent=400');
 }
 void import('./logdrive.ts');
