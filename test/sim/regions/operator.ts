@@ -150,7 +150,14 @@ export class Operator {
     const recoveryMs = world.nowMs;
     const save = async (it: SimClient): Promise<void> => {
       const resume = await files.exists(`${BACKUP}.partial`);
-      await saveBackup({ ...partsOf(it), env: it.process.env, topics: [], resume, withoutMajority: false });
+      try {
+        await saveBackup({ ...partsOf(it), env: it.process.env, topics: [], resume, withoutMajority: false });
+      } catch (error) {
+        // The command was killed before it wrote its plan, and the operator follows the advice of the message.
+        if (!resume || !String(error).includes('the plan is damaged or missing')) throw error;
+        await files.remove(`${BACKUP}.partial`);
+        await save(it);
+      }
     };
     await world.command(this.#active, 'save', save, COMMAND_MS);
     await this.#work();
