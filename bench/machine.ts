@@ -13,7 +13,7 @@ export interface Machine {
   /** File system of the data directories. */
   readonly fileSystem: string;
   readonly node: string;
-  /** Short hash, with '+' if there were uncommitted changes. 'unknown' outside a checkout. */
+  /** Short hash, with '+' if there were uncommitted changes to code. 'unknown' outside a checkout. */
   readonly commit: string;
   /** Load average of the last minute before the run. Higher values mean that other programs were running. */
   readonly loadBefore: number;
@@ -66,7 +66,8 @@ const run = promisify(execFile);
 async function commitOf(root: string): Promise<string> {
   try {
     const hash = (await run('git', ['-C', root, 'rev-parse', '--short', 'HEAD'])).stdout.trim();
-    const changes = (await run('git', ['-C', root, 'status', '--porcelain', '-uno'])).stdout.trim();
+    // Documents do not affect a measurement, and the bench itself writes one.
+    const changes = (await run('git', ['-C', root, 'status', '--porcelain', '-uno', '--', ':!*.md'])).stdout.trim();
     return changes === '' ? hash : `${hash}+`;
   } catch {
     // An installed package has no history.

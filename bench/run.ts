@@ -1,14 +1,10 @@
 /**
- * Runs the benches: `npm run bench`, `npm run bench -- NAME`, `all`, `compare A B`, `profile FILE...`. Results are
- * printed to stdout and stored in bench/results/NAME.json; messages go to stderr. Processes and temporary directories
- * are removed at the end, also after errors and interruptions.
- *
- * `all` runs each scenario in a separate process, so that they do not influence each other.
+ * Runs the benches: `npm run bench`, `npm run bench -- NAME`, `all`, `manual`, `compare A B`, `profile FILE...`.
+ * Results are printed to stdout and stored in bench/results/NAME.json; messages go to stderr. Processes and temporary
+ * directories are removed at the end, also after errors and interruptions.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { existsSync, mkdtempSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { Session } from 'node:inspector/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -17,13 +13,17 @@ import { Cleanup, removeDir } from './cleanup.ts';
 import { loadResults, renderComparison } from './compare.ts';
 import { measureDiskLimit } from './disk-limit.ts';
 import { describeMachine, repositoryRoot } from './machine.ts';
+import { loadMeasured, measurePlan } from './manual/measure.ts';
+import { missingFigures, renderPage } from './manual/page.ts';
+import { PLAN } from './manual/plan.ts';
 import { chosenPeers, PEER_TEXTS } from './peers/index.ts';
 import { install } from './peers/install.ts';
 import { PeersDir } from './peers/peers-dir.ts';
 import { renderResult } from './print.ts';
 import { renderProfile } from './profile.ts';
 import { RESULT_VERSION, type Result } from './result.ts';
-import { optionValues, type Scenario, type TextSpec } from './scenario.ts';
+import { type OptionSpecs, optionValues, type Scenario, type TextSpec } from './scenario.ts';
+import { runScenarioProcess, SIGNALS } from './scenario-process.ts';
 import { SCENARIOS } from './scenarios/index.ts';
 import { mixed } from './scenarios/mixed.ts';
 
@@ -49,6 +49,10 @@ const COMMON_FLAGS = {
   help: { type: 'boolean', default: false },
 } as const;
 
+const MANUAL_OPTIONS: OptionSpecs = {
+  minutes: { default: 60, least: 0.1, description: 'time for the whole run' },
+};
+
 function usage(): string {
   const scenarios = SCENARIOS.flatMap((scenario) => [
     `  ${scenario.name.padEnd(10)} ${scenario.description}`,
@@ -60,6 +64,8 @@ function usage(): string {
     'npm run bench                       the scenario `mixed`, beside its last result',
     'npm run bench -- NAME [options]     one scenario',
     'npm run bench -- all                every scenario with its defaults, each in a separate process',
+    'npm run bench -- manual             measures and writes the tables of docs/performance.md; --minutes N limits the time',
+    'npm run bench -- manual-write       writes those tables from the stored results',
     'npm run bench -- compare A B        compares two results, or two directories of results',
     'npm run bench -- profile FILE...    shows where the time was spent, from .cpuprofile files',
     'npm run bench -- peers-install      downloads and builds the systems for `peers`; --peers-dir and --only as there',
@@ -84,6 +90,8 @@ async function main(args: readonly string[]): Promise<number> {
   if (name === 'compare') return compare(rest);
   if (name === 'profile') return profile(rest);
   if (name === 'all') return runAll(rest);
+  if (name === 'manual') return measureManual(rest);
+  if (name === 'manual-write') return writeManual(manualDir(parse(rest, []).flags));
   if (name === 'peers-install') return installPeers(rest);
   const scenario = SCENARIOS.find((each) => each.name === name);
   if (scenario === undefined) throw new UsageError(`unknown bench ${name}`);
@@ -122,24 +130,48 @@ async function installPeers(args: readonly string[]): Promise<number> {
 async function runAll(args: readonly string[]): Promise<number> {
   parse(args, []);
   const failed: string[] = [];
-  let child: ChildProcess | undefined;
-  let interruption: NodeJS.Signals | undefined;
-  const onSignal = (signal: NodeJS.Signals): void => {
-    interruption = signal;
-    child?.kill(signal);
-  };
-  for (const signal of SIGNALS) process.on(signal, onSignal);
   for (const { name } of SCENARIOS) {
-    if (interruption !== undefined) break;
-    // In its own process group, so that Ctrl-C reaches it only once, through this process.
-    const command = [import.meta.filename, name, ...args];
-    child = spawn(process.execPath, command, { stdio: ['ignore', 'inherit', 'inherit'], detached: true });
-    const [code] = await once(child, 'close');
-    if (code !== 0) failed.push(name);
+    const outcome = await runScenarioProcess([import.meta.filename, name, ...args]);
+    if (outcome === 'interrupted') return EXIT_INTERRUPTED;
+    if (outcome !== 'done') failed.push(name);
   }
-  if (interruption !== undefined) return EXIT_INTERRUPTED;
   if (failed.length > 0) log(`failed: ${failed.join(', ')}`);
   return failed.length > 0 ? EXIT_FAILED : 0;
+}
+
+async function measureManual(args: readonly string[]): Promise<number> {
+  const { flags, given } = parse(args, Object.keys(MANUAL_OPTIONS));
+  if (flags.json || flags.profile) throw new UsageError('manual does not support --json or --profile');
+  const { minutes } = readOptions(MANUAL_OPTIONS, given);
+  const out = manualDir(flags);
+  const end = await measurePlan(PLAN, {
+    out,
+    budgetMs: minutes! * 60_000,
+    nowMs: () => performance.now(),
+    machine: () => describeMachine(flags.dir),
+    run: (words, limitMs) => runScenarioProcess([import.meta.filename, ...words, '--dir', flags.dir], limitMs),
+    log: (line) => log(`manual: ${line}`),
+  });
+  return end === 'interrupted' ? EXIT_INTERRUPTED : writeManual(out);
+}
+
+function manualDir({ out }: Flags): string {
+  return join(out, 'manual');
+}
+
+/** Writes what was measured, and fails if the page is incomplete. */
+async function writeManual(out: string): Promise<number> {
+  const page = join(repositoryRoot(), 'docs/performance.md');
+  const measured = await loadMeasured(PLAN, out);
+  await writeFile(page, renderPage(await readFile(page, 'utf8'), measured));
+  const gaps = [
+    ...PLAN.filter((step) => !measured.some((each) => each.step === step)).map(({ command }) => command),
+    ...measured.flatMap((each) => missingFigures(each).map((name) => `${each.step.command}: figure "${name}"`)),
+    ...measured.flatMap(({ result }) => result.notes?.filter((note) => note.includes(' FAILED ')) ?? []),
+  ];
+  log(`wrote ${page} from ${measured.length} of ${PLAN.length} results in ${out}`);
+  for (const gap of gaps) log(`left out: ${gap}`);
+  return gaps.length > 0 ? EXIT_FAILED : 0;
 }
 
 function parse(args: readonly string[], own: readonly string[]): { flags: Flags; given: Record<string, string> } {
@@ -160,12 +192,10 @@ function parse(args: readonly string[], own: readonly string[]): { flags: Flags;
   }
 }
 
-const SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP'];
-
 async function runOne(scenario: Scenario, args: readonly string[]): Promise<number> {
   const { texts: textSpecs = {} } = scenario;
   const { flags, given } = parse(args, [...Object.keys(scenario.options), ...Object.keys(textSpecs)]);
-  const options = readOptions(scenario, given);
+  const options = readOptions(scenario.options, given);
   const texts = readTexts(textSpecs, given);
   const cleanup = new Cleanup();
   let isEnding = false;
@@ -202,9 +232,9 @@ async function runOne(scenario: Scenario, args: readonly string[]): Promise<numb
   }
 }
 
-function readOptions(scenario: Scenario, given: Record<string, string>): Record<string, number> {
+function readOptions(specs: OptionSpecs, given: Record<string, string>): Record<string, number> {
   try {
-    return optionValues(scenario.options, given);
+    return optionValues(specs, given);
   } catch (error) {
     throw new UsageError((error as Error).message, { cause: error });
   }
