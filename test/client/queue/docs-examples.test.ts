@@ -93,6 +93,19 @@ describe('docs/work-queues.md', () => {
     await running;
   });
 
+  test('shows one worker for two priorities', { tags: 'slow' }, async () => {
+    const client = broker.client();
+    const topics: Record<string, Topic<Order, string>> = {};
+    for (const [id, name] of ['urgent', 'bulk'].entries()) {
+      await client.admin.createTopic({ name });
+      await client.admin.ensureQueue({ topic: name, name: 'send' });
+      topics[name] = client.topic(name, json());
+      await topics[name].append({ value: { id } });
+    }
+    const handler = ({ value }: { readonly value: Order }): void => void handled.push(value.id);
+    await example(4, { client, handler, ...topics }, [0, 1]);
+  });
+
   test('shows how to have the effect of a record once', { tags: 'slow' }, async () => {
     const tables: Record<string, unknown[]> = { handled: [], mails: [] };
     const insert = (table: string, row: unknown): void => void tables[table]!.push(row);
@@ -102,7 +115,7 @@ describe('docs/work-queues.md', () => {
       return true;
     };
     const database = { transaction: (work: () => void) => work(), insert, insertIfAbsent };
-    await example(4, { database }, []);
+    await example(5, { database }, []);
     await eventually(() => tables.mails!.length === 6, { what: 'all mails' });
   });
 
@@ -117,11 +130,11 @@ describe('docs/work-queues.md', () => {
     };
     const webhook = (options: WebhookOptions) =>
       webhookIn({ ...nodePlatform, network, breakers: new Breakers(nodePlatform) }, options);
-    await example(5, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
+    await example(6, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
     await eventually(() => dialled.has('crm.example'), { what: 'a request' });
   });
 
   test('has no other examples', { tags: 'slow' }, () => {
-    expect(EXAMPLES).toHaveLength(6);
+    expect(EXAMPLES).toHaveLength(7);
   });
 });
