@@ -79,7 +79,7 @@ export async function createBroker(config: BrokerConfig = {}): Promise<Broker> {
   const input: ConfigInput = {
     bootstrap: isAlone,
     ...rest,
-    // A library does not chat on stderr, least of all in tests, whose processes often stand still.
+    // A library does not chat on stderr, least of all in tests, whose processes often stall.
     log: { level: rest.storage === 'memory' ? 'error' : 'warn', ...rest.log },
     ...(listen === undefined || listen === false ? {} : { listen }),
   };

@@ -106,7 +106,7 @@ const byFlag = new Map(CONFIG_KEYS.map((row) => [row.flag, row]));
 const byEnv = new Map(CONFIG_KEYS.map((row) => [row.env, row]));
 
 export interface ConfigSources {
-  /** By flag name without dashes, such as `data-dir`. undefined: the flag was not given. */
+  /** Values by flag name without dashes, such as `data-dir`. A flag that was not given is undefined. */
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env?: Readonly<Record<string, string | undefined>>;
   /** `problem` instead of `text` if the file could not be read. The other sources are still checked. */
@@ -146,7 +146,7 @@ function load(sources: ConfigSources, isMerged: (path: string) => boolean): Load
   for (const row of CONFIG_KEYS) {
     if (row.default !== undefined) values.set(row.key, { value: row.default, origin: 'default' });
   }
-  // In ascending order of precedence: each source overwrites the previous one.
+  // Sources are read in ascending order of precedence: each overwrites the previous one.
   const isFileRead = sources.file === undefined || readFile(sources.file, isMerged, values, problems, warnings);
   readEnv(sources, values, warnings);
   for (const [name, value] of Object.entries(sources.flags ?? {})) {
@@ -222,7 +222,7 @@ function givenValue(row: ConfigKey, given: unknown, origin: string): Value {
   return { value, origin, ...(typeof given === 'string' && { text: given }) };
 }
 
-/** As a flag this counts as not given: scripts pass on variables that may be empty. */
+/** A blank flag counts as not given, because scripts pass on variables that may be empty. */
 function isBlank(value: unknown): boolean {
   return typeof value === 'string' && value.trim() === '';
 }

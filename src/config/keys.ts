@@ -271,9 +271,9 @@ export type ConfigNode = TSchema & {
 
 /** A key with the names of its flag and variable. */
 export interface ConfigKey {
-  /** As in the configuration file, with dots between the levels. */
+  /** The key as in the configuration file, with dots between the levels. */
   readonly key: string;
-  /** Without the leading dashes. */
+  /** The flag without its leading dashes. */
   readonly flag: string;
   readonly env: string;
   readonly type: 'text' | 'integer' | 'yes-no' | 'list' | 'map';

@@ -6,16 +6,16 @@ import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
 import { decodeText } from './text.ts';
 
 export interface PemPart {
-  /** `CERTIFICATE`, `PRIVATE KEY`. */
+  /** The type of the part, such as `CERTIFICATE` or `PRIVATE KEY`. */
   readonly label: string;
-  /** With a line end after each line, so that parts can follow each other. */
+  /** The PEM text. Every line is terminated, so that parts can be concatenated. */
   readonly text: string;
 }
 
 const PART = /-----BEGIN ([A-Z0-9 ]+)-----((?:(?!-----)[\s\S])*)-----END \1-----/g;
 /**
- * In what is left of a text without its parts. Word processors replace hyphens. Other lines may have such words too, as
- * the name in `0 s:CN=BACKEND CA-1`.
+ * Matches a stray BEGIN or END line in what remains after the complete parts are removed. Word processors replace
+ * hyphens with dashes. Other lines may have such words too, like the name in `0 s:CN=BACKEND CA-1`.
  */
 const EDGE = '(BEGIN|END) ([A-Z0-9]+ )*(CERTIFICATE|KEY|PKCS7)';
 const BROKEN = new RegExp(`[-–—]${EDGE}\\b|\\b${EDGE}[-–—]`);
@@ -85,7 +85,7 @@ export function pemTextOf(bytes: Buffer): string {
     try {
       return String(toPem(bytes));
     } catch {
-      // Another form, or none.
+      // The bytes are in another form, or in none of them.
     }
   }
   const head = bytes.subarray(0, CONTAINER_HEAD_BYTES);

@@ -5,7 +5,7 @@ import { LogError } from '../protocol/index.ts';
 import { certificatesIn, pemTextOf } from './pem.ts';
 import { decodeText, pathProblem } from './text.ts';
 
-/** A larger file is another one than was meant. */
+/** A larger file cannot be the one that was meant. */
 const FILE_BYTES_MAX = 64 * 2 ** 20;
 const CHUNK_BYTES = 64 * 2 ** 10;
 
@@ -24,7 +24,7 @@ export function readTextFile(path: string, owner?: string): string {
   });
 }
 
-/** As readTextFile(), for certificates and keys. Those in DER format are returned as PEM. */
+/** Like readTextFile(), but for certificates and keys. Those in DER format are returned as PEM. */
 export function readPemFile(path: string, owner?: string): string {
   return read(path, owner, pemTextOf);
 }
@@ -64,7 +64,7 @@ function read<T>(path: string, owner: string | undefined, parse: (bytes: Buffer)
     return parse(bytesOf(path));
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    // Those of the system have the path.
+    // The message of a system error already has the path.
     const what = code === undefined ? `${path} ${message}` : message;
     const problem = code === 'ENOENT' ? pathProblem(path) : undefined;
     const hint = problem === undefined ? '' : `; it ${problem}`;
@@ -72,7 +72,7 @@ function read<T>(path: string, owner: string | undefined, parse: (bytes: Buffer)
   }
 }
 
-/** Not by its size: pipes have none, as in `--token-file <(command)`. */
+/** Reads until the end instead of relying on the size, which a pipe lacks, as in `--token-file <(command)`. */
 function bytesOf(path: string): Buffer {
   const file = openSync(path, 'r');
   try {

@@ -7,7 +7,7 @@ export const NODE_ID = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$';
 export const ADDRESS = '^(\\[[0-9A-Fa-f:.]+\\]|[A-Za-z0-9._-]+):[0-9]{1,5}$';
 /** Rejects quotes and ~, which are still in the value if no shell has processed it, and URLs, which are no folders. */
 export const PATH = '^(?![~$"\'\\s]|file:).*[^\\s"\']$';
-/** As a URL has them, which knows 127.1 and LOCALHOST too. */
+/** Matches loopback hosts as a URL normalizes them, which covers 127.1 and LOCALHOST too. */
 export const LOOPBACK_HOST: RegExp = /^(localhost|127(\.\d{1,3}){3}|\[::1\])$/;
 
 /** Error messages for the patterns. */
@@ -58,8 +58,8 @@ export function itemsOf(text: string): readonly string[] {
 const TOKEN = /^[\w.~+/=-]+$/;
 
 /**
- * The token in a text, which may have a line end, or the quotes of an env file. undefined: the text is something else,
- * such as an error page.
+ * The token in a string, which may have a line end, or the quotes of an env file. undefined: the text is something
+ * else, such as an error page.
  */
 export function tokenIn(text: string): string | undefined {
   const token = unquoted(text);
@@ -69,7 +69,7 @@ export function tokenIn(text: string): string | undefined {
 const SIZE_UNITS: ReadonlyMap<string, number> = new Map([
   ['', 1],
   ['B', 1],
-  // As `topic info` prints it.
+  // `topic info` prints this unit.
   ['bytes', 1],
   ['KiB', 2 ** 10],
   ['MiB', 2 ** 20],

@@ -1,12 +1,12 @@
-/** Users, their tokens and their rights, and issuers of tokens, as requests and results have them. */
+/** Users, their tokens and permissions, and token issuers, as they appear in requests and results. */
 import { LogError } from './errors.ts';
 import { ACCESS_NAMES_MAX } from './limits.ts';
 import { nameProblem } from './names.ts';
 
-/** Rights on topics, by the names of their fields. */
+/** The permissions on topics, by the names of their fields. */
 export const TOPIC_RIGHTS = ['append', 'read', 'work', 'manage'] as const;
 export type TopicRight = (typeof TOPIC_RIGHTS)[number];
-/** Those that can be limited to streams of a topic. */
+/** The permissions that can be limited to streams of a topic. */
 const STREAM_RIGHTS = ['append', 'read', 'manage'] as const;
 export type StreamRight = (typeof STREAM_RIGHTS)[number];
 
@@ -84,7 +84,7 @@ export interface StoredToken extends TokenInfo {
 /** What a user logs in with in a browser. It ends with the token that it was made with. */
 export interface StoredSession extends TokenInfo {
   readonly expiresAtMs: number;
-  /** As in StoredToken. */
+  /** SHA-256 of the whole session token, as in StoredToken. */
   readonly hash: string;
   /** The id of the token that it was made with. */
   readonly madeWith: string;
@@ -147,7 +147,7 @@ export function isCovered(patterns: readonly string[] | undefined, name: string)
   return patterns.some((pattern) => fits(pattern, name));
 }
 
-/** As isCovered(), for a stream of a topic. */
+/** Like isCovered(), but for a stream of a topic. */
 export function isStreamCovered(patterns: readonly string[] | undefined, topic: string, stream: string): boolean {
   if (isCovered(patterns, topic)) return true;
   return streamPatterns(patterns, topic).some((pattern) => fits(pattern, stream));
@@ -176,7 +176,7 @@ function partsOf(pattern: string): readonly [topic: string, stream?: string] {
   return at < 0 ? [pattern] : [pattern.slice(0, at), pattern.slice(at + 1)];
 }
 
-/** Whether any of the rights is one on streams. */
+/** Whether any of the permissions is limited to streams. */
 export function hasStreamRights(rights: Rights): boolean {
   return TOPIC_RIGHTS.some((right) => rights[right]?.some((pattern) => pattern.includes('/')));
 }
@@ -186,13 +186,13 @@ export function mayKnowTopic(rights: Rights, name: string): boolean {
   return mayDescribeTopic(rights, name) || TOPIC_RIGHTS.some((right) => streamPatterns(rights[right], name).length > 0);
 }
 
-/** Whether a caller may know more of a topic than a right on its streams shows. */
+/** Whether a caller may know more of a topic than a permission on its streams shows. */
 export function mayDescribeTopic(rights: Rights, name: string): boolean {
   if (rights.admin === true || rights.monitor === true) return true;
   return TOPIC_RIGHTS.some((right) => isCovered(rights[right], name));
 }
 
-/** @param name Of the right, behind those of the objects that it is in. @throws LogError INVALID */
+/** @param name The permission's name, prefixed with the path of its enclosing objects. @throws LogError INVALID */
 export function checkedPatterns(patterns: readonly string[], name: string): readonly string[] {
   if (patterns.length > ACCESS_NAMES_MAX) {
     throw new LogError('INVALID', `${name} has ${patterns.length} names; at most ${ACCESS_NAMES_MAX} are allowed.`);
@@ -216,7 +216,7 @@ function isNamePattern(pattern: string): boolean {
   return pattern === '*' || nameProblem('topic', pattern.replace(/\*$/, '')) === undefined;
 }
 
-/** A half character would stand for several bytes of a name. */
+/** A lone surrogate is refused, because it would stand for several bytes of a name. */
 function isStreamPattern(topic: string, stream: string): boolean {
   return nameProblem('topic', topic) === undefined && stream !== '' && !/\p{Surrogate}/u.test(stream);
 }

@@ -6,7 +6,7 @@
  */
 export type Bytes = ReturnType<typeof Uint8Array.of>;
 
-/** Not instanceof alone: an iframe, a vm context and Jest with jsdom have a Uint8Array of their own. */
+/** `instanceof` is not enough: an iframe, a vm context and Jest with jsdom each have their own Uint8Array. */
 export function isBytes(value: unknown): value is Uint8Array {
   if (value instanceof Uint8Array) return true;
   return ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === '[object Uint8Array]';
@@ -20,12 +20,12 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
  */
 export function textProblem(text: string): string | undefined {
   const { isWellFormed } = text as { readonly isWellFormed?: () => boolean };
-  // Browsers have it since 2023.
+  // Browsers have had isWellFormed() only since 2023.
   if (isWellFormed === undefined ? !LONE_SURROGATE.test(text) : isWellFormed.call(text)) return undefined;
   return `has half of a character at index ${text.search(LONE_SURROGATE)}, as text has that was cut by its length`;
 }
 
-/** The first characters of a text, at most `max`, without half of one at the end. */
+/** The first characters of a string, at most `max`, without half of one at the end. */
 export function firstChars(text: string, max: number): string {
   const cut = text.slice(0, max);
   return cut.length < text.length ? cut.replace(/[\uD800-\uDBFF]$/, '') : cut;

@@ -41,7 +41,7 @@ export function gapBatch(baseOffset: number, offsets: number, crc32c: Crc32c): U
   return batch;
 }
 
-/** As checkProducedBatch(), for a batch that may lack some or all of its records. */
+/** Like checkProducedBatch(), but for a batch that may lack some or all of its records. */
 export function checkCopiedBatch(
   bytes: Uint8Array,
   limits: { readonly batchBytesMax: number },

@@ -10,8 +10,9 @@ export type Crc32c = (bytes: Uint8Array, seed?: number) => number;
 
 const POLYNOMIAL = 0x82f63b78;
 
-// Eight tables of 256, end to end: table k advances a byte through k more zero bytes, and a turn takes eight bytes.
-// One array, since a bundler makes its constants variables, and loading eight of those a turn costs a quarter.
+// Eight tables of 256, end to end: table k advances a byte through k more zero bytes, and an iteration takes eight
+// bytes. One array, since a bundler makes its constants variables, and loading eight of those per iteration costs a
+// quarter.
 const TABLES = buildTables();
 
 function buildTables(): Int32Array {
@@ -28,7 +29,7 @@ function buildTables(): Int32Array {
   return tables;
 }
 
-/** Of x^0 and x^1 as remainders of the polynomial: bits are reflected, so the highest power is bit 0. */
+/** The remainders of x^0 and x^1 modulo the polynomial. Bits are reflected, so the highest power is bit 0. */
 const X0 = 0x8000_0000 | 0;
 const X1 = 0x4000_0000;
 /** A byte is 2^3 bits. */
@@ -57,8 +58,8 @@ function multiply(a: number, b: number): number {
 }
 
 /**
- * The checksum of two runs of bytes, one behind the other, from the checksum of each: what crc32c(second, first) gives,
- * without another look at the bytes. About a microsecond, whatever the length.
+ * The checksum of two runs of bytes, concatenated, from the checksum of each: what crc32c(second, first) gives,
+ * without reading the bytes again. About a microsecond, whatever the length.
  * @param secondBytes The length of the second run, below 2^32.
  */
 export function crc32cJoin(first: number, second: number, secondBytes: number): number {

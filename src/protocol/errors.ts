@@ -221,7 +221,7 @@ export class LogError extends Error {
   }
 }
 
-// On the prototype, because a property on each instance would be the most expensive part of creating an error.
+// The brand is on the prototype: a property on each instance would be the most expensive part of creating an error.
 Object.defineProperty(LogError.prototype, BRAND, { value: true });
 
 /** Tests whether a string is a known error code. */
@@ -238,8 +238,10 @@ export function shown(value: unknown): string {
   return Array.isArray(value) ? 'a list' : `an object (${value.constructor?.name ?? 'without a class'})`;
 }
 
-/** For code that also runs in browsers, where node:assert does not exist. The message has the state that broke the
- *  rule. */
+/**
+ * An assertion for code that also runs in browsers, which lack node:assert. The message has the state that broke the
+ * rule.
+ */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Error(`invariant broken: ${message}`);
 }

@@ -57,7 +57,7 @@ export function failureOfPeer(failure: Failure | undefined): Failure {
   return isErrorCode(code) ? failure : { ...failure, code: 'INTERNAL', message: `${boundedText(code)}: ${message}` };
 }
 
-/** Empty when there are none. */
+/** The documented details as JSON; an empty string if there are none. */
 export function jsonOfDetails(details: ErrorDetails): string {
   const documented = documentedDetails(details);
   return Object.keys(documented).length === 0 ? '' : JSON.stringify(documented);
@@ -90,7 +90,7 @@ function documentedDetails(value: unknown): ErrorDetails {
   return details;
 }
 
-/** Fit for the wire: bounded, and well-formed even when a cut or a caller halved a surrogate pair. */
+/** Makes a string fit for the wire: bounded, and well-formed even if a cut or a caller has split a surrogate pair. */
 export function boundedText(text: string): string {
   const cut = text.length > FAILURE_TEXT_CHARS_MAX ? `${text.slice(0, FAILURE_TEXT_CHARS_MAX - 1)}…` : text;
   return cut.replaceAll(/\p{Surrogate}/gu, '\ufffd');

@@ -1,6 +1,6 @@
 /**
- * Checks of JSON that clients send: known members of known types, nothing coerced. Each refusal is INVALID and names
- * the member, never its value. Small on purpose: the client for browsers contains this file.
+ * Checks of JSON that clients send: known fields of known types, nothing coerced. Each refusal is INVALID and names
+ * the field, never its value. Small on purpose: the client for browsers contains this file.
  */
 import {
   checkedPatterns,
@@ -52,7 +52,7 @@ export interface FieldTypes {
   readonly grants: readonly GrantedPartition[];
   readonly positions: readonly PositionUpdate[];
   readonly quota: Quota;
-  /** Checked by the operation itself. */
+  /** A list of objects, which the operation checks itself. */
   readonly objects: readonly object[];
   readonly publicKeys: readonly PublicKey[];
   readonly accessGrants: readonly Grant[];
@@ -66,7 +66,7 @@ const CURSOR_CHARS_MAX = 2 * PARTITIONS_PER_TOPIC_MAX * `${NUMBER_MAX}-`.length;
 const TOPIC_RIGHTS_AND_NAMES = [...TOPIC_RIGHTS, 'names'] as const;
 const RIGHTS = [...TOPIC_RIGHTS_AND_NAMES, 'monitor', 'admin'] as const;
 const BOUNDS = ['maxBytes', 'maxAgeMs', 'maxRecords', 'streamIdleMs'] as const;
-/** Of a JSON Web Key. */
+/** The fields of a JSON Web Key that are kept. */
 const KEY_MEMBERS = ['kty', 'crv', 'x', 'y', 'n', 'e', 'kid', 'alg', 'use'] as const;
 
 /** @throws LogError INVALID */
@@ -174,7 +174,7 @@ export const FIELD_CHECKS: {
       if (given.d !== undefined || given.k !== undefined) {
         throw new LogError('INVALID', `${name} has a key that is secret: give its public part`);
       }
-      // Key sets have more members, such as certificates.
+      // Key sets have more fields, such as certificates.
       const members = KEY_MEMBERS.filter((member) => given[member] !== undefined);
       return textsOf(Object.fromEntries(members.map((member) => [member, given[member]])), `each of ${name}`);
     });
@@ -190,7 +190,7 @@ export const FIELD_CHECKS: {
   },
 };
 
-/** Members of an object that are all text. */
+/** Checks an object whose fields must all be strings. */
 function textsOf(value: unknown, name: string): Readonly<Record<string, string>> {
   const entries = Object.entries(anyObjectOf(value, name));
   return Object.fromEntries(
@@ -198,7 +198,7 @@ function textsOf(value: unknown, name: string): Readonly<Record<string, string>>
   );
 }
 
-/** The rights among the fields of a request. @param name Stands before their names in an error. */
+/** The permissions among the fields of a request. @param name The prefix of their names in an error. */
 export function rightsOf(given: Fields, name: string): Rights {
   const texts = TOPIC_RIGHTS_AND_NAMES.flatMap((right) => {
     const patterns = given[right] === undefined ? [] : FIELD_CHECKS.texts(given[right], `${name}${right}`);

@@ -49,7 +49,7 @@ export interface Frame {
 
 const CHANNEL_AT = 1;
 const HEADER_LENGTH_AT = 5;
-/** Enough for any length up to FRAME_BYTES_MAX, and for some padding of it. */
+/** This many bytes suffice for any length up to FRAME_BYTES_MAX, even with some padding. */
 const LENGTH_BYTES_MAX = 5;
 const IGNORABLE_BIT = 0x80;
 const NO_PAYLOAD: readonly Uint8Array[] = Object.freeze([]);
@@ -147,7 +147,7 @@ export function decodeFrame(bytes: Uint8Array, sender?: 'client' | 'server'): Fr
   return { channel, message, payload: viewOf(bytes, payloadAt, bytes.length) };
 }
 
-/** Not subarray(): of a Buffer that makes a Buffer, whose slice() shares memory where a Uint8Array's copies. */
+/** Avoids subarray(): on a Buffer it returns a Buffer, whose slice() shares memory where a Uint8Array's copies. */
 function viewOf(bytes: Uint8Array, start: number, end: number): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start);
 }

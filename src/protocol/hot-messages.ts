@@ -1,6 +1,6 @@
 /**
  * APPEND and ACK by hand: a small client needs both for each record, and rows take half as much time again. Only the
- * members that nearly every message has are here. The others, and each new one, go through their rows. A test compares
+ * fields that nearly every message has are here. The others, and each new one, go through their rows. A test compares
  * the bytes of both ways.
  */
 import type { AckMessage, AppendMessage, Message, ProducerTuple } from './messages.ts';
@@ -8,10 +8,10 @@ import { aboveZero, bytesOfId, checkedTopic, idOfBytes, topicOf } from './values
 import type { CheckedReader, CheckedWriter, Part, WireMessage } from './wire.ts';
 
 export interface ByHand<M extends Message> {
-  /** Those that `write` and `read` know. Their numbers are below those of the others. */
+  /** The fields that `write` and `read` handle. Their numbers are below those of the others. */
   readonly members: readonly string[];
   write(writer: CheckedWriter, message: M): void;
-  /** @param others Has the rows of the other members. */
+  /** @param others Has the rows of the other fields. */
   read(reader: CheckedReader, others: WireMessage): M;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The words: everything clients, servers and tools agree on. Pure, and the same in Node and in browsers. Reads no
- * clock, makes no chance, holds no connection. docs/protocol.md is its specification.
+ * Everything that clients, servers and tools agree on. The code is pure and the same in Node and in browsers: it uses
+ * no clock, no randomness and no connection. docs/protocol.md is its specification.
  */
 export * from './access.ts';
 export * from './acked-batch.ts';

@@ -1,4 +1,4 @@
-/** Records for later: appended to their topic when they are due. */
+/** Delayed records, which are appended to their topic when they are due. */
 import { LogError } from './errors.ts';
 import type { MissingPartition } from './topics.ts';
 
@@ -22,7 +22,7 @@ export interface LaterInfo {
 }
 
 export interface LaterList {
-  /** In due order. */
+  /** The delayed records in due order. */
   readonly later: readonly LaterInfo[];
   /** `after` of the request for the next page. Absent: this is the last one. */
   readonly next?: string | undefined;
@@ -35,9 +35,9 @@ const MINUTE_MS = 60_000;
 
 export interface LaterPlace {
   readonly partition: number;
-  /** Where it began to wait in the log of the cluster. */
+  /** The offset at which the record was stored in the cluster's log of delayed records. */
   readonly offset: number;
-  /** In which it is due. */
+  /** The minute in which the record is due, counted from the epoch. */
   readonly minute: number;
 }
 

@@ -129,7 +129,7 @@ export const LEGACY_CHOICES = {
 /** What the operations have where a field is not given, and their messages do not. */
 const DEFAULTS: Readonly<Record<string, Fields>> = { createTopic: { partitions: 1 }, drainNode: { drained: true } };
 
-/** A body as wire.ts has it: its kind, and the members of its message. */
+/** A body as wire.ts has it: its kind, and the fields of its message. */
 type Body = { readonly kind: string };
 
 /** @throws LogError UNSUPPORTED for an operation or a field that version 0.1.0 does not have. */

@@ -30,13 +30,13 @@ export const HEADER_FIELDS_MAX = 500_000;
 export const FAILURE_TEXT_CHARS_MAX = 1_000;
 /** One WebSocket message: a largest batch, its header and the envelope. */
 export const FRAME_BYTES_MAX: number = BATCH_BYTES_MAX + FRAME_HEADER_BYTES_MAX + 64;
-/** [A-Za-z0-9._-], no leading dot. */
+/** Maximum length of a topic name, which consists of [A-Za-z0-9._-] and has no leading dot. */
 export const TOPIC_NAME_BYTES_MAX = 200;
-/** Of the key that names a stream. */
+/** Maximum size of the key that names a stream. */
 export const STREAM_NAME_BYTES_MAX = 512;
 export const PARTITIONS_PER_TOPIC_MAX = 256;
 export const TOPICS_MAX = 10_000;
-/** Of whole partitions. */
+/** Subscriptions to whole partitions. */
 export const SUBSCRIPTIONS_PER_CONNECTION_MAX = 256;
 /** Subscriptions to single streams: a server has one for each user who follows a conversation. */
 export const STREAM_READERS_PER_CONNECTION_MAX = 10_000;
@@ -80,13 +80,13 @@ export const POSITION_NOTE_BYTES_MAX: number = 4 * KiB;
 export const COORDINATOR_ROWS_MAX = 100_000;
 export const COORDINATOR_NOTE_BYTES_MAX: number = 64 * MiB;
 export const QUEUES_PER_TOPIC_MAX = 64;
-/** Open records of a queue in a partition. Above it only these are given out: the backlog waits in the log. */
+/** Open records of a queue in a partition. Above the limit only these are delivered; the backlog waits in the log. */
 export const QUEUE_OPEN_MAX = 20_000;
-/** Runs of given records behind the first one that was not given. Above it the oldest records go first. */
+/** Ranges of delivered records after the first undelivered one. Above the limit the oldest records go first. */
 export const QUEUE_AHEAD_MAX = 50_000;
-/** Why a job is rejected: stored with the record until its dead letter is written. Longer texts are cut. */
+/** Why a job is rejected: stored with the record until its dead letter is written. Longer strings are cut. */
 export const REASON_CHARS_MAX = 1_000;
-/** Jobs of a worker in a partition. */
+/** Jobs that one worker may have in flight in a partition. */
 export const IN_HAND_MAX = 1_000;
 /** How long a record can wait until it is appended. */
 export const LATER_MS_MAX: number = 90 * 24 * 3_600_000;
@@ -122,20 +122,20 @@ export const REVOCATIONS_MAX = 10_000;
 /** The longest life of a token of an issuer, and of one that an application signed for this cluster alone. */
 export const ISSUER_TOKEN_MS_MAX: number = 24 * 3_600_000;
 export const OWN_TOKEN_MS_MAX = 3_600_000;
-/** By so much the clock of an issuer may differ from that of a node. */
+/** How far the clock of an issuer may differ from that of a node. */
 export const ISSUER_CLOCK_MS = 30_000;
-/** Names and patterns that one right lists. */
+/** Names and patterns that one permission lists. */
 export const ACCESS_NAMES_MAX = 64;
-/** Of a user or an issuer. */
+/** Maximum size of a token, whether of a user or an issuer. */
 export const TOKEN_BYTES_MAX: number = 4 * KiB;
 /**
- * Of callers that have yet to show a token, on a node that needs one: connections of a node, bytes of a message of
- * which a part has arrived, and the time.
+ * Limits for callers that have yet to show a token, on a node that needs one: their connections per node, the bytes of
+ * an incomplete message, and the time.
  */
 export const UNKNOWN_CALLERS_MAX = 1_000;
 export const UNKNOWN_CALLER_BYTES_MAX: number = 16 * KiB;
 export const UNKNOWN_CALLER_MS = 5_000;
-/** Producers remembered a partition; the one idle for the longest time is removed first. */
+/** Producers remembered per partition. The one that has been idle longest is removed first. */
 export const PRODUCERS_MAX = 100_000;
 
 assert(RECORD_BYTES_MAX <= BATCH_BYTES_MAX, 'a largest record fits in a batch');

@@ -72,7 +72,7 @@ function partOf(kind: MessageKind): Part<Message> {
 
 function codecOf(kind: MessageKind): MessageCodec<Message> {
   let made: Part<Message> | undefined;
-  // As the messages in it: see wire.ts.
+  // The part is built at its first use, like the messages nested in it (see wire.ts).
   const part = (): Part<Message> => {
     made ??= partOf(kind);
     return made;

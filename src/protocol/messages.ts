@@ -3,14 +3,14 @@
  * TypeScript, the bytes, their checks and docs/protocol.proto follow from these tables; docs/protocol.md says when each
  * message may be sent.
  *
- * A row is `member: [number, type]`. values.ts has the types; the name of another message is a type too. A third
- * element is the name in protobuf, where it is not the member's, or the second number of a type that takes two.
+ * A row is `field: [number, type]`. values.ts has the types; the name of another message is a type too. A third
+ * element is the name in protobuf, where it is not the field's, or the second number of a type that takes two.
  *
- *   type?     may be absent. The code has undefined for it, never a zero or an empty text
+ *   type?     may be absent. The code has undefined for it, never a zero or an empty string
  *   type[]    any number of them
- *   '...'     the members of that message are members of this one
+ *   '...'     the fields of that message are fields of this one
  *
- * A comment behind a row, or above it, describes the field to users of other languages; a row with two numbers has a
+ * A comment after a row, or above it, describes the field to users of other languages; a row with two numbers has a
  * line for each. A number never gets another meaning, and every version reads what earlier ones write: a new field is a
  * new row with the next number, and may be absent.
  */
@@ -357,7 +357,7 @@ export const PARTS = {
 } as const;
 
 /**
- * One of several, by its kind: `kind: [number, type, member]`. That member has the value; without one, the members of
+ * One of several, by its kind: `kind: [number, type, field]`. That field has the value; without one, the fields of
  * the message are those of the choice.
  */
 export const CHOICES = {
@@ -481,7 +481,7 @@ export interface ProducerTuple extends MembersOf<Parts['Producer']> {
 /** The level that a read requests. INVALID when token and level do not fit. */
 export interface WantedLevel {
   readonly level: ReadLevel;
-  /** With 'atLeast', and with no other level. */
+  /** The read token, given with 'atLeast' and with no other level. */
   readonly token?: ReadToken | undefined;
 }
 
@@ -498,11 +498,11 @@ export type ResponseBody =
   | {
       readonly kind: 'result';
       readonly result: object;
-      /** The request was one of version 0.1.0: the result travels as this member of its response. */
+      /** The request was one of version 0.1.0: the result travels as this field of its response. */
       readonly legacy: LegacyResult | undefined;
     };
 
-/** Those that legacy-requests.ts adds to. */
+/** The bodies that legacy-requests.ts extends. */
 interface Bodies {
   readonly RequestBody: RequestBody;
   readonly ResponseBody: ResponseBody;

@@ -18,12 +18,12 @@ export function topicNameProblem(name: string): string | undefined {
   return nameProblem('topic', name);
 }
 
-/** As topicNameProblem(), for a topic that is read or described: also two of the cluster's own. */
+/** Like topicNameProblem(), but for reading or describing, which also allows two of the cluster's own topics. */
 export function readTopicNameProblem(name: string): string | undefined {
   return name === AUDIT_TOPIC || name === SCHEDULES_TOPIC ? undefined : topicNameProblem(name);
 }
 
-/** As topicNameProblem(), for everything that follows the same rule. */
+/** Like topicNameProblem(), for every name that follows the same rule. */
 export function nameProblem(
   kind: 'topic' | 'group' | 'lock' | 'consumer' | 'queue' | 'schedule' | 'outbox' | 'user' | 'issuer',
   name: string,
@@ -41,7 +41,7 @@ export function nameProblem(
 
 const NODE_ID = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
-/** As topicNameProblem(), of a node's id. */
+/** Like topicNameProblem(), but for a node id. */
 export function nodeIdProblem(id: string): string | undefined {
   if (typeof id === 'string' && NODE_ID.test(id)) return undefined;
   return (

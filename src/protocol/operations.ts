@@ -45,9 +45,9 @@ export const RECORD_PERMISSIONS = {
 } as const;
 
 export interface OperationRow {
-  /** Method and path. Parts of the path that begin with a colon are fields; the others are members of the body. */
+  /** Method and path. Parts of the path that begin with a colon are fields; the others are in the body. */
   readonly http: string;
-  /** Of the answer over HTTP. 202: decided, and carried out after that. */
+  /** The status of the HTTP response. 202 means that the change is decided and will be carried out later. */
   readonly status: 200 | 201 | 202 | 204;
   /**
    * 'none': it changes nothing. 'idempotent': to do it twice is the same as once. 'once': a second time fails, or would
@@ -67,8 +67,8 @@ export interface OperationRow {
 }
 
 /**
- * By name, for `ifVersion`. Beside the rows, because clients of 0.2.0 send the members of a row back, and would be
- * refused with one that they do not know. Absent: a node of 0.2.0 answered.
+ * The versions for `ifVersion`, by name. They are separate from the rows, because clients of 0.2.0 send the fields of a
+ * row back, and would be refused for one that they do not know. Absent if a node of 0.2.0 answered.
  */
 type Versions = Readonly<Record<string, string>>;
 
@@ -89,8 +89,8 @@ interface ResultTypes {
   readonly queues: { readonly queues: readonly QueueSettings[] };
   readonly resolved: { readonly records: number };
   /**
-   * How many jobs were changed. More: the time of the request was up before all were looked at; `next` is the `after`
-   * of the next request.
+   * How many jobs were changed. `more` means that the request ran out of time before all were examined; `next` is then
+   * the `after` of the next request.
    */
   readonly redriven: {
     readonly records: number;
@@ -369,7 +369,7 @@ export const BALANCE_OPERATIONS = {
   },
 } as const;
 
-/** Those that may wait end their wait when the client is gone. */
+/** Operations on consumer groups and locks. Those that may wait stop waiting when the client is gone. */
 export const GROUP_OPERATIONS = {
   syncConsumer: {
     http: 'POST /v1/groups/:group/consumers/:consumer',
@@ -676,7 +676,7 @@ export const QUEUE_OPERATIONS = {
   },
 } as const;
 
-/** Of topics that were created with streams. Appending and reading have messages of their own. */
+/** Operations on topics with streams. Appending and reading have messages of their own. */
 export const STREAM_OPERATIONS = {
   listStreams: {
     http: 'GET /v1/topics/:topic/streams',
@@ -725,7 +725,7 @@ export const STREAM_OPERATIONS = {
   },
 } as const;
 
-/** Of records that wait until they are due. Appending them has a message of its own. */
+/** Operations on delayed records. Appending them has a message of its own. */
 export const LATER_OPERATIONS = {
   listLater: {
     http: 'GET /v1/topics/:topic/later',
@@ -774,7 +774,7 @@ export const LATER_OPERATIONS = {
   },
 } as const;
 
-/** Of records that are appended once a transaction elsewhere was committed. */
+/** Operations on records that are appended once a transaction elsewhere has committed. */
 export const OUTBOX_OPERATIONS = {
   prepare: {
     http: 'POST /v1/outboxes/:outbox/records',

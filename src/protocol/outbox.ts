@@ -37,7 +37,7 @@ export interface PreparedInfo {
 }
 
 export interface PreparedList {
-  /** The oldest first. */
+  /** The prepared records, oldest first. */
   readonly prepared: readonly PreparedInfo[];
   /** Partitions of `.later` that could not be asked, with `partial`. */
   readonly missing?: readonly MissingPartition[] | undefined;

@@ -46,7 +46,7 @@ export const QUEUE_HEADER = 'logdrive-queue';
 
 export interface DeadLetter {
   readonly reason: string;
-  /** How often the record was given out. */
+  /** How often the record was delivered. */
   readonly deliveries: number;
   /** The id of the job. */
   readonly origin: string;
@@ -251,12 +251,12 @@ export function deadLettersOf(topic: string, chosen: string | false | undefined)
   return chosen ?? `${topic}.dead`;
 }
 
-/** In stepsTopicOf(): the steps of a job. */
+/** The stream in stepsTopicOf() that has the steps of a job. */
 export function stepsStreamOf(queue: string, job: string): string {
   return `${queue}/${job}`;
 }
 
-/** In stepsTopicOf(): what a job that waits gets from a person. */
+/** The stream in stepsTopicOf() that has the answer for which a job waits. */
 export function answerStreamOf(queue: string, job: string, name: string): string {
   return `${stepsStreamOf(queue, job)}/${name}`;
 }
@@ -264,7 +264,7 @@ export function answerStreamOf(queue: string, job: string, name: string): string
 /** The first record of an answer's stream if the wait has timed out. It is not JSON, so no answer can equal it. */
 export const TIMED_OUT = 'timed out';
 
-/** In the stream of a job's steps: a waitFor() or sleep() has begun or, with `end`, the handler has continued. */
+/** An event in a job's steps stream: a waitFor() or sleep() has begun or, with `end`, the handler has continued. */
 export interface WaitEvent {
   readonly kind: 'wait' | 'sleep';
   readonly name: string;

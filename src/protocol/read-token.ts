@@ -5,7 +5,7 @@
  *   topic id . partition . offset . term        for example 7.0.1042.3
  *
  * The term is that of the leader that appended the record. An offset alone would also match another record in a log
- * that was lost and begun anew; offset and term together name one record for ever (log matching, paper 5.3).
+ * that was lost and started again; offset and term together name one record for ever (log matching, paper 5.3).
  */
 import { LogError } from './errors.ts';
 import type { ReadToken } from './messages.ts';

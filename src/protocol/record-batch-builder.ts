@@ -51,7 +51,8 @@ export class RecordBatchBuilder {
   #isSpent = false;
 
   /**
-   * @param options bytesMax bounds the whole batch, recordsMax its records. `buffer`: given, of bytesMax bytes; what is
+   * @param options bytesMax bounds the whole batch, recordsMax its records. `buffer`: bytesMax bytes that the builder
+   * may keep; what is
    *   in it does not matter. Without one, a small buffer grows with the batch. `isStored`: the records are those of a
    *   log, and may have more headers and other timestamps than this client gives them.
    */
@@ -77,7 +78,7 @@ export class RecordBatchBuilder {
     return this.#recordCount;
   }
 
-  /** Of the batch, were it built now. */
+  /** The size that the batch would have if it were built now. */
   get bytes(): number {
     return this.#at;
   }
@@ -124,7 +125,7 @@ export class RecordBatchBuilder {
     at = writeZigzag(buffer, at, value.length);
     at = writeBytes(buffer, at, value);
     at = writeHeaders(buffer, at, record, headerKeys);
-    // Not assert(): its text would be put together for every record.
+    // This avoids assert(), whose message would be built for every record.
     if (at !== end) throw new Error(`invariant broken: a record measured to end at ${end} ends at ${at}`);
 
     if (this.#recordCount === 0) this.#baseTimestampMs = timestampMs;

@@ -63,7 +63,7 @@ const CONTROL_BIT = 1 << 5;
 const INT32_MAX = 0x7fff_ffff;
 
 /**
- * Reads the header of the batch that begins at `at`; the records behind it need not be there.
+ * Reads the header of the batch that begins at `at`; the records after it need not be there.
  * @throws LogError INVALID when it is too short or holds what no batch can, UNSUPPORTED for another magic.
  */
 export function readBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
@@ -131,7 +131,7 @@ export function checkProducedBatch(
 
 /**
  * What a consumer checks of a batch it was sent: exactly one, and the producer's bytes unharmed.
- * The checksum is judged before the fields it covers, so that damage is called CRC (send again), not INVALID.
+ * The checksum is checked before the fields it covers, so that damage is called CRC (send again), not INVALID.
  */
 export function verifyBatch(batch: Uint8Array, crc32c: Crc32c): BatchHeader {
   const view = viewOf(batch, 0);
@@ -149,7 +149,7 @@ export function verifyBatch(batch: Uint8Array, crc32c: Crc32c): BatchHeader {
 
 /** Fills in what the leader assigns: the 12 bytes outside the checksum. The bytes must be the caller's to change. */
 export function patchBatch(bytes: Uint8Array, baseOffset: number, leaderEpoch: number): void {
-  // Built only on failure: the text would cost time for every batch.
+  // The messages are built only on failure, because they would cost time for every batch.
   if (!(Number.isSafeInteger(baseOffset) && baseOffset >= 0))
     assert(false, `base offset ${baseOffset} is a safe integer`);
   if (!(Number.isInteger(leaderEpoch) && leaderEpoch >= 0 && leaderEpoch <= INT32_MAX))
@@ -238,7 +238,7 @@ export function bareBatch(batch: Uint8Array): readonly [times: Uint8Array, recor
   return [batch.subarray(BASE_TIMESTAMP_AT, PRODUCER_ID_AT), batch.subarray(COUNT_AT)];
 }
 
-/** The batch of both parts of bareBatch(), one behind the other. */
+/** Rebuilds a batch from the two parts of bareBatch(), concatenated. */
 export function wholeBatch(bare: Uint8Array, crc32c: Crc32c): Uint8Array {
   const timesBytes = PRODUCER_ID_AT - BASE_TIMESTAMP_AT;
   const view = new DataView(bare.buffer, bare.byteOffset, bare.byteLength);

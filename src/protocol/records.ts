@@ -43,12 +43,12 @@ const HEADER_BYTES_MIN = 2;
 const VARINT_BYTES_MAX = 10;
 const NO_HEADERS: readonly DecodedHeader[] = Object.freeze([]);
 const EMPTY: Bytes = new Uint8Array(0);
-/** Not fatal: one odd header key of a foreign producer must not make a partition unreadable. */
+/** The decoder is lenient: one invalid header key of a foreign producer must not make a partition unreadable. */
 const TEXT = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
- * The records of one whole batch, in order: all, or at most `max` from `fromOffset` on. What is behind those is not
- * looked at, and what is before them hardly.
+ * The records of one whole batch, in order: all, or at most `max` from `fromOffset` on. Later records are not read, and
+ * earlier ones are only skipped.
  * @throws LogError INVALID when the batch is not exactly well formed, UNSUPPORTED when it is compressed.
  */
 export function decodeRecords(batch: Uint8Array, fromOffset = 0, max?: number): DecodedRecord[] {
@@ -190,20 +190,20 @@ export class Cursor {
     return length;
   }
 
-  /** As length(); -1: there are no bytes, not even empty ones. */
+  /** Like length(), but also allows -1, which means absent rather than empty. */
   optionalLength(): number {
     const length = this.zigzag();
     if (length < -1 || length > this.left) throw pastEnd();
     return length;
   }
 
-  /** Length -1: undefined. */
+  /** Returns undefined for a length of -1. */
   optionalBytes(): Bytes | undefined {
     const length = this.optionalLength();
     if (length === -1) return undefined;
     if (length === 0) return EMPTY;
     const bytes = this.#bytes;
-    // Not subarray(): of a Buffer that makes a Buffer, whose slice() shares memory where a Uint8Array's copies.
+    // This avoids subarray(): on a Buffer it returns a Buffer, whose slice() shares memory where a Uint8Array's copies.
     // What came from a socket or a file is never shared memory.
     const view = new Uint8Array(bytes.buffer as ArrayBuffer, bytes.byteOffset + this.at, length);
     this.at += length;

@@ -10,7 +10,7 @@ export function markerOf({ value, headers }: Pick<DecodedRecord, 'value' | 'head
   return value.length > 0 ? undefined : markerIn(headers);
 }
 
-/** As markerOf(), for a record without a value. */
+/** Like markerOf(), for a record that is known to have no value. */
 export function markerIn(headers: readonly DecodedHeader[]): string | undefined {
   if (headers.length === 0) return undefined;
   const marker = headers.find(({ key }) => key === MARKER_HEADER);
@@ -23,7 +23,7 @@ export function markerIn(headers: readonly DecodedHeader[]): string | undefined 
  */
 export const TRIM_HEADER = 'before';
 
-/** As the header says. 0: it has none, or one that is no offset. */
+/** The first offset that a trim marker leaves; 0 if its header is missing or is not an offset. */
 export function firstLeftBy({ headers }: Pick<DecodedRecord, 'headers'>): number {
   const header = headers.find(({ key }) => key === TRIM_HEADER);
   const first = Number(new TextDecoder().decode(header?.value));
@@ -37,9 +37,9 @@ export const SOURCE = 'stream-source';
 
 /** The last `Stream-Seq` of a Durable Stream, in its last record. */
 export const SEQUENCE_HEADER = 'stream-seq';
-/** Comes before the first record with that header, and before the next one behind records of other programs. */
+/** The marker before the first record with that header, and before the next one after records of other programs. */
 export const SEQUENCE_MARKER = 'sequence';
-/** In the last marker of a Durable Stream that was deleted, and is kept because forks of it are read. */
+/** A header in the last marker of a Durable Stream that was deleted, but is kept because forks of it are read. */
 export const GONE_HEADER = 'stream-gone';
 
 /**
@@ -84,7 +84,7 @@ export interface StreamEnds {
   /** The offset of its last record, which is committed. */
   readonly version: number;
   readonly isClosed: boolean;
-  /** Of the first record. Undefined: it is not stored any more. */
+  /** The headers of the first record; undefined if it is no longer stored. */
   readonly first?: HeaderTexts | undefined;
   readonly last: HeaderTexts;
   /** When its last record was appended, in ms since the epoch. */
@@ -104,5 +104,5 @@ export interface StreamList {
   readonly missing?: readonly MissingPartition[];
 }
 
-/** A page of a list. */
+/** The maximum number of streams in one page of a list. */
 export const STREAMS_PER_PAGE_MAX = 1_000;

@@ -27,7 +27,7 @@ export interface KeyedRecord {
   readonly keyStart: number;
   readonly keyBytes: number;
   readonly isTombstone: boolean;
-  /** Decoded each time. @throws LogError INVALID */
+  /** The headers, decoded on each access. @throws LogError INVALID */
   readonly headers: readonly DecodedHeader[];
 }
 
@@ -77,7 +77,7 @@ export function thinBatch(batch: Uint8Array, isKept: (record: KeyedRecord) => bo
 
 /** Neighbouring records of a batch. */
 export interface BatchPart {
-  /** Of the first one. */
+  /** The offset of the first record. */
   readonly offset: number;
   /** Where their bytes are in the batch. */
   readonly start: number;
@@ -136,7 +136,7 @@ class WalkedRecord implements KeyedRecord {
   keyBytes = 0;
   isTombstone = false;
   timestampMs = 0;
-  /** Of the record's bytes in the batch, its length included. */
+  /** The range of the record's bytes in the batch, including its length field. */
   start = 0;
   end = 0;
   /** Where its attributes begin, its offset delta, and its key with the length. */

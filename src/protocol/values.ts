@@ -31,29 +31,29 @@ export interface ValueTypes {
   readonly u64: number;
   readonly text: string;
   readonly flag: boolean;
-  /** Above 0, because 0 stands for an absent one. */
+  /** A count is above 0, because 0 stands for an absent one. */
   readonly count32: number;
   readonly count: number;
-  /** Of a producer or worker: 32 lower-case hex digits. */
+  /** The id of a producer or worker: 32 lowercase hex digits. */
   readonly id: string;
   readonly fields: Readonly<Record<string, unknown>>;
   readonly result: object;
   readonly failure: Failure;
   readonly outcome: Outcome;
   readonly details: ErrorDetails;
-  /** Longer ones are cut, and half a character is replaced. */
+  /** A bounded string: a longer one is truncated, and a lone surrogate is replaced. */
   readonly cutText: string;
   readonly level: ReadLevel;
   /** A level; an absent one is 'linearizable'. */
   readonly tailLevel: ReadLevel;
-  /** Of a stream, before an append: 'new' if there is none. */
+  /** The version of a stream before an append; 'new' if the stream does not exist. */
   readonly version: number | 'new';
-  /** They never decrease. */
+  /** A list of times that never decrease. */
   readonly times: readonly number[];
   readonly nodeState: NodeState;
   readonly partitionState: 'ok' | 'damaged' | 'unknown';
   readonly settlement: Settlement;
-  /** Of the retention of a topic. */
+  /** The retention limits of a topic. */
   readonly bounds: object;
   readonly tombstoneMs: number;
   readonly topic: TopicRef;
@@ -68,15 +68,15 @@ export type Scalar = 'uint32' | 'uint64' | 'string' | 'bool' | 'bytes';
 export interface Value<T> {
   /** A scalar of protobuf, the name of a message, or either with [] for a list. */
   readonly as: string;
-  /** Absent: as it is. `name` is that of the member, for errors. */
+  /** Converts the value for the wire; absent if it is sent as it is. `name` is the field's name, for errors. */
   encode?(value: T, name: string): unknown;
-  /** Absent: as it is. A field that is missing gives undefined. */
+  /** Converts the value from the wire; absent if it is used as it is. A missing field gives undefined. */
   decode?(wire: unknown, name: string): T;
 }
 
 /** A value in two fields. */
 export interface SplitValue<T> {
-  /** By their names in protobuf. */
+  /** The two fields, by their names in protobuf. */
   readonly parts: Readonly<Record<string, { readonly as: Scalar; encode(value: T | undefined): unknown }>>;
   /** Missing parts are undefined. */
   join(parts: readonly unknown[]): T | undefined;
@@ -84,9 +84,9 @@ export interface SplitValue<T> {
 
 const LEVELS: readonly ReadLevel[] = ['any', 'atLeast', 'linearizable', 'lease'];
 const NODE_STATES: readonly NodeState[] = ['joining', 'member', 'drained', 'leaving'];
-/** Their numbers on the wire. */
+/** The index of a settlement is its number on the wire. */
 const SETTLEMENTS: readonly Settlement[] = ['ack', 'retry', 'reject', 'return'];
-/** Of a version: 0 is an absent field, 1 a stream that must be new. */
+/** What is added to a version on the wire, where 0 is an absent field and 1 a stream that must be new. */
 const VERSION_SHIFT = 2;
 
 const jsonObject = {
@@ -197,7 +197,7 @@ export function aboveZero(value: number, name: string): number {
   return value;
 }
 
-/** As it is, for a caller that wants either member. */
+/** Returns the topic unchanged, typed so that a caller can read either field. */
 export function checkedTopic(topic: TopicRef): { readonly name?: string; readonly id?: number } {
   if ('name' in topic ? topic.name !== '' : topic.id !== 0) return topic;
   throw new LogError('INVALID', 'A topic is given by a name or by an id from 1 on.');
@@ -214,7 +214,7 @@ function objectOfJson(json: unknown, name: string): Readonly<Record<string, unkn
   try {
     value = JSON.parse((json as string | undefined) ?? '{}');
   } catch {
-    // Refused below, as is JSON of another kind.
+    // Invalid JSON is refused below, as is JSON that is not an object.
   }
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>;
   throw new LogError('INVALID', `The ${name} of an operation must be a JSON object.`);
@@ -239,7 +239,7 @@ export function idOfBytes(bytes: unknown): string {
   return id;
 }
 
-/** Of a digit that was checked; by code, since this is on the way of every append. */
+/** The value of a validated hex digit. It uses character codes, because this runs for every append. */
 function hexDigit(text: string, at: number): number {
   const code = text.charCodeAt(at);
   return code <= 0x39 ? code - 0x30 : code - 0x61 + 10;

@@ -147,7 +147,7 @@ export class CheckedWriter extends LibraryWriter {
 
 type Members = Record<string, unknown>;
 
-/** `member: [number, type, ...]`, or `member: [choice]` for one whose fields are the message's own. */
+/** `property: [number, type, ...]`, or `property: [choice]` for one whose fields are the message's own. */
 export type Rows = Readonly<Record<string, readonly [number, string, ...unknown[]] | readonly [string]>>;
 
 /** The messages and choices that rows name, beside the types of values.ts. */
@@ -156,7 +156,7 @@ export interface Tables {
   readonly choices: Readonly<Record<string, Rows>>;
 }
 
-/** How something travels behind its tag. */
+/** How something travels after its tag. */
 interface Shape {
   readonly wireType: 0 | 2;
   /** It is not written: a field that is missing has this value. */
@@ -177,7 +177,7 @@ type Read = (reader: CheckedReader, message: Members) => void;
 interface Field {
   readonly number: number;
   write(writer: CheckedWriter, message: Members): void;
-  /** By the tags that it may have. */
+  /** A reader for each tag that the field may have. */
   readonly reads: readonly (readonly [tag: number, read: Read])[];
   /** The value of each member before anything is read. */
   readonly blank: Members;
@@ -224,7 +224,7 @@ export class WireMessage implements Part<Members> {
   readonly #blank: Members = {};
   readonly #completions: ((message: Members) => void)[] = [];
 
-  /** @param kind Of a message that is one of several: it is a member of what the code has. */
+  /** @param kind The `kind` property of a message that is one of several. */
   constructor(rows: Rows, tables: Tables, kind?: string) {
     const fields = Object.entries(rows).flatMap(([member, row]) => fieldsOf(member, row, tables));
     this.#fields = fields.sort((a, b) => a.number - b.number);
@@ -306,7 +306,7 @@ function plainField(
         },
       ],
     ],
-    // Not while it is read: of a field that comes twice only the last one counts.
+    // Decoding waits until the end, because only the last occurrence of a repeated field counts.
     ...((decode !== undefined || (absent === undefined && !isOptional)) && {
       complete(message) {
         const wire = message[member];
@@ -394,7 +394,7 @@ function splitFields(member: string, numbers: readonly number[], { parts, join }
           },
         ],
       ],
-      // Once for all of them.
+      // The first part's field joins all parts.
       ...(at === 0 && {
         complete(message) {
           message[member] = join((message[member] as unknown[] | undefined) ?? []);
@@ -448,7 +448,7 @@ function shapeOf(as: string, tables: Tables): Shape {
   return inLength(() => (rows === undefined ? new Choice(tables.choices[as]!, tables) : new WireMessage(rows, tables)));
 }
 
-/** A message in another one, behind its length. Made at its first use: a page needs few of them when it begins. */
+/** A message in another one, after its length. Made at its first use: a page needs few of them when it begins. */
 function inLength(make: () => Part<Members | undefined>): Shape {
   let made: Part<Members | undefined> | undefined;
   return {
@@ -468,7 +468,7 @@ function inLength(make: () => Part<Members | undefined>): Shape {
 
 /** One of several fields, which is written even if its value is zero. The last one that was read counts. */
 class Choice implements Part<Members | undefined> {
-  /** The lowest one. */
+  /** The lowest field number of the choices. */
   readonly number: number;
   readonly reads: (readonly [tag: number, read: (reader: CheckedReader) => Members])[] = [];
   readonly #writes: Record<string, (writer: CheckedWriter, value: Members) => void> = {};

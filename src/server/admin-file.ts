@@ -1,7 +1,7 @@
 /**
- * `admin.json` in the data directory: how programs on this machine reach the node, and a token with all rights that the
- * node accepts until it stops. So an account that may read the data is an administrator. That is how the first user is
- * created, and how a cluster is opened again whose administrators lost their tokens.
+ * `admin.json` in the data directory: how programs on this machine reach the node, and a token with all permissions
+ * that the node accepts until it stops. So an account that may read the data is an administrator. That is how the first
+ * user is created, and how a cluster is opened again whose administrators lost their tokens.
  */
 import type { Env, TimerHandle } from '../base/env.ts';
 
@@ -9,7 +9,7 @@ import type { Env, TimerHandle } from '../base/env.ts';
 export interface AdminFileContent {
   readonly node: string;
   readonly url: string;
-  /** SHA-256 of the certificate at `url`. Absent: it has none. */
+  /** SHA-256 of the certificate at `url`; absent without TLS. */
   readonly fingerprint?: string | undefined;
   readonly token: string;
 }
@@ -20,7 +20,7 @@ export class AdminFile {
   readonly #env: Env;
   readonly #store: (content: Uint8Array) => Promise<void>;
   #writing: Promise<void> = Promise.resolve();
-  /** Set while the last write failed. */
+  /** The timer of the next attempt, set while the last write has failed. */
   #retry: TimerHandle | undefined;
   #isClosed = false;
 

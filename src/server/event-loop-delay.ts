@@ -6,12 +6,12 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import type { TimerHandle, Timers } from '../base/env.ts';
 
 const SLICE_MS = 10_000;
-/** Whole slices that count beside the one that runs. */
+/** The number of completed slices that count in addition to the current one. */
 const SLICES = 6;
 /** Node measures from one sample to the next: the time that it waits on purpose is part of each measurement. */
 const RESOLUTION_MS = 10;
 
-/** As Node's histogram: nanoseconds. */
+/** The part of Node's histogram that is used here. Values are in nanoseconds. */
 export interface DelaySource {
   readonly max: number;
   reset(): void;

@@ -9,7 +9,7 @@ import { decodeText } from '../config/text.ts';
 const ANSWER_MS_MAX = 5_000;
 const ANSWER_BYTES_MAX = 64 * 1024;
 
-/** @param ca Authorities to trust, PEM. Absent: those of Node.js. */
+/** @param ca The CAs to trust, in PEM. Default: those of Node.js. */
 export function fetchKeySet(url: string, ca?: string): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(ANSWER_MS_MAX);

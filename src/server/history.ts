@@ -11,7 +11,7 @@ import type { MetricValue, PrometheusMetrics } from './prometheus.ts';
 
 const POINT_MS = 10_000;
 
-/** How a series is made: the growth of a counter in a second, a gauge, or what 99 % of a histogram stay below. */
+/** How a series is computed: as a counter's rate per second, a gauge's value, or a histogram's 99th percentile. */
 interface Source {
   readonly from: 'rate' | 'value' | 'p99';
   readonly metric: MetricName;
@@ -60,7 +60,7 @@ export class History implements MeasureNode {
   #values: Values = new Map();
   #before: Values = new Map();
   #readAtMs: number;
-  /** Between these two: a busy node adds its points late. */
+  /** The time between the last two readings. It varies, because a busy node adds its points late. */
   #seconds = 0;
 
   /** @param onPoint Called for each point, before the metrics are read. */

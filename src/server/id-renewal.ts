@@ -23,7 +23,7 @@ export function withRenewedId(config: Config, stored: string | undefined): Confi
   return { ...config, nodeId: stored, peers: Object.fromEntries(renewed), bootstrap: false };
 }
 
-/** Of a data directory. */
+/** The identity stored in a data directory. */
 interface StoredIdentity {
   readonly nodeId: string;
   readonly clusterId: string | undefined;
@@ -66,7 +66,7 @@ export class IdRenewal {
     onRenewed(id);
   }
 
-  /** Before the directory is closed. */
+  /** Call this before the directory is closed. */
   async close(): Promise<void> {
     this.#poll.cancel();
     await this.#renewing;

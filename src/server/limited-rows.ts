@@ -13,5 +13,5 @@ export function limitRows<Row>(
   return [...sorted.slice(0, rowsMax), merge(sorted.slice(rowsMax))];
 }
 
-/** As the label of the joined row: no topic, group or queue can have this name. */
+/** The label of the merged row. No topic, group or queue can have this name. */
 export const OTHERS = '(others)';

@@ -1,5 +1,5 @@
 /**
- * The way of log lines to stderr. Lines may be lost there, and nothing else: a full disk, a closed pipe, or a reader
+ * Writes log lines to stderr. Lines may be lost there, and nothing else: a full disk, a closed pipe, or a reader
  * that does not read neither ends the process nor makes it wait. Each line is written at once. What stderr does not
  * take is kept up to a limit and tried again; above the limit the oldest lines are dropped and counted, so that the
  * last words of a process are among those that arrive.
@@ -13,7 +13,7 @@ const RETRY_MS = 100;
 const LAST_PAUSES = 50;
 const LAST_PAUSE_MS = 20;
 
-/** As fs.writeSync(): returns how many bytes were taken, or throws. Must not block. */
+/** Works like fs.writeSync(): returns how many bytes were written, or throws. It must not block. */
 export type WriteSome = (bytes: Uint8Array) => number;
 
 export interface LogSinkOptions {
@@ -29,7 +29,7 @@ export class LogSink {
   readonly #timers: Pick<Timers, 'after'>;
   readonly #waitingBytesMax: number;
   readonly #sleep: (ms: number) => void;
-  /** The first one may be the rest of a line. */
+  /** The lines that wait to be written. The first may be the rest of a partly written line. */
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   /** Part of the first line has left: the rest must follow, or two lines become one. */
@@ -45,7 +45,7 @@ export class LogSink {
     this.#sleep = options.sleep ?? sleep;
   }
 
-  /** Since the start of the process. */
+  /** The number of lines dropped since the process started. */
   get droppedLines(): number {
     return this.#droppedLines;
   }
@@ -59,7 +59,7 @@ export class LogSink {
     this.#dropOldest();
   }
 
-  /** Before the process ends: what waits is written as far as stderr takes it within a second. */
+  /** Called before the process ends. Writes as many waiting lines as stderr accepts within a second. */
   finish(): void {
     for (let pause = 0; this.#writeWaiting() === 'EAGAIN' && pause < LAST_PAUSES; pause++) this.#sleep(LAST_PAUSE_MS);
   }
@@ -111,7 +111,7 @@ function sleep(ms: number): void {
 
 let shared: LogSink | undefined;
 
-/** The one of this process, however many nodes run in it: two would mix the halves of their lines. */
+/** The sink that all nodes of this process share. Two sinks would interleave their partial lines. */
 export function stderrSink(timers: Pick<Timers, 'after'>): LogSink {
   if (shared === undefined) {
     const fd = unblockedStderr();
@@ -130,7 +130,7 @@ export function droppedLogLines(): number {
 /** A descriptor of stderr that refuses what it cannot take at once, instead of stopping the thread. */
 function unblockedStderr(): number {
   // Node makes pipes and sockets non-blocking when it opens process.stderr. A terminal stays blocking, so that one
-  // paused by Ctrl-S would stop the node; opened anew, it has a mode of its own. A file takes everything or fails.
+  // paused by Ctrl-S would stop the node; opened again, it has a mode of its own. A file takes everything or fails.
   if (process.stderr.isTTY !== true) return 2;
   try {
     return openSync('/dev/fd/2', constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);

@@ -71,7 +71,7 @@ class PinoLogger implements Logger {
   }
 }
 
-/** Fields fit for a line: texts escaped, errors as name, text and stack, bytes only by their number. */
+/** Makes fields safe to log: strings are escaped, errors become name, message and stack, and bytes their count. */
 function sound(fields: LogFields): Record<string, unknown> {
   const result: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(fields)) result[name] = soundValue(value, 0);

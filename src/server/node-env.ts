@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
-// Not the global ones: a test of an application with an embedded broker replaces those with timers that stand still.
+// These are not the globals, which the tests of an application with an embedded broker may replace with fake timers.
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers';
 import type { Clock, Env, Logger, Random, TimerHandle, Timers } from '../base/env.ts';
 import { longTimers } from '../base/long-timers.ts';
@@ -36,7 +36,8 @@ const TIMERS = longTimers({
 });
 
 /**
- * What is asked for at the end of a turn, and what that asks for: an append is proposed, then its messages are sent.
+ * Rounds of soon() callbacks at the end of a tick. The second runs what the first has scheduled: an append is proposed,
+ * then its messages are sent.
  */
 const ROUNDS_MAX = 2;
 
@@ -55,15 +56,17 @@ export class NodeTimers implements Timers {
 
   soon(fn: () => void): void {
     // Not a microtask: those run after each single callback. setImmediate runs once all sockets that had input in this
-    // turn of the event loop were read, which is what makes one write, and one flush, out of many requests.
+    // event-loop tick were read, which is what makes one write, and one flush, out of many requests.
     this.#soon.push(fn);
     if (this.#isSet) return;
     this.#isSet = true;
     setImmediate(() => this.#endTurn());
   }
 
-  /** A setImmediate for each would call what is asked for here only after another look at all sockets, and behind
-   *  whatever that brings. */
+  /**
+   * Runs the rounds in one setImmediate. With one for each callback, those scheduled here would run only after another
+   * poll of all sockets, and after the work that it brings.
+   */
   #endTurn(): void {
     try {
       for (let round = 0; round < ROUNDS_MAX && this.#soon.length > 0; round++) this.#callRound();
@@ -83,7 +86,7 @@ export class NodeTimers implements Timers {
         fn();
       }
     } finally {
-      // One that throws does not take the others with it.
+      // A callback that throws does not keep the others from running.
       if (called < round.length) this.#soon.unshift(...round.slice(called));
     }
   }
@@ -91,8 +94,10 @@ export class NodeTimers implements Timers {
 
 /** 48 of the 53 bits a double can hold: plenty for jitter. */
 const DRAW_BYTES = 6;
-/** Asked of the system at once: a follower draws a timeout for every message of its leader, and a call for each of them
- *  was a twentieth of its processor time. */
+/**
+ * Random numbers fetched from the system at once. A follower draws a timeout for every message of its leader, and one
+ * call for each took a twentieth of its CPU time.
+ */
 const DRAWS_AHEAD = 256;
 
 class NodeRandom implements Random {
@@ -119,7 +124,7 @@ export function nodeEnv(logger: Logger): Env {
   return { clock: new NodeClock(), timers: new NodeTimers(), random: new NodeRandom(), logger };
 }
 
-/** Of libuv's pool, which reads its size once, before its first use. */
+/** The default size of libuv's thread pool, which reads its setting once, before its first use. */
 const POOL_THREADS_DEFAULT = 4;
 /** More flushes at once make the disk no faster. */
 const FLUSHES_AT_ONCE_MAX = 8;

@@ -18,7 +18,7 @@ interface Sum {
 
 /** One line of a metric. */
 export interface MetricValue {
-  /** Of the lines of a histogram: with `_bucket`, `_sum` or `_count` behind the name of the metric. */
+  /** The name of the metric; for a histogram, with the suffix `_bucket`, `_sum` or `_count`. */
   readonly name: string;
   readonly labels: Readonly<Record<string, string | number | undefined>>;
   readonly value: number;
@@ -30,8 +30,8 @@ export class PrometheusMetrics implements Metrics {
   readonly #gauges = new Map<MetricName, Gauge>();
   readonly #histograms = new Map<MetricName, Histogram>();
   /**
-   * By name, then by the values of the labels. A dozen counters move with each append, and prom-client checks and joins
-   * the labels of each: that is left for the scrape.
+   * The pending sums, keyed by name, then by the values of the labels. A dozen counters move with each append, and
+   * prom-client checks and joins the labels of each: that is left for the scrape.
    */
   readonly #sums = new Map<MetricName, Map<string, Sum>>();
   readonly #beforeScrape: (() => void | Promise<void>)[] = [];

@@ -50,7 +50,7 @@ import { WS_PATH, WsListener } from './websocket/listener.ts';
 import { Session, type SessionClient, type SessionOptions } from './websocket/session.ts';
 
 const READY_POLL_MS = 10;
-/** As much as a partition may accept before it is committed. */
+/** The disk reserve is as large as what a partition may accept before it is committed. */
 const RESERVE_BYTES = 32 * 1024 * 1024;
 const IN_PROCESS: Credential = { address: '', protocol: 'in-process', token: undefined, isForwarded: false };
 /** How long a node that has opened its logs waits for a leader of the catalog until it serves without one. */
@@ -68,10 +68,10 @@ export interface ServerOptions {
 }
 
 export interface SimulatedParts {
-  /** Outlives the node: it may be started again on it. */
+  /** The disk outlives the node, which may be restarted on it. */
   readonly disk: Disk;
   readonly peers: Peers;
-  /** Stands for the node where it does not listen: its clients in this process know where that leads. */
+  /** The URL of a node that does not listen. Its clients in this process know how to resolve it. */
   readonly url: string;
 }
 
@@ -108,7 +108,7 @@ export class NodeServer {
   readonly #origin: OriginRule;
   /** Sessions of the in-process transport. */
   readonly #sessions = new Set<Session>();
-  /** By port; the same for both unless the client port has its own. */
+  /** The certificates of each port. Both ports share them unless the client port has its own. */
   readonly #certificates = new Map<TlsPort, Certificates>();
   /** Undefined: the node needs no tokens. */
   #unknownCallers: UnknownCallers | undefined;
@@ -118,7 +118,7 @@ export class NodeServer {
   #directory: DataDirectory | undefined;
   /** Absent: the node has no client port, or stores nothing. */
   #adminFile: AdminFile | undefined;
-  /** Of the owner of the data directory, until the node stops. */
+  /** The token of the data directory's owner, valid until the node stops. */
   readonly #ownerToken: string;
   #idRenewal: IdRenewal | undefined;
   #broker: Broker | undefined;
@@ -290,7 +290,7 @@ export class NodeServer {
     return this.#draining;
   }
 
-  /** Closes everything in order; resolves when the data directory is unlocked. */
+  /** Shuts down gracefully, and resolves when the data directory is unlocked. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
@@ -536,7 +536,7 @@ function loggerOf({ log }: Config): Logger {
   return createLogger({ level: log.level, isPretty });
 }
 
-/** Of V8's heap, at whose limit the process would end. */
+/** The fraction in use of V8's heap limit, at which the process would crash. */
 function memoryShare(): number {
   const { used_heap_size: used, heap_size_limit: limit } = getHeapStatistics();
   return used / limit;

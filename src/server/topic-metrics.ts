@@ -37,7 +37,7 @@ export class TopicMetrics {
   readonly #shown = new Set<number>();
   /** The others, as they were at the last scrape. */
   readonly #hidden = new Map<number, TopicUsage>();
-  /** Sums of all that were ever hidden: a counter that falls would look as if it had begun anew. */
+  /** Sums of all that were ever hidden: a counter that falls would look as if it had been reset. */
   readonly #sums: Record<Counter, number> = { appendedRecords: 0, appendedBytes: 0, readRecords: 0, readBytes: 0 };
 
   constructor(metrics: Pick<PrometheusMetrics, 'setRows'>, topicsMax: number) {

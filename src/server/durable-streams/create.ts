@@ -26,7 +26,7 @@ import {
 } from './stream.ts';
 
 export interface Creation {
-  /** Of the request. */
+  /** The headers of the request. */
   readonly headers: Headers;
   readonly body: Uint8Array;
   readonly isClosing: boolean;
@@ -35,7 +35,7 @@ export interface Creation {
 }
 
 export interface Created {
-  /** False: it existed with the same settings. */
+  /** False if the stream already existed with the same settings. */
   readonly isNew: boolean;
   readonly settings: Settings;
   readonly end: Position;
@@ -44,7 +44,7 @@ export interface Created {
 interface Fork {
   readonly settings: Settings;
   readonly segments: readonly Segment[];
-  /** Records of the source behind the last segment: a part of an append. */
+  /** Records of the source after the last segment: a part of an append. */
   readonly copied: readonly NewRecord[];
   readonly source: string;
   /** Names the fork in its source. @returns false if the source has changed. */
@@ -168,7 +168,7 @@ async function placeIn(
   }
 }
 
-/** So many messages of the next append, or so many of its bytes. */
+/** The first `count` messages of the next append, or its first `count` bytes. */
 async function partBehind(
   source: DurableStream,
   state: StreamState,
@@ -187,7 +187,7 @@ function textsOf({ source, segments }: Fork): HeaderTexts {
   return { [SOURCE]: source, [SEGMENTS]: JSON.stringify(segments) };
 }
 
-/** @param path Of the URL of a stream. */
+/** @param path The path in the URL of a stream. */
 function nameIn(path: string): string {
   try {
     if (path.startsWith(PATH)) return decodeURIComponent(path.slice(PATH.length));

@@ -1,7 +1,7 @@
 /**
- * The cursor of live reads: clients that wait at the same place send the same one, so that a cache in front of the node
- * can answer them all with one response. It rises every 20 seconds, and with each response to the same client, so that
- * no client gets an old response again.
+ * The cursor of live reads: clients that wait at the same position send the same one, so that a cache in front of the
+ * node can answer them all with one response. It rises every 20 seconds, and with each response to the same client, so
+ * that no client gets an old response again.
  */
 import type { Env } from '../../base/env.ts';
 

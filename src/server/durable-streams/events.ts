@@ -30,7 +30,7 @@ export async function* streamEvents(
   const endMs = env.clock.monotonicMs() + RESPONSE_MS;
   let [next, waitMs, isOver] = [from, 0, false];
   let sent = from;
-  /** Read, and not sent yet. */
+  /** Values that were read but not sent yet. */
   let held: Pick<Page, 'values' | 'places'> = { values: [], places: [] };
   try {
     while (!isOver) {
@@ -74,7 +74,7 @@ function countWhole({ settings }: StreamState, values: readonly Uint8Array[]): n
   return count;
 }
 
-/** Whether the first `count` values, one behind the other, end with a whole character of UTF-8. */
+/** Whether the first `count` values, concatenated, end with a whole character of UTF-8. */
 function endsWhole(values: readonly Uint8Array[], count: number): boolean {
   let following = 0;
   for (let at = count - 1; at >= 0; at -= 1) {

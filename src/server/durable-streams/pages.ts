@@ -8,7 +8,7 @@ import { type DurableStream, isDeletion, partitionOfStream, type Segment, type S
 
 export interface Page {
   readonly values: readonly Uint8Array[];
-  /** The place of each value. */
+  /** The position of each value. */
   readonly places: readonly Position[];
   /** Where the next page begins. */
   readonly next: Position;
@@ -22,17 +22,17 @@ export interface Wait {
   /** How long to wait at the end of the stream. */
   readonly waitMs: number;
   readonly signal: AbortSignal;
-  /** Of the client that reads. */
+  /** Extends the time to live of the stream while the client reads. */
   readonly uses?: UseNotes;
 }
 
-/** Of one read, and of a page: about. */
+/** The approximate size of one read, and of a page. */
 const PAGE_BYTES = READ_BYTES_MAX / 4;
-/** What a record takes in memory beside its value: a page of tiny ones has some ten thousand. */
+/** Memory overhead of a record. It limits a page of tiny records to about ten thousand. */
 const RECORD_BYTES = 100;
-/** Of tiny ones a batch has a hundred thousand. */
+/** Records decoded in one event-loop tick. A batch of tiny records can have a hundred thousand. */
 const RECORDS_PER_TURN = 2_000;
-/** Uses noted in the time that a stream lives without one: at most, and at least, while somebody waits for records. */
+/** The most and the fewest uses that are recorded per time to live, while a client waits for records. */
 const USES_NOTED = 8;
 const USES_NOTED_MIN = 2;
 
@@ -65,7 +65,7 @@ export async function readPage(
       next = { segment: next.segment + 1, began, offset: began };
     }
     const isAtEnd = found.isAtEnd && isLast;
-    // One read finds a part of many records. Some clients send one request, and take its page for all.
+    // One read may return only some of the records. Some clients send a single request and treat its page as complete.
     if (!isAtEnd && bytes < PAGE_BYTES) continue;
     const isOver = isClosed || wait.signal.aborted || clock.monotonicMs() >= deadlineMs;
     if (values.length > 0 || (isAtEnd && isOver))
@@ -73,7 +73,7 @@ export async function readPage(
   }
 }
 
-/** As readSegment. The beginning of a stream that was trimmed is what is left. */
+/** Like readSegment(), but a read from the beginning of a trimmed stream starts at the first remaining record. */
 async function readFrom(stream: DurableStream, segment: Segment, from: Position, wait: Wait): Promise<Page> {
   try {
     return await readSegment(stream, segment, from, wait);
@@ -115,7 +115,7 @@ async function readSegment(
   }
 }
 
-/** Gives others a turn where it yields. */
+/** Builds a page, and yields regularly so that other work can run. */
 function* pageOf(result: ReadResult, from: Position, end: number): Generator<undefined, Page, undefined> {
   const isOwn = end === Number.POSITIVE_INFINITY;
   const values: Uint8Array[] = [];
@@ -163,7 +163,7 @@ export class UseNotes {
     this.#lastMs = state.writtenAtMs;
   }
 
-  /** The next one is due after that. */
+  /** The longest time until the next use must be recorded. */
   get pauseMs(): number {
     const { ttlSeconds = Number.POSITIVE_INFINITY } = this.#state.settings;
     return (ttlSeconds * 1_000) / USES_NOTED_MIN;
@@ -188,7 +188,7 @@ export function joined(settings: Settings, values: readonly Uint8Array[]): Buffe
 
 const [OPEN, COMMA, CLOSE] = ['[', ',', ']'].map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
 
-/** As the data of an event: text, or base64 for everything that is none. */
+/** The data of an event: the text of a text stream, and base64 otherwise. */
 export function eventData(settings: Settings, values: readonly Uint8Array[]): string {
   return joined(settings, values).toString(isText(settings) ? 'utf8' : 'base64');
 }

@@ -1,6 +1,6 @@
 /**
- * Places in a stream as Durable Streams sends them to clients. The numbers have a fixed width, so that the tokens of a
- * stream sort as its records do:
+ * Positions in a stream as Durable Streams sends them to clients. The numbers have a fixed width, so that the tokens of
+ * a stream sort as its records do:
  *
  *   {segment, 2 digits}{where it began, 16 digits}_{offset of the last record that the client has, 16 digits}
  *
@@ -18,7 +18,7 @@ export interface Position {
 }
 
 const TOKEN = /^(\d{2})(\d{16})_(\d{16})$/;
-/** Clients may use it for the beginning, beside -1. */
+/** Clients may use this token for the beginning, as well as -1. */
 const ZERO = /^0{16}_0{16}$/;
 
 export function tokenOf({ segment, began, offset }: Position): string {
@@ -36,7 +36,7 @@ export function positionOf(token: string): Position | undefined {
   throw new LogError('INVALID', 'an offset is -1, now, or one that the server has sent');
 }
 
-/** Of an answer that says how far the stream goes, or how far the client has read. */
+/** The response headers that say where the stream ends, or how far the client has read. */
 export function endHeaders(end: Position, isClosed: boolean): Record<string, string> {
   return { 'stream-next-offset': tokenOf(end), ...(isClosed && { 'stream-closed': 'true' }) };
 }

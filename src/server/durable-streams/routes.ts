@@ -18,7 +18,7 @@ import { Refusal } from './refusal.ts';
 import { headersOf, isText } from './settings.ts';
 import { DurableStream, endOf, type StreamState, type StreamWorld, startOf, tagsOf } from './stream.ts';
 
-/** As long as the cursor of live reads stays the same. */
+/** A long poll lasts as long as the cursor of live reads stays the same. */
 const LONG_POLL_MS = 20_000;
 const UP_TO_DATE = { 'stream-up-to-date': 'true' };
 /** Any page may be stored in a stream: opened in a browser, it runs no scripts. */
@@ -155,13 +155,13 @@ function isClosed({ headers }: HttpRequest): boolean {
   return /^true(, true)*$/i.test(String(headers['stream-closed']));
 }
 
-/** What the protocol says to a producer that is late, or early. */
+/** The response that the protocol requires for a fenced producer or a gap in its sequence. */
 function producerRefusal(error: unknown, { headers }: HttpRequest): Refusal | undefined {
   if (!LogError.is(error)) return undefined;
   const { epoch, expected, received } = error.details;
   if (error.code === 'PRODUCER_FENCED') return new Refusal(403, error, { 'producer-epoch': String(epoch) });
   if (error.code !== 'SEQUENCE_GAP') return undefined;
-  // A new epoch that begins in the middle.
+  // A new epoch must begin at sequence 0.
   if (expected === 0 && Number(headers['producer-epoch']) > 0) return new Refusal(400, error);
   const sequences = { 'producer-expected-seq': String(expected), 'producer-received-seq': String(received) };
   return new Refusal(409, error, sequences);

@@ -6,9 +6,9 @@ import { LogError } from '../../protocol/index.ts';
 
 export interface Settings {
   readonly contentType: string;
-  /** Without a read or an append for so long, the stream is gone. */
+  /** The stream expires after this long without a read or an append. */
   readonly ttlSeconds?: number | undefined;
-  /** As the client wrote it. */
+  /** The expiry time, as the client wrote it. */
   readonly expiresAt?: string | undefined;
 }
 
@@ -71,7 +71,7 @@ function timeOf(time: string | undefined): number | undefined {
   return time === undefined ? undefined : Date.parse(time);
 }
 
-/** Without parameters such as the charset. */
+/** The content type without parameters such as the charset. */
 function mediaTypeOf(type: string | readonly string[] | undefined): string {
   return String(type ?? '')
     .split(';', 1)[0]!

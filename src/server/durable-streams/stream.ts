@@ -50,7 +50,7 @@ import { conflict, Refusal } from './refusal.ts';
 import { isJson, isSameType, type Settings, settingsOf } from './settings.ts';
 
 export interface StreamWorld extends BatchDependencies {
-  /** Of reads and their responses. */
+  /** Schedules reads and the building of their responses. */
   readonly turns: ReadScheduler;
   readonly onRead: (result: ReadResult) => void;
   /** The topic that has the streams. */
@@ -68,7 +68,7 @@ export interface Segment {
 
 export interface StreamState extends StreamEnds {
   readonly settings: Settings;
-  /** Its own records are the last one. */
+  /** The last segment has the stream's own records. */
   readonly segments: readonly Segment[];
   readonly first: HeaderTexts;
 }
@@ -87,16 +87,16 @@ export interface StreamAppended {
   readonly end: Position;
   readonly isClosed: boolean;
   readonly isDuplicate: boolean;
-  /** The highest that the producer has used. */
+  /** The highest sequence that the producer has used. */
   readonly producerSequence: number | undefined;
 }
 
 type Condition = AppendRequest['ifVersion'];
 
 const ATTEMPTS_MAX = 100;
-/** Streams that one reads from, itself included. */
+/** The maximum number of streams that a fork reads from, itself included. */
 export const SEGMENTS_MAX = 16;
-/** In the marker that begins a fork. */
+/** The header that lists the inherited segments, in the marker that begins a fork. */
 export const SEGMENTS = 'stream-segments';
 
 export class DurableStream {
@@ -115,7 +115,10 @@ export class DurableStream {
     );
   }
 
-  /** Before anything shows whether there is such a stream. @throws LogError FORBIDDEN, TOPIC_NOT_FOUND */
+  /**
+   * Checks a permission. Call it before anything reveals whether the stream exists.
+   * @throws LogError FORBIDDEN, TOPIC_NOT_FOUND
+   */
   expectRight(right: StreamRight): Promise<void> {
     const { broker, topic } = this.world;
     return broker.expectOnStream(right, topic, this.name);
@@ -131,7 +134,7 @@ export class DurableStream {
     throw new LogError('NOT_FOUND', `there is no stream ${JSON.stringify(this.name)}`);
   }
 
-  /** As find(), also for a stream that isOver(). Undefined: there is none. */
+  /** Like find(), but also returns a stream that isOver(). Undefined if there is none. */
   async look(): Promise<StreamState | undefined> {
     const ends = await this.world.broker.streamEnds(this.world.topic, this.name);
     if (ends === undefined) return undefined;
@@ -182,20 +185,20 @@ export class DurableStream {
     });
   }
 
-  /** Records of other programs may hide it. */
+  /** Searches for the last Stream-Seq, which records of other programs may hide. */
   async #lastSequence(): Promise<string | undefined> {
     const { broker, topic } = this.world;
     return (await broker.streamEnds(topic, this.name, true))?.last[SEQUENCE_HEADER];
   }
 
-  /** Undefined: the condition does not hold. */
+  /** Returns undefined if the condition does not hold. */
   async #appendOpen(
     state: StreamState,
     { body, isClosing, producer }: NewContent,
     records: readonly NewRecord[],
     condition: Condition,
   ): Promise<StreamAppended | undefined> {
-    // A producer begins anew in each stream, also in one that has the path of an older one.
+    // A producer begins again in each stream, also in one that has the path of an older one.
     const id = producer && idOf(`${state.began} ${this.name} ${producer.id}`);
     const own = producer && { ...producer, id: id!, countsBatches: true };
     try {
@@ -241,7 +244,7 @@ export class DurableStream {
     return (await this.write([marker(FORK, texts)], state.version)) !== undefined;
   }
 
-  /** Undefined: the condition does not hold. */
+  /** Returns undefined if the condition does not hold. */
   async write(
     records: readonly NewRecord[],
     ifVersion: Condition,
@@ -278,7 +281,7 @@ export function tagsOf(state: StreamState): IsCurrent {
   return (tag) => tag === end || tag.split(':')[1] === end;
 }
 
-/** @throws LogError TRIMMED when the position is one of a stream that was deleted; INVALID behind the end. */
+/** @throws LogError TRIMMED when the position is one of a stream that was deleted; INVALID after the end. */
 export function startOf(state: StreamState, wanted: Position | undefined): Position {
   const first = state.segments[0]!;
   // The first record is the marker.
@@ -316,7 +319,7 @@ function segmentsIn(text: string): readonly Segment[] {
   throw new LogError('INVALID', 'the marker at the beginning of the stream is malformed');
 }
 
-/** Repeats what others were faster with, until it succeeds. @param attempt Undefined: others were. */
+/** Repeats an optimistic write until it succeeds. @param attempt Returns undefined after a conflict. */
 export async function untilFirst<T>(attempt: () => Promise<T | undefined>): Promise<T> {
   for (let count = 0; count < ATTEMPTS_MAX; count += 1) {
     const result = await attempt();

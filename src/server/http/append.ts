@@ -39,7 +39,7 @@ export interface BatchDependencies extends Tracing {
 }
 
 export interface AppendDependencies extends BatchDependencies {
-  /** So much is here of a line that is not whole. */
+  /** Called with the number of bytes received of an incomplete line. */
   readonly onHalfLine: (bytes: number) => void;
 }
 
@@ -54,9 +54,9 @@ interface Place {
   readonly term: number;
   /** All records were in the log already. */
   readonly duplicate: boolean;
-  /** Only when some of them were: how many of the first ones. */
+  /** How many leading records were duplicates; present only if some but not all were. */
   readonly duplicates?: number;
-  /** For reads at level atLeast that must have the last record; null with an offset that is not remembered. */
+  /** The read token of the last record, for reads at level atLeast; null if its offset is not remembered. */
   readonly token: string | null;
 }
 
@@ -72,7 +72,7 @@ export interface Appended {
   readonly duplicate: boolean;
   readonly duplicates?: number;
   readonly token: string | null;
-  /** One for each partition, when there are several. */
+  /** One entry for each partition, if there are several. */
   readonly partitions?: readonly Place[];
 }
 
@@ -162,7 +162,7 @@ export function checkRecord({ recordBytesMax }: Pick<AppendDependencies, 'record
 export interface SealedBatch {
   readonly partition: number;
   readonly batch: Uint8Array;
-  /** Records of the request in front of its first one. */
+  /** The number of records in the request before the first record of this batch. */
   readonly before: number;
 }
 
@@ -184,11 +184,11 @@ export class RequestAppends {
     return this.#results.reduce((sum, { recordCount }) => sum + recordCount, 0);
   }
 
-  /** Appends them side by side: each goes to another partition. @throws what one of them failed with. */
+  /** Appends the batches concurrently, each to its own partition. @throws the error of one that failed. */
   async append(batches: readonly SealedBatch[]): Promise<void> {
     const [first] = batches;
     if (first !== undefined && batches.length === 1) {
-      // As most requests are.
+      // Most requests have a single batch.
       this.#leading = first.before;
       this.#results.push(await this.#appendOne(first, true));
       this.#leading = this.count;
@@ -220,7 +220,7 @@ export class RequestAppends {
     return new LogError(error.code, error.message, { outcome, details, cause: error });
   }
 
-  /** At least one batch was appended. */
+  /** The response. At least one batch must have been appended. */
   answer(): Appended {
     const { topic } = this.#results[0] as AppendResult;
     if (this.#results.length === 1) return { topic, ...placeOf(this.#results) };
@@ -256,7 +256,7 @@ export class RequestAppends {
   }
 }
 
-/** Of the results of one partition, in order. */
+/** Summarizes the results of one partition, which must be in order. */
 function placeOf(results: readonly AppendResult[]): Place {
   const first = results[0] as AppendResult;
   const last = results.at(-1) as AppendResult;
@@ -277,7 +277,7 @@ function placeOf(results: readonly AppendResult[]): Place {
   };
 }
 
-/** Of the records of a batch: those that were in the log already. */
+/** How many records of a batch were already in the log. */
 function knownCountOf({ isDuplicate, recordCount, partly }: AppendResult): number {
   return isDuplicate ? recordCount : (partly?.knownCount ?? 0);
 }

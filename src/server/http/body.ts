@@ -72,7 +72,7 @@ function decoded(source: Readable, coding: string | undefined): Readable {
   return decoder;
 }
 
-/** What ended `body` before its end. */
+/** The error that says why `body` ended early. */
 export function bodyFailure(body: Readable, cause: unknown): LogError {
   if (LogError.is(cause)) return cause;
   if (body instanceof IncomingMessage) {
@@ -82,7 +82,7 @@ export function bodyFailure(body: Readable, cause: unknown): LogError {
 }
 
 /**
- * @param body Of `request`, decoded.
+ * @param body The decoded body of `request`.
  * @throws LogError TOO_LARGE as soon as it is known, ABORTED when the client went away.
  */
 export function wholeBody(

@@ -10,7 +10,7 @@ interface Slot {
 }
 
 export class ConnectionUsers {
-  /** By user name. */
+  /** The slots, keyed by user name. */
   readonly #slots = new Map<string, Slot>();
 
   /** @returns a function that ends this login; call it once. @throws LogError OVERLOADED */

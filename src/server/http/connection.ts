@@ -1,6 +1,6 @@
 /**
- * What one HTTP connection has under way. A client may send requests one behind the other without waiting for answers
- * (pipelining); Node hands over all that arrived at once, while their answers leave one after the other.
+ * The requests in flight on one HTTP connection. A client may send several requests without waiting for responses
+ * (pipelining). Node delivers all that have arrived at once, but their responses are sent one by one.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { BrokerApi, Identity } from '../../api/index.ts';
@@ -22,27 +22,27 @@ export type AtHalfClose = 'returns' | 'continues';
 interface ShownCaller {
   readonly shown: string;
   readonly broker: Promise<BrokerApi>;
-  /** Once it is let in. */
+  /** The result of `broker`, once the login has succeeded. */
   known: BrokerApi | undefined;
 }
 
 export class HttpConnection {
   readonly identity: Identity;
-  /** Of the last request. */
+  /** The caller of the last request. */
   #caller: ShownCaller | undefined;
   /** The Host header of its requests, once it was found to be allowed. */
   knownHost: string | undefined;
-  /** It has sent a request. */
+  /** Whether the connection has sent a request. */
   isUsed = false;
-  /** It has sent what is no request. Node reports that again with each part that follows. */
+  /** Whether the connection has sent invalid HTTP. Node reports that again for each later chunk. */
   isBroken = false;
   /** Requests with an effect that are not answered. */
   readonly #orders = new Set<IncomingMessage>();
-  /** Orders that wait until the one before them has begun. undefined: all have begun. */
+  /** Writes that wait until the previous one has begun; undefined when all have begun. */
   #behind: (() => void)[] | undefined;
   readonly #timers: Pick<Timers, 'soon'>;
   readonly #users: ConnectionUsers;
-  /** One for each request that may wait for records, jobs or a lock. */
+  /** One controller for each request that may wait for records, jobs or a lock. */
   readonly #waits = new Map<AbortController, AtHalfClose>();
   #mayWait = true;
   #isHalfClosed = false;
@@ -50,7 +50,7 @@ export class HttpConnection {
   #isClosed = false;
   /** Ends the login of the present caller. */
   #logout: (() => void) | undefined;
-  /** To what was asked for last, until it is sent. */
+  /** The response to the latest request, until it is sent. */
   #lastResponse: ServerResponse | undefined;
 
   constructor(timers: Pick<Timers, 'soon'>, identity: Identity, users: ConnectionUsers) {
@@ -60,8 +60,8 @@ export class HttpConnection {
   }
 
   /**
-   * One caller, however many requests the connection carries; another one only when a proxy sends those of another
-   * client over it.
+   * Logs in once per connection, however many requests it carries. A new login happens only when a proxy sends the
+   * requests of another client over it.
    */
   login(broker: BrokerApi, headers: IncomingHttpHeaders): BrokerApi | Promise<BrokerApi> {
     const shown = `${isForwarded(headers)} ${headers.authorization}`;
@@ -109,7 +109,7 @@ export class HttpConnection {
     this.#waits.set(wait, atHalfClose);
     if (!this.#mayWait || (this.#isHalfClosed && atHalfClose === 'returns')) wait.abort();
     response.once('close', () => {
-      // Of the events that a HEAD begins, nobody reads more than the headers.
+      // Nobody reads more than the headers of an event stream that a HEAD request starts.
       if (!response.writableFinished || request.method === 'HEAD') wait.abort();
       this.#waits.delete(wait);
     });
@@ -121,7 +121,7 @@ export class HttpConnection {
     for (const wait of this.#waits.keys()) wait.abort();
   }
 
-  /** As endWaits(), and later requests do not wait either. */
+  /** Like endWaits(), but later requests do not wait either. */
   stopWaiting(): void {
     this.#mayWait = false;
     this.endWaits();
@@ -145,7 +145,7 @@ export class HttpConnection {
 
   /**
    * Waits until what was asked for before is answered: a packet of a thousand reads would otherwise have a thousand
-   * answers in memory at a time, of which one can leave. Everybody else has a turn between two of them.
+   * answers in memory at a time, of which one can leave. Other connections are served between two of them.
    * @throws LogError ABORTED when the client has hung up meanwhile: an answer that is never sent is never over either.
    *   OVERLOADED as onOrder().
    */
@@ -159,7 +159,8 @@ export class HttpConnection {
   }
 
   /**
-   * Orders begin as they were sent, although one may wait for its body or a login, and the next one for nothing.
+   * Writes begin in the order in which they were sent, although one may wait for its body or a login, and the next one
+   * for nothing.
    * @returns A promise if the one before has not begun. In any case onBegun() has to follow.
    * @throws LogError OVERLOADED after it closed the connection: a response would wait behind the others.
    */
@@ -171,15 +172,15 @@ export class HttpConnection {
     return behind && new Promise((resolve) => behind.push(resolve));
   }
 
-  /** An order goes to its route, or is refused. */
+  /** Called when a write has been passed to its route or refused. */
   onBegun(): void {
     const next = this.#behind?.shift();
     if (next === undefined) this.#behind = undefined;
-    // Behind the promises on its way to the log, and still in this turn, so that both can share a flush.
+    // The next write runs after this one's promises but in the same event-loop tick, so that both can share a flush.
     else process.nextTick(next);
   }
 
-  /** Whether anything that is not answered may have an effect: it is here as a whole, or is taken as it arrives. */
+  /** Whether an unanswered request may have an effect: it has arrived completely, or is appended as it arrives. */
   get mayHaveEffect(): boolean {
     return [...this.#orders].some(
       ({ complete, headers }) => complete || headers['content-type']?.toLowerCase().includes('ndjson') === true,

@@ -1,5 +1,5 @@
 /**
- * An answer that leaves while its request still arrives: a refusal, as a rule. Node would close the connection behind
+ * An answer that leaves while its request still arrives: a refusal, as a rule. Node would close the connection after
  * it, what still arrives would reset it, and the client, which is still writing, would lose the answer. So only the
  * sending side is closed, and the rest is read and thrown away (RFC 9112, 9.6), up to a limit of time and amount.
  */
@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 
 const READ_ON_BYTES_MAX = 64 * 1024 * 1024;
-/** Without a byte. The whole request has the time limit of every request. */
+/** How long to wait for the next byte. The usual time limit for a whole request also applies. */
 const READ_ON_IDLE_MS = 5_000;
 
 const closing = new WeakSet<Socket>();

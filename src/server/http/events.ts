@@ -21,7 +21,7 @@ export function eventOf(name: string, text: string): string {
   return `event: ${name}\n${lines.join('')}\n`;
 }
 
-/** Not called 'error': to a page that would look like a lost connection. */
+/** The event is not called 'error', because a page would mistake that for a lost connection. */
 export function problemEvent(error: LogError): string {
   return `event: problem\ndata: ${problemOf(error).body}\n\n`;
 }

@@ -22,7 +22,7 @@ export class HttpRequest {
   route = 'none';
   /** The parts of the path that the route leaves open. */
   params: Readonly<Record<string, string>> = {};
-  /** undefined: the request has none. NDJSON is read as it arrives. */
+  /** The body; undefined if the request has none. NDJSON is read as it arrives. */
   body: Buffer | Readable | undefined;
 
   constructor(raw: IncomingMessage) {
@@ -40,7 +40,7 @@ export class HttpRequest {
     return coding !== undefined || length !== '0';
   }
 
-  /** Of its body. */
+  /** The media type of the body. */
   get mediaType(): string | undefined {
     return this.headers['content-type']?.split(';', 1)[0]?.trim().toLowerCase();
   }
@@ -50,13 +50,13 @@ export class HttpRequest {
   }
 }
 
-/** GET, for every caller, also while the node starts. */
+/** A GET route that is open to every caller, also while the node starts. */
 export interface OpenRoute {
   readonly url: string;
   readonly show: (request: HttpRequest, reply: HttpReply) => unknown;
 }
 
-/** What a reply does not know by itself. */
+/** What a reply needs from the listener. */
 export interface ReplyHost {
   /** Nothing follows this response on its connection. */
   isLast(request: HttpRequest): boolean;
@@ -107,7 +107,7 @@ export class HttpReply {
     return this.header('content-type', type);
   }
 
-  /** Texts and bytes are sent as they are, other values as JSON. */
+  /** Strings and bytes are sent as they are, other values as JSON. */
   send(content?: string | Uint8Array | Readable | object): this {
     if (this.#host.isLast(this.request)) this.header('connection', 'close');
     if (isReadable(content)) {
@@ -136,7 +136,7 @@ export class HttpReply {
   #pipe(content: Readable): void {
     const { raw } = this;
     this.#isSent = true;
-    // They leave with the first bytes, since the content may fail before.
+    // The status and headers are sent with the first bytes, since the content may fail before then.
     raw.statusCode = this.#status;
     for (const [name, value] of Object.entries(this.#headers)) raw.setHeader(name, value as string | number);
     finished(content, { writable: false }, (error) => {

@@ -1,6 +1,6 @@
 /**
  * /livez, /readyz, /startupz, each also with ?verbose and as /readyz/<check>; /metrics; /version. Plain text when well.
- * The probes answer every client; those without the right `monitor` get no reasons.
+ * The probes answer every client; those without the permission `monitor` get no reasons.
  */
 import type { BrokerApi, HealthCheck } from '../../api/index.ts';
 import { checkNames, LogError } from '../../protocol/index.ts';
@@ -24,7 +24,7 @@ export function healthRoutes(
   login: (request: HttpRequest, broker: BrokerApi) => BrokerApi | Promise<BrokerApi>,
 ): readonly OpenRoute[] {
   const expectMonitor = async (request: HttpRequest): Promise<void> => {
-    // Without a broker there is nothing to know yet but that the node starts.
+    // Without a broker, the only thing to reveal is that the node is starting.
     if (health.broker !== undefined) (await login(request, health.broker)).expectRight('monitor');
   };
   const answer = async (
@@ -56,7 +56,7 @@ export function healthRoutes(
 
 interface Question {
   readonly probe: Probe;
-  /** Absent: all of them. */
+  /** The name of one check; undefined for all of them. */
   readonly check: string | undefined;
   /** False: the caller gets no reasons. */
   readonly isTrusted: boolean;
@@ -84,7 +84,7 @@ function answerProbe(
     return reply.type('text/plain; charset=utf-8').send(isVerbose ? `${lines}${probe} ok\n` : 'ok');
   }
   if (!isTrusted) return sendProblem(reply, problemOf(new LogError(first.code ?? 'NO_LEADER'), 503));
-  // Like every answer outside 2xx, a problem; all checks ride along, so ?verbose has nothing to add.
+  // Like every response outside 2xx, this is a problem document. It lists all checks, so ?verbose adds nothing.
   const error = new LogError(
     first.code ?? 'NO_LEADER',
     failing.map(({ name, detail }) => `${name}: ${detail}`).join('; '),

@@ -13,7 +13,7 @@ import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import { LocalSocket } from './local-socket.ts';
 import { encodedUrl } from './values.ts';
 
-/** Requests of a connection at a time; RFC 9113 (6.5.2) recommends at least so many. */
+/** Concurrent requests per connection. RFC 9113 (6.5.2) recommends at least this many. */
 const REQUESTS_MAX = 100;
 /** What a client may send in one round trip: of a request, which is also what a stalled one buffers, and in all. */
 const REQUEST_WINDOW_BYTES = 1024 * 1024;
@@ -24,7 +24,7 @@ const CONNECTION_WINDOW_BYTES = 16 * REQUEST_WINDOW_BYTES;
  */
 const SESSION_MEGABYTES_MAX = 32 * REQUESTS_MAX;
 const END_STREAM = h2.NGHTTP2_FLAG_END_STREAM;
-/** They belong to a connection of HTTP/1.1, and HTTP/2 forbids them. */
+/** These headers belong to an HTTP/1.1 connection, and HTTP/2 forbids them. */
 const HOP_HEADERS = ['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade'];
 
 export interface Http2Options {
@@ -112,7 +112,7 @@ export class Http2Connections {
         setHost: false,
       });
     } catch {
-      // A character that no request of HTTP/1.1 can have.
+      // The request has a character that HTTP/1.1 does not allow.
       stream.close(h2.NGHTTP2_PROTOCOL_ERROR);
       return;
     }
@@ -151,7 +151,7 @@ function requestHeaders(
   const own = Object.entries(headers).filter(([name]) => !name.startsWith(':') && !HOP_HEADERS.includes(name));
   return {
     ...Object.fromEntries(own),
-    // It replaces Host (RFC 9113, 8.3.1).
+    // The :authority header replaces Host (RFC 9113, 8.3.1).
     ...(authority !== undefined && { host: String(authority) }),
     // Node adds it for some methods alone. The body of a DELETE would be taken for another request.
     ...(hasBody && headers['content-length'] === undefined && { 'transfer-encoding': 'chunked' }),

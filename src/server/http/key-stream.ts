@@ -178,21 +178,21 @@ function pageOf(result: ReadResult, after: number | undefined, limit: number): S
     const max = limit - records.length;
     const found = recordsOrFault(batch, result.fromOffset, max);
     if (LogError.is(found)) {
-      // What lies in front of it is good, and the next read begins at it.
+      // The records before the unreadable batch are returned, and the next read begins at that batch.
       if (next !== after) break;
       throw found;
     }
     for (const record of found) {
       const marker = markerOf(record);
       isClosed = marker === 'close' || (isClosed && marker !== undefined);
-      // Who reads on behind the last record of a closed stream gets to know again that it is closed.
+      // A client that reads past the last record of a closed stream is told again that it is closed.
       if (!isClosed) next = record.offset;
       if (marker === undefined) records.push(shownRecord(record, result.appendTimes?.[at]));
     }
     // The batch may have more.
     if (found.length === max) break;
   }
-  // While the stream rests, its reader goes on with the log: retention may remove what is before.
+  // While the stream is idle, its reader advances with the log, because retention may remove earlier offsets.
   if (after !== undefined && result.batches.length === 0) next = Math.max(after, result.nextOffset - 1);
   return { records, after: next ?? null, isClosed };
 }
@@ -207,7 +207,7 @@ export async function followStream(
   const { lastEventId } = options;
   checkNames(query, ['after'], 'parameter');
   const isResumed = lastEventId !== undefined && lastEventId !== '';
-  // It is the offset of the last record that the client had.
+  // Last-Event-ID is the offset of the last record that the client received.
   const after = afterOf(isResumed ? lastEventId : query.after);
   const { topic, stream } = names;
   const partition = await partitionOf(broker, names);

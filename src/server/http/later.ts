@@ -15,7 +15,7 @@ import { numberOf, timeParameter } from './values.ts';
 export interface AcceptedLater {
   readonly topic: string;
   readonly partition: number;
-  /** For DELETE /v1/topics/{t}/later/{id}. */
+  /** The id to use in DELETE /v1/topics/{t}/later/{id}. */
   readonly id: string;
   readonly dueMs: number;
   readonly count: number;
@@ -24,7 +24,7 @@ export interface AcceptedLater {
 /** The numbers from 1 to 99,999,999, which are a delay or a date such as 20270115 rather than a time. */
 const TOO_SMALL_FOR_A_TIME = /^0*[1-9]\d{0,7}$/;
 
-/** Undefined: the records are for now. @throws LogError INVALID */
+/** The requested delay; undefined if the records are not delayed. @throws LogError INVALID */
 export function whenOf({ deliverAfterMs, deliverAtMs }: Fields): Delay | undefined {
   if (deliverAfterMs === undefined && deliverAtMs === undefined) return undefined;
   if (deliverAfterMs !== undefined && deliverAtMs !== undefined) {

@@ -38,29 +38,30 @@ import { isForEvents, RECORDS_PATH, type Route, Routes, type RoutesWorld } from 
 import { ignoreOffer, isWebSocketOffer, UPGRADE_OPTIONS } from './upgrades.ts';
 
 const HEADER_BYTES_MAX = 8 * 1024;
-/** Until a connection has sent its first byte, and a TLS handshake is complete. */
+/** Time limit for a connection to send its first byte and complete a TLS handshake. */
 const HANDSHAKE_MS = 5_000;
 const HEADERS_MS = 10_000;
-/** A whole request; generous, because NDJSON of any length is one. */
+/** Time limit of a whole request. It is generous, because an NDJSON body of any length is one request. */
 const REQUEST_MS = 300_000;
 const IDLE_MS = 60_000;
 /**
- * Between two requests. Longer than load balancers keep a connection (AWS: 60 s, Google Cloud: 600 s), or they would
- * send a request into one that is being closed, and its client would get a 502 of unknown outcome.
+ * How long an idle connection is kept between two requests. It is longer than load balancers keep one (AWS: 60 s,
+ * Google Cloud: 600 s). Otherwise they would send a request into a connection that is being closed, and the client
+ * would get a 502 with an unknown outcome.
  */
 const KEPT_MS = 620_000;
 /** TCP probes an idle connection after this time, so that a dead one soon leaves its user's quota. */
 const TCP_KEEPALIVE_MS = 15_000;
 /** How long close() waits for requests that are still being sent, worked on, or answered. */
 const CLOSE_MS = 5_000;
-/** Clients that have sent nothing over kept connections for so long do not use them. */
+/** Keep-alive connections count as unused after this long without a request. */
 const IN_USE_MS = 500;
-/** A turn of the event loop without work; and how many are waited for, on a node that has some all the time. */
+/** The duration of an idle event-loop tick, and how many ticks to wait for one on a node that is always busy. */
 const QUIET_TURN_MS = 0.05;
 const QUIET_TURNS_MAX = 1_000;
 
 const FACE = { face: 'http' };
-/** Of one part of a path. */
+/** Maximum length of one path segment. */
 const NAME_LENGTH_MAX = 3 * STREAM_NAME_BYTES_MAX;
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 /** How long a browser remembers that a page may send a request, s: as long as Chromium does at most. */
@@ -70,7 +71,7 @@ export interface HttpListenerOptions {
   readonly listen: { readonly host: string; readonly port: number };
   /** undefined: the port has no TLS. */
   readonly certificates: Certificates | undefined;
-  /** Beside TLS. */
+  /** Whether the port accepts plaintext as well as TLS. */
   readonly acceptsPlain: boolean;
   readonly origin: OriginRule;
   readonly connectionsMax: number;
@@ -93,7 +94,7 @@ export type OnUpgrade = (request: IncomingMessage, socket: Duplex, head: Buffer,
 
 interface Address {
   readonly url: string;
-  /** By method. */
+  /** The routes, keyed by method. */
   readonly routes: Map<string, Route | OpenRoute>;
 }
 
@@ -112,7 +113,7 @@ export class HttpListener {
   #http2: Http2Connections | undefined;
   #isOpened = false;
   #isClosing = false;
-  /** Monotonic: when a request came over a connection that its client may use again, or has. */
+  /** The monotonic time of the last request on a connection that its client has reused or may reuse. */
   #keptUseMs = Number.NEGATIVE_INFINITY;
 
   constructor(world: HttpDependencies, halfSent: PartialMessageLimit, options: HttpListenerOptions) {
@@ -165,11 +166,11 @@ export class HttpListener {
       response.writeHead(417, { ...headers, ...length, connection: 'close' }).end(body);
     });
     this.#server.on('connection', (socket: Socket) => {
-      // It comes back after each offer that is ignored.
+      // A socket is emitted again after each upgrade offer that is ignored.
       if (this.#connections.has(socket)) return;
       // TLS sockets have it switched off during their handshake.
       socket.allowHalfOpen = true;
-      // Also of one that became a WebSocket.
+      // This also covers a socket that has become a WebSocket.
       socket.once('close', () => this.#halfSent.set(socket, 0));
       world.unknownCallers?.add(socket);
     });
@@ -208,7 +209,7 @@ export class HttpListener {
     });
     this.#port = port;
     this.#limit.guard(this.#server);
-    // Behind the listener of `port`, which passes connections on later.
+    // This runs after the listener of `port`, which passes connections on later.
     this.#server.on('connection', () => turns.onAccepted());
     this.#server.on('upgrade', (request, _socket, head) => {
       const { socket } = request;
@@ -265,19 +266,19 @@ export class HttpListener {
   }
 
   /**
-   * The system takes connections before this process does, and resets those that are left when the port is closed. A
-   * turn of the event loop begins with taking them all: after one without other work hardly any is left.
+   * The kernel accepts connections before this process does, and resets those that are left when the port is closed.
+   * Each event-loop tick begins by accepting them all, so hardly any is left after a tick without other work.
    */
   async #quietTurn(): Promise<void> {
     const { clock, timers } = this.#world.env;
-    // So that closing the port takes a tenth of the time: it has less to do, and runs code that has run before.
+    // This makes closing the port ten times faster: it has less to do, and runs code that is already warm.
     this.#server.closeIdleConnections();
     createServer().close();
     let tookMs = Number.POSITIVE_INFINITY;
     for (let turn = 0; turn < QUIET_TURNS_MAX && tookMs > QUIET_TURN_MS; turn++) {
       const beganMs = clock.monotonicMs();
       await new Promise<void>((resolve) => timers.soon(resolve));
-      // The first one had begun before.
+      // The first tick was already under way.
       if (turn > 0) tookMs = clock.monotonicMs() - beganMs;
     }
   }
@@ -299,7 +300,7 @@ export class HttpListener {
       if (turn !== undefined) await turn;
       let run: () => unknown;
       try {
-        // First, so that metrics name the route of a request that is refused.
+        // The route is looked up first, so that metrics name it for a refused request too.
         const address = this.#addressOf(request);
         this.#checkOrigin(request, reply, connection);
         if (reply.isSent) return;
@@ -337,7 +338,7 @@ export class HttpListener {
     const { origin, host, 'sec-fetch-site': site } = request.headers;
     const malformed = hostHeaderProblem(request.raw);
     if (malformed !== undefined) throw httpError(400, malformed);
-    // Taking names apart is a tenth of an append, and a program asks by the same one each time.
+    // Parsing host names costs a tenth of an append, and a program uses the same name each time.
     if (origin === undefined && site === undefined && host === connection.knownHost) return;
     const problem = originProblem(this.#options.origin, request.headers, connection.identity.isTls === true);
     if (problem !== undefined) throw new LogError('FORBIDDEN', problem);
@@ -347,14 +348,14 @@ export class HttpListener {
     if (request.method !== 'OPTIONS') return;
     reply.headers({
       'access-control-allow-methods': 'GET, HEAD, POST, PUT, DELETE',
-      // Also those that libraries add, such as the traceparent of OpenTelemetry.
+      // This allows the headers that libraries add too, such as the traceparent of OpenTelemetry.
       'access-control-allow-headers': request.headers['access-control-request-headers'] ?? '',
       'access-control-max-age': PREFLIGHT_S,
     });
     reply.code(204).send();
   }
 
-  /** undefined: there is no such path. */
+  /** Returns undefined if there is no such path. */
   #addressOf(request: HttpRequest): Address | undefined {
     const path = decodedPath(request.path);
     if (path === undefined) throw httpError(400, 'the path has an escape sequence that is not valid');
@@ -374,10 +375,10 @@ export class HttpListener {
     if ('show' in route) return () => route.show(request, reply);
     const full = this.#limit.refusalOf(request.raw.socket);
     if (full !== undefined) throw new Refusal(503, full);
-    // Before the body is read: an unknown caller could fill the memory with it.
+    // The login comes before the body is read, or an unknown caller could fill the memory with it.
     const known = this.#broker(request);
     const broker = known instanceof Promise ? await known : known;
-    // That of a GET has no meaning (RFC 9110, 9.3.1). Some clients send one all the same.
+    // The body of a GET has no meaning (RFC 9110, 9.3.1). Some clients send one anyway.
     if (request.method !== 'GET' && request.method !== 'HEAD') request.body = await this.#bodyOf(request);
     if (route.query !== 'own') checkNames(request.query, [], 'parameter');
     return () => route.run(request, reply.code(route.status ?? 200), broker);
@@ -394,7 +395,7 @@ export class HttpListener {
     return type === 'application/x-ndjson' && request.route === RECORDS_PATH ? body : this.#wholeBody(request, body);
   }
 
-  /** A promise only if there is something to wait for: each takes its part of the time of a small request. */
+  /** Returns a promise only if there is something to wait for, since each promise slows down a small request. */
   #broker(request: HttpRequest): BrokerApi | Promise<BrokerApi> {
     return this.#isOpened ? this.#loginToNode(request) : this.#opened().then(() => this.#loginToNode(request));
   }
@@ -504,7 +505,7 @@ function routeOf(address: Address | undefined, { method }: HttpRequest, reply: H
   throw httpError(405, `${method} is not allowed here; allowed are ${allowed}`);
 }
 
-/** Its parts. undefined: an escape sequence is not valid. */
+/** The decoded segments of a path; undefined if an escape sequence is invalid. */
 function decodedPath(path: string): readonly string[] | undefined {
   const parts = path.slice(1).split('/');
   if (!path.includes('%')) return parts;

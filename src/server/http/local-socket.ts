@@ -7,14 +7,14 @@ import { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 
 export class LocalSocket extends Duplex {
-  /** Over which its requests come. */
+  /** The connection on which the requests arrive. */
   readonly carrier: TLSSocket;
   readonly encrypted: boolean = true;
   bytesRead = 0;
   /** Ends the sending side, and closes the socket when everything has left. */
   destroySoon: () => void = Socket.prototype.destroySoon;
   #other!: LocalSocket;
-  /** Of the other end: called when this one has room again. */
+  /** The write callback of the other end, called when this end has buffer space again. */
   #onRoom: (() => void) | undefined;
 
   /** @returns both ends. */
@@ -42,7 +42,7 @@ export class LocalSocket extends Duplex {
     return this.carrier.localAddress;
   }
 
-  /** The request has its time limit where it came from. */
+  /** Does nothing: the time limit is enforced on the connection that the request came from. */
   setTimeout(): this {
     return this;
   }

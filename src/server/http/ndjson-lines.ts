@@ -11,7 +11,7 @@ export async function* splitLines(
   lineBytesMax: number,
   onHalfLine: (bytes: number) => void,
 ): AsyncGenerator<Uint8Array> {
-  /** Of the line that is not complete yet. */
+  /** The bytes of the incomplete line. */
   const begun = new GatheredBytes(onHalfLine);
   let line = 1;
   const take = (tail: Uint8Array): Uint8Array => {

@@ -1,6 +1,7 @@
 /**
- * An NDJSON body: a record a line, appended while the body still arrives. Lines wait for each other until a batch is
- * full or the first of them has waited for a moment, so that a stream of single lines is in the log while it is open.
+ * An NDJSON body: one record per line, appended while the body still arrives. Lines wait for each other until a batch
+ * is full or the first of them has waited for a moment, so that a stream of single lines is in the log while it is
+ * open.
  */
 import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
@@ -81,14 +82,14 @@ class WaitingLines {
   /** Records taken so far, of the whole request. */
   #taken = 0;
   count = 0;
-  /** Monotonic: when the first of them came. */
+  /** The monotonic time at which the first waiting line arrived. */
   sinceMs = 0;
 
   constructor(world: AppendDependencies) {
     this.#world = world;
   }
 
-  /** False: take() comes first. With none waiting it is always true. */
+  /** Returns false if take() must be called first. It never does while no lines are waiting. */
   tryAdd(record: NewRecord, partition: number): boolean {
     if (this.#bytes >= BATCH_BYTES) return false;
     const { clock } = this.#world.env;
@@ -173,7 +174,7 @@ function settlesWithin(promise: Promise<unknown>, ms: number, timers: Env['timer
   });
 }
 
-/** To JSON the \r of a file with \r\n is white space behind a record, but no record by itself. */
+/** To JSON the \r of a file with \r\n is white space after a record, but no record by itself. */
 function isEmptyLine(text: Uint8Array): boolean {
   return text.byteLength === 0 || (text.byteLength === 1 && text[0] === 0x0d);
 }

@@ -1,7 +1,7 @@
 /**
  * The routes of the table of operations (src/protocol/operations.ts): the path and the body are the fields, or for GET
  * the path and the query. The result is the answer. What the result leaves out is null in the answer, so that every
- * member is always there.
+ * field is always there.
  */
 
 import type { BrokerApi } from '../../api/index.ts';

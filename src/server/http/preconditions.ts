@@ -49,8 +49,8 @@ export function unquoted(tag: string): string {
 }
 
 /**
- * For a resource without versions, which no entity tag matches. `*` holds for If-Match, since the route reports a
- * missing resource by itself. For the same reason `If-None-Match: *` never allows a DELETE.
+ * Checks the conditions for a resource without versions, which no entity tag matches. `*` holds for If-Match, since the
+ * route reports a missing resource by itself. For the same reason `If-None-Match: *` never allows a DELETE.
  * @throws LogError VERSION_CONFLICT
  */
 export function expectNoVersion(method: string, headers: IncomingHttpHeaders): void {

@@ -7,8 +7,8 @@ import { ERROR_TABLE, type ErrorCode, LogError, type Outcome } from '../../proto
 export const PROBLEM_TYPE = 'application/problem+json';
 
 /**
- * On every answer. Browsers may not guess another type, nor show it in pages of other sites. A cache may keep an answer
- * without `no-store` for as long as it likes, and show a consumer the old tail.
+ * These headers are on every response. Browsers may not guess another type, nor show it in pages of other sites. A
+ * cache may keep an answer without `no-store` for as long as it likes, and show a consumer the old tail.
  */
 export const SAFE_HEADERS = {
   'x-content-type-options': 'nosniff',
@@ -23,8 +23,10 @@ export interface Problem {
   readonly body: string;
 }
 
-/** @param status Overrides the table's, where HTTP knows a finer one. @param extra Members beside the
- *  details. */
+/**
+ * @param status Overrides the status of the error table, where HTTP has a more specific one.
+ * @param extra Fields to add to the details.
+ */
 export function problemOf(error: LogError, status?: number, extra: Readonly<Record<string, unknown>> = {}): Problem {
   const row = ERROR_TABLE[error.code];
   const shown = status ?? row.httpStatus;

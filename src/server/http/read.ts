@@ -103,7 +103,7 @@ function answerOf(result: ReadResult, partition: number, limit: number, isNdjson
 
 export interface ShownRecord {
   readonly offset: number;
-  /** The producer's. */
+  /** The timestamp that the producer set. */
   readonly timestamp: number;
   readonly appendTime?: number;
 }
@@ -116,7 +116,7 @@ export function shownRecord(record: DecodedRecord, appendTime: number | undefine
 
 /**
  * The records at or after the position asked for, at most `limit`, the offset after the last of them and its token.
- * Each is JSON at once: a thousand objects that live until the end cost the garbage collector more than their texts.
+ * Each is JSON at once: a thousand objects that live until the end cost the garbage collector more than their strings.
  */
 function recordsOf(
   result: ReadResult,
@@ -131,10 +131,10 @@ function recordsOf(
   };
   for (const [at, batch] of result.batches.entries()) {
     const header = readBatchHeader(batch);
-    // One more than fits says where to go on. The first batch may begin below the offset asked for.
+    // One record beyond the limit shows where to continue. The first batch may begin before the requested offset.
     const found = recordsOrFault(batch, result.fromOffset, limit - records.length + 1);
     if (LogError.is(found)) {
-      // What lies in front of it is good, and the next read begins at it.
+      // The records before the unreadable batch are returned, and the next read begins at that batch.
       if (records.length > 0) return { records, nextOffset: header.baseOffset, token: tokenOfLast() };
       throw found;
     }

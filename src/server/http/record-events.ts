@@ -1,6 +1,6 @@
 /**
  * Records as server-sent events, as they are committed: of the partitions of a topic, or of one stream. Each event
- * names the position behind it, so that a browser that lost its connection goes on there by itself.
+ * names the position after it, so that a browser that lost its connection goes on there by itself.
  *
  * A partition is read only while the client takes what was read before: a slow one costs a buffer and no more.
  */
@@ -11,19 +11,19 @@ import { type DecodedRecord, LogError, RecordDecoder, readBatchHeader } from '..
 import { problemEvent } from './events.ts';
 import { type ReadDependencies, unreadableBatch } from './read.ts';
 
-/** Read at once of a partition, about. */
+/** The approximate size of one read from a partition. */
 const READ_BYTES = 256 * 1024;
-/** Text that waits for the client, about. */
+/** The approximate amount of text that is buffered for the client. */
 const BUFFER_BYTES = 64 * 1024;
-/** Records that are shown in one turn of reads: of tiny ones a batch has a hundred thousand. */
+/** Records formatted in one step of the read scheduler. A batch of tiny records can have a hundred thousand. */
 const PART_RECORDS = 500;
 /** Proxies close connections that are silent for a minute, as a rule. */
 const HEARTBEAT_MS = 15_000;
 
 export interface EventsOptions {
-  /** What the last event said that the client had: Last-Event-ID. */
+  /** The Last-Event-ID header: the id of the last event that the client received. */
   readonly lastEventId: string | undefined;
-  /** The client hung up, or the node drains. */
+  /** Aborted when the client hangs up or the node drains. */
   readonly signal: AbortSignal;
   readonly toLogError: (error: unknown) => LogError;
 }
@@ -31,7 +31,7 @@ export interface EventsOptions {
 export interface Followed {
   readonly partition: number;
   readonly reader: Reader;
-  /** The offset behind what was sent. */
+  /** The offset after the last record that was sent. */
   next: number;
   /** Nothing at or past it is sent; Infinity: there is no end, or it is not known yet. */
   end: number;
@@ -44,7 +44,7 @@ export abstract class RecordEvents extends Readable {
   readonly #onRead: ReadDependencies['onRead'];
   readonly #options: EventsOptions;
   readonly #heartbeat: TimerHandle;
-  /** Each goes on when the client has taken something. */
+  /** Callbacks to call when the client has consumed buffered text. */
   #waiting: (() => void)[] = [];
   protected isOver = false;
 
@@ -112,7 +112,7 @@ export abstract class RecordEvents extends Readable {
       for (let isAll = false; !isAll && one.next < one.end; ) {
         if (!(await this.#hasRoom())) return;
         isAll = await this.#turns.run(undefined, () => {
-          // It may have ended while this waited for its turn.
+          // The response may have ended while this step was queued.
           if (this.isOver) return true;
           try {
             decoder ??= new RecordDecoder(batch, one.next);
@@ -130,7 +130,7 @@ export abstract class RecordEvents extends Readable {
     one.next = Math.max(one.next, nextOffset);
   }
 
-  /** In one piece: events of other partitions name this one's position too. */
+  /** Sends the records without yielding, because the events of other partitions include this partition's position. */
   #sendRecords(one: Followed, records: readonly DecodedRecord[], appendTime: number | undefined): void {
     let text = '';
     for (const record of records) {

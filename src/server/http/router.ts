@@ -8,7 +8,7 @@ interface Place<T> {
 }
 
 interface Leaf<T> {
-  /** Of the parts that the pattern leaves open. */
+  /** The names of the pattern's parameters. */
   readonly names: readonly string[];
   readonly value: T;
 }
@@ -43,7 +43,7 @@ export class Router<T> {
     return place.leaf.value;
   }
 
-  /** @param parts Of a path, decoded. */
+  /** @param parts The decoded segments of a path. */
   find(parts: readonly string[]): Found<T> | undefined {
     const values: string[] = [];
     const leaf = search(this.#root, parts, 0, values);
@@ -54,7 +54,7 @@ export class Router<T> {
   }
 }
 
-/** Prefers fixed parts. @param values Gets the open ones. */
+/** Prefers fixed segments. @param values Receives the values of the parameters. */
 function search<T>(place: Place<T>, parts: readonly string[], at: number, values: string[]): Leaf<T> | undefined {
   if (at === parts.length) return place.leaf;
   const part = parts[at] as string;

@@ -49,7 +49,7 @@ export interface RoutesWorld {
   readonly env: Env;
   readonly crc32c: Crc32c;
   readonly metrics: PrometheusMetrics;
-  /** Also of answers to reads: most of their work over HTTP. */
+  /** The read scheduler also builds the responses, which is most of the work of a read over HTTP. */
   readonly turns: ReadScheduler;
   readonly halfSent: PartialMessageLimit;
   readonly recordBytesMax: number;
@@ -142,7 +142,7 @@ export class Routes {
       metrics.add('logdrive_append_bytes_total', batchBytes, FACE);
       if (result.isDuplicate) metrics.add('logdrive_duplicates_total');
     };
-    // A request that was given up names it no more.
+    // The socket is captured now, because an aborted request no longer refers to it.
     const { socket } = request.raw;
     const onHalfLine = (bytes: number): void => halfSent.set(socket, bytes);
     const trace = traceOf(request.headers);
@@ -158,14 +158,14 @@ export class Routes {
       const { leaderUrl } = error.details;
       // A client that is redirected sends the whole body again, also what is in the log already.
       if (error.code !== 'NOT_LEADER' || leaderUrl === undefined || error.outcome !== 'none') throw error;
-      // Asked for with Logdrive-Redirect; else the append would have been forwarded.
+      // The client asked for this with Logdrive-Redirect; otherwise the append would have been forwarded.
       const leader = new URL(leaderUrl.replace(/^ws/, 'http'));
       // A request may name a host of its own before the path: `POST http://elsewhere/v1/...`.
       const { pathname, search } = new URL(request.url, leader);
       const location = Object.assign(leader, { pathname, search }).href;
       return sendProblem(reply.header('location', location), problemOf(error, 307));
     } finally {
-      // A bad line ends the work in the middle of another one.
+      // A bad line can end the request while a later line is incomplete.
       world.onHalfLine(0);
     }
   }

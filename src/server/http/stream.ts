@@ -8,9 +8,9 @@ import { appendedBefore, type ReadDependencies, shownRecord, untilOf } from './r
 import { type EventsOptions, type Followed, RecordEvents } from './record-events.ts';
 import { levelOf, numberOf, STARTS, startOf } from './values.ts';
 
-/** Partitions of one stream: each event has an offset for every one of them, and browsers send that in a header. */
+/** Maximum partitions of one event stream. Each event id has an offset for each, and browsers send it in a header. */
 const PARTITIONS_MAX = 64;
-/** Timers hold 24 days at most, and clocks are set. */
+/** The end time is checked at least this often: timers last 24 days at most, and the clock may be adjusted. */
 const END_CHECK_MS = 3_600_000;
 
 /**
@@ -101,7 +101,7 @@ class TopicEvents extends RecordEvents {
   constructor(dependencies: ReadDependencies, followed: readonly Followed[], end: StreamEnd, options: EventsOptions) {
     super(dependencies, followed, options);
     this.#end = end;
-    // A connection that breaks before the first record must not make a stream from the latest one begin anew.
+    // A connection that breaks before the first record must not make a stream from the latest one begin again.
     this.begin(`${this.#id()}${RETRY}`);
     if (followed.some((one) => one.end === Number.POSITIVE_INFINITY)) this.#awaitEnd();
   }

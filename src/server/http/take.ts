@@ -1,6 +1,6 @@
 /**
  * POST /v1/topics/{t}/queues/{q}/take: work for programs without the client library. One request settles jobs, keeps
- * those that the worker still has, and takes new ones, from all partitions in turn unless one is named.
+ * those that the worker still has, and takes new ones, round robin from all partitions unless one is named.
  *
  * An answer may be lost: settling twice is the same as once, and jobs that a worker does not name are sent to it again.
  */
@@ -30,11 +30,11 @@ import {
 import { type ReadDependencies, type ShownRecord, shownRecord } from './read.ts';
 import { idOf } from './values.ts';
 
-/** Partitions of one request. */
+/** Maximum number of partitions in one request. */
 const PARTITIONS_MAX = 64;
 /** A partition that takes longer has no leader at the moment. The others do not wait for it. */
 const PARTITION_MS = 1_000;
-/** A worker that waits longer could lose the jobs that it has. */
+/** The fraction of a lease that a request may wait. A worker that waits longer could lose its jobs. */
 const HOLD_SHARE = 1 / 3;
 /** The errors of one request share this many bytes, so that it can be forwarded to a leader. */
 const ERRORS_BYTES_MAX = 2 * 1024 * 1024;
@@ -95,7 +95,7 @@ export async function takeJobs(
       `topic "${topic}" has ${count} partitions, and a request ${PARTITIONS_MAX}: name one`,
     );
   }
-  // Begins with another one each time, so that all have their turn while there is work everywhere.
+  // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
   const names = { clusterId, topicId, queue };
   const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)]);
@@ -123,14 +123,14 @@ class Taking {
   readonly #worker: Pick<TakeFields, 'worker' | 'workerName'>;
   readonly #partitions: readonly number[];
   readonly #max: number;
-  /** Everything that the worker has. */
+  /** All jobs that the worker has in flight. */
   readonly #held: Map<string, JobPlace>;
   #unsettled: Settlement[];
   readonly #taken = new Map<string, TakenJob>();
   readonly #notHeld: JobPlace[] = [];
   readonly #batches: { readonly source: JobSource; readonly batch: Uint8Array }[] = [];
   #bytesLeft = READ_BYTES_MAX;
-  /** Absent: no partition has answered. */
+  /** The lease duration; undefined until a partition has answered. */
   #holdMs: number | undefined;
   #failure: LogError | undefined;
 
@@ -155,7 +155,7 @@ class Taking {
     return this.#taken.size === 0;
   }
 
-  /** Also keeps what the worker has. The first partition in turn gives work at the same time. */
+  /** Settles jobs and renews the leases of the others. The first partition hands out work in the same call. */
   async settle(): Promise<void> {
     const named = new Set([...this.#held.values(), ...this.#unsettled].map(({ partition }) => partition));
     const [first] = this.#partitions;
@@ -173,7 +173,7 @@ class Taking {
     }
   }
 
-  /** Until a partition has work. */
+  /** Waits until a partition has work. */
   async wait(waitMs: number, signal: AbortSignal): Promise<void> {
     const waiting = new Set(this.#partitions);
     // A new request ends the wait of the one before, also on another node.

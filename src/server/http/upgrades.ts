@@ -9,7 +9,7 @@ export function isWebSocketOffer(request: IncomingMessage): boolean {
   return request.headers.upgrade?.toLowerCase() === 'websocket';
 }
 
-/** For http.createServer(). Newer than the types; where Node does not know it, ignoreOffer() does the same. */
+/** Options for http.createServer(), which the types lack. Where Node lacks them too, ignoreOffer() does the same. */
 export const UPGRADE_OPTIONS: object = { shouldUpgradeCallback: isWebSocketOffer };
 
 /**

@@ -64,7 +64,7 @@ export function levelOf({ level, token }: Fields): WantedLevel {
  */
 export function acceptedOf(accept: string | undefined, standard: string, others: readonly string[]): string {
   const wanted = accept?.toLowerCase() ?? '';
-  // As most requests are.
+  // Most requests take this path.
   if (!others.some((type) => wanted.includes(type))) return standard;
   const weights = new Map<string, number>();
   for (const item of wanted.split(',')) {
@@ -104,7 +104,7 @@ export function headerText(value: string): string {
   }
 }
 
-/** The same of a path or a query that a program did not encode. */
+/** Percent-encodes the non-ASCII bytes of a path or a query that a program did not encode. */
 export function encodedUrl(url: string): string {
   return url.replaceAll(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`);
 }
@@ -121,7 +121,7 @@ export function producerOf(headers: IncomingHttpHeaders): ProducerTuple | undefi
   return { id: idOf(headerText(id)), epoch: epochNumber, sequence: numberOf(sequence, 'Producer-Seq', 0) };
 }
 
-/** 32 hex digits are the id itself; any other text stands for the first half of its SHA-256. */
+/** 32 hex digits are the id itself; any other string stands for the first half of its SHA-256. */
 export function idOf(text: string): string {
   if (/^[0-9a-f]{32}$/i.test(text)) return text.toLowerCase();
   return createHash('sha256').update(text, 'utf8').digest('hex').slice(0, 32);

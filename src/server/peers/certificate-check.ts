@@ -1,5 +1,5 @@
 /**
- * Whether a connection may speak for the node that its hello names. An authority of ca.crt has to vouch for the
+ * Whether a connection may speak for the node that its hello names. A CA in ca.crt has to vouch for the
  * certificate, which must be valid for a host under which this node knows the other one. So an ordinary certificate is
  * enough, also one that several nodes share. The certificate of a client names no host, and opens nothing here.
  */
@@ -7,7 +7,7 @@ import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 
 /** What a TLS connection knows of the other side. */
 export interface ShownCertificate {
-  /** As tls.TLSSocket.authorizationError: why no authority vouches for it. */
+  /** Why no CA vouches for the certificate, from tls.TLSSocket.authorizationError. */
   readonly error: string | undefined;
   /** Empty when none was shown. */
   readonly certificate: PeerCertificate | Record<string, never>;
@@ -17,7 +17,7 @@ export interface NodeHosts {
   /** The node that checks. */
   readonly self: string;
   readonly node: string;
-  /** Under which `self` knows `node`; undefined when it does not know it at all, and refuses it for that. */
+  /** The hosts under which `self` knows `node`; undefined if it does not know the node, and refuses it for that. */
   readonly hosts: ReadonlySet<string> | undefined;
 }
 

@@ -9,7 +9,7 @@
  *
  *   LDP1      Names the protocol and its frame version: other protocols on this port are refused at once, and a reader
  *             that lost the frame boundary detects it at the next frame.
- *   length    Of kind and what follows. Checked against the connection's limit before anything is allocated.
+ *   length    Size of kind and the rest. Checked against the connection's limit before anything is allocated.
  *   sequence  Counts the frames of this socket and direction from 0: a relay that repeats, drops or reorders frames
  *             breaks the link, not the order of the frames.
  *   crc       CRC-32C over length, sequence and everything after it. TCP's own sum lets one error in some 10^7 through.
@@ -33,9 +33,9 @@ import type { Crc32c } from '../../protocol/index.ts';
 
 const MAGIC = 0x4c445031;
 export const PEER_HEAD_BYTES = 16;
-/** One frame after the handshake: above the largest state of a partition that is ever sent whole. */
+/** Maximum size of a frame after the handshake. It exceeds the largest partition state that is ever sent whole. */
 export const PEER_FRAME_BYTES_MAX: number = 64 * 1024 * 1024;
-/** One frame before it: the most that is allocated for a remote side which is not accepted yet. */
+/** Maximum size of a handshake frame, which bounds what is allocated for a remote side that is not accepted yet. */
 export const PEER_HANDSHAKE_BYTES_MAX: number = 4 * 1024;
 
 const KINDS = ['hello', 'accept', 'reject', 'ready', 'batch', 'call', 'answer', 'failure', 'ping', 'pong'] as const;
@@ -73,9 +73,9 @@ export function encodePeerHead(
  * a much larger buffer; one that spans chunks is copied once, into a buffer of its size.
  */
 export class PeerFrameReader {
-  /** Raised once the other side was let in. */
+  /** The size limit, which is raised once the other side is accepted. */
   frameBytesMax: number = PEER_HANDSHAKE_BYTES_MAX;
-  /** False: TLS does it. */
+  /** False if TLS checks the bytes instead. */
   checksCrc = true;
   readonly #crc32c: Crc32c;
   readonly #head = Buffer.alloc(PEER_HEAD_BYTES);
@@ -91,7 +91,8 @@ export class PeerFrameReader {
   }
 
   /**
-   * Calls `onFrame` for each frame that `chunk` completes; its body is given. Stops early when `onFrame` returns false.
+   * Calls `onFrame` for each frame that `chunk` completes; it may keep the body. Stops early when `onFrame` returns
+   * false.
    * @throws PeerFrameError when the stream is broken; nothing more may be pushed then.
    */
   push(chunk: Buffer, onFrame: (kind: PeerFrameKind, body: Uint8Array) => boolean): void {

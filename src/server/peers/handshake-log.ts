@@ -10,7 +10,7 @@ const REASONS_MAX = 64;
 
 export class HandshakeLog {
   readonly #env: Pick<Env, 'clock' | 'logger'>;
-  /** By reason, in the order of logging: the time, and the refusals since. */
+  /** For each reason, when it was last logged and the refusals since. The entries are in the order of logging. */
   readonly #logged = new Map<string, { readonly atMs: number; times: number }>();
 
   constructor(env: Pick<Env, 'clock' | 'logger'>) {

@@ -24,7 +24,7 @@ const CONTROL_BODY_BYTES_MAX = 16 * 1024;
 /** Requests of one method and one peer in progress. Counted by method: thousands of readers may wait at their tails for
  *  seconds, and must not block the requests that move, create and elect. */
 const CALLS_SERVED_MAX = 1_024;
-/** The same where requests may wait for records, jobs or locks: a node passes on one for each client that waits. */
+/** The limit for requests that may wait for records, jobs or locks. A node forwards one for each waiting client. */
 const WAITING_CALLS_SERVED_MAX = 32_768;
 const WAITING_METHODS: ReadonlySet<PeerMethod> = new Set<PeerMethod>(['read', 'take', 'coordinator']);
 export const PING_MS = 1_000;

@@ -58,7 +58,7 @@ export interface PeerLinksOptions {
 
 export interface PeerTlsOptions {
   readonly certificates: Certificates;
-  /** Also links without TLS, and certificates that are not valid for the node. */
+  /** Whether to accept links without TLS too, and certificates that are not valid for the node. */
   readonly acceptsPlain: boolean;
 }
 
@@ -77,15 +77,15 @@ interface Candidate {
 
 interface PeerState {
   readonly id: string;
-  /** At which this node dials it. */
+  /** The address at which this node dials the peer. */
   readonly address: string;
-  /** Under which it is known, by --peers and the catalog. Its certificate is valid for one of them. */
+  /** The peer's hosts according to --peers and the catalog. Its certificate must be valid for one of them. */
   readonly hosts: Set<string>;
   link: PeerLink | undefined;
-  /** Of the last handshake that succeeded. */
+  /** The hello of the last successful handshake. */
   hello: PeerHello | undefined;
   redialMs: number;
-  /** Until this node dials it next. */
+  /** The timer until this node next dials the peer. */
   waiting: TimerHandle | undefined;
   /** Why there is no link, as last written to the log: each reason is logged once. */
   lastError: string | undefined;
@@ -103,10 +103,10 @@ export class PeerLinks implements Peers {
   readonly #socketContext: PeerSocketContext;
   readonly #server: Server;
   readonly #port: TlsOrPlain;
-  /** For links that this node dials. */
+  /** The TLS context for links that this node dials. */
   #tlsContext: SecureContext | undefined;
   #handler: PeerHandler | undefined;
-  /** Monotonic. */
+  /** The monotonic time at which the links were opened. */
   readonly #openedMs: number;
   #isClosed = false;
 
@@ -355,7 +355,7 @@ export class PeerLinks implements Peers {
   #onAgreed(candidate: Candidate, socket: PeerSocket): void {
     candidate.agreed.add(socket.name);
     if (candidate.agreed.size < 2) return;
-    // First on each connection: there is no order between the two, and the dialer refuses other frames before it.
+    // `ready` comes first on each connection: the two are not ordered, and the dialer refuses other frames before it.
     for (const each of candidate.sockets.values()) each.send('ready');
     this.#complete(candidate);
   }
@@ -382,7 +382,7 @@ export class PeerLinks implements Peers {
     if (expected.lane !== undefined && (hello.lane !== expected.lane || hello.link !== expected.link)) {
       return 'the answer belongs to another connection or link';
     }
-    // First, so that strangers learn nothing of this node from a refusal.
+    // The certificate is checked first, so that strangers learn nothing about this node from a refusal.
     const weakness = this.#options.tls?.acceptsPlain === false ? this.#weaknessOf(socket, hello.from) : undefined;
     if (weakness !== undefined) return weakness;
     const verdict = judgeHello(hello, this.#handler as PeerHandler);

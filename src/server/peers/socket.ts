@@ -1,6 +1,6 @@
 /**
- * One socket between two nodes: it sends and receives frames. The raft messages of one turn of the event loop are sent
- * in one frame, and all frames of a turn in one write.
+ * One socket between two nodes: it sends and receives frames. The raft messages of one event-loop tick are sent
+ * in one frame, and all frames of a tick in one write.
  *
  * `onClose` is called once, after `destroy` or when the socket closes; no other call follows.
  */
@@ -23,13 +23,13 @@ import {
 
 /** The reason of a close when no other is known. */
 export const HUNG_UP = 'closed by the other side';
-/** A batch frame is closed at this size even within a turn, so that the receiver can begin while the rest is sent. */
+/** A batch frame is closed at this size even within a tick, so that the receiver can begin while the rest is sent. */
 const BATCH_FRAME_BYTES = 1024 * 1024;
 
 const NO_CRC: Crc32c = () => 0;
 
 export interface PeerSocketHandler {
-  /** `body` is given. */
+  /** The handler may keep `body`. */
   onFrame(kind: PeerFrameKind, body: Uint8Array): void;
   onClose(reason: string): void;
 }
@@ -38,7 +38,7 @@ export interface PeerSocketContext {
   readonly timers: Timers;
   readonly metrics: Metrics;
   readonly crc32c: Crc32c;
-  /** For what is sent, shared by all connections of this node (shared-checksums.ts). */
+  /** The checksum function for outgoing frames, shared by all connections of this node (shared-checksums.ts). */
   readonly sentCrc32c: Crc32c;
 }
 
@@ -51,7 +51,7 @@ export class PeerSocket {
   readonly #writer: TurnWriter;
   #handler: PeerSocketHandler;
   #nextSequence = 0;
-  /** Raft messages of this turn, heads and bodies, not framed yet. */
+  /** Raft messages of this tick, heads and bodies, not framed yet. */
   #messages: Uint8Array[] = [];
   #messageBytes = 0;
   #isBatchDue = false;
@@ -73,7 +73,7 @@ export class PeerSocket {
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     // A socket that is closed before everything was read ends with a reset.
     socket.on('error', (error: NodeJS.ErrnoException) =>
-      // A name with several addresses, none of which answers, gives an error without a text.
+      // A name with several addresses, none of which answers, gives an error without a message.
       this.destroy(error.code === 'ECONNRESET' ? HUNG_UP : error.message || String(error.code)),
     );
     socket.on('close', () => this.destroy(HUNG_UP));
@@ -91,7 +91,7 @@ export class PeerSocket {
     return this.#socket instanceof TLSSocket;
   }
 
-  /** For a connection at whose other end TLS ends as well. */
+  /** Turns checksums off. Call it only if the other node terminates TLS itself. */
   trustTls(): void {
     this.#isProtected = true;
     this.#reader.checksCrc = false;
@@ -111,14 +111,14 @@ export class PeerSocket {
     this.#reader.frameBytesMax = PEER_FRAME_BYTES_MAX;
   }
 
-  /** Sends one frame at the end of this turn. Chunks are frozen. */
+  /** Sends one frame at the end of this tick. Chunks are frozen. */
   send(kind: PeerFrameKind, ...body: readonly Uint8Array[]): void {
     if (this.#isClosed) return;
     this.#sealBatch();
     this.#push(kind, body);
   }
 
-  /** Adds one raft message to this turn's batch frame. Chunks are frozen. */
+  /** Adds one raft message to this tick's batch frame. Chunks are frozen. */
   sendMessage(groupId: number, chunks: readonly Uint8Array[], messageBytes: number): void {
     if (this.#isClosed) return;
     if (this.#messageBytes > 0 && this.#messageBytes + messageBytes > BATCH_FRAME_BYTES) this.#sealBatch();
@@ -134,7 +134,7 @@ export class PeerSocket {
     });
   }
 
-  /** Sends what is queued, then `kind`, then closes in order: the reason of a refusal arrives. */
+  /** Sends what is queued, then `kind`, then closes gracefully, so that the reason of a refusal arrives. */
   endWith(kind: PeerFrameKind, body: Uint8Array, reason: string): void {
     if (this.#isClosed) return;
     this.send(kind, body);

@@ -7,7 +7,7 @@ export interface ClientSocket {
   send(chunks: readonly Uint8Array[]): void;
   /** Bytes given to send() and not yet taken by the other side's buffers. */
   readonly queuedBytes: number;
-  /** Bytes that left, since the start; standing still while queuedBytes > 0 means the client does not read. */
+  /** Total bytes sent. If it stalls while queuedBytes > 0, the client is not reading. */
   readonly deliveredBytes: number;
   /** Stops the delivery of further messages, so that the client's own buffers push back. */
   pause(): void;
@@ -19,9 +19,9 @@ export interface ClientSocket {
 }
 
 export interface ClientSocketEvents {
-  /** One whole message; the bytes are given. */
+  /** Called with one whole message. The receiver may keep the bytes. */
   onMessage(bytes: Uint8Array): void;
-  /** Bytes came, perhaps of a message that is not whole yet. After the onMessage() of those that they complete. */
+  /** Called when bytes arrive, even of an incomplete message, after onMessage() for the messages that they complete. */
   onBytes(): void;
   /** Something arrived that is no binary message. */
   onForeign(what: string): void;

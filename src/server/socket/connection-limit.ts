@@ -18,7 +18,7 @@ export class ConnectionLimit {
   readonly #timers: Timers;
   readonly #metrics: Metrics;
   readonly #connectionsMax: number;
-  /** By addressesOf(), because TLS and HTTP/2 wrap a connection in sockets of their own. */
+  /** The excess connections, keyed by addressesOf(), because TLS and HTTP/2 wrap a connection in their own sockets. */
   readonly #excess = new Set<string>();
   #admitted = 0;
 

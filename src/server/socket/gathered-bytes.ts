@@ -1,9 +1,9 @@
 /**
- * Bytes that arrive in pieces, until they are a whole. A client may send one byte in each piece, and a piece takes
- * hundreds more: small ones are copied together, so that what is kept is about as large as what was sent.
+ * Collects chunks until they form a whole. A client may send one byte per chunk, and each chunk has hundreds of bytes
+ * of overhead. So small chunks are merged, which keeps the memory in use close to the size of what was sent.
  */
 const PIECES_MIN = 256;
-/** On average; below it pieces are copied together. Each copy of all bytes is paid for by as many new pieces. */
+/** Chunks are merged when their average size is below this. Each copy of all bytes is amortized by new chunks. */
 const PIECE_BYTES_MIN = 1024;
 
 export class GatheredBytes {

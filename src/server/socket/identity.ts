@@ -5,18 +5,18 @@ import type { Credential, Identity } from '../../api/index.ts';
 
 export function identityOf(socket: Socket, protocol: Identity['protocol']): Identity {
   const { remoteAddress = '', remotePort } = socket;
-  // IPv4 clients of a listener for both versions.
+  // A dual-stack listener reports IPv4 clients with this prefix.
   const host = remoteAddress.replace(/^::ffff:/, '');
   const address = `${host.includes(':') ? `[${host}]` : host}:${remotePort}`;
   return { name: 'anonymous', address, protocol, ...('encrypted' in socket && { isTls: true }) };
 }
 
-/** @param headers Of its request, or of the request that became its connection. */
+/** @param headers The headers of the request, or of the upgrade request that opened the connection. */
 export function credentialOf(identity: Identity, headers: IncomingHttpHeaders, token: string | undefined): Credential {
   return { ...identity, token, isForwarded: isForwarded(headers) };
 }
 
-/** Otherwise a proxy on this machine would make all its visitors programs of this machine. */
+/** Whether a proxy forwarded the request. Without this check, all clients of a local proxy would count as local. */
 export function isForwarded({ forwarded, via, 'x-forwarded-for': forwardedFor }: IncomingHttpHeaders): boolean {
   return forwarded !== undefined || via !== undefined || forwardedFor !== undefined;
 }

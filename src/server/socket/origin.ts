@@ -17,7 +17,7 @@ import { isIP } from 'node:net';
 import { urlIn } from '../../base/url.ts';
 
 export interface OriginRule {
-  /** As browsers send them: in lower case, without the standard port, and in ASCII. */
+  /** The allowed origins as browsers send them: in lowercase ASCII, without the default port. */
   readonly origins: readonly string[];
   /** Host names, without port and in lower case, under which clients know this node. */
   readonly ownNames: readonly string[];

@@ -1,5 +1,5 @@
 /**
- * Collects what is written to one socket during a turn of the event loop and hands it over at its end in one writev:
+ * Collects what is written to one socket during an event-loop tick and hands it over at its end in one writev:
  * a hundred acks become one packet, and 4 MiB of batches are never copied. Used by the WebSocket listener and by the
  * peer links. It has no cap of its own: `queuedBytes` is what its users hold against theirs.
  *
@@ -22,7 +22,7 @@ export class TurnWriter {
   readonly #socket: Writable;
   readonly #timers: Timers;
   readonly #isTls: boolean;
-  /** Not handed over yet. */
+  /** The frames that were not written to the socket yet. */
   #frames: (readonly Uint8Array[])[] = [];
   /** Bytes in #frames. */
   #collectedBytes = 0;
@@ -57,7 +57,7 @@ export class TurnWriter {
     });
   }
 
-  /** Hands everything over now: at the end of the turn, and before a socket is ended. */
+  /** Hands everything over now: at the end of the tick, and before a socket is ended. */
   flush(): void {
     this.#write(this.#frames.length);
   }

@@ -12,7 +12,7 @@ import { UNKNOWN_CALLER_BYTES_MAX, UNKNOWN_CALLER_MS, UNKNOWN_CALLERS_MAX } from
 
 const TICK_MS = 250;
 const SILENT_TICKS_MAX = UNKNOWN_CALLER_MS / TICK_MS;
-/** The same while there are too many. */
+/** The limit that applies while there are too many unknown callers. */
 const SILENT_TICKS_MAX_OF_MANY = 4;
 
 export class UnknownCallers {
@@ -20,7 +20,7 @@ export class UnknownCallers {
   readonly #countMax: number;
   readonly #ticker: TimerHandle;
   #ticks = 0;
-  /** In the order in which they connected: the tick since which the node waits for them. Undefined: it does not. */
+  /** The tick since which the node has waited for each socket, or undefined while it does not; oldest socket first. */
   readonly #waitingSince = new Map<Socket, number | undefined>();
 
   constructor(timers: Pick<Timers, 'every' | 'soon'>, metrics: Metrics, countMax: number = UNKNOWN_CALLERS_MAX) {
@@ -49,7 +49,7 @@ export class UnknownCallers {
     this.#waitingSince.delete(socket);
   }
 
-  /** @param bytes Received of a message that is not whole. */
+  /** @param bytes The bytes received of an incomplete message. */
   onPart(socket: Socket, bytes: number): void {
     if (bytes > UNKNOWN_CALLER_BYTES_MAX && this.#waitingSince.has(socket)) this.#close(socket);
   }

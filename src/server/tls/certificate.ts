@@ -1,7 +1,6 @@
 /**
- * Checks a certificate before a node uses it: the key fits, each certificate was issued by the next one up to an
- * authority, and all of them are valid now. node:tls alone would accept it, and then every client would refuse the
- * node.
+ * Checks a certificate before a node uses it: the key fits, each certificate was issued by the next one up to a CA, and
+ * all of them are valid now. node:tls alone would accept it, and then every client would refuse the node.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
@@ -9,14 +8,14 @@ import { certificatesIn, pemParts } from '../../config/pem.ts';
 
 /** The content of `tls.crt`, `tls.key` and `ca.crt`, in PEM. */
 export interface CertificateFiles {
-  /** The certificate of the node, and those between it and the authority. */
+  /** The certificate of the node, and those between it and the CA. */
   readonly cert: string;
   readonly key: string;
-  /** One or more authorities. undefined: a public one, which its users know. */
+  /** One or more CA certificates; undefined for a public CA, which clients already know. */
   readonly ca: string | undefined;
 }
 
-/** The texts have nothing but whole certificates and a key, one behind the other: OpenSSL skips what it cannot read. */
+/** The strings contain only complete certificates and a key, concatenated, as OpenSSL skips what it cannot read. */
 export interface Certificate extends CertificateFiles {
   /** The certificate of the node itself. */
   readonly leaf: X509Certificate;
@@ -39,7 +38,7 @@ export function checkedCertificate(files: CertificateFiles, nowMs: number): Cert
     key,
     ca: files.ca === undefined ? undefined : authorities.join(''),
   };
-  // What OpenSSL refuses besides, such as a key that is too short.
+  // This finds what else OpenSSL refuses, such as a key that is too short.
   createSecureContext(sound);
   return { ...sound, leaf: leaf!, expiresMs: Math.min(...chain.map(expiryOf)) };
 }
@@ -62,7 +61,7 @@ function privateKeyOf(pem: string): string {
   }
 }
 
-/** From `leaf` up to an authority. Without authorities, as far as the others go. */
+/** The chain from `leaf` up to a CA or, without CAs, as far as the other certificates reach. */
 function chainOf(
   leaf: X509Certificate,
   others: readonly X509Certificate[],
@@ -70,7 +69,7 @@ function chainOf(
 ): readonly X509Certificate[] {
   const isAuthority = (one: X509Certificate): boolean =>
     authorities.some(({ fingerprint256 }) => fingerprint256 === one.fingerprint256);
-  // While one authority replaces another, both may have the same name and key. The newer one counts.
+  // While one CA replaces another, both may have the same name and key. The newer one counts.
   const issuers = [...authorities, ...others].sort((a, b) => expiryOf(b) - expiryOf(a));
   const chain = [leaf];
   for (let last = leaf; !isAuthority(last); ) {
@@ -99,7 +98,7 @@ function expiryOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-/** One line: a subject has one for each of its parts. */
+/** The name on one line. A subject has a line for each of its parts. */
 function nameOf({ subject, subjectAltName, serialNumber }: X509Certificate): string {
   return (subject || subjectAltName || serialNumber).replaceAll('\n', ', ');
 }

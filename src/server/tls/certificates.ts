@@ -2,7 +2,7 @@
  * The certificate of a node: `tls.crt`, `tls.key` and `ca.crt` in one folder, as Kubernetes and cert-manager name them.
  *
  * The node compares the content of the files every 30 seconds and on SIGHUP. It uses a new certificate for new
- * connections once certificate.ts finds it sound; open connections stay. Until then the present one stays in use, and
+ * connections once certificate.ts finds it valid; open connections stay. Until then the present one stays in use, and
  * the reason is logged once: the files may be in the middle of being replaced.
  */
 import { readFile } from 'node:fs/promises';
@@ -34,16 +34,16 @@ export class Certificates {
   readonly #options: CertificatesOptions;
   readonly #users: ((certificate: Certificate) => void)[] = [];
   readonly #timer: TimerHandle;
-  /** As they were read. */
+  /** The files as they were read. */
   #files: CertificateFiles;
   #current: Certificate;
   #looking: Promise<void> = Promise.resolve();
   /** Why new files are not used, as logged. */
   #refusal: string | undefined;
-  /** Days left, as logged. */
+  /** The days until expiry that were last logged. */
   #warnedDays = WARN_DAYS;
 
-  /** @throws ConfigError if the folder has no sound certificate. */
+  /** @throws ConfigError if the folder has no valid certificate. */
   static async open(env: Env, metrics: Metrics, options: CertificatesOptions): Promise<Certificates> {
     try {
       return new Certificates(env, metrics, options, await readFiles(options));
@@ -82,7 +82,7 @@ export class Certificates {
     this.#timer.cancel();
   }
 
-  /** One after the other, so that older files never replace newer ones. */
+  /** Queues a comparison. They run one at a time, so that older files never replace newer ones. */
   #look(): Promise<void> {
     this.#looking = this.#looking.then(() => this.#compare());
     return this.#looking;
@@ -138,7 +138,7 @@ async function readFiles({ dir, ports }: CertificatesOptions): Promise<Certifica
   return { cert, key, ca: isPublic ? undefined : ca };
 }
 
-/** undefined: there is no such file. */
+/** Returns undefined if there is no such file. */
 async function read(dir: string, name: string): Promise<string | undefined> {
   try {
     return pemTextOf(await readFile(path.join(dir, name)));

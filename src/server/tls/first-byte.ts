@@ -18,12 +18,11 @@ import type { Certificates, TlsPort } from './certificates.ts';
 
 const TLS_HANDSHAKE = 0x16;
 /**
- * What clients begin gets this much of a turn of the event loop, and the rest waits. Each handshake takes milliseconds,
- * and after the loss of a node all its clients come at once: flushes and heartbeats must not wait for a thousand of
- * them.
+ * New connections get this much time per event-loop tick, and the rest wait. Each handshake takes milliseconds, and
+ * after the loss of a node all its clients arrive at once. Flushes and heartbeats must not wait for a thousand of them.
  */
 const TURN_MS = 2;
-/** It needs the least processor time. Every client of TLS 1.3 has it. */
+/** This cipher needs the least CPU time, and every TLS 1.3 client supports it. */
 const FIRST_CIPHER = 'TLS_AES_128_GCM_SHA256';
 const CIPHERS = [FIRST_CIPHER, ...DEFAULT_CIPHERS.split(':').filter((name) => name !== FIRST_CIPHER)].join(':');
 
@@ -33,7 +32,7 @@ export interface PortOptions {
   readonly certificates: Certificates | undefined;
   /** Versions, ALPN, and whether clients show a certificate. */
   readonly tls: Pick<TlsOptions, 'minVersion' | 'ALPNProtocols' | 'requestCert' | 'rejectUnauthorized'>;
-  /** For the first byte and the handshake together. */
+  /** Time limit for the first byte and the handshake together. */
   readonly deadlineMs: number;
   /** Gets connections whose client chose `h2`, which `tls` must offer. */
   readonly serveHttp2?: (socket: TLSSocket) => void;
@@ -58,9 +57,9 @@ export class TlsOrPlain {
   readonly #server: Server;
   readonly #listeners: readonly ((socket: Socket) => void)[];
   readonly #tls: TlsServer | undefined;
-  /** By addressesOf(): node:tls makes a socket of its own for each connection. */
+  /** Pending connections are keyed by addressesOf(), because node:tls wraps each one in a socket of its own. */
   readonly #pending = new Map<string, Pending>();
-  /** What waits for its turn. */
+  /** The work that waits for its share of an event-loop tick. */
   readonly #waiting: (() => void)[] = [];
   #isBeginning = false;
   #plainCount = 0;
@@ -109,7 +108,7 @@ export class TlsOrPlain {
     return {
       cert,
       key,
-      // An empty list keeps node:tls from loading all public authorities, and from looking for an issuer in each
+      // An empty list keeps node:tls from loading all public CAs, and from looking for an issuer in each
       // handshake.
       ca: requestCert === true ? ca : [],
       minVersion,
@@ -147,7 +146,7 @@ export class TlsOrPlain {
     socket.on('readable', onReadable).on('end', end).on('error', end);
   }
 
-  /** Calls `begin` in this turn of the event loop or a later one, unless the connection is closed by then. */
+  /** Calls `begin` in this event-loop tick or a later one, unless the connection is closed by then. */
   inTurn(socket: Socket, begin: () => void): void {
     const end = (): void => void socket.destroy();
     socket.on('error', end);
@@ -168,7 +167,7 @@ export class TlsOrPlain {
         // Continues when the bytes that have arrived are handled, which is the work.
         await undefined;
       } while (this.#waiting.length > 0 && clock.monotonicMs() < endMs);
-      // Those that arrive within the same turn wait for the next one too.
+      // Connections that arrive within the same tick wait for the next one too.
       await new Promise<void>((resolve) => timers.soon(resolve));
     }
     this.#isBeginning = false;

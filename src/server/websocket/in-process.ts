@@ -1,31 +1,31 @@
 /**
  * A connection without a socket: the embedded broker and a client in one process. It behaves as a WebSocket does where
- * that can be seen: messages are copied, arrive in order and in a later turn, queues are counted, a paused side pushes
+ * that can be seen: messages are copied, arrive in order and in a later tick, queues are counted, a paused side pushes
  * back, and a close lets through what was sent before it. So code tested in one process works against a remote node.
  */
 import type { Timers } from '../../base/env.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
 
-/** As of a socket: above this, onDrain is called once the queue is empty. */
+/** As with a socket, onDrain is called once the queue is empty after it has exceeded this size. */
 const DRAIN_MARK_BYTES = 64 * 1024;
-/** Delivered without a turn for others. */
+/** Messages delivered in one event-loop tick. */
 const MESSAGES_PER_TURN = 1_000;
 
-/** The client's end; it has the members of the client's SocketLike. */
+/** The client's end; it has the fields and methods of the client's SocketLike. */
 export interface InProcessSocket {
   onOpen: (() => void) | undefined;
   onMessage: ((bytes: Uint8Array) => void) | undefined;
   onClose: ((code: number, reason: string) => void) | undefined;
   onError: ((error: Error) => void) | undefined;
   readonly bufferedBytes: number;
-  /** 0: messages come whole. */
+  /** Always 0, because messages arrive whole. */
   readonly receivedBytes: number;
   send(chunks: readonly Uint8Array[]): void;
   close(code: number, reason: string): void;
 }
 
 /**
- * @param accept Gets the server's end in a later turn and opens a session on it. What it throws goes to onError.
+ * @param accept Gets the server's end in a later tick and opens a session on it. What it throws goes to onError.
  * @returns the client's end.
  */
 export function openInProcess(timers: Timers, accept: (socket: ClientSocket) => void): InProcessSocket {

@@ -27,14 +27,14 @@ import { Session, type SessionClient, type SessionOptions } from './session.ts';
 
 export const WS_PATH = '/v1/ws';
 
-/** Of one message. Chromium cuts a message of 4 MiB into up to 65, and a proxy may cut again. */
+/** Maximum fragments of a message. Chromium splits 4 MiB into up to 65, and a proxy may split them again. */
 const FRAGMENTS_MAX = 1_024;
 /** Chunks one message may arrive in: a largest message in TCP segments of loopback and of Ethernet size. */
 const BUFFERED_CHUNKS_MAX = 16_384;
 const CLOSE_MS = 5_000;
-/** Between two clients that are sent to other nodes: about what a new TLS connection costs the node that accepts it. */
+/** The pause between two clients' GOAWAYs: about what a new TLS connection costs the node that accepts it. */
 const GOAWAY_STEP_MS = 2;
-/** Of the WebSocket protocol, as ws speaks them. A refused client learns them (RFC 6455, 4.2.2). */
+/** The WebSocket protocol versions that ws supports. A refused client is told them (RFC 6455, 4.2.2). */
 const VERSIONS = '13, 8';
 
 export interface WsListenerOptions extends SessionOptions {
@@ -106,7 +106,7 @@ export class WsListener {
   /**
    * Sends GOAWAY to one client after the other, because each connects to another node at once. Resolves when it was
    * sent to all.
-   * @param limitMs For all of them, however many there are.
+   * @param limitMs The time limit for all clients together, however many there are.
    */
   async goAway(reason: string, limitMs: number): Promise<void> {
     const { clock, timers } = this.#env;
@@ -187,7 +187,7 @@ class WsSocket implements ClientSocket {
   readonly #webSocket: WebSocket;
   readonly #socket: Socket;
   readonly #writer: TurnWriter;
-  /** Of a message that is not whole. */
+  /** The bytes received of an incomplete message. */
   #halfBytes = 0;
   /** The bytes that come now complete a message. */
   #isWhole = false;
@@ -202,7 +202,7 @@ class WsSocket implements ClientSocket {
       if (isBinary) this.events?.onMessage(data as Buffer);
       else this.events?.onForeign('messages are binary; this one was text');
     });
-    // Behind the listener of ws, which has taken what the bytes complete.
+    // This runs after the listener of ws, which has delivered the messages that the bytes complete.
     socket.on('data', (bytes) => {
       this.#halfBytes = this.#isWhole ? 0 : this.#halfBytes + bytes.length;
       this.#isWhole = false;

@@ -40,14 +40,14 @@ import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.t
 import { answerRequest } from './requests.ts';
 import { Subscription, type SubscriptionHost } from './subscription.ts';
 
-/** From the connection's start to its HELLO. */
+/** Time limit from the start of a connection to its HELLO. */
 export const HELLO_MS = 5_000;
 /** Appends waiting for their answer; their bytes have a cap of their own in the broker. */
 const APPENDS_INFLIGHT_MAX = 16_384;
 /** Other requests that are worked on. */
 const REQUESTS_INFLIGHT_MAX = 1_024;
 /** Requests that may wait for records, jobs, a lock or changes of a group: a client has one for each of its locks, say,
- *  and does its other work beside them. */
+ *  and does its other work concurrently. */
 const WAITING_REQUESTS_MAX = 16_384;
 /** Total size of the responses that reads and lists of topics in flight may have. */
 const ANSWERS_INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
@@ -55,8 +55,10 @@ const ANSWERS_INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
 const SILENT_HEARTBEATS_MAX = 2;
 /** Heartbeats in which the client read nothing of what is queued. Enough for a link of some 100 KB/s. */
 const STUCK_HEARTBEATS_MAX = 4;
-/** Between two PINGs while a message arrives in parts: a client leaves a node that is silent for two seconds, or for
- *  less when its timeout is shorter. */
+/**
+ * Minimum time between two PINGs while a message arrives in parts. A client leaves a node that is silent for two
+ * seconds, or for less if its timeout is shorter.
+ */
 const PARTIAL_PING_MS = 500;
 /** How long a probed client may stay silent. */
 const PROBE_MS = 5_000;
@@ -72,9 +74,9 @@ export interface SessionOptions {
 
 /** The client of a session. */
 export interface SessionClient {
-  /** Before it has logged in. */
+  /** The identity of the client before it has logged in. */
   readonly identity: Identity;
-  /** @param token As HELLO has it. @throws LogError UNAUTHENTICATED */
+  /** @param token The token in HELLO. @throws LogError UNAUTHENTICATED */
   login(token: string | undefined): BrokerApi | Promise<BrokerApi>;
   /** The session was refused, because its user has as many connections as its quota allows. */
   onQuotaFull?(user: string): void;
@@ -100,27 +102,27 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** Runs from probe() until the client sends something. */
   #probe: TimerHandle | undefined;
   #state: 'hello' | 'login' | 'open' | 'closed' = 'hello';
-  /** From the login on. */
+  /** The client's view of the broker, set at login. */
   #broker: BrokerApi | undefined;
-  /** What the client sent behind HELLO, before it was known. */
+  /** The frames that the client sent after HELLO, before its login completed. */
   #early: Frame[] = [];
   #stopWatching: (() => void) | undefined;
   /** Why it closes as soon as nothing waits for an answer. */
   #leaving: string | undefined;
-  /** Of the PING behind a GOAWAY. Its PONG comes behind all that the client sent before it knew. */
+  /** The nonce of the PING after a GOAWAY. Its PONG follows everything that the client sent before it saw GOAWAY. */
   #goAwayPing: number | undefined;
   #isGoAwayKnown = false;
   #appendsInflight = 0;
   #isLowPriority = false;
   #answersInflightBytes = 0;
-  /** Of records that subscriptions read now, about; with those that are queued they have one cap. */
+  /** The approximate bytes that subscriptions are reading now. They share one limit with the queued bytes. */
   #readingBytes = 0;
   #isPaused = false;
   /** Times that bytes or messages arrived since the last heartbeat. */
   #receivedCount = 0;
   /** The bytes that come now complete a message. */
   #isWhole = false;
-  /** Monotonic: the last PING sent while a message arrived in parts. */
+  /** The monotonic time of the last PING sent while a message arrived in parts. */
   #partialPingMs = Number.NEGATIVE_INFINITY;
   #silentHeartbeats = 0;
   #stuckHeartbeats = 0;
@@ -147,7 +149,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     socket.events = this;
   }
 
-  // From the socket.
+  // The socket calls these methods.
 
   onMessage(bytes: Uint8Array): void {
     if (this.#state === 'closed') return;
@@ -202,7 +204,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#onEnd();
   }
 
-  // From the node.
+  // The node calls these methods.
 
   /** Undefined before the login. */
   get user(): string | undefined {
@@ -250,7 +252,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.onClose();
   }
 
-  // For the subscriptions.
+  // Subscriptions call these methods.
 
   get broker(): BrokerApi {
     assert(this.#broker !== undefined, 'nothing is requested before the login');
@@ -486,7 +488,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
         const throttleMs = this.broker.throttleMs(rate);
         this.send(0, { kind: 'response', requestId, body: answer.body, throttleMs }, answer.payload);
       })
-      // Also an answer that does not fit into a frame, such as a very long list of topics.
+      // This also catches a response that does not fit into a frame, such as a very long list of topics.
       .catch((error: unknown) => {
         const failure = failureOf(this.toLogError(error));
         this.send(0, { kind: 'response', requestId, body: { kind: 'failure', failure } });

@@ -3,7 +3,7 @@
  * below the limit, so that a slow consumer costs one reader and no memory. Its buffer is the log itself.
  *
  * Order of its messages: POSITION with the resolved start, DATA up to the credit, POSITION when it catches up or, while
- * it waits for credit, when the tail moves, END last and once. While a stream rests, POSITION moves its client on
+ * it waits for credit, when the tail moves, END last and once. While a stream is idle, POSITION moves its client on
  * before retention removes the records of other streams there: else it could not subscribe again at its position.
  */
 import type { BrokerApi, Reader, ReadResult, SubscribeRequest } from '../../api/index.ts';
@@ -16,7 +16,7 @@ import {
   readBatchHeader,
 } from '../../protocol/index.ts';
 
-/** One DATA frame, about: large enough to amortize a frame, small enough that acks behind it do not wait long. */
+/** The approximate size of a DATA frame: large enough to amortize it, small enough not to delay the acks after it. */
 const DATA_BYTES = 1024 * 1024;
 
 /** What a subscription needs of its session. */
@@ -27,7 +27,7 @@ export interface SubscriptionHost {
   canSend(): boolean;
   /** A read of about so many bytes begins: they count against the send queue until it has ended. */
   onReadBegun(bytes: number): void;
-  /** It has ended, and what it gave was sent; or it waits for something to read. */
+  /** The read has ended and its records were sent, or it is waiting for records. */
   onReadEnded(channel: number, bytes: number): void;
   onRead(bytes: number): void;
   /** The channel is free again; called before END is sent. */
@@ -111,7 +111,7 @@ export class Subscription {
     if (reader === undefined) return;
     const { restsAt, earliest, tail } = reader;
     if (this.#wake !== undefined && tail !== this.#sentTail) this.#sendPosition(reader);
-    // Seldom, since there may be thousands: when its position is in the older half of the log.
+    // An idle reader is updated rarely, as there may be thousands: when its position is in the older half of the log.
     else if (restsAt !== undefined && this.#sentPosition < (earliest + tail) / 2) this.#sendPosition(reader, restsAt);
   }
 
@@ -144,7 +144,7 @@ export class Subscription {
       const isAtTail = result.nextOffset >= result.tail;
       if (isAtTail && !this.#isCaughtUp) this.#sendPosition(reader);
       this.#isCaughtUp = isAtTail;
-      // Those that were woken because this read has ended come first.
+      // Subscriptions that were woken by the end of this read go first.
       await Promise.resolve();
     }
   }
