@@ -1,4 +1,5 @@
 /** All mutants, in the order of results.md. */
+import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
@@ -43,6 +44,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,
   ...JOB_MUTANTS,
+  ...ATTEMPT_MUTANTS,
   ...WAIT_MUTANTS,
   ...REGION_MUTANTS,
 ];

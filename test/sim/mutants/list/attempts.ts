@@ -1,0 +1,12 @@
+/** Mistakes in the stored attempts of jobs. */
+import type { Mutant } from '../mutant.ts';
+
+const RECORDS = 'src/features/queues/attempts/records.ts';
+
+export const ATTEMPT_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'attempts-of-neighbors',
+    mistake: 'A job shows the failed attempts of all jobs that share its stream.',
+    edits: [{ file: RECORDS, from: 'DECODER.decode(headers[0]?.value) === job', to: 'headers !== job' }],
+  },
+];
