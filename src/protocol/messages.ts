@@ -312,6 +312,8 @@ export const PARTS = {
     error: [7, 'text?'], // with a retry or a reject: JSON of the whole error, as in the HTTP API
     // with until_answered, also for a job that only sleeps: at feature level 10, its delay ends after this time
     timeoutMs: [8, 'u64?'],
+    // `error` continues with this many UTF-16 code units from the end of the request's first error without this field
+    errorTail: [9, 'u32?'],
   },
   // Gives work of a queue to a worker, and takes back what it settled.
   Take: {

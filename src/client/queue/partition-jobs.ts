@@ -18,7 +18,7 @@ import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import { REQUESTS_PER_SESSION, Session } from '../session.ts';
 import { HeldJob, INTERRUPTED, type JobHolder } from './client-job.ts';
-import { type HowSettled, merged, sendable, splitBySize } from './settlements.ts';
+import { type HowSettled, merged, packed, sendable, splitBySize } from './settlements.ts';
 
 export interface PartitionEvents {
   onAnswer(): void;
@@ -293,7 +293,7 @@ export class PartitionJobs implements JobHolder {
     const worker = { worker: this.#worker, workerName: platform.processName };
     const where = { topic: { id: topicId }, partition, queue: this.#queue, ...worker } as const;
     const { body, payload } = await requests.send(
-      { kind: 'take', ...where, ...options, settle: merged(options.settle), bytesMax: BYTES_MAX },
+      { kind: 'take', ...where, ...options, settle: packed(options.settle), bytesMax: BYTES_MAX },
       'taken',
       { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
     );

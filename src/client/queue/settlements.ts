@@ -14,6 +14,8 @@ export interface HowSettled extends Omit<SentSettlement, 'error'> {
 
 /** The room for reasons and errors in one request. The rest of its header is left for the ranges of 1,000 jobs. */
 const TEXT_BYTES_MAX = 2 * ERROR_BYTES_MAX;
+/** The tags and lengths of a reason and an error. */
+const FIELDS_BYTES = 12;
 const ENCODER = new TextEncoder();
 
 export function sendable(settled: HowSettled, platform: Pick<Platform, 'omitsStacks'>): SentSettlement {
@@ -28,17 +30,47 @@ export function sendable(settled: HowSettled, platform: Pick<Platform, 'omitsSta
   return { ...how, reason, ...(error && { error: errorJsonOf(error, platform) }) };
 }
 
-/** Splits settlements into those that fit into one request, and those that must wait for the next one. */
+/** Splits settlements into those that packed() fits into one request, and those that must wait for the next one. */
 export function splitBySize<T extends { readonly settlement: JobSettlement }>(all: readonly T[]): [T[], T[]] {
   const [sent, left]: [T[], T[]] = [[], []];
   let bytes = 0;
+  let base: string | undefined;
   for (const one of all) {
     const { reason, error = '' } = one.settlement;
     const isFree = reason === undefined || continues(sent.at(-1)?.settlement, one.settlement);
-    if (!isFree && bytes <= TEXT_BYTES_MAX) bytes += ENCODER.encode(reason + error).length;
+    if (!isFree && bytes <= TEXT_BYTES_MAX) {
+      bytes += FIELDS_BYTES + ENCODER.encode(reason + error.slice(0, error.length - sharedTail(error, base))).length;
+      base ??= one.settlement.error;
+    }
     (isFree || bytes <= TEXT_BYTES_MAX ? sent : left).push(one);
   }
   return [sent, left];
+}
+
+/**
+ * The settlements of one request. Only the first error is sent whole, and the others omit the end that they share with
+ * it. Jobs that fail together usually have the same stack, which would otherwise fill a request with a few of them.
+ */
+export function packed(settlements: readonly JobSettlement[]): JobSettlement[] {
+  const base = settlements.find(({ error }) => error !== undefined)?.error;
+  const ranges = merged(settlements);
+  const whole = ranges.find(({ error }) => error === base);
+  return ranges.map((range) => {
+    if (range.error === undefined || range === whole) return range;
+    const errorTail = sharedTail(range.error, base);
+    return { ...range, error: range.error.slice(0, range.error.length - errorTail), errorTail };
+  });
+}
+
+/** How many characters at the end two errors share. That is at least the closing brace, and never all of them. */
+function sharedTail(error: string, base = ''): number {
+  const most = Math.min(error.length - 1, base.length);
+  let count = 0;
+  while (count < most && error.charCodeAt(error.length - 1 - count) === base.charCodeAt(base.length - 1 - count)) {
+    count += 1;
+  }
+  // The cut must not split a surrogate pair.
+  return count > 0 && /[\uDC00-\uDFFF]/.test(error.charAt(error.length - count)) ? count - 1 : count;
 }
 
 /** Merges adjacent jobs with the same settlement into one range. */

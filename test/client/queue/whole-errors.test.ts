@@ -50,8 +50,19 @@ test('the stack and the causes are stored, and the dead letter names the causes'
 test('more errors than one request can carry are all reported, and the worker survives', async () => {
   await using broker = await testBroker();
   const client = broker.client();
-  const messageOf = (offset: number): string => `${offset} ${'€'.repeat(1_500)}`;
+  const messageOf = (offset: number): string => `${offset} ${'€'.repeat(1_500)} ${offset}`;
   await failAll(client, 100, (offset) => new Error(messageOf(offset)));
   const messages = (await attemptsIn(client)).map((attempts) => attempts.map(({ error }) => error.message));
   expect(messages).toEqual(Array.from({ length: 100 }, (_, offset) => [messageOf(offset)]));
+});
+
+test('errors that share their end with another one arrive whole', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  // The two faces differ in their first code unit only, and every fourth error equals the first one.
+  const stackOf = (offset: number): string =>
+    `${offset % 4} ${offset % 2 ? '\u{1f600}' : '\u{1fa00}'}${' at f'.repeat(900)}`;
+  await failAll(client, 60, (offset) => Object.assign(new Error('down'), { stack: stackOf(offset) }));
+  const stacks = (await attemptsIn(client)).map((attempts) => attempts.map(({ error }) => error.stack));
+  expect(stacks).toEqual(Array.from({ length: 60 }, (_, offset) => [stackOf(offset)]));
 });

@@ -20,10 +20,11 @@ export function reportedAttempts(
   settlements: readonly JobSettlement[],
   reporter: Reporter,
 ): readonly JobAttempt[] {
+  const base = settlements.find(({ error, errorTail }) => error !== undefined && !errorTail)?.error ?? '';
   return settlements.flatMap((settlement) => {
     const { how, grant } = settlement;
     if (how !== 'retry' && how !== 'reject') return [];
-    const error = errorOf(settlement);
+    const error = errorOf(settlement, base);
     return offsetsOf([settlement]).flatMap((offset) => {
       const job = state?.find(offset);
       if (job?.grant !== grant || job.reason !== undefined) return [];
@@ -51,8 +52,8 @@ export function expiredAttempts(
 }
 
 /** Workers before 0.4.0, and calls of retry() and reject(), send only a reason. */
-function errorOf({ how, reason, error }: JobSettlement): ErrorInfo {
-  if (error !== undefined) return captureError(parsed(error));
+function errorOf({ how, reason, error, errorTail }: JobSettlement, base: string): ErrorInfo {
+  if (error !== undefined) return captureError(parsed(errorTail ? error + base.slice(-errorTail) : error));
   return captureError({ name: how === 'reject' ? 'Reject' : 'Error', message: reason || 'no reason was given' });
 }
 
