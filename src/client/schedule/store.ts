@@ -73,8 +73,11 @@ export class ScheduleStore {
       this.#version = Math.max(this.#version, offset ?? -1);
       return offset === undefined ? undefined : { state, version: offset };
     } catch (error) {
-      if (LogError.is(error) && error.code === 'VERSION_CONFLICT') return undefined;
-      throw error;
+      if (!LogError.is(error)) throw error;
+      if (error.code === 'VERSION_CONFLICT') return undefined;
+      if (error.code !== 'TOO_LARGE' || state.lastError === undefined) throw error;
+      // The limit of a record may be lower than that of an error. The runs must continue, and `failure` remains.
+      return await this.write(before, { ...state, lastError: undefined });
     }
   }
 

@@ -1,7 +1,8 @@
-/** What a user with the permission `names` can store in `.schedules`. */
+/** The limits on what is stored in `.schedules`. */
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../../src/client/index.ts';
+import { createBroker } from '../../../src/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { hasReleased, Released } from '../../support/released.ts';
@@ -29,6 +30,24 @@ test('a user can store only a short history of small records under a name', asyn
   const { offset: full } = await stream.appendBatch(Array(200).fill('x'), { ifVersion: offset });
   await stream.append('next', { ifVersion: full });
   expect(await stream.info()).toMatchObject({ records: 2 });
+});
+
+test('an error that exceeds limits.recordBytesMax does not hold up later runs', async () => {
+  const limits = { recordBytesMax: 2_048 };
+  await using broker = await createBroker({ storage: 'memory', listen: false, limits, log: { level: 'silent' } });
+  const client = broker.client();
+  // A listener keeps the expected failures off stderr.
+  void (async () => {
+    for await (const _ of client.events());
+  })();
+  let firstMs: number | undefined;
+  await client.schedule('s', { everyMs: 1_000, missed: 'all' }, ({ dueMs }) => {
+    firstMs ??= dueMs;
+    if (dueMs === firstMs) throw new Error('x'.repeat(3_000));
+  });
+  const info = async () => (await client.schedules()[Symbol.asyncIterator]().next()).value;
+  await eventually(async () => (await info()).runs > 0, { what: 'a later run', timeoutMs: 40_000 });
+  expect(await info()).toMatchObject({ abandoned: 1 });
 });
 
 test.runIf(hasReleased)('a process of 0.3.0 continues when the node trims its history', async () => {
