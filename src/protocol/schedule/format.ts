@@ -5,7 +5,7 @@
  * Such an expression is therefore stored as `extendedCron`, next to the longest interval, for which 0.3.0 then waits.
  */
 import { parseExpression } from './cron-expression.ts';
-import type { ScheduleState } from './state.ts';
+import { OWED_PERIODS_MAX, type ScheduleState } from './state.ts';
 import { EVERY_MS_MAX, type Series, timesOf } from './times.ts';
 
 interface StoredState extends ScheduleState {
@@ -32,6 +32,8 @@ export function decodeState(value: Uint8Array): ScheduleState | undefined {
     const { extendedCron, ...stored }: StoredState = JSON.parse(DECODER.decode(value));
     const state = extendedCron === undefined ? stored : { ...stored, cron: extendedCron, everyMs: undefined };
     const { id, runs, abandoned = 0, failure = '', owed = [], lastMs = 0, failedMs = 0, activeMs = 0 } = state;
+    // Checking a period can take milliseconds, and nodes do that on their event loop.
+    if (owed.length > OWED_PERIODS_MAX) return undefined;
     const events = [state.firstFailure, state.lastError, state.request].map((event) => (event ? event.atMs : 0));
     const times = [lastMs, failedMs, activeMs, ...events, ...owed.map(({ untilMs }) => untilMs)];
     const hasStrings = typeof id === 'string' && typeof failure === 'string';

@@ -69,7 +69,7 @@ export interface Step {
 
 /** A process that starts this long after a run was due has not missed it. */
 const GRACE_MS = 60_000;
-const OWED_PERIODS_MAX = 8;
+export const OWED_PERIODS_MAX = 8;
 
 /** The due time of the first unsettled run. */
 export function nextDueMs(state: ScheduleState): number {

@@ -6,7 +6,9 @@ import {
   accepted,
   begun,
   charged,
+  decodeState,
   done,
+  encodeState,
   type Missed,
   nextDueMs,
   nextStep,
@@ -148,4 +150,11 @@ test('the stored partition counts for its run and topic, whatever the partition 
   expect(targetOf(stored, { ...run, dueMs: at(2) }, topic(5), 'k')).toMatchObject({ dueMs: at(2), partition: 0 });
   expect(targetOf(stored, run, topic(6), 'k')).toMatchObject({ topicId: 6, partition: 0 });
   expect(targetOf(stored, { ...run, clusterId: 'b' }, topic(4), 'k')).toMatchObject({ topicId: 4, partition: 0 });
+});
+
+test('a state with more owed periods than a client stores is unreadable, which bounds the work of a node', () => {
+  let state: ScheduleState = { ...timesOf({ everyMs: 1_000 }), id: 'a', runs: 0, afterMs: 0 };
+  for (let at = 1; at <= 20; at += 1) state = redefined(state, timesOf({ everyMs: 1_000 + at }), at * 10_000);
+  expect(decodeState(encodeState(state))).toEqual(state);
+  expect(decodeState(encodeState({ ...state, owed: [...state.owed!, state.owed![0]!] }))).toBeUndefined();
 });
