@@ -3,7 +3,7 @@
  * may be dead. It reads a state again only after it has changed, and only when somebody asks.
  */
 import { onLogError } from '../../base/background.ts';
-import { captureError, summarizeError } from '../../base/error-info.ts';
+import { captureError, shortReason, summarizeError } from '../../base/error-info.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
@@ -118,6 +118,5 @@ function healthOf(state: ScheduleState | undefined): Omit<Known, 'version'> {
   if (state === undefined) return { statusAt: () => 'failing', reason: 'Its stored state cannot be read.' };
   const { lastError, runs, failure } = state;
   const reason = lastError?.runs === runs ? summarizeError(captureError(lastError.error)) : failure;
-  const isLong = reason !== undefined && reason.length > REASON_CHARS_MAX;
-  return { statusAt: statusOf(state), reason: isLong ? `${reason.slice(0, REASON_CHARS_MAX)}…` : reason };
+  return { statusAt: statusOf(state), reason: reason && shortReason(reason, REASON_CHARS_MAX) };
 }

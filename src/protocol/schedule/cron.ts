@@ -1,9 +1,9 @@
 /**
- * The times of a cron expression in a time zone. Each run comes once a day also when the clocks change:
+ * The times of a cron expression in a time zone. A daily run happens once a day, also when the UTC offset changes:
  *
- *   - Times are counted as the clocks on the wall show them, and then converted. A time that the clocks skip becomes
- *     the end of the gap; one that they show twice is the first.
- *   - In every hour, a run belongs to no time of the day. These runs follow each other in real time.
+ *   - Times are computed in local time and then converted. A skipped local time becomes the end of the gap, and a
+ *     repeated one its first occurrence.
+ *   - An expression that matches every hour names no time of day, so its runs follow real time.
  */
 import { type Cron, cronError, parseExpression } from './cron-expression.ts';
 import { offsetAt } from './time-zone.ts';
@@ -29,7 +29,7 @@ function nextByWall(cron: Cron, timeZone: string, afterMs: number): number {
   for (;;) {
     wallMs = nextOnWall(cron, wallMs)!;
     const runMs = instantOf(timeZone, wallMs);
-    // In an hour that comes twice, the clocks may show it again.
+    // In a repeated hour, the first occurrence of this local time may have passed.
     if (runMs > afterMs) return runMs;
   }
 }
@@ -39,19 +39,19 @@ function nextInRealTime(cron: Cron, timeZone: string, afterMs: number): number {
     const offsetMs = offsetAt(timeZone, fromMs);
     const runMs = nextOnWall(cron, fromMs + offsetMs - 1)! - offsetMs;
     if (offsetAt(timeZone, runMs) === offsetMs) return runMs;
-    // The clocks change before that, and show other times from then on.
+    // The offset changes before that run, so the search continues from the change.
     fromMs = changeBetween(timeZone, fromMs, runMs);
   }
 }
 
-/** When the clocks show this time first, or skip it. */
+/** The first instant with this local time, or the end of the gap that skips it. */
 function instantOf(timeZone: string, wallMs: number): number {
   const [before, after] = [offsetAt(timeZone, wallMs - DAY_MS), offsetAt(timeZone, wallMs + DAY_MS)];
   const shownAt = [wallMs - before, wallMs - after].filter((ms) => ms + offsetAt(timeZone, ms) === wallMs);
   return shownAt.length > 0 ? Math.min(...shownAt) : changeBetween(timeZone, wallMs - DAY_MS - before, wallMs + DAY_MS);
 }
 
-/** When the clocks change between two times that have other offsets. */
+/** The instant at which the offset changes, between two instants with different offsets. */
 function changeBetween(timeZone: string, fromMs: number, toMs: number): number {
   const offsetMs = offsetAt(timeZone, toMs);
   let [low, high] = [Math.floor(fromMs / 1_000), Math.ceil(toMs / 1_000)];
@@ -63,7 +63,7 @@ function changeBetween(timeZone: string, fromMs: number, toMs: number): number {
   return high * 1_000;
 }
 
-/** The next time that fits, on clocks that never change. Undefined: there is none. */
+/** The next local time that matches, or undefined if none does. */
 function nextOnWall({ seconds, minutes, hours, isOn }: Cron, afterMs: number): number | undefined {
   const fromMs = (Math.floor(afterMs / 1_000) + 1) * 1_000;
   const today = Math.floor(fromMs / DAY_MS);

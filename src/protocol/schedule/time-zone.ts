@@ -22,7 +22,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   }
 }
 
-/** How far the clocks there are ahead of UTC, at a time in ms since the epoch. @throws LogError INVALID */
+/** The offset of a time zone from UTC, at a time in ms since the epoch. @throws LogError INVALID */
 export function offsetAt(timeZone: string, atMs: number): number {
   const seconds = Math.floor(atMs / 1_000) * 1_000;
   const parts = formatOf(timeZone).formatToParts(seconds);
