@@ -3,7 +3,6 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from './eventually.ts';
@@ -34,7 +33,8 @@ const NOBODY = 65_534;
 export const HAS_POSTGRES: boolean = PROGRAMS !== undefined;
 
 export async function startPostgres(): Promise<Postgres> {
-  const folder = mkdtempSync(join(tmpdir(), 'logdrive-pg-'));
+  // TMPDIR may be closed to the server's user, or too long for the path of a socket.
+  const folder = mkdtempSync('/tmp/logdrive-pg-');
   // PostgreSQL refuses to run as root.
   const isRoot = process.getuid?.() === 0;
   if (isRoot) chownSync(folder, NOBODY, NOBODY);
@@ -54,7 +54,7 @@ export async function startPostgres(): Promise<Postgres> {
     rmSync(folder, { recursive: true, force: true });
   };
   try {
-    await eventually(async () => (await pool.query('SELECT 1')).rows.length === 1, { what: 'PostgreSQL' });
+    await eventually(() => pool.query('SELECT 1'), { what: 'PostgreSQL', timeoutMs: 60_000 });
   } catch (error) {
     await stop();
     throw error;

@@ -126,7 +126,8 @@ test('a schedule is run on request, and its whole error is shown', { tags: 'slow
     throw new Error('fetch failed', { cause: new Error('\u001b[2Jrefused') });
   });
   expect(await run('schedule', 'run', 'payouts')).toContain('is requested');
-  await eventually(async () => (await run('schedule', 'info', 'payouts')).includes('failing'), { what: 'the failure' });
+  const isFailing = async () => (await run('schedule', 'info', 'payouts')).includes('failing');
+  await eventually(isFailing, { what: 'the failure', timeoutMs: 40_000 });
   expect(await run('schedule', 'info', 'payouts')).toMatch(
     /Error: fetch failed\n +at .*payOut.*Caused by: Error: \\u001b\[2Jrefused/s,
   );

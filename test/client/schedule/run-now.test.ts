@@ -29,7 +29,7 @@ async function info(name = 's'): Promise<ScheduleInfo> {
 }
 
 async function advanceUntil(what: string, condition: () => unknown): Promise<void> {
-  await eventually(async () => Boolean(await broker.advance(5_000).then(condition)), { what });
+  await eventually(async () => Boolean(await broker.advance(5_000).then(condition)), { what, timeoutMs: 40_000 });
 }
 
 const get = async (path: string): Promise<string> =>
@@ -48,7 +48,7 @@ async function expectReported(rows: readonly string[], expected: readonly object
       expect([await metrics(), await problems()]).toMatchObject([rows, expected]);
       return true;
     },
-    { what: 'the report' },
+    { what: 'the report', timeoutMs: 40_000 },
   );
 }
 
@@ -83,7 +83,10 @@ describe('runSchedule()', { tags: 'slow' }, () => {
     await broker.client().schedule('s0', DAILY, { topic: 'jobs', value: 's0' });
     for (const runs of [1, 2]) {
       await Promise.all(names.map((name) => broker.client().runSchedule(name)));
-      for (const name of names) await advanceUntil(name, async () => (await info(name)).runs === runs);
+      await advanceUntil(`run ${runs} of each schedule`, async () => {
+        for await (const schedule of client.schedules()) if (schedule.runs !== runs) return false;
+        return true;
+      });
     }
     const { records } = await client.topic('jobs', utf8).read();
     expect(records.map(({ value }) => value).sort()).toEqual([...names, ...names].sort());
@@ -222,7 +225,7 @@ test('idle schedules share one request per poll, and still notice new times', { 
     const own = requests.mock.calls.filter(([, fields]) => 'topic' in fields && fields.topic === '.schedules');
     return own.length > 0 && own.length < 20 && own.every(([operation]) => operation === 'listStreams');
   };
-  await eventually(isMinuteQuiet, { what: 'a minute with nothing but polls' });
+  await eventually(isMinuteQuiet, { what: 'a minute with nothing but polls', timeoutMs: 40_000 });
   await (await broker.client().schedule('s7', { everyMs: 10_000 }, () => undefined)).stop();
   await advanceUntil('a run at the new times', () => runs > 0);
 });

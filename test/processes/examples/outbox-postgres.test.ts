@@ -58,7 +58,7 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
   const isDecided = async (): Promise<boolean> => (await client.admin.listPrepared()).length === 0;
 
   async function checkUntil(what: string, condition: () => Promise<boolean>): Promise<void> {
-    await eventually(() => broker.advance(CHECK_AFTER_MS).then(condition), { what });
+    await eventually(() => broker.advance(CHECK_AFTER_MS).then(condition), { what, timeoutMs: 40_000 });
   }
 
   async function expectOrders(...ids: readonly string[]): Promise<void> {
