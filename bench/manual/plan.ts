@@ -1,6 +1,6 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the whole plan takes less than 20 minutes on two cores.
+ * that the plan takes about 17 minutes on two cores without the long `failures` steps at its end.
  */
 
 /** The marked places in the page that hold figures of logdrive alone. */
@@ -112,8 +112,6 @@ export const PLAN: readonly Step[] = [
     'dead job with steps',
     'oldest job by key',
   ]),
-  own('jobs', 90, 'failures', ['Node memory after a million failures with 4 KB stacks', 'memory, largest node']),
-  own('jobs', 60, 'failures --stack 0', ['The same without stored errors', 'memory, largest node']),
   own('log', 16, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
   own('scale', 18, 'fanout --records 5000 --repeats 3', [
     'Deliveries to 1,000 subscribers',
@@ -124,4 +122,6 @@ export const PLAN: readonly Step[] = [
     'append to handler, p99',
   ]),
   own('scale', 30, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
+  own('jobs', 300, 'failures', ['Node memory after a million failures with 4 KB stacks', 'memory, largest node']),
+  own('jobs', 80, 'failures --stack 0', ['Node memory after a million without stacks', 'memory, largest node']),
 ];
