@@ -255,7 +255,7 @@ export class Sender<Batch> {
 
   /** The error for a batch that stays in flight: in doubt, unless a retry can succeed. */
   #unresolved(error: LogError): LogError {
-    if (OUT_OF_SEQUENCE.includes(error.code)) return this.#inDoubt('does not know any more what it got', error.details);
+    if (OUT_OF_SEQUENCE.includes(error.code)) return this.#inDoubt('no longer knows what it received', error.details);
     return isPermanent(error) ? this.#inDoubt(`refuses them now (${error.message})`) : error;
   }
 

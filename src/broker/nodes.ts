@@ -117,7 +117,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     const problem = nodeIdProblem(id);
     if (problem !== undefined) throw invalid(problem);
     if (!isPeerAddress(peerAddress)) {
-      throw invalid(`"${peerAddress}" is no address of a node: give host:port, as in its --peers.`);
+      throw invalid(`"${peerAddress}" is not a node address: give host:port, as in its --peers.`);
     }
     if (host.catalog.node(id) !== undefined || host.catalog.isGone(id)) throw this.#exists(id);
     // A removal may be waiting for disk space, which the new node brings.
@@ -309,7 +309,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     if (other === undefined) return;
     // The other change may have finished. An isolated node would not know, so the client should try another.
     if (routes.leader(CATALOG_GROUP) === undefined) throw routes.noLeader('This node knows no leader of the catalog.');
-    throw busy(`Node "${other.id}" is ${other.state}: one node comes or goes at a time.`);
+    throw busy(`Node "${other.id}" is ${other.state}: nodes join or leave one at a time.`);
   }
 
   /** Waits until the node connects under the expected id, and checks that it belongs to no cluster. */
@@ -370,7 +370,7 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
       case 'not-found':
         return this.#notFound(id);
       case 'busy':
-        return busy(`Node "${id}" cannot be changed now: one node comes or goes at a time.`);
+        return busy(`Node "${id}" cannot be changed now: nodes join or leave one at a time.`);
       case 'last':
         return invalid(`Node "${id}" is the last one: a cluster without a node has no log.`);
       case 'too-many':

@@ -144,7 +144,7 @@ export class Produce {
   }
 
   #expectThinnedAllowed({ ifVersion }: AppendRequest): void {
-    if (ifVersion !== undefined) throw new LogError('INVALID', 'A copied batch with gaps takes no wanted version.');
+    if (ifVersion !== undefined) throw new LogError('INVALID', 'A copied batch with gaps cannot use ifVersion.');
     if (this.#parts.host.catalog.level >= TIMELINES_LEVEL) return;
     throw new LogError('UNSUPPORTED', `A copied batch with gaps needs feature level ${TIMELINES_LEVEL}.`);
   }
@@ -346,7 +346,7 @@ export function answerOf(
     case 'not-indexed':
       throw notIndexed();
     case 'many-streams':
-      throw new LogError('INVALID', 'With a wanted version all records of a batch belong to one stream.');
+      throw new LogError('INVALID', 'With ifVersion, all records of a batch must belong to one stream.');
     case 'unknown':
       throw new LogError(
         'NOT_LEADER',

@@ -83,7 +83,7 @@ export class Shedding {
     const percent = (fraction: number): string => `${Math.round(fraction * 100)} %`;
     return [
       // A single long event-loop tick is a pause of the whole process that has already ended, not an overload.
-      ...(tickMs > TICK_MS_MAX && this.#ticks > 1 ? [`a turn of the event loop takes ${Math.round(tickMs)} ms`] : []),
+      ...(tickMs > TICK_MS_MAX && this.#ticks > 1 ? [`an event-loop tick takes ${Math.round(tickMs)} ms`] : []),
       ...(inflightShare() > USAGE_MAX ? [`appends in flight use ${percent(inflightShare())} of their limit`] : []),
       ...(memoryShare() > USAGE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
     ];

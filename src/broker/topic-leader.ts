@@ -85,7 +85,7 @@ export class TopicLeader {
   async #trim(partition: Partition, before: number): Promise<AnswerOf<'trim'>> {
     const { earliest, tail } = partition.reads;
     if (!Number.isSafeInteger(before) || before < 0)
-      throw new LogError('INVALID', `Cannot trim before ${before}: no offset is that.`);
+      throw new LogError('INVALID', `Cannot trim before ${before}: it is not a valid offset.`);
     if (before > tail) {
       throw new LogError('OUT_OF_RANGE', `Cannot trim before ${before}: the tail is ${tail}.`, {
         details: { offset: before, earliest, tail },
@@ -117,7 +117,7 @@ export class TopicLeader {
       throw new LogError('STORAGE_CORRUPT', `No snapshot is taken of a damaged log: ${outcome.what}`);
     }
     const { snapshot } = outcome;
-    if (snapshot === undefined) throw new LogError('INVALID', 'The partition holds nothing to take a snapshot of.');
+    if (snapshot === undefined) throw new LogError('INVALID', 'Cannot take a snapshot: the partition is empty.');
     return { index: snapshot.index, nextOffset: snapshot.nextOffset };
   }
 

@@ -174,7 +174,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     }
     if (topic.streams ?? topic.wasSwitched)
       throw invalid(`Topic "${name}" has streams: with more partitions a stream would be in two.`);
-    if (partitions < count) throw invalid(`Topic "${name}" has ${count} partitions, and none is taken away.`);
+    if (partitions < count) throw invalid(`Topic "${name}" has ${count} partitions, and none can be removed.`);
     if (partitions > PARTITIONS_PER_TOPIC_MAX) {
       throw invalid(`A topic has at most ${PARTITIONS_PER_TOPIC_MAX} partitions, not ${partitions}.`);
     }

@@ -377,7 +377,7 @@ function schemaProblem(error: SchemaError, values: Values): string {
   const params = error.params as { allowedValues?: string[]; additionalProperties?: string[]; pattern?: string };
   const names = [...(params.allowedValues ?? []), ...(params.additionalProperties ?? [])];
   const must = params.additionalProperties
-    ? `has a name that is no node id, which ${PATTERN_MEANINGS[NODE_ID]}`
+    ? `has a name that is not a node id, which ${PATTERN_MEANINGS[NODE_ID]}`
     : byKey.get(key)?.type === 'map' && (given?.text !== undefined || error.keyword === 'type')
       ? 'must be id=host:port for each node, separated by commas; in a file also {"id": "host:port"}'
       : (PATTERN_MEANINGS[params.pattern ?? ''] ?? (error.keyword === 'type' ? mustBe(key, error) : error.message));
@@ -457,7 +457,7 @@ function relationProblems(config: Config, invalidKeys: ReadonlySet<string>): str
     must(
       `${key} insecure auth.anonymous`,
       auth.anonymous !== 'yes' || insecure,
-      `auth.anonymous: yes gives all rights to everyone who reaches ${host}; set insecure as well if that is intended`,
+      `auth.anonymous: yes gives all permissions to everyone who reaches ${host}; set insecure as well to allow that`,
     );
   }
   must(

@@ -75,7 +75,7 @@ export const FIELD_CHECKS: {
 } = {
   text(value, name) {
     if (typeof value === 'string' && value !== '' && value.length <= TEXT_CHARS_MAX) return value;
-    throw new LogError('INVALID', `${name} must be a text of 1 to ${TEXT_CHARS_MAX} characters`);
+    throw new LogError('INVALID', `${name} must be a string of 1 to ${TEXT_CHARS_MAX} characters`);
   },
   cursor(value, name) {
     if (typeof value === 'string' && value !== '' && value.length <= CURSOR_CHARS_MAX) return value;
@@ -214,7 +214,7 @@ const POSITION_MEMBERS = ['topic', 'partition', 'next', 'term', 'note', 'grant',
 
 function listOf<T>(value: unknown, name: string, checked: (item: unknown) => T): readonly T[] {
   if (Array.isArray(value) && value.length <= GROUP_PARTITIONS_MAX) return value.map(checked);
-  throw new LogError('INVALID', `${name} must be a list with at most ${GROUP_PARTITIONS_MAX} members`);
+  throw new LogError('INVALID', `${name} must be a list with at most ${GROUP_PARTITIONS_MAX} items`);
 }
 
 function placeOf(topic: unknown, partition: unknown, name: string): { topic: string; partition: number } {
@@ -228,7 +228,7 @@ function noteOf(value: unknown, name: string): string | undefined {
   if (value === undefined || value === null) return undefined;
   // A character has one to three bytes in UTF-8; the node counts them.
   if (typeof value === 'string' && value.length <= POSITION_NOTE_BYTES_MAX) return value;
-  throw new LogError('INVALID', `${name} must be a text of at most ${POSITION_NOTE_BYTES_MAX} bytes`);
+  throw new LogError('INVALID', `${name} must be a string of at most ${POSITION_NOTE_BYTES_MAX} bytes`);
 }
 
 export function integerOf(value: unknown, name: string, min: number): number {

@@ -51,6 +51,6 @@ export function parseLaterId(id: string): LaterPlace {
   if (minute !== undefined && Number.isSafeInteger(offset)) {
     return { partition: partition!, offset: offset!, minute };
   }
-  const what = `${JSON.stringify(id.slice(0, 64))} is no id of a record for later, such as 0-1042-29775000.`;
+  const what = `${JSON.stringify(id.slice(0, 64))} is not the id of a delayed record, such as 0-1042-29775000.`;
   throw new LogError('INVALID', what);
 }

@@ -23,7 +23,7 @@ export function parseReadToken(text: unknown): ReadToken {
   const [topicId = 0, partition = 0, offset = 0, term = 0] = (parts ?? []).slice(1).map(Number);
   const token = { topicId, partition, offset, term };
   if (parts !== null && isReadToken(token) && formatReadToken(token) === text) return token;
-  throw new LogError('INVALID', 'A read token is a text that an append or a read gave, such as 7.0.1042.3.');
+  throw new LogError('INVALID', 'A read token must be a string from an append or a read, such as 7.0.1042.3.');
 }
 
 export function isReadToken({ topicId, partition, offset, term }: ReadToken): boolean {

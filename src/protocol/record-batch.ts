@@ -180,11 +180,11 @@ export function checkAttributes(attributes: number): void {
   if ((attributes & COMPRESSION_MASK) !== 0) {
     throw new LogError(
       'UNSUPPORTED',
-      `Compressed record batches (codec ${attributes & COMPRESSION_MASK}) are not taken.`,
+      `Compressed record batches (codec ${attributes & COMPRESSION_MASK}) are not supported.`,
     );
   }
   if ((attributes & TRANSACTIONAL_BIT) !== 0) {
-    throw new LogError('UNSUPPORTED', 'Transactional record batches are not taken.');
+    throw new LogError('UNSUPPORTED', 'Transactional record batches are not supported.');
   }
   if ((attributes & CONTROL_BIT) !== 0) throw new LogError('INVALID', 'A client must not send control batches.');
   throw new LogError('INVALID', `A record batch has unknown attributes 0x${(attributes & 0xffff).toString(16)}.`);

@@ -145,7 +145,7 @@ export const VALUES: { readonly [Name in keyof ValueTypes]: Value<ValueTypes[Nam
     encode: (how) => SETTLEMENTS.indexOf(how),
     decode(number = 0) {
       const how = SETTLEMENTS[number as number];
-      if (how === undefined) throw new LogError('INVALID', `Jobs cannot be settled in the way ${number}.`);
+      if (how === undefined) throw new LogError('INVALID', `The job settlement ${number} is unknown.`);
       return how;
     },
   },

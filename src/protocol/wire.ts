@@ -139,7 +139,7 @@ export class CheckedWriter extends LibraryWriter {
 
   override string(text: string): this {
     if (textProblem(text) !== undefined) {
-      throw new LogError('INVALID', 'A text in the message is not well-formed Unicode.');
+      throw new LogError('INVALID', 'A string in the message is not well-formed Unicode.');
     }
     return super.string(text);
   }

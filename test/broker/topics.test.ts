@@ -64,7 +64,7 @@ describe('topics', () => {
       [0, true],
     ]);
     const fewer = cluster.broker('n3').run('setPartitions', { topic: 't', partitions: 2 });
-    expect((await cluster.wait(failure(fewer))).message).toMatch(/has 3 partitions, and none is taken away/);
+    expect((await cluster.wait(failure(fewer))).message).toMatch(/has 3 partitions, and none can be removed/);
   });
 
   test('leaders are spread over the nodes and return there after a restart', { tags: 'slow' }, async () => {

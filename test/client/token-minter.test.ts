@@ -36,7 +36,7 @@ describe('tokenMinter()', () => {
     ['an unknown right', { write: ['prices'] }, /no option "write"; there are .*append/],
     ['a right that is no list', { read: 'prices' }, /read must be a list/],
     ['a pattern in the middle', { read: ['*.eur'] }, /"\*\.eur"/],
-    ['no subject', { sub: undefined }, /sub must be a text/],
+    ['no subject', { sub: undefined }, /sub must be a string/],
     ['two hours', { expiresIn: '2h' }, /at most '1h', not "2h"/],
     ['seconds as a number', { expiresIn: 900 }, /'15m'.*not 900/],
     ['too many names', { read: Array.from({ length: 64 }, (_, at) => `${at}${'x'.repeat(100)}`) }, /at most 4096/],

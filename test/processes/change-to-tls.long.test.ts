@@ -129,7 +129,7 @@ test('a node is refused until its certificate is right, and then needs no restar
   await replace(await made.addUser('shop'));
   await refused('is valid for URI:logdrive:user:shop, and node');
   await replace(foreign.dirOf('n3'));
-  await refused('is from no authority in the ca.crt of node');
+  await refused('is from no CA in the ca.crt of node');
   await replace(made.dirOf('n3'));
   await Promise.all(cluster.nodes.map((node) => node.reportsReady(READY_MS)));
 });

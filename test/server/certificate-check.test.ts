@@ -34,7 +34,7 @@ test.each([
   ['CERT_HAS_EXPIRED', /has expired: renew it/],
   ['CERT_NOT_YET_VALID', /not valid yet: compare the clocks/],
   ['INVALID_PURPOSE', /make one for serverAuth and clientAuth/],
-  ['SELF_SIGNED_CERT_IN_CHAIN', /no authority in the ca.crt of node n1 \(SELF_SIGNED_CERT_IN_CHAIN\)/],
+  ['SELF_SIGNED_CERT_IN_CHAIN', /no CA in the ca.crt of node n1 \(SELF_SIGNED_CERT_IN_CHAIN\)/],
 ])('a certificate for the right host is refused after %s, with what to do', (error, reason) => {
   const certificate = { subject: {}, subjectaltname: 'DNS:n2.example' } as unknown as PeerCertificate;
   expect(certificateProblem({ error, certificate }, { ...AT, hosts: new Set(['n2.example']) })).toMatch(reason);

@@ -133,7 +133,7 @@ export class Access implements Handlers<Omit<typeof ACCESS_OPERATIONS, 'whoami' 
       return answerOf(this.#parts.ownerSessions.create(forMs));
     }
     if (token === undefined) {
-      throw new LogError('INVALID', `Only users have sessions, and "${name}" is none: use the credential itself.`);
+      throw new LogError('INVALID', `Only users have sessions, and "${name}" is not a user: use its credential.`);
     }
     const madeWith = former?.madeWith ?? token.id;
     const endsAtMs = this.#user(name).tokens.find(({ id }) => id === madeWith)?.expiresAtMs;
@@ -248,7 +248,7 @@ function refusal(kind: 'user' | 'issuer', name: string, outcome: CatalogOutcome)
     case 'last':
       return new LogError(
         'INVALID',
-        `Without ${kind} "${name}" the cluster has no administrator: give another user the right "admin" first.`,
+        `Without ${kind} "${name}" the cluster has no administrator: give another user the permission "admin" first.`,
       );
     case 'too-many':
       return limitReached('The cluster', LIMITS[kind], `${kind}s`, 'delete one that is not used');

@@ -110,7 +110,10 @@ export class Audit {
       } catch (error) {
         if (!LogError.is(error)) throw error;
         this.#lost(events.length);
-        this.#context.env.logger.warn({ err: error, events: events.length }, 'audit events are in this log alone');
+        this.#context.env.logger.warn(
+          { err: error, events: events.length },
+          'audit events could not be stored in the audit topic',
+        );
       }
     }
     this.#isSending = false;

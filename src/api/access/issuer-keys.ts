@@ -129,7 +129,7 @@ class PublishedKeys {
 /** Skips encryption keys and keys of other algorithms. An empty result means that all keys were withdrawn. */
 function usableKeys(keySet: unknown): readonly PublicKey[] {
   const { keys } = (keySet ?? {}) as { readonly keys?: unknown };
-  if (!Array.isArray(keys)) throw new Error('the answer is no key set: it has no list `keys`');
+  if (!Array.isArray(keys)) throw new Error('the response is not a key set: it has no list `keys`');
   return keys.flatMap((key) => {
     try {
       return FIELD_CHECKS.publicKeys([key], 'keys').filter((known) => algorithmsOf(known).length > 0);

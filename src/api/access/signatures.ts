@@ -37,7 +37,7 @@ export async function headOf(token: string): Promise<TokenHead> {
     const { alg, kid } = decodeProtectedHeader(token);
     return { iss: decodeJwt(token).iss, alg, kid };
   } catch {
-    throw new LogError('UNAUTHENTICATED', 'The token is no valid JSON Web Token. Check that it was copied whole.');
+    throw new LogError('UNAUTHENTICATED', 'The token is not a valid JSON Web Token. Check that it was copied whole.');
   }
 }
 

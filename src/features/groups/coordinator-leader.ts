@@ -209,7 +209,7 @@ export class CoordinatorLeader implements Leader {
 
   async #expire(groups: readonly { readonly name: string; readonly usedAtMs: number }[]): Promise<void> {
     const names = groups.map(({ name }) => name);
-    this.#parts.env.logger.info({ consumerGroups: names }, 'nobody has used these groups for their time: they expire');
+    this.#parts.env.logger.info({ consumerGroups: names }, 'groups expired: they were unused for expiresAfterMs');
     await this.#propose({ kind: 'expire', groups });
   }
 

@@ -130,5 +130,5 @@ export function checkedRequest(request: unknown): CoordinatorRequest {
   if (typeof kind === 'string' && Object.hasOwn(REQUESTS, kind) && having<object>(REQUESTS[kind])(request)) {
     return request as CoordinatorRequest;
   }
-  throw new MalformedBytes('a request to the coordinator has another shape than it should');
+  throw new MalformedBytes('a malformed request to the coordinator');
 }

@@ -238,7 +238,7 @@ function indexAfter(entries: readonly BucketEntry[], due: Due): number {
 }
 
 export function withoutIndex(): LogError {
-  return new LogError('NOT_YET', 'This node is still building the index of what waits.');
+  return new LogError('NOT_YET', 'This node is still building the index of delayed records.');
 }
 
 export async function offsetsAfter(

@@ -264,7 +264,7 @@ export class DueBatches implements Source<Selection> {
     const { code } = error;
     if (code === 'CLOSED_STREAM') {
       const refused = withoutRefused(batches, error);
-      return await this.#dropRefused(refused, 'records for later were dropped: their stream is closed');
+      return await this.#dropRefused(refused, 'delayed records were dropped: their stream is closed');
     }
     if (code === 'INVALID' && isStreamRefusal(error)) {
       throw new LogError('NOT_YET', 'The records belong to another partition by now, and will be sent there.');
@@ -304,7 +304,7 @@ export class DueBatches implements Source<Selection> {
   onStall({ error, needsOperator }: Stall): void {
     const { logger } = this.#partition.env;
     const fields = { topic: this.#topicName, target: this.#target, err: error };
-    if (needsOperator) logger.error(fields, 'records that are due wait until a person decides about them');
+    if (needsOperator) logger.error(fields, 'due records wait for an operator to resend or drop them');
     else logger.warn(fields, 'records that are due cannot be appended; retrying');
   }
 

@@ -258,7 +258,7 @@ export class LaterLeader {
     if (outcome.kind !== 'appended' || outcome.isDuplicate) this.#backlog?.shrunk(target, bucketAt(dueMs));
     const { baseOffset: id, appendTimeMs, term, isDuplicate } = answerOf(outcome, producer, record);
     if (id === undefined) {
-      throw new LogError('SEQUENCE_GAP', 'These records were accepted before, too long ago to say where they wait.', {
+      throw new LogError('SEQUENCE_GAP', 'These records were already accepted, but their id is no longer known.', {
         outcome: 'unknown',
       });
     }
@@ -543,7 +543,7 @@ export class LaterLeader {
       if (!LogError.is(error)) throw error;
       nextMs = this.#nowMs + RETRY_MS;
       if (error.message !== this.#lastError && !this.#isEnded) {
-        this.#parts.env.logger.warn({ err: error }, 'records for later cannot be read; retrying');
+        this.#parts.env.logger.warn({ err: error }, 'delayed records cannot be read; retrying');
       }
       this.#lastError = error.message;
     }
@@ -692,7 +692,7 @@ export class LaterLeader {
     const { env, log, machine } = this.#parts;
     const isFirst = machine.firstBucket === 0;
     if (!isFirst) {
-      env.logger.warn({ backMs: this.#closedMs - nowMs }, 'the clock went back: records for later follow it');
+      env.logger.warn({ backMs: this.#closedMs - nowMs }, 'the clock went back: delayed records follow it');
     }
     this.#rewound ??= new Promise<void>((resolve) => {
       this.#endRewind = () => {

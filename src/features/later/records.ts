@@ -136,7 +136,7 @@ export function readDelayed({ offset, value, headers }: DecodedRecord): DelayedB
   const id = kind === KINDS.copy ? reader.varint() : offset;
   if (kind === KINDS.copy) kind = reader.u8();
   const isCommitted = kind === KINDS.committed;
-  if (kind !== KINDS.delayed && !isCommitted) throw new MalformedBytes(`a record for later of kind ${kind}`);
+  if (kind !== KINDS.delayed && !isCommitted) throw new MalformedBytes(`a delayed record of kind ${kind}`);
   const [target, dueMs] = [reader.varint(), reader.varint()];
   const byKey = headers.find(({ key }) => key === BY_KEY_HEADER);
   const isByKey = byKey && byKey.value[0] === 1;

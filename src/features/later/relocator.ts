@@ -71,7 +71,7 @@ export class Relocator {
         onLogError((error) => {
           // The next hourly run retries.
           const { env, isEnded } = this.#parts;
-          if (!isEnded()) env.logger.warn({ err: error }, 'old records for later cannot be copied');
+          if (!isEnded()) env.logger.warn({ err: error }, 'old delayed records cannot be copied');
         }),
       )
       .finally(() => {

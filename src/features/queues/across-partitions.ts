@@ -28,7 +28,7 @@ export async function deleteIfUnused(
   // The period may have been changed or removed while the partitions were asked.
   const command = { kind: 'delete-queue', topic: topic.name, name: queue } as const;
   if ((await topics.change(command, undefined, queueVersionOf(topic, queue))) !== 'done') return;
-  env.logger.info({ topic: topic.name, queue }, 'nobody has worked on the queue for its time: it is deleted');
+  env.logger.info({ topic: topic.name, queue }, 'deleting a queue that had no workers for expiresAfterMs');
 }
 
 /**

@@ -104,9 +104,9 @@ export class Dispatcher {
     if (this.#barrier !== undefined) {
       return 'jobs of this new partition wait until those before them in other partitions are settled';
     }
-    if (this.#isFull()) return `${QUEUE_OPEN_MAX} records are open: only these are given out`;
+    if (this.#isFull()) return `${QUEUE_OPEN_MAX} records are open: only these are delivered`;
     if ((this.#log.state?.ahead.runCount ?? 0) < QUEUE_AHEAD_MAX) return undefined;
-    return `records were given out in ${QUEUE_AHEAD_MAX} places ahead of others: the oldest go first`;
+    return `${QUEUE_AHEAD_MAX} ranges of records were delivered ahead of others: the oldest go first`;
   }
 
   /** Ends the long polls. The log must have been ended first. */

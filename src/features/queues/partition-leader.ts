@@ -336,7 +336,7 @@ export class PartitionLeader implements Leader {
   #adoptInBackground(name: string): void {
     if (this.#adopting.has(name)) return;
     const { logger } = this.#context.env;
-    const text = 'dead letters cannot be looked through; retrying';
+    const text = 'dead letters cannot be scanned; retrying';
     this.#adopt(name)
       .catch(onLogError((error) => logger.debug({ err: error, queue: name }, text)))
       .then(() => {

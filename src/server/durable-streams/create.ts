@@ -124,7 +124,7 @@ function originOf(headers: Headers): HeaderTexts {
   if (given.length > 0 && !given.includes(FROM)) throw new LogError('INVALID', 'Stream-Forked-From is missing');
   const texts = Object.fromEntries(given.map((name) => [name, headerText(String(headers[name]))]));
   if (/^(0|[1-9]\d{0,15})$/.test(texts[WITHIN] ?? '0')) return texts;
-  throw new LogError('INVALID', 'Stream-Fork-Sub-Offset must be a whole number, without zeros in front');
+  throw new LogError('INVALID', 'Stream-Fork-Sub-Offset must be a whole number, without leading zeros');
 }
 
 async function planFork({ world, name }: DurableStream, { headers, signal }: Creation): Promise<Fork> {

@@ -25,7 +25,7 @@ export function settingsOf(headers: Headers): Settings {
     throw new LogError('INVALID', 'Stream-TTL and Stream-Expires-At exclude each other');
   }
   if (ttl !== undefined && !TTL.test(String(ttl))) {
-    throw new LogError('INVALID', 'Stream-TTL must be a whole number of seconds, without zeros in front');
+    throw new LogError('INVALID', 'Stream-TTL must be a whole number of seconds, without leading zeros');
   }
   if (expiresAt !== undefined && !(RFC_3339.test(String(expiresAt)) && Date.parse(String(expiresAt)) > 0)) {
     throw new LogError('INVALID', 'Stream-Expires-At must be a time such as 2030-01-31T12:00:00Z');

@@ -291,7 +291,7 @@ export function startOf(state: StreamState, wanted: Position | undefined): Posit
     throw new LogError('TRIMMED', 'the offset belongs to a stream that had this path before: read from the beginning');
   }
   if (segment === state.segments.at(-1) && wanted.offset > state.version) {
-    throw new LogError('INVALID', 'the offset is behind the end of the stream');
+    throw new LogError('INVALID', 'the offset is past the end of the stream');
   }
   return wanted;
 }
@@ -325,7 +325,7 @@ export async function untilFirst<T>(attempt: () => Promise<T | undefined>): Prom
     const result = await attempt();
     if (result !== undefined) return result;
   }
-  throw new LogError('OVERLOADED', 'other clients were faster each time', { details: { retryAfterMs: 100 } });
+  throw new LogError('OVERLOADED', 'the stream changed during each attempt: retry', { details: { retryAfterMs: 100 } });
 }
 
 export function marker(what: string, texts: HeaderTexts = {}): NewRecord {

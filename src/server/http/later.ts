@@ -49,7 +49,7 @@ export async function appendLater(
   const records: readonly NewRecord[] = isJson ? recordsOfJson(body) : [{ value: body }];
   for (const record of records) checkRecord(world, record);
   const [partition, ...others] = new Set(records.map(await partitioner(world, target)));
-  if (others.length > 0) throw new LogError('INVALID', 'records for later must belong to one partition');
+  if (others.length > 0) throw new LogError('INVALID', 'delayed records of a request must share one partition');
   const { topic: name, producer } = target;
   const batch = encode(world, records);
   const later = { ...when, routing: target.partition === undefined ? 'key' : 'explicit' };

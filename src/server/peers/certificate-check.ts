@@ -47,7 +47,7 @@ export function certificateProblem(
   if (error !== undefined) {
     const remedy =
       REMEDIES[error] ??
-      `is from no authority in the ca.crt of node ${self} (${error}): nodes need certificates of one authority`;
+      `is from no CA in the ca.crt of node ${self} (${error}): nodes need certificates from the same CA`;
     return `the certificate of node ${node} ${remedy}`;
   }
   if (hosts === undefined) return undefined;

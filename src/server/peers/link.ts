@@ -125,7 +125,7 @@ export class PeerLink {
     }
     if (this.#isDown || !this.#hasCapacity(channel, bytes)) {
       return Promise.reject(
-        new LogError('CONNECTION', `node ${this.peer} takes no more right now`, { outcome: 'none' }),
+        new LogError('CONNECTION', `node ${this.peer} accepts no requests right now`, { outcome: 'none' }),
       );
     }
     const id = this.#nextRequestId;

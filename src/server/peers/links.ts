@@ -186,8 +186,8 @@ export class PeerLinks implements Peers {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     this.#peers.delete(id);
-    for (const candidate of this.#candidatesOf(id)) this.#abandon(candidate, 'the node is no member any more');
-    peer.link?.close('the node is no member any more');
+    for (const candidate of this.#candidatesOf(id)) this.#abandon(candidate, 'the node is no longer a member');
+    peer.link?.close('the node is no longer a member');
     this.#metrics.forget({ peer: id });
   }
 
@@ -294,7 +294,7 @@ export class PeerLinks implements Peers {
     }
     if (this.#unlinked.size >= UNLINKED_MAX) {
       const [oldest] = this.#unlinked;
-      oldest!.destroy('newer connections took its place');
+      oldest!.destroy('replaced by newer connections');
     }
     // The hello names the connection, control or bulk; until then its bytes count as control.
     let candidate: Candidate | undefined;

@@ -66,7 +66,7 @@ describe('a user', () => {
     expect(await refusalOf('createToken', { user: 'a' })).toBe('NOT_FOUND none: There is no user "a".');
     await run('setUser', { user: 'a', admin: true });
     await run('setUser', { user: 'b' });
-    const last = 'Without user "a" the cluster has no administrator: give another user the right "admin" first.';
+    const last = 'Without user "a" the cluster has no administrator: give another user the permission "admin" first.';
     expect(await refusalOf('deleteUser', { user: 'a' })).toBe(`INVALID none: ${last}`);
     expect(await refusalOf('setUser', { user: 'a', read: ['*'] })).toBe(`INVALID none: ${last}`);
     for (let at = 0; at < 8; at += 1) await run('createToken', { user: 'b' });

@@ -145,7 +145,7 @@ describe('a token of an issuer', () => {
     ['the future', () => web.sign({ ...webClaims(), iat: seconds(31_000) }), /not valid yet.*clocks/],
     ['a later beginning', () => web.sign({ ...webClaims(), nbf: seconds(31_000) }), /not valid yet.*clocks/],
     ['the past', () => web.sign({ ...webClaims(), iat: seconds(-HOUR_MS), exp: seconds(-31_000) }), /expired 31 s ago/],
-    ['half a token', () => web.sign(webClaims()).slice(9), /no valid JSON Web Token.*copied whole/],
+    ['half a token', () => web.sign(webClaims()).slice(9), /not a valid JSON Web Token.*copied whole/],
   ])('is refused with %s', async (_, token, message) => {
     await expect(tokens.holderOf(token())).rejects.toMatchObject({
       code: 'UNAUTHENTICATED',

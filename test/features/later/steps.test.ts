@@ -146,7 +146,7 @@ describe('a batch that the topic may have forgotten', () => {
     logs.fateOf = () => 'done';
     logs.targets.get(1)!.producers = new ProducerTable();
     await logs.time.advance(20_000);
-    expect(logs.leader.stallReason(1)).toContain('it does not know any more what it got');
+    expect(logs.leader.stallReason(1)).toContain('it no longer knows what it received');
     expect(logs.leader.stalled).toBe(1);
     const records = await Promise.all([logs.leader.resolve([1], true), logs.time.advance(20_000)]);
     expect(records[0]).toBe(2);

@@ -104,7 +104,7 @@ describe('a node is refused, with what to do in both logs,', () => {
   const cases: readonly (readonly [what: string, reason: RegExp, make: Make])[] = [
     [
       'with a certificate of another authority',
-      /from no authority in the ca.crt of node n\d/,
+      /from no CA in the ca.crt of node n\d/,
       async () => {
         const foreign = await testCertificates({ n1: HERE });
         closeLater(async () => foreign[Symbol.asyncDispose]());

@@ -9,7 +9,7 @@ const batch = { offsets: list(varint, varint), records: varint, last: DUE };
 
 export const IN_FLIGHT_BATCH: Layout<InFlightBatch> = struct(batch);
 
-const COMMAND = union<LaterCommand>((tag) => `a command for records for later of another form (kind ${tag})`, {
+const COMMAND = union<LaterCommand>((tag) => `an unknown command for delayed records (kind ${tag})`, {
   'begin-batch': [1, { ...id, rewinds: varint, ...batch }],
   delivered: [2, id],
   abort: [3, { target: varint, epoch: varint }],
@@ -25,5 +25,5 @@ export function encodeLaterCommand(command: LaterCommand): Uint8Array {
 
 /** @throws UnsupportedEntry for anything that this version does not write. */
 export function decodeLaterCommand(bytes: Uint8Array): LaterCommand {
-  return readWhole(bytes, 'a command for records for later', COMMAND.read);
+  return readWhole(bytes, 'a command for delayed records', COMMAND.read);
 }

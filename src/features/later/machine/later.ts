@@ -166,7 +166,7 @@ export class LaterMachine implements StateMachine {
     let [firstBucket, rewinds] = [0, 0];
     if (bytes.length > 0) {
       const version = reader.u8();
-      if (version !== VERSION) throw new UnsupportedEntry(`a state of records for later of version ${version}`);
+      if (version !== VERSION) throw new UnsupportedEntry(`a state of delayed records of version ${version}`);
       [firstBucket, rewinds] = [reader.varint(), reader.varint()];
     }
     while (!reader.isAtEnd) {

@@ -34,7 +34,7 @@ export class DeadLetters {
         records: await leader.resolve(decide.queue, decide.isDropped),
       }),
       'legacy-redrive': () => {
-        throw new LogError('UNSUPPORTED', 'Dead letters can be sent back once all nodes have the version of this one.');
+        throw new LogError('UNSUPPORTED', 'Dead letters can be redriven once all nodes run the version of this one.');
       },
     });
     this.calls = this.#leaders.calls;

@@ -149,7 +149,7 @@ function* readOpen(reader: ByteReader, queue: Queue): Chunked<void> {
     const flags = start % 2 === 0 ? 0 : reader.u8();
     const has = (flag: number): boolean => (flags & flag) !== 0;
     const lease = leases[reader.varint()];
-    if (lease === undefined) throw new MalformedBytes('an open record of a hold that is not listed');
+    if (lease === undefined) throw new MalformedBytes('an open record of a lease that is not listed');
     const last = first + (has(FLAGS.length) ? reader.varint() : 0);
     const record: OpenRecord = {
       ...lease,

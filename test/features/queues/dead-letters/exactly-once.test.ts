@@ -112,7 +112,7 @@ describe('a batch that the other topic may have forgotten', () => {
     logs.producers = new ProducerTable();
     logs.fateOf = () => 'done';
     await logs.run(10);
-    expect(logs.leader.stallReason('send')).toContain('it does not know any more what it got');
+    expect(logs.leader.stallReason('send')).toContain('it no longer knows what it received');
     expect(await logs.leader.resolve('send', true)).toBe(2);
     await logs.run(2);
     expect([numbersIn(logs), logs.leader.counts]).toEqual([[0, 1, 2, 3], { pending: 0, stalled: 0 }]);
