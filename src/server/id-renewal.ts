@@ -48,10 +48,10 @@ export class IdRenewal {
 
   constructor(parts: RenewalParts) {
     this.#parts = parts;
-    this.#poll = parts.timers.every(POLL_MS, () => this.#look());
+    this.#poll = parts.timers.every(POLL_MS, () => this.#check());
   }
 
-  #look(): void {
+  #check(): void {
     const { directory, peers, onFailed } = this.#parts;
     const isRefused = directory.clusterId === undefined && isUsedUp(directory.nodeId, peers.list);
     if (directory.clusterId === undefined && !isRefused) return;

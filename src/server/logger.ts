@@ -47,55 +47,55 @@ class PinoLogger implements Logger {
 
   debug(fields: LogFields, message: string): void {
     // The check is here because escaping costs more than the line that is not written.
-    if (this.#pino.isLevelEnabled('debug')) this.#pino.debug(sound(fields), escapeControls(message));
+    if (this.#pino.isLevelEnabled('debug')) this.#pino.debug(sanitize(fields), escapeControls(message));
   }
 
   info(fields: LogFields, message: string): void {
-    this.#pino.info(sound(fields), escapeControls(message));
+    this.#pino.info(sanitize(fields), escapeControls(message));
   }
 
   warn(fields: LogFields, message: string): void {
-    this.#pino.warn(sound(fields), escapeControls(message));
+    this.#pino.warn(sanitize(fields), escapeControls(message));
   }
 
   error(fields: LogFields, message: string): void {
-    this.#pino.error(sound(fields), escapeControls(message));
+    this.#pino.error(sanitize(fields), escapeControls(message));
   }
 
   fatal(fields: LogFields, message: string): void {
-    this.#pino.fatal(sound(fields), escapeControls(message));
+    this.#pino.fatal(sanitize(fields), escapeControls(message));
   }
 
   child(fields: LogFields): Logger {
-    return new PinoLogger(this.#pino.child(sound(fields)));
+    return new PinoLogger(this.#pino.child(sanitize(fields)));
   }
 }
 
 /** Makes fields safe to log: strings are escaped, errors become name, message and stack, and bytes their count. */
-function sound(fields: LogFields): Record<string, unknown> {
+function sanitize(fields: LogFields): Record<string, unknown> {
   const result: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(fields)) result[name] = soundValue(value, 0);
+  for (const [name, value] of Object.entries(fields)) result[name] = sanitizeValue(value, 0);
   return result;
 }
 
 const DEPTH_MAX = 4;
 
-function soundValue(value: unknown, depth: number): unknown {
+function sanitizeValue(value: unknown, depth: number): unknown {
   if (typeof value === 'string') return escapeControls(value);
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null) return value;
   if (ArrayBuffer.isView(value)) return `${value.byteLength} bytes`;
   if (depth === DEPTH_MAX) return '...';
-  if (value instanceof Error) return soundError(value, depth);
-  if (Array.isArray(value)) return value.map((item) => soundValue(item, depth + 1));
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, soundValue(item, depth + 1)]));
+  if (value instanceof Error) return sanitizeError(value, depth);
+  if (Array.isArray(value)) return value.map((item) => sanitizeValue(item, depth + 1));
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, sanitizeValue(item, depth + 1)]));
 }
 
-function soundError(error: Error & { readonly code?: unknown }, depth: number): Record<string, unknown> {
+function sanitizeError(error: Error & { readonly code?: unknown }, depth: number): Record<string, unknown> {
   return {
     name: error.name,
     message: escapeControls(error.message),
-    ...(error.code === undefined ? {} : { code: soundValue(error.code, depth + 1) }),
+    ...(error.code === undefined ? {} : { code: sanitizeValue(error.code, depth + 1) }),
     ...(error.stack === undefined
       ? {}
       : {
@@ -104,6 +104,6 @@ function soundError(error: Error & { readonly code?: unknown }, depth: number): 
             .slice(1)
             .map((at) => escapeControls(at.trim())),
         }),
-    ...(error.cause === undefined ? {} : { cause: soundValue(error.cause, depth + 1) }),
+    ...(error.cause === undefined ? {} : { cause: sanitizeValue(error.cause, depth + 1) }),
   };
 }

@@ -237,7 +237,7 @@ export class NodeServer {
   /** Resolves once /readyz would answer 200. @throws LogError CLOSED when it is stopped before, ABORTED by `signal`. */
   ready(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     return new Promise((resolve, reject) => {
-      const look = (): void => {
+      const check = (): void => {
         const { aborted, reason: cause } = options.signal ?? {};
         if (aborted) reject(new LogError('ABORTED', 'gave up waiting for the node', { outcome: 'none', cause }));
         else if (this.#draining !== undefined || this.#stopping !== undefined) reject(new LogError('CLOSED'));
@@ -245,8 +245,8 @@ export class NodeServer {
         else return;
         poll.cancel();
       };
-      const poll = this.#env.timers.every(READY_POLL_MS, look);
-      look();
+      const poll = this.#env.timers.every(READY_POLL_MS, check);
+      check();
     });
   }
 

@@ -65,7 +65,7 @@ export async function createStream(stream: DurableStream, creation: Creation): P
   await ensureTopic(stream.world);
   await stream.expectRight('append');
   return await untilFirst(async () => {
-    const known = await stream.look();
+    const known = await stream.lookUp();
     creation.conditions?.expect(known === undefined || stream.isOver(known) ? undefined : tagsOf(known));
     if (known !== undefined && !stream.isOver(known)) {
       if (!isAsWanted(known, creation))
@@ -131,7 +131,7 @@ async function planFork({ world, name }: DurableStream, { headers, signal }: Cre
   const { [FROM]: from = '', [AT]: at, [WITHIN]: within = '0' } = originOf(headers);
   const source = new DurableStream(world, nameIn(from));
   await source.expectRight('read');
-  const { state, position } = await placeIn(source, at);
+  const { state, position } = await positionIn(source, at);
   const type = headers['content-type'];
   if (type !== undefined && !isSameType(state.settings.contentType, String(type))) {
     throw conflict(`the source has the type ${state.settings.contentType}`);
@@ -148,14 +148,14 @@ async function planFork({ world, name }: DurableStream, { headers, signal }: Cre
   return {
     settings: isMortal ? own : state.settings,
     segments,
-    copied: Number(within) === 0 ? [] : await partBehind(source, state, position, Number(within), signal),
+    copied: Number(within) === 0 ? [] : await partAfter(source, state, position, Number(within), signal),
     source: idOfSource(source.name, state),
     register: () => source.addFork(state, name),
   };
 }
 
 /** @param at A token of the source; undefined: its end. */
-async function placeIn(
+async function positionIn(
   source: DurableStream,
   at: string | undefined,
 ): Promise<{ readonly state: StreamState; readonly position: Position }> {
@@ -169,7 +169,7 @@ async function placeIn(
 }
 
 /** The first `count` messages of the next append, or its first `count` bytes. */
-async function partBehind(
+async function partAfter(
   source: DurableStream,
   state: StreamState,
   position: Position,

@@ -31,16 +31,16 @@ export async function* streamEvents(
   let [next, waitMs, isOver] = [from, 0, false];
   let sent = from;
   /** Values that were read but not sent yet. */
-  let held: Pick<Page, 'values' | 'places'> = { values: [], places: [] };
+  let held: Pick<Page, 'values' | 'positions'> = { values: [], positions: [] };
   try {
     while (!isOver) {
       const page = await readPage(stream, state, next, { waitMs, signal, uses });
       const values = [...held.values, ...page.values];
-      const places = [...held.places, ...page.places];
+      const positions = [...held.positions, ...page.positions];
       const count = page.isClosed ? values.length : countWhole(state, values);
       const isAll = count === values.length;
-      held = { values: values.slice(count), places: places.slice(count) };
-      sent = isAll ? page.next : (places[count - 1] ?? sent);
+      held = { values: values.slice(count), positions: positions.slice(count) };
+      sent = isAll ? page.next : (positions[count - 1] ?? sent);
       const shown = { ...page, values: values.slice(0, count), next: sent, isAtEnd: page.isAtEnd && isAll };
       const isNews = waitMs === 0 || count > 0 || page.isClosed;
       yield isNews ? eventsOf(state, shown, cursorAfter(env, cursor)) : ':\n\n';

@@ -9,7 +9,7 @@ import { type DurableStream, isDeletion, partitionOfStream, type Segment, type S
 export interface Page {
   readonly values: readonly Uint8Array[];
   /** The position of each value. */
-  readonly places: readonly Position[];
+  readonly positions: readonly Position[];
   /** Where the next page begins. */
   readonly next: Position;
   /** There is no more at the moment. */
@@ -45,7 +45,7 @@ export async function readPage(
   const { clock } = stream.world.env;
   const deadlineMs = clock.monotonicMs() + wait.waitMs;
   const values: Uint8Array[] = [];
-  const places: Position[] = [];
+  const positions: Position[] = [];
   let [next, isClosed, bytes] = [from, state.isClosed, 0];
   for (;;) {
     await uses?.add();
@@ -56,7 +56,7 @@ export async function readPage(
     const waitMs = isWaiting ? Math.min(leftMs, uses?.pauseMs ?? leftMs) : 0;
     const found = await readFrom(stream, segment, next, { ...wait, waitMs });
     values.push(...found.values);
-    places.push(...found.places);
+    positions.push(...found.positions);
     bytes += found.values.reduce((sum, value) => sum + RECORD_BYTES + value.length, 0);
     next = found.next;
     isClosed ||= isLast && found.isClosed;
@@ -69,7 +69,7 @@ export async function readPage(
     if (!isAtEnd && bytes < PAGE_BYTES) continue;
     const isOver = isClosed || wait.signal.aborted || clock.monotonicMs() >= deadlineMs;
     if (values.length > 0 || (isAtEnd && isOver))
-      return { values, places, next, isAtEnd, isClosed: isClosed && isAtEnd };
+      return { values, positions, next, isAtEnd, isClosed: isClosed && isAtEnd };
   }
 }
 
@@ -92,7 +92,7 @@ async function readSegment(
 ): Promise<Page> {
   const { broker, topic } = world;
   const isOwn = end === Number.POSITIVE_INFINITY;
-  if (from.offset >= end) return { values: [], places: [], next: from, isAtEnd: true, isClosed: false };
+  if (from.offset >= end) return { values: [], positions: [], next: from, isAtEnd: true, isClosed: false };
   if (!isOwn && (await broker.streamEnds(topic, stream))?.began !== began) {
     throw new LogError('TRIMMED', 'a stream that this one is a fork of was deleted');
   }
@@ -119,22 +119,22 @@ async function readSegment(
 function* pageOf(result: ReadResult, from: Position, end: number): Generator<undefined, Page, undefined> {
   const isOwn = end === Number.POSITIVE_INFINITY;
   const values: Uint8Array[] = [];
-  const places: Position[] = [];
+  const positions: Position[] = [];
   let [next, isClosed] = [from, false];
   for (const batch of result.batches) {
     for (const [at, record] of recordsIn(batch, result.fromOffset)) {
       if (at % RECORDS_PER_TURN === RECORDS_PER_TURN - 1) yield;
-      if (record.offset > end) return { values, places, next, isAtEnd: true, isClosed };
+      if (record.offset > end) return { values, positions, next, isAtEnd: true, isClosed };
       const marker = markerOf(record);
       if (isOwn && isDeletion(record)) throw new LogError('NOT_FOUND', 'the stream was deleted while it was read');
       if (marker === 'close') isClosed = true;
       next = { ...next, offset: record.offset };
       if (record.value.length === 0) continue;
       values.push(record.value);
-      places.push(next);
+      positions.push(next);
     }
   }
-  return { values, places, next, isAtEnd: next.offset >= end || result.nextOffset >= result.tail, isClosed };
+  return { values, positions, next, isAtEnd: next.offset >= end || result.nextOffset >= result.tail, isClosed };
 }
 
 /** Each record with its number. Decodes a part at a time. @throws LogError INVALID */

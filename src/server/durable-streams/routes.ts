@@ -136,7 +136,7 @@ async function read(stream: DurableStream, { request, reply, signal }: DurableRe
   // The compressed page has a strong tag of its own. A weak one would fail in If-Match.
   const coding = isCompressed(reply, body) ? ':gzip' : '';
   // A trim removes the first values, and changes neither `from` nor `next`.
-  const etag = `"${tokenOf(page.places[0] ?? from)}:${tokenOf(page.next)}${page.isClosed ? ':c' : ''}${coding}"`;
+  const etag = `"${tokenOf(page.positions[0] ?? from)}:${tokenOf(page.next)}${page.isClosed ? ':c' : ''}${coding}"`;
   // A stream that is created again has other offsets, but begins at the same address.
   reply.headers({ etag, ...cachingOf(request, wanted !== undefined && !page.isAtEnd) });
   if (hasTag(request.headers['if-none-match'], etag)) return reply.vary('accept-encoding').code(304).send();

@@ -126,7 +126,7 @@ export class DurableStream {
 
   /** @throws LogError NOT_FOUND; TRIMMED when its beginning was removed, or it is kept only for its forks. */
   async find(): Promise<StreamState> {
-    const state = await this.look();
+    const state = await this.lookUp();
     if (state !== undefined && !this.isOver(state)) return state;
     if (state?.last[GONE_HEADER] !== undefined && (await this.hasForks(state))) {
       throw new LogError('TRIMMED', 'the stream was deleted, and only its forks can be read');
@@ -135,7 +135,7 @@ export class DurableStream {
   }
 
   /** Like find(), but also returns a stream that isOver(). Undefined if there is none. */
-  async look(): Promise<StreamState | undefined> {
+  async lookUp(): Promise<StreamState | undefined> {
     const ends = await this.world.broker.streamEnds(this.world.topic, this.name);
     if (ends === undefined) return undefined;
     const { first, began } = ends;
@@ -168,13 +168,13 @@ export class DurableStream {
       if (values.length === 0 && !isClosing) throw new LogError('INVALID', 'the body is an empty array');
       const stated = state.last[SEQUENCE_HEADER];
       const last = sequence === undefined ? stated : (stated ?? (await this.#lastSequence()));
-      const isBehind =
+      const isStale =
         sequence !== undefined && last !== undefined && Buffer.compare(Buffer.from(sequence), Buffer.from(last)) <= 0;
       const kept = sequence ?? last;
       const first = sequence !== undefined && stated === undefined ? [marker(SEQUENCE_MARKER)] : [];
       const records = [...first, ...values, ...(isClosing ? [marker('close')] : [])];
       if (kept !== undefined) records.push(withHeader(records.pop()!, SEQUENCE_HEADER, kept));
-      const refusal = isBehind ? behind(last) : conditions?.failure(tagsOf(state));
+      const refusal = isStale ? staleSequence(last) : conditions?.failure(tagsOf(state));
       if (refusal !== undefined && producer === undefined) throw refusal;
       const unmarked: Condition = { began: state.began, marked: state.version };
       const unchanged = kept === undefined && conditions === undefined ? unmarked : state.version;
@@ -309,13 +309,13 @@ export function isDeletion(record: DecodedRecord): boolean {
 /** @throws LogError INVALID: a client can write such a marker by itself. */
 function segmentsIn(text: string): readonly Segment[] {
   const segments = parseJson(Buffer.from(text));
-  const areRight =
+  const areValid =
     Array.isArray(segments) &&
     segments.length < SEGMENTS_MAX &&
     segments.every(({ stream, began, end }: Partial<Segment>) => {
       return typeof stream === 'string' && Number.isSafeInteger(began) && Number.isSafeInteger(end);
     });
-  if (areRight) return segments;
+  if (areValid) return segments;
   throw new LogError('INVALID', 'the marker at the beginning of the stream is malformed');
 }
 
@@ -349,6 +349,6 @@ function expectType(settings: Settings, contentType: string | undefined): void {
   if (!isSameType(settings.contentType, contentType)) throw conflict(`the stream has the type ${settings.contentType}`);
 }
 
-function behind(last: string): Refusal {
+function staleSequence(last: string): Refusal {
   return conflict(`Stream-Seq must be above ${JSON.stringify(last)}`);
 }

@@ -44,7 +44,7 @@ export interface AppendDependencies extends BatchDependencies {
 }
 
 /** Where records of one partition lie. */
-interface Place {
+interface PartitionSummary {
   readonly partition: number;
   /** null: a duplicate so old that its offset is not remembered. */
   readonly offset: number | null;
@@ -73,7 +73,7 @@ export interface Appended {
   readonly duplicates?: number;
   readonly token: string | null;
   /** One entry for each partition, if there are several. */
-  readonly partitions?: readonly Place[];
+  readonly partitions?: readonly PartitionSummary[];
 }
 
 export async function appendRaw(world: AppendDependencies, target: AppendTarget, value: Uint8Array): Promise<Appended> {
@@ -223,22 +223,24 @@ export class RequestAppends {
   /** The response. At least one batch must have been appended. */
   answer(): Appended {
     const { topic } = this.#results[0] as AppendResult;
-    if (this.#results.length === 1) return { topic, ...placeOf(this.#results) };
+    if (this.#results.length === 1) return { topic, ...summaryOf(this.#results) };
     const partitions = [...new Set(this.#results.map(({ partition }) => partition))].sort((a, b) => a - b);
-    const places = partitions.map((partition) => placeOf(this.#results.filter((one) => one.partition === partition)));
-    const [place] = places as [Place];
-    if (places.length === 1) return { topic, ...place };
+    const summaries = partitions.map((partition) =>
+      summaryOf(this.#results.filter((one) => one.partition === partition)),
+    );
+    const [summary] = summaries as [PartitionSummary];
+    if (summaries.length === 1) return { topic, ...summary };
     return {
       topic,
       partition: null,
       offset: null,
       lastOffset: null,
       count: this.count,
-      timestamp: Math.max(...places.map(({ timestamp }) => timestamp)),
+      timestamp: Math.max(...summaries.map(({ timestamp }) => timestamp)),
       term: null,
-      duplicate: places.every(({ duplicate }) => duplicate),
+      duplicate: summaries.every(({ duplicate }) => duplicate),
       token: null,
-      partitions: places,
+      partitions: summaries,
     };
   }
 
@@ -257,7 +259,7 @@ export class RequestAppends {
 }
 
 /** Summarizes the results of one partition, which must be in order. */
-function placeOf(results: readonly AppendResult[]): Place {
+function summaryOf(results: readonly AppendResult[]): PartitionSummary {
   const first = results[0] as AppendResult;
   const last = results.at(-1) as AppendResult;
   const lastOffset = lastOffsetOf(last) ?? null;

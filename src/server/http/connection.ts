@@ -37,9 +37,9 @@ export class HttpConnection {
   /** Whether the connection has sent invalid HTTP. Node reports that again for each later chunk. */
   isBroken = false;
   /** Requests with an effect that are not answered. */
-  readonly #orders = new Set<IncomingMessage>();
+  readonly #writes = new Set<IncomingMessage>();
   /** Writes that wait until the previous one has begun; undefined when all have begun. */
-  #behind: (() => void)[] | undefined;
+  #queued: (() => void)[] | undefined;
   readonly #timers: Pick<Timers, 'soon'>;
   readonly #users: ConnectionUsers;
   /** One controller for each request that may wait for records, jobs or a lock. */
@@ -147,7 +147,7 @@ export class HttpConnection {
    * Waits until what was asked for before is answered: a packet of a thousand reads would otherwise have a thousand
    * answers in memory at a time, of which one can leave. Other connections are served between two of them.
    * @throws LogError ABORTED when the client has hung up meanwhile: an answer that is never sent is never over either.
-   *   OVERLOADED as onOrder().
+   *   OVERLOADED as onWrite().
    */
   async onRead(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const before = this.#lastResponse;
@@ -164,25 +164,25 @@ export class HttpConnection {
    * @returns A promise if the one before has not begun. In any case onBegun() has to follow.
    * @throws LogError OVERLOADED after it closed the connection: a response would wait behind the others.
    */
-  onOrder(request: IncomingMessage, response: ServerResponse): Promise<void> | undefined {
+  onWrite(request: IncomingMessage, response: ServerResponse): Promise<void> | undefined {
     this.#begin(request, response);
-    this.#orders.add(request);
-    const behind = this.#behind;
-    this.#behind ??= [];
-    return behind && new Promise((resolve) => behind.push(resolve));
+    this.#writes.add(request);
+    const queued = this.#queued;
+    this.#queued ??= [];
+    return queued && new Promise((resolve) => queued.push(resolve));
   }
 
   /** Called when a write has been passed to its route or refused. */
   onBegun(): void {
-    const next = this.#behind?.shift();
-    if (next === undefined) this.#behind = undefined;
+    const next = this.#queued?.shift();
+    if (next === undefined) this.#queued = undefined;
     // The next write runs after this one's promises but in the same event-loop tick, so that both can share a flush.
     else process.nextTick(next);
   }
 
   /** Whether an unanswered request may have an effect: it has arrived completely, or is appended as it arrives. */
   get mayHaveEffect(): boolean {
-    return [...this.#orders].some(
+    return [...this.#writes].some(
       ({ complete, headers }) => complete || headers['content-type']?.toLowerCase().includes('ndjson') === true,
     );
   }
@@ -196,7 +196,7 @@ export class HttpConnection {
     this.#lastResponse = response;
     response.once('close', () => {
       this.#waiting--;
-      this.#orders.delete(request);
+      this.#writes.delete(request);
       if (this.#lastResponse === response) this.#lastResponse = undefined;
     });
   }

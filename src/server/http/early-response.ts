@@ -23,7 +23,7 @@ export function isClosing(socket: Socket): boolean {
 }
 
 /** Call it before the answer, which has to say `connection: close`. */
-export function readOnBehindAnswer(request: IncomingMessage): void {
+export function drainAfterResponse(request: IncomingMessage): void {
   const { socket } = request;
   markClosing(socket);
   const end = (): void => void socket.destroy();

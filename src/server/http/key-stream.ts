@@ -161,7 +161,7 @@ export async function readOneStream(
   const waitMs = Math.min(numberOf(query.waitMs, 'waitMs', 0), WAIT_MS_MAX);
   const result = await broker.read({
     ...where,
-    start: startBehind(after),
+    start: startAfter(after),
     bytesMax: READ_BYTES_MAX,
     recordsMax: limit,
     waitMs,
@@ -211,7 +211,7 @@ export async function followStream(
   const after = afterOf(isResumed ? lastEventId : query.after);
   const { topic, stream } = names;
   const partition = await partitionOf(broker, names);
-  const start = startBehind(after);
+  const start = startAfter(after);
   let reader: Reader | undefined;
   try {
     reader = await broker.subscribe({ topic: { name: topic }, partition, start, stream, level: 'any' });
@@ -289,7 +289,7 @@ function afterOf(after: unknown): number | undefined {
   return after === undefined ? undefined : numberOf(after as string, 'after', 0);
 }
 
-function startBehind(after: number | undefined) {
+function startAfter(after: number | undefined) {
   return after === undefined ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset: after + 1 } as const);
 }
 

@@ -296,7 +296,7 @@ export class HttpListener {
         return;
       }
       const isRead = request.method === 'GET' || request.method === 'HEAD';
-      const turn = isRead ? connection.onRead(request.raw, reply.raw) : connection.onOrder(request.raw, reply.raw);
+      const turn = isRead ? connection.onRead(request.raw, reply.raw) : connection.onWrite(request.raw, reply.raw);
       if (turn !== undefined) await turn;
       let run: () => unknown;
       try {

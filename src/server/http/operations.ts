@@ -99,8 +99,8 @@ function versionIn({ 'if-match': match, 'if-none-match': noneMatch }: HttpReques
 function fieldsOf(name: OperationName, { params: path, query, body }: HttpRequest): Fields {
   const { fields, http } = OPERATIONS[name];
   const isRead = http.startsWith('GET ');
-  const members = Object.keys(fields).filter((field) => !Object.hasOwn(path, field));
-  checkNames(query, isRead ? members : [], 'parameter');
+  const names = Object.keys(fields).filter((field) => !Object.hasOwn(path, field));
+  checkNames(query, isRead ? names : [], 'parameter');
   const valueInUrl = (field: string, text: unknown): unknown => {
     if (/^(number|count)/.test(fields[field]!)) return numberOf(text, field, 0);
     const isFlag = fields[field]!.startsWith('flag') && (text === 'true' || text === 'false');
@@ -110,10 +110,10 @@ function fieldsOf(name: OperationName, { params: path, query, body }: HttpReques
   if (isRead) return Object.fromEntries(inUrl);
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
   const isEmpty =
-    members.length === 0 ||
+    names.length === 0 ||
     (bytes.byteLength === 0 && WITHOUT_BODY.has(name)) ||
-    (OPTIONAL_BODY.has(name) && !members.some((member) => Buffer.from(bytes).includes(`"${member}"`)));
-  return { ...(isEmpty ? {} : objectOf(parseJson(bytes), members, 'the body')), ...Object.fromEntries(inUrl) };
+    (OPTIONAL_BODY.has(name) && !names.some((field) => Buffer.from(bytes).includes(`"${field}"`)));
+  return { ...(isEmpty ? {} : objectOf(parseJson(bytes), names, 'the body')), ...Object.fromEntries(inUrl) };
 }
 
 /** The fields `nodeId` and `isUp` have other names over HTTP. */

@@ -1,5 +1,5 @@
 /** A problem as the response to a request. */
-import { readOnBehindAnswer } from './early-response.ts';
+import { drainAfterResponse } from './early-response.ts';
 import type { HttpReply } from './exchange.ts';
 import type { Problem } from './problem.ts';
 
@@ -8,7 +8,7 @@ export function sendProblem(reply: HttpReply, problem: Problem): HttpReply {
   // Node calls a request without a body complete only after its listeners have returned.
   if (reply.request.hasBody && !request.complete && !request.destroyed) {
     reply.header('connection', 'close');
-    readOnBehindAnswer(request);
+    drainAfterResponse(request);
   }
   return reply.code(problem.status).headers(problem.headers).send(problem.body);
 }

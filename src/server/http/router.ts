@@ -1,8 +1,8 @@
 /** Finds what belongs to the path of a request. */
 
-interface Place<T> {
-  readonly fixed: Map<string, Place<T>>;
-  any?: Place<T>;
+interface TrieNode<T> {
+  readonly fixed: Map<string, TrieNode<T>>;
+  any?: TrieNode<T>;
   rest?: Leaf<T>;
   leaf?: Leaf<T>;
 }
@@ -19,7 +19,7 @@ export interface Found<T> {
 }
 
 export class Router<T> {
-  readonly #root: Place<T> = { fixed: new Map() };
+  readonly #root: TrieNode<T> = { fixed: new Map() };
 
   /**
    * The value of a pattern.
@@ -28,19 +28,19 @@ export class Router<T> {
   at(pattern: string, create: () => T): T {
     const parts = pattern.slice(1).split('/');
     const names = parts.filter((part) => /^[:*]/.test(part)).map((part) => part.replace(':', ''));
-    let place = this.#root;
+    let node = this.#root;
     for (const part of parts) {
       if (part === '*') {
-        place.rest ??= { names, value: create() };
-        return place.rest.value;
+        node.rest ??= { names, value: create() };
+        return node.rest.value;
       }
-      const next = (part.startsWith(':') ? place.any : place.fixed.get(part)) ?? { fixed: new Map() };
-      if (part.startsWith(':')) place.any = next;
-      else place.fixed.set(part, next);
-      place = next;
+      const next = (part.startsWith(':') ? node.any : node.fixed.get(part)) ?? { fixed: new Map() };
+      if (part.startsWith(':')) node.any = next;
+      else node.fixed.set(part, next);
+      node = next;
     }
-    place.leaf ??= { names, value: create() };
-    return place.leaf.value;
+    node.leaf ??= { names, value: create() };
+    return node.leaf.value;
   }
 
   /** @param parts The decoded segments of a path. */
@@ -55,18 +55,18 @@ export class Router<T> {
 }
 
 /** Prefers fixed segments. @param values Receives the values of the parameters. */
-function search<T>(place: Place<T>, parts: readonly string[], at: number, values: string[]): Leaf<T> | undefined {
-  if (at === parts.length) return place.leaf;
+function search<T>(node: TrieNode<T>, parts: readonly string[], at: number, values: string[]): Leaf<T> | undefined {
+  if (at === parts.length) return node.leaf;
   const part = parts[at] as string;
-  const fixed = place.fixed.get(part);
+  const fixed = node.fixed.get(part);
   const found = fixed && search(fixed, parts, at + 1, values);
   if (found !== undefined) return found;
-  if (place.any !== undefined) {
+  if (node.any !== undefined) {
     values.push(part);
-    const open = search(place.any, parts, at + 1, values);
+    const open = search(node.any, parts, at + 1, values);
     if (open !== undefined) return open;
     values.pop();
   }
-  if (place.rest !== undefined) values.push(parts.slice(at).join('/'));
-  return place.rest;
+  if (node.rest !== undefined) values.push(parts.slice(at).join('/'));
+  return node.rest;
 }

@@ -110,8 +110,8 @@ class TopicEvents extends RecordEvents {
   #awaitEnd(): void {
     const leftMs = this.#end.untilMs - this.env.clock.nowMs();
     if (this.isOver || leftMs === Number.POSITIVE_INFINITY) return;
-    const look = (): Promise<void> => this.#lookUpEnds().catch((error: unknown) => this.fail(error));
-    this.#endTimer = this.env.timers.after(Math.min(leftMs, END_CHECK_MS), () => void look());
+    const lookUp = (): Promise<void> => this.#lookUpEnds().catch((error: unknown) => this.fail(error));
+    this.#endTimer = this.env.timers.after(Math.min(leftMs, END_CHECK_MS), () => void lookUp());
   }
 
   async #lookUpEnds(): Promise<void> {

@@ -35,7 +35,7 @@ const PARTITIONS_MAX = 64;
 /** A partition that takes longer has no leader at the moment. The others do not wait for it. */
 const PARTITION_MS = 1_000;
 /** The fraction of a lease that a request may wait. A worker that waits longer could lose its jobs. */
-const HOLD_SHARE = 1 / 3;
+const LEASE_FRACTION = 1 / 3;
 /** The errors of one request share this many bytes, so that it can be forwarded to a leader. */
 const ERRORS_BYTES_MAX = 2 * 1024 * 1024;
 
@@ -46,13 +46,13 @@ export interface TakeDependencies {
   readonly onRead: ReadDependencies['onRead'];
 }
 
-interface JobPlace {
+interface JobRef {
   readonly partition: number;
   readonly offset: number;
   readonly grant: number;
 }
 
-interface Settlement extends JobPlace {
+interface Settlement extends JobRef {
   readonly how: JobSettlement['how'];
   readonly delayMs?: number | undefined;
   readonly reason?: string | undefined;
@@ -65,13 +65,13 @@ interface TakeFields {
   /** The topic that the worker's jobs came from. A recreated topic reuses their offsets and grants. */
   readonly topicId: number | undefined;
   readonly partition: number | undefined;
-  readonly held: readonly JobPlace[];
+  readonly held: readonly JobRef[];
   readonly settle: readonly Settlement[];
   readonly max: number;
   readonly waitMs: number;
 }
 
-interface TakenJob extends JobPlace {
+interface TakenJob extends JobRef {
   readonly deliveries: number;
 }
 
@@ -124,10 +124,10 @@ class Taking {
   readonly #partitions: readonly number[];
   readonly #max: number;
   /** All jobs that the worker has in flight. */
-  readonly #held: Map<string, JobPlace>;
+  readonly #held: Map<string, JobRef>;
   #unsettled: Settlement[];
   readonly #taken = new Map<string, TakenJob>();
-  readonly #notHeld: JobPlace[] = [];
+  readonly #notHeld: JobRef[] = [];
   readonly #batches: { readonly source: JobSource; readonly batch: Uint8Array }[] = [];
   #bytesLeft = READ_BYTES_MAX;
   /** The lease duration; undefined until a partition has answered. */
@@ -182,7 +182,7 @@ class Taking {
       waiting.clear();
     };
     signal.addEventListener('abort', end);
-    const longestMs = Math.min(waitMs, (this.#holdMs ?? 0) * HOLD_SHARE);
+    const longestMs = Math.min(waitMs, (this.#holdMs ?? 0) * LEASE_FRACTION);
     await Promise.all(
       this.#partitions.map(async (partition) => {
         await this.#tryToAsk(partition, 1, longestMs);
@@ -248,7 +248,7 @@ class Taking {
   }
 
   async #ask(partition: number, max: number, waitMs = 0): Promise<void> {
-    const isHere = (job: JobPlace): boolean => job.partition === partition;
+    const isHere = (job: JobRef): boolean => job.partition === partition;
     const settle = this.#unsettled.filter(isHere).map(({ how, delayMs, reason, error, ...job }) => {
       return { ...rangeOf(job), how, delayMs, reason, error };
     });
@@ -261,12 +261,12 @@ class Taking {
       bytesMax: Math.max(1, this.#bytesLeft),
     });
     this.#holdMs = holdMs;
-    for (const job of placesOf(partition, notHeld)) {
+    for (const job of jobsIn(partition, notHeld)) {
       this.#held.delete(keyOf(job));
       this.#notHeld.push(job);
     }
     for (const { deliveries, ...range } of taken) {
-      for (const job of placesOf(partition, [range])) {
+      for (const job of jobsIn(partition, [range])) {
         this.#held.set(keyOf(job), job);
         this.#taken.set(keyOf(job), { ...job, deliveries });
       }
@@ -278,24 +278,24 @@ class Taking {
   }
 }
 
-const keyOf = ({ partition, offset }: Omit<JobPlace, 'grant'>): string => `${partition}-${offset}`;
-const rangeOf = ({ offset, grant }: JobPlace): JobRange => ({ first: offset, last: offset, grant });
+const keyOf = ({ partition, offset }: Omit<JobRef, 'grant'>): string => `${partition}-${offset}`;
+const rangeOf = ({ offset, grant }: JobRef): JobRange => ({ first: offset, last: offset, grant });
 
-function placesOf(partition: number, ranges: readonly JobRange[]): JobPlace[] {
+function jobsIn(partition: number, ranges: readonly JobRange[]): JobRef[] {
   return ranges.flatMap(({ first, last, grant }) =>
     Array.from({ length: last - first + 1 }, (_, at) => ({ partition, offset: first + at, grant })),
   );
 }
 
-const PLACE = ['partition', 'offset', 'grant'] as const;
-const SETTLEMENT = [...PLACE, 'how', 'afterMs', 'reason', 'error'] as const;
+const JOB_FIELDS = ['partition', 'offset', 'grant'] as const;
+const SETTLEMENT = [...JOB_FIELDS, 'how', 'afterMs', 'reason', 'error'] as const;
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
 
 /** @throws LogError INVALID */
 function fieldsOf(body: unknown): TakeFields {
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
-  const members = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs'];
-  const { worker, topicId, partition, held, settle, max, waitMs } = objectOf(parseJson(bytes), members, 'the body');
+  const allowed = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs'];
+  const { worker, topicId, partition, held, settle, max, waitMs } = objectOf(parseJson(bytes), allowed, 'the body');
   const workerName = FIELD_CHECKS.text(worker, 'worker');
   const settled = listOf(settle, 'settle').map((job) => objectOf(job, SETTLEMENT, 'each of settle'));
   const failures = settled.filter(({ reason, error }) => (reason ?? error) !== undefined).length;
@@ -305,13 +305,13 @@ function fieldsOf(body: unknown): TakeFields {
     workerName,
     topicId: topicId === undefined ? undefined : integerOf(topicId, 'topicId', 0),
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
-    held: listOf(held, 'held').map((job) => placeOf(objectOf(job, PLACE, 'each of held'), 'held')),
+    held: listOf(held, 'held').map((job) => jobRefOf(objectOf(job, JOB_FIELDS, 'each of held'), 'held')),
     settle: settled.map((fields) => {
       const { how = 'ack', afterMs } = fields;
       const known = HOWS.find((name) => name === how);
       if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
       return {
-        ...placeOf(fields, 'settle'),
+        ...jobRefOf(fields, 'settle'),
         how: known,
         delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
         ...failureIn(fields, known, errorBytesMax),
@@ -347,7 +347,7 @@ function listOf(value: unknown, name: string): readonly unknown[] {
   throw new LogError('INVALID', `${name} must be a list of at most ${IN_HAND_MAX} jobs`);
 }
 
-function placeOf(job: Fields, name: string): JobPlace {
-  const [partition, offset, grant] = PLACE.map((member) => integerOf(job[member], `${name}.${member}`, 0));
+function jobRefOf(job: Fields, name: string): JobRef {
+  const [partition, offset, grant] = JOB_FIELDS.map((field) => integerOf(job[field], `${name}.${field}`, 0));
   return { partition: partition!, offset: offset!, grant: grant! };
 }

@@ -104,7 +104,7 @@ export function decodeHello(body: Uint8Array): PeerHello | string {
 }
 
 /** @returns true when the peer may connect, or the reason why not, which both nodes log. */
-export function judgeHello(hello: PeerHello, handler: PeerHandler): true | string {
+export function checkHello(hello: PeerHello, handler: PeerHandler): true | string {
   const self = handler.identity();
   if (hello.versionMin > PEER_VERSION || hello.versionMax < PEER_VERSION) {
     return `speaks peer protocol ${hello.versionMin} to ${hello.versionMax}, this node speaks ${PEER_VERSION}`;

@@ -24,7 +24,7 @@ import { listenOn } from '../socket/listen.ts';
 import type { Certificates } from '../tls/certificates.ts';
 import { TlsOrPlain } from '../tls/first-byte.ts';
 import { certificateProblem } from './certificate-check.ts';
-import { decodeHello, dials, encodeHello, HANDSHAKE_MS, judgeHello, type PeerHello } from './handshake.ts';
+import { checkHello, decodeHello, dials, encodeHello, HANDSHAKE_MS, type PeerHello } from './handshake.ts';
 import { HandshakeLog } from './handshake-log.ts';
 import { PeerLink } from './link.ts';
 import { sharedCrc32c } from './shared-checksums.ts';
@@ -274,7 +274,7 @@ export class PeerLinks implements Peers {
   }
 
   #onAccept(candidate: Candidate, socket: PeerSocket, body: Uint8Array): void {
-    const verdict = this.#judge(socket, body, { from: candidate.peer, lane: socket.name, link: candidate.link });
+    const verdict = this.#check(socket, body, { from: candidate.peer, lane: socket.name, link: candidate.link });
     if (typeof verdict === 'string') {
       this.#metrics.add('logdrive_peer_handshakes_refused_total');
       socket.endWith('reject', Buffer.from(verdict), `refused: ${verdict}`);
@@ -320,7 +320,7 @@ export class PeerLinks implements Peers {
   }
 
   #onHello(socket: PeerSocket, body: Uint8Array): Candidate | undefined {
-    const verdict = this.#judge(socket, body, {});
+    const verdict = this.#check(socket, body, {});
     const reason = typeof verdict === 'string' ? verdict : this.#objection(verdict);
     if (typeof verdict === 'string' || reason !== undefined) {
       this.#refuse(socket, reason as string);
@@ -368,7 +368,7 @@ export class PeerLinks implements Peers {
 
   // Both sides.
 
-  #judge(
+  #check(
     socket: PeerSocket,
     body: Uint8Array,
     expected: { from?: string; lane?: Lane; link?: string },
@@ -385,7 +385,7 @@ export class PeerLinks implements Peers {
     // The certificate is checked first, so that strangers learn nothing about this node from a refusal.
     const weakness = this.#options.tls?.acceptsPlain === false ? this.#weaknessOf(socket, hello.from) : undefined;
     if (weakness !== undefined) return weakness;
-    const verdict = judgeHello(hello, this.#handler as PeerHandler);
+    const verdict = checkHello(hello, this.#handler as PeerHandler);
     return verdict === true ? hello : verdict;
   }
 

@@ -2,12 +2,12 @@
  * Collects chunks until they form a whole. A client may send one byte per chunk, and each chunk has hundreds of bytes
  * of overhead. So small chunks are merged, which keeps the memory in use close to the size of what was sent.
  */
-const PIECES_MIN = 256;
+const CHUNKS_MIN = 256;
 /** Chunks are merged when their average size is below this. Each copy of all bytes is amortized by new chunks. */
-const PIECE_BYTES_MIN = 1024;
+const CHUNK_BYTES_MIN = 1024;
 
 export class GatheredBytes {
-  #pieces: Uint8Array[] = [];
+  #chunks: Uint8Array[] = [];
   #byteLength = 0;
   readonly #onSize: (bytes: number) => void;
 
@@ -20,18 +20,18 @@ export class GatheredBytes {
     return this.#byteLength;
   }
 
-  push(piece: Uint8Array): void {
-    this.#pieces.push(piece);
-    this.#byteLength += piece.byteLength;
-    const isCrumbs = this.#byteLength < this.#pieces.length * PIECE_BYTES_MIN;
-    if (isCrumbs && this.#pieces.length >= PIECES_MIN) this.#pieces = [Buffer.concat(this.#pieces)];
+  push(chunk: Uint8Array): void {
+    this.#chunks.push(chunk);
+    this.#byteLength += chunk.byteLength;
+    const areSmall = this.#byteLength < this.#chunks.length * CHUNK_BYTES_MIN;
+    if (areSmall && this.#chunks.length >= CHUNKS_MIN) this.#chunks = [Buffer.concat(this.#chunks)];
     this.#onSize(this.#byteLength);
   }
 
   /** A copy of all of them, in order; none are left. */
   take(): Buffer {
-    const whole = Buffer.concat(this.#pieces, this.#byteLength);
-    this.#pieces = [];
+    const whole = Buffer.concat(this.#chunks, this.#byteLength);
+    this.#chunks = [];
     this.#byteLength = 0;
     this.#onSize(0);
     return whole;

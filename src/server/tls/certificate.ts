@@ -26,21 +26,21 @@ export interface Certificate extends CertificateFiles {
 /** @throws Error that says which file is wrong, and why. */
 export function checkedCertificate(files: CertificateFiles, nowMs: number): Certificate {
   const [leaf, ...others] = certificatesOf('tls.crt', files.cert);
-  const authorities = files.ca === undefined ? [] : certificatesOf('ca.crt', files.ca);
+  const cas = files.ca === undefined ? [] : certificatesOf('ca.crt', files.ca);
   const key = privateKeyOf(files.key);
   if (!leaf!.checkPrivateKey(createPrivateKey(key))) {
     throw new Error('tls.key is not the key of the first certificate in tls.crt');
   }
-  const chain = chainOf(leaf!, others, authorities);
+  const chain = chainOf(leaf!, others, cas);
   for (const certificate of chain) expectValid(certificate, nowMs);
-  const sound = {
+  const cleaned = {
     cert: [leaf, ...others].join(''),
     key,
-    ca: files.ca === undefined ? undefined : authorities.join(''),
+    ca: files.ca === undefined ? undefined : cas.join(''),
   };
   // This finds what else OpenSSL refuses, such as a key that is too short.
-  createSecureContext(sound);
-  return { ...sound, leaf: leaf!, expiresMs: Math.min(...chain.map(expiryOf)) };
+  createSecureContext(cleaned);
+  return { ...cleaned, leaf: leaf!, expiresMs: Math.min(...chain.map(expiryOf)) };
 }
 
 function certificatesOf(name: string, pem: string): readonly X509Certificate[] {
@@ -65,17 +65,17 @@ function privateKeyOf(pem: string): string {
 function chainOf(
   leaf: X509Certificate,
   others: readonly X509Certificate[],
-  authorities: readonly X509Certificate[],
+  cas: readonly X509Certificate[],
 ): readonly X509Certificate[] {
-  const isAuthority = (one: X509Certificate): boolean =>
-    authorities.some(({ fingerprint256 }) => fingerprint256 === one.fingerprint256);
+  const isCa = (one: X509Certificate): boolean =>
+    cas.some(({ fingerprint256 }) => fingerprint256 === one.fingerprint256);
   // While one CA replaces another, both may have the same name and key. The newer one counts.
-  const issuers = [...authorities, ...others].sort((a, b) => expiryOf(b) - expiryOf(a));
+  const issuers = [...cas, ...others].sort((a, b) => expiryOf(b) - expiryOf(a));
   const chain = [leaf];
-  for (let last = leaf; !isAuthority(last); ) {
+  for (let last = leaf; !isCa(last); ) {
     const issuer = issuers.find((one) => !chain.includes(one) && last.checkIssued(one) && last.verify(one.publicKey));
     if (issuer === undefined) {
-      const isBroken = authorities.length > 0 || (chain.length === 1 && others.length > 0);
+      const isBroken = cas.length > 0 || (chain.length === 1 && others.length > 0);
       if (!isBroken) return chain;
       throw new Error(`the issuer of "${nameOf(last)}" is neither in tls.crt nor in ca.crt`);
     }

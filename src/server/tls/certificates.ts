@@ -14,7 +14,7 @@ import { ConfigError } from '../../config/config.ts';
 import { pemTextOf } from '../../config/pem.ts';
 import { type Certificate, type CertificateFiles, checkedCertificate } from './certificate.ts';
 
-const LOOK_MS = 30_000;
+const POLL_MS = 30_000;
 const DAY_MS = 24 * 3_600_000;
 const WARN_DAYS = 30;
 
@@ -37,7 +37,7 @@ export class Certificates {
   /** The files as they were read. */
   #files: CertificateFiles;
   #current: Certificate;
-  #looking: Promise<void> = Promise.resolve();
+  #polling: Promise<void> = Promise.resolve();
   /** Why new files are not used, as logged. */
   #refusal: string | undefined;
   /** The days until expiry that were last logged. */
@@ -59,7 +59,7 @@ export class Certificates {
     this.#files = files;
     this.#current = checkedCertificate(files, env.clock.nowMs());
     this.#reportExpiry();
-    this.#timer = env.timers.every(LOOK_MS, () => void this.#look());
+    this.#timer = env.timers.every(POLL_MS, () => void this.#poll());
   }
 
   get current(): Certificate {
@@ -75,7 +75,7 @@ export class Certificates {
   /** Compares the files now. A problem is logged, also if it was before. */
   reload(): Promise<void> {
     this.#refusal = undefined;
-    return this.#look();
+    return this.#poll();
   }
 
   close(): void {
@@ -83,9 +83,9 @@ export class Certificates {
   }
 
   /** Queues a comparison. They run one at a time, so that older files never replace newer ones. */
-  #look(): Promise<void> {
-    this.#looking = this.#looking.then(() => this.#compare());
-    return this.#looking;
+  #poll(): Promise<void> {
+    this.#polling = this.#polling.then(() => this.#compare());
+    return this.#polling;
   }
 
   async #compare(): Promise<void> {
