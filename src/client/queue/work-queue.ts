@@ -24,6 +24,10 @@ export interface PriorityOptions<V = unknown, K = unknown> extends WorkOptions<V
   readonly strict?: boolean;
 }
 
+/** The result of `answer()`. It is also assignable to `void`, as in 0.3.0. */
+// biome-ignore lint/suspicious/noConfusingVoidType: an intersection with void is assignable to void.
+type AnswerResult = Answered & void;
+
 export interface JobsOptions {
   /** How many jobs may be in flight: taken, but not settled. Default: 10. */
   readonly inHand?: number;
@@ -43,7 +47,7 @@ export interface WorkQueue<V, K = Uint8Array> {
    * Sends a job the JSON value that it awaits, or will await, with `job.waitFor(name)`. The first answer wins.
    * @throws LogError VERSION_CONFLICT for a second answer or after a timeout, NOT_FOUND if the job is done.
    */
-  answer(job: string, name: string, value: unknown, options?: Pick<JobsOptions, 'signal'>): Promise<Answered>;
+  answer(job: string, name: string, value: unknown, options?: Pick<JobsOptions, 'signal'>): Promise<AnswerResult>;
   /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
 }
@@ -105,12 +109,12 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
     name: string,
     value: unknown,
     options: Pick<JobsOptions, 'signal'> = {},
-  ): Promise<Answered> {
+  ): Promise<AnswerResult> {
     checkOptions('answer()', options, { signal: true });
     const { topic, queue } = this.#ref;
     const fields = checkedFields('answerJob', { topic, queue, job, name, value });
     const { wasWaiting } = await this.#host.requests.run('answerJob', fields, options);
-    return { wasWaiting };
+    return { wasWaiting } as AnswerResult;
   }
 
   async *jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {
