@@ -60,7 +60,7 @@ interface Entry {
 type Answer = { readonly value: unknown; readonly timeMs: number } | 'timed-out';
 
 /** What the stream says about the job's waits, by keyOfWait(). The maps grow as events are stored. */
-interface StoredWaits {
+export interface StoredWaits {
   /** The deadline of each wait that has begun, if it has one. */
   readonly deadlines: ReadonlyMap<string, number | undefined>;
   /** The position of each wait that has ended, in the order in which they did. */
@@ -86,6 +86,8 @@ export class JobSteps {
   readonly #stream: StepsStream;
   /** The answer streams, by the name that the job has waited for. */
   readonly #answers = new Map<string, StepsStream>();
+  /** The answer streams in which this attempt has found a timeout. */
+  readonly #timedOut = new Set<StepsStream>();
   readonly #backoff: Backoff;
   readonly #done = new Map<string, unknown>();
   readonly #deadlines = new Map<string, number | undefined>();
@@ -136,7 +138,9 @@ export class JobSteps {
       }
     });
     if (first === undefined) return undefined;
-    return first.text === TIMED_OUT ? 'timed-out' : { value: JSON.parse(first.text), timeMs: first.timeMs };
+    if (first.text !== TIMED_OUT) return { value: JSON.parse(first.text), timeMs: first.timeMs };
+    this.#timedOut.add(this.#answerStream(name));
+    return 'timed-out';
   }
 
   /** Stores a timeout in place of the answer, unless an answer is stored first. @returns whichever counts. */
@@ -189,7 +193,11 @@ export class JobSteps {
       await done;
       // A job that was confirmed after its lease may be a dead letter, which resumes at its last step when redriven.
       if (this.#host.platform.clock.monotonicMs() >= heldUntilMs) return;
-      await Promise.allSettled([this.#stream, ...this.#answers.values()].map((stream) => stream.delete()));
+      // By this order, a node can tell an answer that was used from one that took the place of a deleted timeout.
+      const answers = [...this.#answers.values()].filter((stream) => !this.#timedOut.has(stream));
+      await Promise.allSettled(answers.map((stream) => stream.delete()));
+      await this.#stream.delete();
+      await Promise.allSettled([...this.#timedOut].map((stream) => stream.delete()));
     };
     // The deletion is registered so that drain() waits for it.
     this.#host.oneShots.run(stepsTopicOf(this.#job.topic), forget).catch(() => undefined);

@@ -15,6 +15,7 @@ import {
   type MissingPartition,
   NUMBER_MAX,
   type ResultOf,
+  stepsStreamOf,
   stepsTopicOf,
   TIMED_OUT,
 } from '../../protocol/index.ts';
@@ -154,7 +155,11 @@ export class JobOperations {
     const stream = answerStreamOf(queue, job, question);
     const isFirst = await this.#context.streams.append(stepsTopicOf(name), stream, { value: answer }, 'new');
     // A repeated answer wakes the job too, because the node that stored the first one may have died.
-    if ((await wake(1)).state === 'running') void this.#wakeWhenPostponed(() => wake(1));
+    const after = await wake(1);
+    if (after.state === 'running') void this.#wakeWhenPostponed(() => wake(1));
+    if (after.state === undefined && (await this.#isUnused(stepsTopicOf(name), stepsStreamOf(queue, job), stream))) {
+      throw done();
+    }
     // A caller that got no response repeats its answer, which is not a conflict.
     const first = isFirst ? answer : await this.#firstValueOf(stepsTopicOf(name), stream);
     // The job has finished and deleted the stream.
@@ -165,6 +170,16 @@ export class JobOperations {
         ? `Job ${job} no longer waits for ${JSON.stringify(question)}: the wait has timed out.`
         : `Job ${job} has an answer to ${JSON.stringify(question)} already: the first one counts.`;
     throw new LogError('VERSION_CONFLICT', what, { details });
+  }
+
+  /**
+   * Whether a job that has finished did so without this answer, which may have taken the place of a deleted timeout.
+   * A worker deletes the answers that it has used, then the job's steps, and then its timeouts.
+   */
+  async #isUnused(topic: string, steps: string, answer: string): Promise<boolean> {
+    const exists = async (stream: string): Promise<boolean> =>
+      (await this.#context.streams.streamEnds(topic, stream)) !== undefined;
+    return !(await exists(steps)) && (await exists(answer));
   }
 
   /** The value of the first record of a stream. */
