@@ -9,7 +9,7 @@
  */
 import type { Timers } from '../../base/env.ts';
 import { LogError, shown, TIME_MS_MAX, type WaitEvent } from '../../protocol/index.ts';
-import { checkName, type JobSteps, keyOfWait } from './steps.ts';
+import { checkName, type JobSteps, keyOfWait, type StoredWaits } from './steps.ts';
 
 /** A call of waitFor() or sleep(). */
 export interface WaitCall extends Pick<WaitEvent, 'kind' | 'name'> {
@@ -82,14 +82,16 @@ export class JobWaits {
   }
 
   async #resolveInOrder(calls: readonly Pending[]): Promise<void> {
-    const { deadlines, ends } = await this.#store.storedWaits();
-    const statuses = await Promise.all(
-      calls.map((call) => this.#statusOf(call, deadlines.get(keyOfWait(call)), ends.has(keyOfWait(call)))),
-    );
+    const stored = await this.#storedWaits(calls);
+    const statuses = await Promise.all(calls.map((call) => this.#statusOf(call, stored)));
     const open = statuses.filter(({ end }) => end === undefined);
     const over = statuses.filter(({ end }) => end !== undefined).sort(byOccurrence);
-    await this.#store.storeWaits([...over, ...open].map(({ kind, name, dueMs, end }) => ({ kind, name, dueMs, end })));
-    over.sort((a, b) => ends.get(keyOfWait(a))! - ends.get(keyOfWait(b))!);
+    if (stored !== undefined) {
+      const events = [...over, ...open].map(({ kind, name, dueMs, end }) => ({ kind, name, dueMs, end }));
+      await this.#store.storeWaits(events);
+      const { ends } = stored;
+      over.sort((a, b) => ends.get(keyOfWait(a))! - ends.get(keyOfWait(b))!);
+    }
     for (const [at, { call, value }] of over.entries()) {
       call.resolve({ isOver: true, value });
       // The pause lets the result pass through all then() callbacks between its call and a race.
@@ -98,13 +100,28 @@ export class JobWaits {
     for (const { call, dueMs } of open) call.resolve({ isOver: false, dueMs });
   }
 
-  async #statusOf(call: Pending, storedDueMs: number | undefined, hasEnded: boolean): Promise<Status> {
+  /**
+   * Returns undefined if the worker may not append, and no call has a deadline to store. In 0.3.0, waitFor() needed
+   * only `read`. Such calls resolve in the order of their answers' timestamps.
+   */
+  async #storedWaits(calls: readonly Pending[]): Promise<StoredWaits | undefined> {
+    try {
+      return await this.#store.storedWaits();
+    } catch (error) {
+      const isForbidden = LogError.is(error) && error.code === 'FORBIDDEN';
+      if (isForbidden && calls.every(({ limitMs }) => limitMs === undefined)) return undefined;
+      throw error;
+    }
+  }
+
+  async #statusOf(call: Pending, stored: StoredWaits | undefined): Promise<Status> {
     const { kind, name, limitMs } = call;
+    const storedDueMs = stored?.deadlines.get(keyOfWait(call));
     const nowMs = this.#nowMs();
     const dueMs = limitMs === undefined ? undefined : (storedDueMs ?? Math.min(nowMs + limitMs, TIME_MS_MAX));
     const isDue = dueMs !== undefined && dueMs <= nowMs;
     const status = { call, kind, name, dueMs };
-    if (kind === 'sleep') return isDue || hasEnded ? { ...status, end: 'elapsed' } : status;
+    if (kind === 'sleep') return isDue || stored?.ends.has(keyOfWait(call)) ? { ...status, end: 'elapsed' } : status;
     const answer = (await this.#store.answerTo(name)) ?? (isDue ? await this.#store.timeOut(name) : undefined);
     if (answer === undefined) return status;
     if (answer === 'timed-out') return { ...status, end: answer };

@@ -1,7 +1,9 @@
 /** Sleeps and timeouts of jobs, on a real broker in memory. */
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, type JobInfo, type JobState, utf8 } from '../../../src/client/index.ts';
+import { Streams } from '../../../src/features/streams/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
 
 type Order = Job<string, string>;
@@ -172,6 +174,65 @@ describe('waitFor() with a timeout', () => {
     await isDone();
     for (const id of ids) expect([...seen.get(id)!]).toEqual([await answers.get(id)]);
   });
+});
+
+describe('an answer that is in flight while its job finishes', () => {
+  /** Makes the node call `around` instead of appending the next answer. */
+  function delayAnswer(around: (append: () => Promise<boolean>) => Promise<boolean>): void {
+    const { append } = Streams.prototype;
+    const spy = vi.spyOn(Streams.prototype, 'append').mockImplementationOnce(function (this: Streams, ...given) {
+      return around(() => append.apply(this, given));
+    });
+    onTestFinished(() => spy.mockRestore());
+  }
+
+  test('is refused if the wait has timed out', SLOW, async () => {
+    const { client, queue, id, work, isDone } = await scene();
+    const results: unknown[] = [];
+    delayAnswer(async (append) => {
+      work(async (job) => results.push(await job.waitFor('approval', { timeoutMs: 0 })));
+      await isDone();
+      const isEmpty = async (): Promise<boolean> =>
+        (await listOf(client.admin.listStreams('orders.steps'))).length === 0;
+      await eventually(isEmpty, { what: 'the streams are deleted' });
+      return await append();
+    });
+    await expect(queue.answer(id, 'approval', true)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(results).toEqual([undefined]);
+  });
+
+  test('is acknowledged if the job has used it', SLOW, async () => {
+    const { queue, id, work, isDone } = await scene();
+    const results: unknown[] = [];
+    delayAnswer(async (append) => {
+      const isFirst = await append();
+      work(async (job) => results.push(await job.waitFor('approval', { timeoutMs: 0 })));
+      await isDone();
+      return isFirst;
+    });
+    expect(await queue.answer(id, 'approval', true)).toEqual({ wasWaiting: false });
+    expect(results).toEqual([true]);
+  });
+});
+
+test('as in 0.3.0, a wait without a timeout needs no `append` permission', SLOW, async () => {
+  const { broker, client, queue, id, postponed, isDone } = await scene();
+  await client.admin.setUser({ name: 'reader', work: ['orders'], read: ['orders.steps'] });
+  const { token } = await client.admin.createToken('reader');
+  const results: unknown[] = [];
+  broker
+    .client({ auth: { token } })
+    .topic('orders')
+    .queue('ship')
+    .work(async (job) => {
+      results.push(await Promise.all(['approval'].map(job.waitFor, job)));
+      results.push(await job.sleep('pause', 0).catch(({ code }) => code));
+    });
+  await postponed('waits for "approval"');
+  // Programs for 0.3.0 may use the result as a Promise<void>.
+  await (queue.answer(id, 'approval', true) satisfies Promise<void>);
+  await isDone();
+  expect(results).toEqual([[true], 'FORBIDDEN']);
 });
 
 describe('a race keeps its winner', () => {
