@@ -57,6 +57,28 @@ describe('work queues', () => {
     expect(events).toEqual(['charged', 'yes']);
   });
 
+  test('keep the deadlines of sleeps and timeouts, and the timeouts that have passed', async () => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['sleep', 'wait']);
+    await source.admin.ensureQueue({ topic: 'orders', name: 'mails', steps: true });
+    const handle: Parameters<typeof work>[2] = async (job) => {
+      await job.waitFor('expired', { timeoutMs: 0 });
+      await (job.value === 'sleep' ? job.sleep('pause', DAY_MS) : job.waitFor('approval', { timeoutMs: DAY_MS }));
+    };
+    await work(source, 2, handle);
+    const before = await jobsIn(source);
+    expect(before.map(({ error }) => error)).toEqual(['sleeps in "pause"', 'waits for "approval"']);
+    await scene.save();
+    await scene.restore();
+    expect(await jobsIn(target)).toEqual(before);
+    const late = target.topic('orders').queue('mails').answer(before[0]!.job, 'expired', true);
+    await expect(late).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
+    await scene.us.advance(2 * DAY_MS);
+    await work(target, 2, handle);
+    expect(await jobsIn(target)).toEqual([]);
+  });
+
   test('keep thousands of postponed jobs, which take several pages', async () => {
     await using scene = await Scene.start();
     const values = Array.from({ length: 2_500 }, (_, at) => String(at));
