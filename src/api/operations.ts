@@ -107,6 +107,15 @@ function rulesOf(context: ApiContext): Rules {
         return queues.operations.redriveQueue!(fields);
       },
     },
+    getJob: {
+      handle: async (fields, _signal, { quota }) => {
+        // As for a read, the size is known only afterward, so it throttles the next request.
+        quota?.use('readBytesPerSecond', 0);
+        const job = await queues.operations.getJob!(fields);
+        quota?.useAnyway('readBytesPerSecond', Buffer.byteLength(job.record?.value ?? ''));
+        return job;
+      },
+    },
     findJobs: { hiddenTopic },
     importJobs: {
       hiddenTopic,

@@ -109,6 +109,22 @@ describe('bytes that are read', () => {
     expect(shop.throttleMs('readBytesPerSecond')).toBeGreaterThan(10_000);
   });
 
+  test('count for the value that getJob() returns', async () => {
+    const cluster = await started(['n1']);
+    const owner = cluster.broker('n1');
+    await cluster.createTopic('jobs');
+    const queue = { topic: 'jobs', queue: 'print' };
+    await cluster.wait(owner.run('createQueue', queue));
+    await cluster.wait(append(cluster, 'jobs', ['x'.repeat(50_000)]));
+    await cluster.wait(owner.run('setUser', { user: 'shop', work: ['*'], quota: { readBytesPerSecond: 1_000 } }));
+    const { token } = await cluster.wait(owner.run('createToken', { user: 'shop' }));
+    const shop = await owner.login({ ...REMOTE, token });
+    const { jobs } = await cluster.wait(shop.run('listJobs', { ...queue, state: 'waiting' }));
+    const get = () => cluster.wait(shop.run('getJob', { ...queue, job: jobs[0]!.job }));
+    expect((await get()).record?.valueBytes).toBe(50_000);
+    expect(await failure(get())).toMatchObject({ code: 'OVERLOADED' });
+  });
+
   test('count for jobs too, and a worker above its quota settles what it has', async () => {
     const cluster = await started(['n1']);
     const owner = cluster.broker('n1');
