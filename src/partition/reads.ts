@@ -68,6 +68,12 @@ export type OffsetOutcome =
   | { readonly kind: 'closed' }
   | Unreadable;
 
+export type IndexOutcome =
+  | { readonly kind: 'index'; readonly index: LogIndex }
+  | { readonly kind: 'trimmed' }
+  | { readonly kind: 'closed' }
+  | Unreadable;
+
 export type TermOutcome =
   | { readonly kind: 'term'; readonly term: Term }
   /** The record is no longer stored here. */
@@ -521,6 +527,19 @@ export class Reads {
     return this.#fromDisk(async () => {
       const found = await this.#parts.log.offsetOfTime(timestampMs);
       return { kind: 'offset', offset: Math.min(Math.max(found, this.earliest), this.tail) };
+    });
+  }
+
+  /** The log index of the entry that holds the record at `offset`, which must be below the high watermark. */
+  indexOf(offset: Offset): Promise<IndexOutcome> {
+    const { log, cache } = this.#parts;
+    return this.#fromDisk(async () => {
+      try {
+        return { kind: 'index', index: cache.indexOfOffset(offset) ?? (await log.indexOfOffset(offset)) };
+      } catch (error) {
+        if (error instanceof StorageError && error.code === 'TRIMMED') return { kind: 'trimmed' };
+        throw error;
+      }
     });
   }
 

@@ -26,7 +26,7 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   const notFound = (why: string): LogError =>
     new LogError('NOT_FOUND', `Queue "${queue}" has no job ${id}: ${why}.`, { details: { topic: topic.name } });
   const [inspected] = await inspectJobs(context, topic, partition, queue, [offset]);
-  if (inspected === undefined) throw notFound('no record has been appended at its offset');
+  if (inspected === undefined) throw notFound('its offset lies before the start of the queue or after the last record');
   const { waitsFor, ...job } = inspected;
 
   const missing: MissingJobPart[] = [];
@@ -67,7 +67,7 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   };
 }
 
-/** Asks the leader of a partition for the jobs at these offsets. Offsets past the tail are left out. */
+/** Asks the leader of a partition for the jobs at these offsets. Offsets outside the queue are left out. */
 export async function inspectJobs(
   { env, ask, jobsLevel }: QueueContext,
   topic: CatalogTopic,

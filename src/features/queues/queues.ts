@@ -42,6 +42,7 @@ import { Queues as QueueMachine } from './machine/index.ts';
 import { type MayCreate, QueueOperations } from './operations.ts';
 import { PartitionLeader } from './partition-leader.ts';
 import type { TakeAnswer } from './queue-leader.ts';
+import { withoutEarlierRecords } from './queue-start.ts';
 import type { Slots } from './rate.ts';
 import { expectQueue, queueIn } from './settings.ts';
 import { isQueueChange, QueueChanges } from './versions.ts';
@@ -76,7 +77,10 @@ export class Queues implements Feature {
       'close-queue': (leader, { queue, deletedBy }) => leader.closeDeleted(queue, deletedBy),
       'queue-slots': (leader, { queue }) => leader.expectQueue(queue).allocateSlots(),
       'list-jobs': (leader, { queue, list }) => leader.listJobs(queue, list),
-      'inspect-jobs': (leader, { queue, inspect }) => leader.inspectJobs(queue, inspect),
+      'inspect-jobs': async (leader, { queue, inspect }) => {
+        const { jobs = [] } = await leader.inspectJobs(queue, inspect);
+        return { jobs: await withoutEarlierRecords(context, leader, queue, jobs) };
+      },
       'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),

@@ -274,6 +274,20 @@ test('a job and its list are shown without the record when that is gone', async 
 });
 
 describe('permissions', () => {
+  test('`work` reveals no record from before a queue that starts at the latest record', async () => {
+    await admin.deleteQueue('orders', 'ship');
+    const earlier = await append('order-7', 'never a job');
+    await admin.ensureQueue({ topic: 'orders', name: 'ship', from: 'latest' });
+    const first = await append('order-7');
+    await admin.setPartitions('orders', 2);
+    const added = await append('order-7', 'a pen', 1);
+    await complete(first);
+    await complete(added);
+    const oncall = await userWith('oncall', { work: ['orders'] });
+    await expect(oncall.getJob('orders', 'ship', earlier)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect([...(await find('order-7'))].sort()).toEqual([`${first} completed`, `${added} completed`]);
+  });
+
   test('the results of steps need `read` on the steps topic', async () => {
     const id = await append('order-7');
     await workUntil(
