@@ -1,9 +1,10 @@
 /** The jobs of a work queue in one state. Dead jobs can be retried or dropped individually or by error. */
 import type { JSX } from 'preact';
-import type { JobInfo, JobState } from '../client/browser.ts';
+import type { JobInfo, JobState, ListedJob } from '../client/browser.ts';
 import { count, counted } from './format.ts';
+import { JobActions } from './job-actions.tsx';
 import { useRows } from './polled.ts';
-import { may } from './rights.ts';
+import { may, mayRetry } from './rights.ts';
 import { linkTo, replaceQuery, route } from './route.ts';
 import type { Session } from './session.ts';
 import { Action, type Column, Table, Time, Trouble } from './ui.tsx';
@@ -20,7 +21,8 @@ interface JobsProps extends Session {
   readonly onChanged: () => void;
 }
 
-export function Jobs({ client: { admin }, caller, topic, name, state, total, onChanged }: JobsProps): JSX.Element {
+export function Jobs({ topic, name, state, total, onChanged, ...now }: JobsProps): JSX.Element {
+  const { admin } = now.client;
   const { value, problem, refresh, more } = useRows(
     (signal) => admin.listJobs(topic, name, { state, signal }),
     [admin, topic, name, state],
@@ -28,8 +30,8 @@ export function Jobs({ client: { admin }, caller, topic, name, state, total, onC
   const isDead = state === 'dead';
   const reason = route.value.query.get('reason') ?? '';
   const jobs = reason === '' ? value : value?.filter(({ error }) => error?.includes(reason));
-  const mayRetry = isDead && may(caller, 'manage', topic);
-  const mayDrop = may(caller, 'work', topic);
+
+  const mayDrop = may(now.caller, 'work', topic);
   const done = (): void => {
     refresh();
     onChanged();
@@ -49,29 +51,13 @@ export function Jobs({ client: { admin }, caller, topic, name, state, total, onC
       </>
     );
   const loaded = more === undefined ? '' : ` of the first ${count(value?.length ?? 0)}`;
-  const actions: Column<JobInfo> = {
-    title: 'Actions',
-    cell: ({ job }) => (
-      <span class="buttons">
-        {mayRetry && <Action label="Retry" run={() => admin.redriveQueue(topic, name, { job }).then(done)} />}
-        {mayDrop && (
-          <Action
-            label="Drop"
-            isDestructive
-            question={`No worker will receive job ${job} again. This cannot be undone.`}
-            run={() => admin.dropJobs(topic, name, { job }).then(done)}
-          />
-        )}
-      </span>
-    ),
-  };
   return (
     <>
       <Trouble text={problem} />
       {isDead && value && <Reasons jobs={value} current={reason} loaded={loaded} />}
       {listed > 0 && (
         <p class="buttons">
-          {mayRetry && (
+          {isDead && mayRetry(now.caller, topic) && (
             <Action
               label="Retry all"
               question={<>This delivers {which} to the workers again.</>}
@@ -94,26 +80,45 @@ export function Jobs({ client: { admin }, caller, topic, name, state, total, onC
         more={more}
         empty={reason === '' ? `There are no ${state} jobs.` : `No job${loaded} has this error.`}
         columns={[
+          ...jobColumns<JobInfo>(topic, name, state),
+          ...(TIME_COLUMNS[state] ?? []),
           {
-            title: 'Job',
-            cell: ({ job, partition, offset }) => (
-              <a
-                class="nowrap"
-                href={linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset) })}
-              >
-                {job}
-              </a>
+            title: 'Actions',
+            cell: (job) => (
+              <span class="buttons">
+                <JobActions {...now} topic={topic} queue={name} job={job} onChanged={done} />
+              </span>
             ),
           },
-          { title: 'Attempts', cell: ({ deliveries }) => deliveries, isNumber: true },
-          ...(TIME_COLUMNS[state] ?? []),
-          { title: state === 'postponed' ? 'Reason' : 'Last error', cell: ({ error }) => error ?? '–' },
-          { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
-          actions,
         ]}
       />
     </>
   );
+}
+
+/** The columns that all lists of jobs have. */
+export function jobColumns<Row extends ListedJob>(
+  topic: string,
+  queue: string,
+  state?: JobState,
+): readonly Column<Row>[] {
+  return [
+    {
+      title: 'Job',
+      cell: ({ job }) => (
+        <a class="nowrap" href={linkTo(['queues', topic, queue, job])}>
+          {job}
+        </a>
+      ),
+    },
+    {
+      title: 'Key',
+      cell: ({ key, isKeyUnknown }) => (isKeyUnknown ? <span class="quiet">unknown</span> : (key ?? '–')),
+    },
+    { title: 'Attempts', cell: (job) => (job.state === 'completed' ? '–' : job.deliveries), isNumber: true },
+    { title: state === 'postponed' ? 'Reason' : 'Last error', cell: ({ error }) => error ?? '–' },
+    { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
+  ];
 }
 
 const TIME_COLUMNS: Partial<Record<JobState, readonly Column<JobInfo>[]>> = {

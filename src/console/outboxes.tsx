@@ -42,8 +42,7 @@ export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
         empty={text === '' ? 'No transaction is waiting for a verdict.' : 'No listed transaction matches the filter.'}
         columns={[
           { title: 'Outbox', cell: ({ outbox }) => outbox },
-          { title: 'Ref', cell: ({ ref }) => ref || '–' },
-          { title: 'ID', cell: ({ id }) => id },
+          { title: 'Ref', cell: ({ ref, id }) => <span title={`ID ${id}`}>{ref || id}</span> },
           { title: 'Records', cell: ({ records }) => count(records), isNumber: true },
           { title: 'Prepared', cell: ({ preparedMs }) => <Time ms={preparedMs} /> },
           { title: 'Status', cell: (row) => <Status prepared={row} /> },

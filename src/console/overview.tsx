@@ -142,8 +142,15 @@ function Attention({ problems }: { problems: readonly Problem[] }): JSX.Element 
 }
 
 /** The screen on which an operator can investigate a problem. */
-function remedyOf({ topic, queue, group, node }: Problem): { title: string; path: readonly string[] } | undefined {
+function remedyOf({
+  topic,
+  queue,
+  group,
+  node,
+  schedule,
+}: Problem): { title: string; path: readonly string[] } | undefined {
   if (queue !== undefined && topic !== undefined) return { title: 'View queue', path: ['queues', topic, queue] };
+  if (schedule !== undefined) return { title: 'View schedules', path: ['schedules'] };
   if (group !== undefined) return { title: 'View group', path: ['groups', group] };
   if (topic !== undefined) return { title: 'View partitions', path: ['topics', topic, 'partitions'] };
   return node === undefined ? undefined : { title: 'View nodes', path: ['nodes'] };

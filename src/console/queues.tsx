@@ -3,6 +3,8 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JobState, QueueInfo } from '../client/browser.ts';
 import { capitalized, count, counted, duration, short } from './format.ts';
+import { Job } from './job.tsx';
+import { JobFinder, JobsOfKey } from './job-search.tsx';
 import { Jobs } from './jobs.tsx';
 import { useOverview } from './overview.tsx';
 import { usePolled } from './polled.ts';
@@ -17,8 +19,9 @@ const HIDDEN_TOPIC = '(hidden)';
 const STATES: readonly JobState[] = ['waiting', 'running', 'postponed', 'dead'];
 
 export function Queues(now: Session): JSX.Element {
-  const [, topic, queue] = route.value.path;
+  const [, topic, queue, id] = route.value.path;
   if (topic === undefined || queue === undefined) return <List {...now} />;
+  if (id !== undefined) return <Job key={`${topic}/${queue}/${id}`} {...now} topic={topic} queue={queue} id={id} />;
   return <Queue key={`${topic}/${queue}`} {...now} topic={topic} name={queue} />;
 }
 
@@ -70,6 +73,7 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
     [client],
   );
   const state = STATES.find((one) => one === route.value.query.get('state')) ?? 'dead';
+  const key = route.value.query.get('key');
   const mayManage = may(caller, 'manage', topic);
   const isPartial = (value?.missing?.length ?? 0) > 0;
   return (
@@ -88,23 +92,28 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
       </Heading>
       <Trouble text={problem} />
       {value && <Stalls queue={value} />}
+      {may(caller, 'work', topic) && <JobFinder topic={topic} queue={name} />}
       <Tabs
         tabs={STATES.map((one) => ({
           title: capitalized(one),
           badge: value && `${count(jobsIn(value, one))}${isPartial ? '+' : ''}`,
           href: linkTo(['queues', topic, name], { state: one }),
-          isCurrent: one === state,
+          isCurrent: key === null && one === state,
         }))}
       />
-      <Jobs
-        key={state}
-        {...now}
-        topic={topic}
-        name={name}
-        state={state}
-        total={value ? jobsIn(value, state) : 0}
-        onChanged={refresh}
-      />
+      {key !== null ? (
+        <JobsOfKey key={key} {...now} topic={topic} queue={name} jobKey={key} />
+      ) : (
+        <Jobs
+          key={state}
+          {...now}
+          topic={topic}
+          name={name}
+          state={state}
+          total={value ? jobsIn(value, state) : 0}
+          onChanged={refresh}
+        />
+      )}
       {value && <Numbers queue={value} />}
       {value && mayManage && (
         <p>
@@ -133,8 +142,9 @@ function age(seconds: number): string {
 
 /** Counts the jobs in a state, in the partitions that responded. */
 function jobsIn({ partitions }: QueueInfo, state: JobState): number {
-  const counts = partitions.map(({ lag, held, waiting, leaving, dead = 0 }) => {
-    return { waiting: lag, running: held, postponed: waiting, dead: dead + leaving };
+  const counts = partitions.map(({ jobs, lag, held, waiting, leaving, dead = 0 }) => {
+    // A leader of version 0.3.0 reports no `jobs`.
+    return jobs ?? { waiting: lag, running: held, postponed: waiting, dead: dead + leaving };
   });
   return counts.reduce((sum, row) => sum + row[state], 0);
 }

@@ -5,7 +5,7 @@ import { dateTime, size } from './format.ts';
 import { bestView, type Entry, preview, shownAs, type View } from './record-text.ts';
 import { linkTo } from './route.ts';
 import { save } from './save.ts';
-import { Facts } from './ui.tsx';
+import { Copy, Facts } from './ui.tsx';
 
 const VIEWS: readonly View[] = ['JSON', 'Text', 'Hex'];
 /** How many characters of a value are shown initially and on request. Megabytes of text freeze a browser. */
@@ -66,29 +66,5 @@ export function RecordView({ record, stream }: RecordViewProps): JSX.Element {
         <Copy label="Copy link" text={() => new URL(link, location.href).href} />
       </p>
     </section>
-  );
-}
-
-function Copy({ label, text }: { label: string; text: () => string }): JSX.Element {
-  const [result, setResult] = useState('');
-  const copy = async (): Promise<void> => {
-    try {
-      await navigator.clipboard.writeText(text());
-      setResult('Copied');
-    } catch {
-      // Without TLS, browsers allow clipboard access only on localhost.
-      setResult('The browser denied clipboard access. Copy it manually.');
-    }
-  };
-  return (
-    <>
-      <button type="button" onClick={copy}>
-        {label}
-      </button>
-      {/* The status is outside the button, so that screen readers keep announcing the button's name. */}
-      <span role="status" class="quiet">
-        {result}
-      </span>
-    </>
   );
 }

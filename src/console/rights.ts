@@ -16,6 +16,11 @@ export function mayOnStream(caller: CallerInfo, right: NamedRight, topic: string
   return may(caller, right, topic) || may(caller, right, `${topic}/${stream}`);
 }
 
+/** Whether the caller may send dead jobs back to their own queue. */
+export function mayRetry(caller: CallerInfo, topic: string): boolean {
+  return may(caller, 'work', topic) || may(caller, 'manage', topic);
+}
+
 export function maySeeAll({ admin, monitor }: CallerInfo): boolean {
   return admin === true || monitor === true;
 }

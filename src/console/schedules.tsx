@@ -1,47 +1,87 @@
-/** What runs again and again, with its last and its next run. */
+/** The Schedules screen: each schedule with its status and runs, and the errors of those that fail. */
 import type { JSX } from 'preact';
-import { count, dateTime, duration } from './format.ts';
+import type { ScheduleInfo } from '../client/browser.ts';
+import { ErrorDetails } from './error-details.tsx';
+import { count, duration } from './format.ts';
 import { useList } from './polled.ts';
+import { may } from './rights.ts';
 import type { Session } from './session.ts';
-import { Heading, Table, Trouble } from './ui.tsx';
+import { Action, Heading, State, Table, Time, Trouble } from './ui.tsx';
 
-/** A run begins some time after it was due. */
-const LATE_MS = 60_000;
+const ERRORS_MAX = 20;
 
-export function Schedules({ client }: Session): JSX.Element {
-  const { value, problem } = useList(() => client.schedules(), [client]);
+export function Schedules({ client, caller }: Session): JSX.Element {
+  const { value, problem, refresh } = useList(() => client.schedules(), [client]);
+  // Schedules that need attention come first, so that a long list does not hide them.
+  const rows = value && [...value].sort((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));
+  const failed = (rows ?? []).filter(({ error }) => error !== undefined).slice(0, ERRORS_MAX);
   return (
     <>
       <Heading title="Schedules" />
       <Trouble text={problem} />
       <Table
         label="Schedules"
-        rows={value}
-        empty="There are no schedules. A program makes one with client.schedule()."
+        rows={rows}
+        empty="There are no schedules. Create one with client.schedule()."
         columns={[
           { title: 'Schedule', cell: ({ name }) => name },
+          { title: 'Status', cell: (row) => <Status schedule={row} /> },
           {
-            title: 'Runs',
+            title: 'Timing',
             cell: ({ cron, everyMs, timeZone }) =>
               cron == null ? `every ${duration(everyMs ?? 0)}` : `${cron} ${timeZone}`,
           },
-          { title: 'Last', cell: ({ lastMs }) => (lastMs == null ? '–' : dateTime(lastMs)) },
+          { title: 'Last run', cell: ({ lastMs }) => <Time ms={lastMs} /> },
+          { title: 'Next run', cell: ({ nextMs }) => <Time ms={nextMs} /> },
+          { title: 'Runs', cell: ({ runs }) => count(runs), isNumber: true },
+          { title: 'Last error', cell: ({ failure }) => failure ?? '–' },
           {
-            title: 'Next',
-            cell: ({ nextMs }) =>
-              nextMs < Date.now() - LATE_MS ? (
-                <span class="fair">
-                  <span aria-hidden="true">▲ </span>
-                  {dateTime(nextMs)}: no process runs it
+            title: 'Actions',
+            cell: (row) =>
+              may(caller, 'names', row.name) && (
+                <span class="buttons">
+                  <Action
+                    label="Run now"
+                    question={
+                      needsAttention(row)
+                        ? `This attempts the due run of ${row.name} now.`
+                        : `This adds one run of ${row.name} to the scheduled ones.`
+                    }
+                    run={() => client.runSchedule(row.name).then(refresh)}
+                  />
                 </span>
-              ) : (
-                dateTime(nextMs)
               ),
           },
-          { title: 'So far', cell: ({ runs }) => count(runs), isNumber: true },
-          { title: 'Last error', cell: ({ failure }) => failure ?? '–' },
         ]}
       />
+      {failed.length > 0 && (
+        <section class="card">
+          <h2>Errors</h2>
+          {failed.map(({ name, error, failedAtMs }, at) => (
+            <ErrorDetails key={name} error={error!} isOpen={at === 0}>
+              <strong>{name}</strong>{' '}
+              <span class="quiet">
+                <Time ms={failedAtMs} />
+              </span>
+              <br />
+            </ErrorDetails>
+          ))}
+        </section>
+      )}
+    </>
+  );
+}
+
+function needsAttention({ status }: ScheduleInfo): boolean {
+  return status === 'failing' || status === 'overdue';
+}
+
+function Status({ schedule: { status, requestedMs } }: { schedule: ScheduleInfo }): JSX.Element {
+  return (
+    <>
+      <State name={status} />
+      {status === 'overdue' && <div class="quiet">no process is running it</div>}
+      {requestedMs !== undefined && <div class="quiet">run requested</div>}
     </>
   );
 }

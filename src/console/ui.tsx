@@ -44,6 +44,19 @@ export function Time({ ms }: { ms: number | null | undefined }): JSX.Element {
   return <span class="nowrap">{ms == null ? '–' : dateTime(ms)}</span>;
 }
 
+const TONES: Readonly<Record<string, string>> = {
+  completed: 'good',
+  postponed: 'fair',
+  overdue: 'fair',
+  dead: 'bad',
+  failing: 'bad',
+};
+
+/** The state of a job or a schedule as a colored badge. */
+export function State({ name }: { name: string }): JSX.Element {
+  return <span class={`badge state ${TONES[name] ?? ''}`}>{name}</span>;
+}
+
 export interface Column<Row> {
   readonly title: string;
   readonly cell: (row: Row) => ComponentChildren;
@@ -130,11 +143,13 @@ export interface Field {
   readonly label: string;
   /** The kind of input. The default is 'text'. */
   readonly type?: 'text' | 'number' | 'checkbox' | 'long text';
+  /** The values to choose from, which make the input a drop-down list. */
+  readonly choices?: readonly string[] | undefined;
   readonly value?: string | undefined;
   readonly isRequired?: boolean | undefined;
 }
 
-/** A form's values, trimmed except in long text. A checked checkbox has the value 'on'. */
+/** A form's values, trimmed except for long text and choices. A checked checkbox has the value 'on'. */
 export type Entered = Readonly<Record<string, string>>;
 
 interface ActionProps {
@@ -211,17 +226,19 @@ function Question(props: QuestionProps): JSX.Element {
       onSubmit={(event) => {
         event.preventDefault();
         const entered = [...new FormData(event.currentTarget)].map(([name, value]) => {
-          const isLong = fields.some((field) => field.name === name && field.type === 'long text');
-          return [name, isLong ? String(value) : String(value).trim()];
+          const isVerbatim = fields.some(
+            (field) => field.name === name && (field.type === 'long text' || field.choices),
+          );
+          return [name, isVerbatim ? String(value) : String(value).trim()];
         });
         void onYes(Object.fromEntries(entered));
       }}
     >
       <div>{question}</div>
-      {fields.map(({ name, label: title, type = 'text', value, isRequired }) => (
+      {fields.map(({ name, label: title, type = 'text', ...field }) => (
         <label key={name} class={type === 'checkbox' ? 'check' : ''}>
           {title}
-          <Input {...{ name, type, value, isRequired }} />
+          <Input {...field} name={name} type={type} />
         </label>
       ))}
       {typed !== undefined && (
@@ -248,8 +265,18 @@ function Question(props: QuestionProps): JSX.Element {
   );
 }
 
-function Input({ name, type, value, isRequired }: Omit<Field, 'label'>): JSX.Element {
+function Input({ name, type, choices, value, isRequired }: Omit<Field, 'label'>): JSX.Element {
   const common = { name, required: isRequired === true, autocomplete: 'off' };
+  if (choices)
+    return (
+      <select name={name}>
+        {choices.map((choice) => (
+          <option key={choice} value={choice}>
+            {choice}
+          </option>
+        ))}
+      </select>
+    );
   if (type === 'long text') return <textarea {...common} rows={5} defaultValue={value} />;
   if (type === 'checkbox') return <input {...common} type="checkbox" defaultChecked={value === 'on'} />;
   if (type === 'number') return <input {...common} type="number" min={0} step="any" defaultValue={value} />;
@@ -296,5 +323,29 @@ export function Tabs({ tabs }: { tabs: readonly Tab[] }): JSX.Element {
         </a>
       ))}
     </nav>
+  );
+}
+
+export function Copy({ label, text }: { label: string; text: () => string }): JSX.Element {
+  const [result, setResult] = useState('');
+  const copy = async (): Promise<void> => {
+    try {
+      await navigator.clipboard.writeText(text());
+      setResult('Copied');
+    } catch {
+      // Without TLS, browsers allow clipboard access only on localhost.
+      setResult('The browser denied clipboard access. Copy it manually.');
+    }
+  };
+  return (
+    <>
+      <button type="button" onClick={copy}>
+        {label}
+      </button>
+      {/* The status is outside the button, so that screen readers keep announcing the button's name. */}
+      <span role="status" class="quiet">
+        {result}
+      </span>
+    </>
   );
 }

@@ -68,7 +68,7 @@ test('a value is shown as what it is', () => {
   // The cut falls into a character.
   expect(preview(bytes(`${'a'.repeat(239)}é`))).toMatch(/^a{239}/);
   expect(preview(Uint8Array.of(0xff, 1, 2, 3, 4))).toBe('5 bytes: ff 01 02 03 04');
-  // A broken end that was not cut, and a number.
+  // Invalid UTF-8 at the end of a whole value is binary, and so is an encoded number.
   expect(preview(Uint8Array.of(0x61, 0xff))).toBe('2 bytes: 61 ff');
   expect([preview(Uint8Array.of(0, 0, 0, 5)), bestView(Uint8Array.of(0, 0, 0, 5))]).toEqual([
     '4 bytes: 00 00 00 05',

@@ -5,7 +5,7 @@ test.each([
   ['', { last: 100 }],
   ['earliest', 'earliest'],
   ['1504', { offset: 1_504 }],
-  // As the console shows it.
+  // The console displays offsets in this form.
   ['1,504', { offset: 1_504 }],
   ['2020-12-21 14:00', { timestamp: new Date(2020, 11, 21, 14).getTime() }],
   ['2020-12-21', { timestamp: new Date(2020, 11, 21).getTime() }],

@@ -119,6 +119,86 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await expectUsable(page);
   });
 
+  test('finds a dead job by its key, shows its whole error, and retries it', async () => {
+    await createDeadJobs('mails', 3, new Reject('fetch failed', { cause: new RangeError('port out of range') }));
+    const [, id] = await jobsOf('mails', 'dead');
+    const page = await open('queues/mails/work', PHONE);
+    await page.getByLabel('Job ID or key').fill('key-1');
+    await page.keyboard.press('Enter');
+    await page.getByText('Found 1 job with the key “key-1”.').waitFor();
+    await page.getByRole('link', { name: id! }).click();
+    await page.getByText(/at .*console-on-call.*Caused by: RangeError: port out of range/s).waitFor();
+    await page.getByRole('region', { name: 'Value' }).getByText('"n": 1').waitFor();
+    expect(new URL(page.url()).hash).toBe(`#/queues/mails/work/${id}`);
+    await expectUsable(page);
+    await page.getByRole('button', { name: 'Retry' }).click();
+    await page.getByText('Waits for a worker.').waitFor();
+    expect(await jobsOf('mails', 'waiting')).toEqual([id]);
+    await page.getByRole('button', { name: 'Drop' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click();
+    await page.getByText('A worker has completed this job, or it was dropped.').waitFor();
+    expect(await jobsOf('mails', 'waiting')).toEqual([]);
+  });
+
+  test('runs a postponed job now, answers it, and shows its steps', async () => {
+    await client.admin.createTopic({ name: 'refunds' });
+    await client.admin.ensureQueue({ topic: 'refunds', name: 'work', steps: true, backoffMs: [3_600_000] });
+    const refunds = client.topic('refunds', utf8);
+    let answer: unknown;
+    const worker = refunds.queue('work').work(
+      async (job) => {
+        await job.step('reserve', () => ({ reservation: 'R-77' }));
+        if (job.deliveries === 1) throw new Error('the bank is closed');
+        answer = await job.waitFor('approval');
+        await job.sleep('cool-off', 3_600_000);
+      },
+      { onFailed: () => undefined },
+    );
+    onTestFinished(() => worker.drain());
+    await refunds.append({ value: '500' });
+    await eventually(async () => (await jobsOf('refunds', 'postponed')).length === 1, { what: 'the failure' });
+    const page = await open('queues/refunds/work');
+    await page.getByLabel('Job ID or key').fill((await jobsOf('refunds', 'postponed'))[0]!);
+    await page.keyboard.press('Enter');
+    await page.getByRole('listitem').getByText('{"reservation":"R-77"}').waitFor();
+    await page.getByRole('button', { name: 'Run now' }).click();
+    await page.getByText('Waits for an answer to “approval”.').waitFor();
+
+    await page.getByRole('button', { name: 'Answer' }).click();
+    const dialog = page.getByRole('dialog');
+    await dialog.getByLabel('Value as JSON').fill('yes');
+    await dialog.getByRole('button', { name: 'Answer' }).click();
+    await dialog.getByText('The value must be JSON').waitFor();
+    await dialog.getByLabel('Value as JSON').fill('{"ok":true}');
+    await dialog.getByRole('button', { name: 'Answer' }).click();
+    await page.getByText('Sleeping in “cool-off” until').waitFor();
+    await page.getByText('Runs again at').waitFor();
+    expect(answer).toEqual({ ok: true });
+    expect(await page.getByRole('button', { name: 'Run now' }).count()).toBe(0);
+  });
+
+  test('says that a job does not exist', async () => {
+    await createDeadJobs('few', 1, new Reject('no'));
+    const [id] = await jobsOf('few', 'dead');
+    const page = await open(`queues/few/work/${id}99`);
+    await page.getByRole('alert').getByText('has no job').waitFor();
+  });
+
+  test('runs a schedule now, and links from the overview to its whole error', async () => {
+    const schedule = await client.schedule('payouts', { everyMs: 365 * 86_400_000 }, () => {
+      throw new Error('upload failed', { cause: new RangeError('file too large') });
+    });
+    onTestFinished(() => schedule.stop());
+    const page = await open('schedules');
+    await page.getByRole('button', { name: 'Run now' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Run now' }).click();
+    await page.getByRole('row', { name: 'payouts' }).getByText('failing').waitFor();
+    await page.getByRole('link', { name: 'Overview' }).click();
+    await page.getByRole('link', { name: 'View schedules' }).click();
+    await page.getByText('Caused by: RangeError: file too large').waitFor();
+    await expectUsable(page);
+  });
+
   test('commits one transaction of an outbox and rolls back another', async () => {
     await client.admin.createTopic({ name: 'sales' });
     const outbox = client.outbox('checkout', { check: () => 'rollback', checkAfterMs: 3_600_000 });

@@ -15,7 +15,7 @@ import { LiveCluster } from './support/live-cluster.ts';
 const executablePath = findChromium();
 if (executablePath === undefined) process.stderr.write('test/e2e/console.long.test.ts skipped: there is no Chromium\n');
 
-/** Pictures are written: charts and problems need something to show. */
+/** Whether the run writes the manual's pictures, whose charts need some traffic first. */
 const forDocs = process.env.UPDATE_DOCS === '1';
 
 describe.skipIf(executablePath === undefined)('the console', () => {
@@ -55,7 +55,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.evaluate(`location.hash = ${JSON.stringify(`/${path}`)}`);
     await page.locator('main').getByText(ready, { exact: true }).first().waitFor();
     await expectUsable(page);
-    // For docs/console.md.
+    // The picture appears in docs/console.md.
     if (name !== undefined && forDocs) {
       await page.screenshot({ path: `docs/pictures/console-${name}.png` });
     }
@@ -70,6 +70,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await using overview = await open('');
     await overview.page.goto(cluster.httpUrl('n1'));
     expect(overview.page.url()).toBe(`${cluster.httpUrl('n1')}/console/`);
+    const refund = await createRefund(client);
     const screens: readonly (readonly [path: string, ready: string, picture?: string])[] = [
       ['', 'orders', 'overview'],
       ['topics', 'orders', 'topics'],
@@ -82,6 +83,8 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       ['groups/billing', 'Delete group', 'group'],
       ['queues', 'send'],
       ['queues/mail/send', 'Delete queue', 'queue'],
+      [`queues/refunds/pay/${refund}`, 'Attempt 1', 'job'],
+      ['queues/mail/send?key=ann', 'dead'],
       ['topics/mail/later', 'Cancel delivery'],
       ['schedules', 'report'],
       ['outboxes', 'Roll back'],
@@ -91,7 +94,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     ];
     for (const [path, ready, name] of screens) await look(overview, path, ready, name);
     await overview.expectSafe();
-  }, 120_000);
+  }, 300_000);
 
   test('filters records, shows new ones as they come, and pauses', async () => {
     await using records = await open('topics/orders/records?from=earliest');
@@ -269,12 +272,12 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       await page.getByText('Problems, charts and rates require the “monitor” permission.').waitFor();
       const kept = (await page.evaluate('JSON.stringify(sessionStorage)')) as string;
       expect([kept.includes('ld_'), kept.includes(token)]).toEqual([true, false]);
-      // Who has one right sees what it covers, and no other buttons.
+      // A user with one permission sees what it covers, and no other buttons.
       await page.getByRole('link', { name: 'Topics' }).click();
       await page.getByRole('link', { name: 'orders' }).click();
       await page.getByText('No records to show.').waitFor();
       expect(await page.getByRole('button', { name: 'Append record' }).count()).toBe(0);
-      // Until the right is gone again.
+      // A button appears with its permission, and disappears when that is revoked.
       await admin.setUser({ name: 'shop', read: ['orders'], append: ['orders'] });
       await page.getByRole('button', { name: 'Append record' }).waitFor();
       await admin.setUser({ name: 'shop', read: ['orders'] });
@@ -286,7 +289,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       await watched.expectSafe();
       await page.context().close();
 
-      // As `logdrive console` opens it.
+      // This link has the form that `logdrive console` opens.
       const link = await admin.createSession({ expiresInMs: 60_000 });
       const linked = await openConsole(browser, `${url}#token=${link.token}`);
       await linked.page.getByRole('heading', { name: 'Overview' }).waitFor();
@@ -375,7 +378,7 @@ const ONE_RIGHT = {
     },
   },
   writer: { rights: { append: ['orders'] }, screens: { 'topics/orders': 'needs the right `read`' } },
-  worker: { rights: { work: ['mail'] }, screens: { 'queues/mail/send': 'no such address' } },
+  worker: { rights: { work: ['mail'] }, screens: { 'queues/mail/send': 'Retry all' } },
   owner: { rights: { manage: ['mail'] }, screens: { 'queues/mail/send': 'Delete queue' } },
   member: {
     rights: { names: ['billing', 'report'] },
@@ -428,7 +431,30 @@ async function fill(client: Client): Promise<void> {
   await admin.deleteToken('shop', MARKUP).catch(() => undefined);
 }
 
-/** Three minutes of a shop. */
+/** Creates a job that has failed once, has run a step, and waits for an answer. Returns its id. */
+async function createRefund(client: Client): Promise<string> {
+  await client.admin.createTopic({ name: 'refunds' });
+  await client.admin.ensureQueue({ topic: 'refunds', name: 'pay', steps: true, backoffMs: [100] });
+  const refunds = client.topic('refunds', utf8);
+  await refunds.append({ key: 'order-9041', value: '{"order":9041,"amount":129.5}' });
+  const failure = new TypeError('fetch failed', { cause: 'connect ECONNREFUSED 127.0.0.1:8443' });
+  // The picture in the manual must not show the paths of this machine.
+  failure.stack = 'TypeError: fetch failed\n    at async askManager (file:///app/refunds.js:31:3)';
+  const worker = refunds.queue('pay').work(
+    async (job) => {
+      await job.step('reserve', () => (forDocs ? { reservation: 'R-77' } : MARKUP));
+      if (job.deliveries === 1) throw failure;
+      await job.waitFor('approval', { timeoutMs: 3 * 86_400_000 });
+    },
+    { onFailed: () => undefined },
+  );
+  const load = () => client.admin.getJob('refunds', 'pay', { key: 'order-9041' });
+  await eventually(async () => (await load()).waitsFor?.kind === 'answer', { what: 'the wait for approval' });
+  await worker.drain();
+  return (await load()).job;
+}
+
+/** Produces three minutes of a shop's traffic. */
 async function work(client: Client): Promise<void> {
   const producer = client.topic('orders', utf8).producer();
   const endMs = performance.now() + 180_000;

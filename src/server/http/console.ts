@@ -1,6 +1,6 @@
 /**
  * Serves the console: three files that the build has made, read once at the start. No part of a request becomes a path.
- * The page gets no rights from this: it uses the same API as every other client.
+ * The page gets no permissions from this: it uses the same API as every other client.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -10,11 +10,11 @@ import { gzip } from 'node:zlib';
 import type { OpenRoute } from './exchange.ts';
 import { acceptedOf, hasTag } from './values.ts';
 
-/** In another thread: appends go on meanwhile. */
+/** Compression runs in the thread pool, so that it does not delay appends. */
 const compress = promisify<Buffer, Buffer>(gzip);
 
 export const CONSOLE_PATH = '/console/';
-/** From this module to dist/console: in the bundles for the command line and CommonJS, in dist/src, in the sources. */
+/** The paths to dist/console from the command-line bundle, the CommonJS bundle, dist/src, and the sources. */
 const FOLDERS = ['../console/', '../../console/', '../../../console/', '../../../dist/console/'];
 const FILES = {
   '': { name: 'index.html', type: 'text/html; charset=utf-8' },
@@ -23,7 +23,7 @@ const FILES = {
 } as const;
 
 const HEADERS = {
-  // A browser asks each time, and gets the file only if it has changed.
+  // A browser revalidates on every load, and gets the file only if it has changed.
   'cache-control': 'no-cache',
   'referrer-policy': 'no-referrer',
   'content-security-policy': [
@@ -39,7 +39,7 @@ const HEADERS = {
   ].join('; '),
 } as const;
 
-/** None: the build has no console. */
+/** Returns the console's routes, or none if the build has no console. */
 export function consoleRoutes(): readonly OpenRoute[] {
   const folder = FOLDERS.map((path) => fileURLToPath(new URL(path, import.meta.url))).find((path) =>
     existsSync(`${path}${FILES['app.js'].name}`),
@@ -61,7 +61,7 @@ export function consoleRoutes(): readonly OpenRoute[] {
     };
     return { url, show };
   });
-  // Relative, for a proxy that serves the node below a path.
+  // The redirect is relative, because a proxy may serve the node below a path.
   const entries = ['/', CONSOLE_PATH.slice(0, -1)];
   const show: OpenRoute['show'] = (_request, reply) => reply.code(302).header('location', CONSOLE_PATH.slice(1)).send();
   return [...entries.map((url) => ({ url, show })), ...files];

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import type { Browser, Page } from 'playwright-core';
 import { expect } from 'vitest';
 
-/** As a name, key, value, header or id. It would run, load or send something wherever it becomes markup. */
+/** A string for names, keys, values, headers and ids. It would run or load something if it were rendered as HTML. */
 export const MARKUP = `"><img src=x onerror=alert(1)><script src="/stranger.js"></script><b>K-7</b>`;
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -57,7 +57,7 @@ export async function openConsole(browser: Browser, url: string, options: PageOp
 
 /** Fails with each violation of the rules for accessible pages, and if the page is wider than its window. */
 export async function expectUsable(page: Page): Promise<void> {
-  // Through the debugger, which the policy of the page does not concern.
+  // The script runs through the debugger, which the Content-Security-Policy does not restrict.
   await page.evaluate(AXE);
   const violations = (await page.evaluate(`
     axe.run(document, { resultTypes: ['violations'] }).then(({ violations }) =>

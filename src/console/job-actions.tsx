@@ -1,0 +1,78 @@
+/** The buttons that retry, run, answer or drop one job. */
+import type { JSX } from 'preact';
+import type { JobDetails } from '../client/browser.ts';
+import { may, mayRetry } from './rights.ts';
+import type { Session } from './session.ts';
+import { Action, type Entered } from './ui.tsx';
+
+/** How far a sleeping job's due time may be from its deadline, because workers postpone by a relative delay. */
+const SLEEP_SLACK_MS = 10_000;
+
+export interface JobRef {
+  readonly topic: string;
+  readonly queue: string;
+  readonly id: string;
+}
+
+interface JobActionsProps extends Session, Omit<JobRef, 'id'> {
+  /** A row of a list has no `waitsFor` or `steps`, so it gets neither Answer nor Run now. */
+  readonly job: JobDetails;
+  readonly onChanged: () => void;
+}
+
+export function JobActions({ client, caller, topic, queue, job, onChanged }: JobActionsProps): JSX.Element {
+  const { admin } = client;
+  const { job: id, state, waitsFor } = job;
+  const mayWork = may(caller, 'work', topic);
+  /** Refreshes the screen, and fails if the job had left its state before the request arrived. */
+  const expectChange = (changed: number | boolean): void => {
+    onChanged();
+    if (!changed) throw new Error(`Job ${id} is no longer ${state}, so nothing was changed.`);
+  };
+  const answer = async ({ name = '', value = '' }: Entered): Promise<void> => {
+    await client.topic(topic).queue(queue).answer(id, name, parseAnswer(value));
+    onChanged();
+  };
+  return (
+    <>
+      {state === 'dead' && mayRetry(caller, topic) && (
+        <Action label="Retry" run={() => admin.redriveQueue(topic, queue, { job: id }).then(expectChange)} />
+      )}
+      {waitsFor?.kind === 'time' && mayWork && !isSleeping(job) && (
+        <Action label="Run now" run={() => admin.runJob(topic, queue, id).then(expectChange)} />
+      )}
+      {waitsFor?.kind === 'answer' && mayWork && (
+        <Action
+          label="Answer"
+          question="The job continues with this value. An answer cannot be changed afterwards."
+          fields={[
+            { name: 'name', label: 'Name', choices: waitsFor.names },
+            { name: 'value', label: 'Value as JSON', type: 'long text', isRequired: true },
+          ]}
+          run={answer}
+        />
+      )}
+      {state !== 'completed' && mayWork && (
+        <Action
+          label="Drop"
+          isDestructive
+          question={`This drops 1 job, ${id}. No worker will receive it again. It cannot be undone.`}
+          run={() => admin.dropJobs(topic, queue, { job: id }).then(expectChange)}
+        />
+      )}
+    </>
+  );
+}
+
+/** Whether the job is postponed until the end of a sleep, which running it now would not shorten. */
+function isSleeping({ steps = [], dueMs = 0 }: JobDetails): boolean {
+  return steps.some(({ kind, untilMs = 0 }) => kind === 'sleep' && Math.abs(untilMs - dueMs) < SLEEP_SLACK_MS);
+}
+
+function parseAnswer(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new Error('The value must be JSON, such as true, "yes" or {"approved": true}.', { cause });
+  }
+}

@@ -1,0 +1,105 @@
+/** The history of a job: its failed attempts with their errors, and the timeline of its steps. */
+import type { JSX } from 'preact';
+import { summarizeError } from '../base/error-info.ts';
+import type { JobDetails } from '../client/browser.ts';
+import { ErrorDetails } from './error-details.tsx';
+import { count, dateTime } from './format.ts';
+import { Time } from './ui.tsx';
+
+type JobStep = NonNullable<JobDetails['steps']>[number];
+
+export function Failures({ job }: { job: JobDetails }): JSX.Element | null {
+  const { attempts = [], hasEarlierAttempts, error, state } = job;
+  if (attempts.length === 0) {
+    // Without stored attempts, the queue still has the start of the last error, or the reason for a postponement.
+    if (error == null || job.waitsFor?.kind === 'answer') return null;
+    return (
+      <section class="card">
+        <h2>{state === 'postponed' ? 'Reason' : 'Last error'}</h2>
+        <pre>{error}</pre>
+      </section>
+    );
+  }
+  return (
+    <section class="card">
+      <h2>
+        Failed attempts{' '}
+        <span class="quiet">newest first{hasEarlierAttempts && `, only the last ${count(attempts.length)}`}</span>
+      </h2>
+      {[...attempts].reverse().map(({ timeMs, delivery, worker, error: thrown }, at) => (
+        <ErrorDetails key={`${timeMs} ${delivery}`} error={thrown} isOpen={at === 0}>
+          <strong>Attempt {delivery}</strong>{' '}
+          <span class="quiet">
+            <Time ms={timeMs} /> on <bdi>{worker}</bdi>
+          </span>
+          <br />
+        </ErrorDetails>
+      ))}
+    </section>
+  );
+}
+
+interface TimelineEvent {
+  readonly timeMs: number;
+  readonly text: string;
+  readonly tone?: 'good' | 'fair' | 'bad';
+  readonly detail?: string | undefined;
+}
+
+export function Timeline({ job, topic }: { job: JobDetails; topic: string }): JSX.Element {
+  return (
+    <section class="card">
+      <h2>Timeline</h2>
+      <ol class="timeline">
+        {eventsOf(job).map(({ timeMs, text, tone, detail }, at) => (
+          <li key={at} data-tone={tone}>
+            <span class="quiet">
+              <Time ms={timeMs} />
+            </span>
+            <div>
+              {text}
+              {detail !== undefined && <pre>{detail}</pre>}
+            </div>
+          </li>
+        ))}
+      </ol>
+      {job.areResultsHidden && <p class="quiet">Results require the “read” permission on {topic}.steps.</p>}
+      {job.state === 'completed' && <p class="quiet">Steps are deleted when their job completes.</p>}
+    </section>
+  );
+}
+
+function eventsOf({ record, steps = [], attempts = [], deadSinceMs }: JobDetails): readonly TimelineEvent[] {
+  const events = steps.map(eventOf);
+  // The steps keep their stored order, because their times may come from the clocks of different leaders.
+  for (const { timeMs, delivery, error } of attempts) {
+    const failure = { timeMs, text: `Attempt ${delivery} failed`, tone: 'bad', detail: summarizeError(error) } as const;
+    events.splice(events.findLastIndex((event) => event.timeMs <= timeMs) + 1, 0, failure);
+  }
+  if (record !== undefined) events.unshift({ timeMs: record.timestampMs, text: 'Created' });
+  if (deadSinceMs != null) events.push({ timeMs: deadSinceMs, text: 'Dead-lettered', tone: 'bad' });
+  return events;
+}
+
+function eventOf({ kind, timeMs, name, delivery, untilMs, end, result, isCut }: JobStep): TimelineEvent {
+  const detail = isCut ? `${result}… (truncated)` : result;
+  const until = untilMs == null ? '' : ` until ${dateTime(untilMs)}`;
+  switch (kind) {
+    case 'attempt':
+      return { timeMs, text: `Attempt ${delivery} started` };
+    case 'step':
+      return { timeMs, text: `Step “${name}” completed`, tone: 'good', detail };
+    case 'answer':
+      return { timeMs, text: `Answer to “${name}” received`, tone: 'good', detail };
+    case 'sleep':
+      return end == null
+        ? { timeMs, text: `Sleeping in “${name}”${until}`, tone: 'fair' }
+        : { timeMs, text: `Sleep “${name}” ended` };
+    case 'wait':
+      if (end == null) return { timeMs, text: `Waiting for “${name}”${until}`, tone: 'fair' };
+      return {
+        timeMs,
+        text: end === 'timed-out' ? `Wait for “${name}” timed out` : `Resumed with the answer to “${name}”`,
+      };
+  }
+}

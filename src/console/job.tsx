@@ -1,0 +1,162 @@
+/** The page of one job: its state, what it waits for, its history and its record, with the actions on it. */
+import type { JSX } from 'preact';
+import { useMemo } from 'preact/hooks';
+import type { JobDetails } from '../client/browser.ts';
+import { count, counted, dateTime, size } from './format.ts';
+import { JobActions, type JobRef } from './job-actions.tsx';
+import { Failures, Timeline } from './job-history.tsx';
+import { usePolled } from './polled.ts';
+import { bestView, shownAs } from './record-text.ts';
+import { may } from './rights.ts';
+import { linkTo } from './route.ts';
+import type { Session } from './session.ts';
+import { Copy, Facts, Heading, State, Time, Trouble } from './ui.tsx';
+
+/** Poll intervals by state. A job that is about to change is polled more often. */
+const POLL_MS = { waiting: 2_000, running: 2_000, postponed: 5_000, dead: 10_000, completed: 30_000 };
+const VALUE_CHARS_MAX = 20_000;
+
+export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element {
+  const { admin } = now.client;
+  const {
+    value: job,
+    problem,
+    refresh,
+  } = usePolled(
+    (signal) => admin.getJob(topic, queue, id, { signal }),
+    ({ state }) => POLL_MS[state],
+    [admin],
+  );
+  const link = new URL(linkTo(['queues', topic, queue, id]), `${location.origin}${location.pathname}`).href;
+  return (
+    <>
+      <Heading title={`Job ${id}`}>
+        {job && <State name={job.state} />}
+        <p class="quiet">
+          {job?.key != null && (
+            <>
+              key <strong>{job.key}</strong>,{' '}
+            </>
+          )}
+          in queue <a href={linkTo(['queues', topic, queue])}>{queue}</a> of{' '}
+          <a href={linkTo(['topics', topic])}>{topic}</a>
+        </p>
+      </Heading>
+      <Trouble text={problem} />
+      {job === undefined ? (
+        <p class="quiet loading">Loading…</p>
+      ) : (
+        <>
+          <p role="status" class="summary">
+            {summaryOf(job)}
+          </p>
+          <div class="buttons">
+            <JobActions {...now} topic={topic} queue={queue} job={job} onChanged={refresh} />
+            <Copy label="Copy link" text={() => link} />
+          </div>
+          {job.missing?.map(({ part, reason }) => (
+            <Trouble key={part} text={`Incomplete ${part}: ${reason}.`} />
+          ))}
+          <div class="split">
+            <div class="column">
+              <Failures job={job} />
+              <Timeline job={job} topic={topic} />
+            </div>
+            <div class="column">
+              <Details job={job} topic={topic} mayRead={may(now.caller, 'read', topic)} />
+              {job.record && <Value record={job.record} />}
+            </div>
+          </div>
+        </>
+      )}
+    </>
+  );
+}
+
+/** Says in one sentence where the job stands, and what it waits for. */
+function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries }: JobDetails): string {
+  if (waitsFor?.kind === 'answer') {
+    const names = waitsFor.names.map((name) => `“${name}”`).join(' or ');
+    return `Waits for an answer to ${names}${waitsFor.untilMs == null ? '' : `, until ${dateTime(waitsFor.untilMs)}`}.`;
+  }
+  if (waitsFor?.kind === 'time') return `Runs again at ${dateTime(waitsFor.untilMs)}.`;
+  if (waitsFor?.kind === 'worker') {
+    const { isPaused, workers, ahead } = waitsFor;
+    const position = ahead === 0 ? '' : `, behind ${counted(ahead, 'job')} in its partition`;
+    if (isPaused) return `Waits for the paused queue to resume${position}.`;
+    return `Waits for a worker${position}. ${workers === 0 ? 'No worker is' : `${counted(workers, 'worker')} ${workers === 1 ? 'is' : 'are'}`} connected.`;
+  }
+  if (state === 'running') return `Attempt ${count(deliveries)} is running${worker == null ? '' : ` on ${worker}`}.`;
+  if (state === 'dead')
+    return `Dead${deadSinceMs == null ? '' : ` since ${dateTime(deadSinceMs)}`}. It runs again only if you retry it.`;
+  return state === 'completed' ? 'A worker has completed this job, or it was dropped.' : `This job is ${state}.`;
+}
+
+function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayRead: boolean }): JSX.Element {
+  const { key, isKeyUnknown, state, deliveries, worker, partition, offset, record } = job;
+  const position = `partition ${partition}, offset ${count(offset)}`;
+  const href = linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset) });
+  const headers = record?.headers.map((header) => {
+    return [header.key, `${header.value}${record.encoding === 'base64' ? ' (base64)' : ''}`] as const;
+  });
+  return (
+    <section class="card">
+      <h2>Details</h2>
+      <Facts
+        rows={[
+          ['Key', isKeyUnknown ? 'unknown' : (key ?? '–')],
+          ['Created', <Time key="created" ms={record?.timestampMs} />],
+          // The queue forgets the attempts and the worker of a completed job.
+          ...(state === 'completed'
+            ? []
+            : ([
+                ['Attempts used', count(deliveries)],
+                ['Last worker', worker ?? '–'],
+              ] as const)),
+          [
+            'Record',
+            mayRead ? (
+              <a key="record" href={href}>
+                {position}
+              </a>
+            ) : (
+              position
+            ),
+          ],
+        ]}
+      />
+      {headers !== undefined && headers.length > 0 && (
+        <>
+          <h2>Headers</h2>
+          <Facts rows={headers} />
+        </>
+      )}
+    </section>
+  );
+}
+
+function Value({ record }: { record: NonNullable<JobDetails['record']> }): JSX.Element {
+  const { encoding, value, valueBytes, isCut } = record;
+  const text = useMemo(() => {
+    const bytes =
+      encoding === 'utf8'
+        ? new TextEncoder().encode(value)
+        : Uint8Array.from(atob(value), (char) => char.charCodeAt(0));
+    return shownAs(bestView(bytes), bytes, VALUE_CHARS_MAX);
+  }, [encoding, value]);
+  const mayBeCut = isCut === true || valueBytes > VALUE_CHARS_MAX || text.length > VALUE_CHARS_MAX;
+  return (
+    <section class="card">
+      <h2>
+        Value{' '}
+        <span class="quiet">
+          {size(valueBytes)}
+          {mayBeCut && ', may be truncated: see the record'}
+        </span>
+      </h2>
+      <section class="value" aria-label="Value" tabIndex={0}>
+        <pre>{text}</pre>
+      </section>
+    </section>
+  );
+}
