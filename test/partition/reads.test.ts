@@ -110,7 +110,7 @@ describe('a read', () => {
   test('of a stream ends as trimmed where the log has nothing any more', async () => {
     const { reads } = bench([], {
       firstOffset: 2,
-      streams: { row: () => undefined, places: async () => [], firstOf: () => 0 },
+      streams: { row: () => undefined, entries: async () => [], firstOf: () => 0 },
     });
     expect(await reads.readStream(Buffer.from('a'), 1, 1)).toEqual({ kind: 'trimmed' });
     expect(await reads.readStream(Buffer.from('a'), 2, 1)).toMatchObject({ kind: 'batches', nextOffset: 3 });

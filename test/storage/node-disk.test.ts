@@ -61,7 +61,7 @@ describe('a short write', () => {
     shorten(() => 0);
     await expect(file.write(0, chunks)).rejects.toMatchObject({
       code: 'IO',
-      message: expect.stringContaining('nothing'),
+      message: expect.stringContaining('no bytes were'),
     });
   });
 });
