@@ -3,7 +3,7 @@
  * all are at their end.
  */
 import type { TimerHandle } from '../../base/env.ts';
-import { LogError, type TopicInfo, type StartAt as WireStartAt } from '../../protocol/index.ts';
+import { LogError, partitionOfKey, type TopicInfo, type StartAt as WireStartAt } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { abortedError, closedError } from '../connection/operation.ts';
@@ -220,7 +220,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     try {
       const topic = await (mayBeOld ? directory.lookup(this.topicName) : directory.refresh(this.topicName));
       const all = topic.partitions.map(({ partition }) => partition);
-      const partitions = [...new Set(this.#options.partitions ?? all)];
+      const partitions = [...new Set(this.#chosenIn(topic) ?? all)];
       const missing = partitions.find((partition) => !all.includes(partition));
       if (missing !== undefined) {
         throw noPartition(topic.name, missing);
@@ -266,6 +266,12 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     }
   }
 
+  /** The partitions to read, or undefined for all. A recreated topic may keep a stream in another partition. */
+  #chosenIn({ partitions }: TopicInfo): readonly number[] | undefined {
+    if (this.#stream === undefined) return this.#options.partitions;
+    return [partitionOfKey(new TextEncoder().encode(this.#stream), partitions.length)];
+  }
+
   #newReader(
     topic: TopicInfo,
     partition: number,
@@ -283,9 +289,9 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
 
   /** Also reads partitions that were added to the topic, unless the application chose some. */
   #onTopic(topic: TopicInfo): void {
-    const { partitions, to } = this.#options;
     const [first] = this.readers;
-    if (!this.#isOpen || first?.topicId !== topic.id || partitions !== undefined || to === 'tail') return;
+    if (!this.#isOpen || first?.topicId !== topic.id) return;
+    if (this.#chosenIn(topic) !== undefined || this.#options.to === 'tail') return;
     for (const { partition } of topic.partitions.slice(this.readers.length)) {
       const onFailure = (error: LogError): void => this.fail(error);
       const reader = this.#newReader(topic, partition, { kind: 'earliest' }, onFailure);

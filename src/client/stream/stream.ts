@@ -253,9 +253,10 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     isFromStart: boolean,
     signal?: AbortSignal,
   ): AsyncGenerator<LogRecord<V, string>, boolean> {
-    const { partition } = await this.#place();
+    // This refuses a topic without streams.
+    await this.#place();
     const start = isFromStart ? 'earliest' : { offset: from };
-    const options = { from: start, partitions: [partition], signal } as const;
+    const options = { from: start, signal } as const;
     const records = new TopicSubscription(this.#host, this.#topic, this.#decoder, options, this.name);
     for await (const record of records) {
       // A marker has no value for the codec.

@@ -36,6 +36,21 @@ test('a stream is read from the new topic', async () => {
   expect((await stream.fold((all: string, value) => all + value, '')).state).toBe('new');
 });
 
+test('a stream is followed in its partition of the new topic', async () => {
+  const names = ['a', 'b', 'c', 'd'];
+  for (const name of names) {
+    const stream = broker.client().topic(STEPS.name, utf8).stream(name);
+    await stream.append(name);
+    await stream.close();
+  }
+  const follow = async (name: string): Promise<readonly string[]> => {
+    const values: string[] = [];
+    for await (const { value } of client.topic(STEPS.name, utf8).stream(name).read()) values.push(value);
+    return values;
+  };
+  expect((await Promise.all(names.map(follow))).flat()).toEqual(names);
+});
+
 test('a delayed record is accepted for the new topic', async () => {
   const later = await client.topic(STEPS.name, utf8).stream('s').appendLater('new', { afterMs: 3_600_000 });
   expect(await later.cancel()).toBe(true);
