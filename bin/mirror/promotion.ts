@@ -7,10 +7,12 @@
  *      so a repetition skips step 1.
  *   3. Delayed records are imported in slices, and each slice is then replaced by receipts. Schedules follow.
  *   4. The other items are replaced by receipts, and the note is deleted.
+ *
+ * A lock lets one promotion run at a time, because step 1 of a second one would delete the queues of the first.
  */
 import { sleep } from '../../src/base/sleep.ts';
-import type { Client } from '../../src/client/index.ts';
-import { isCovered, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import type { Client, Lock } from '../../src/client/index.ts';
+import { isCovered, SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
 import { ignoring, isRefusal } from '../backup/refusal.ts';
 import { concurrently } from '../state/concurrently.ts';
 import {
@@ -23,9 +25,9 @@ import {
   type StateItem,
 } from '../state/index.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
-import type { Rows } from './rows.ts';
+import { type Rows, STATE_TOPIC } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
-import type { MirrorEnv } from './timing.ts';
+import { INTERVALS, type MirrorEnv } from './timing.ts';
 import { isCopy, type Marked, markedIn, tailsOf, topicsOf } from './topics.ts';
 
 export interface PromotionParts {
@@ -56,6 +58,7 @@ export interface Promoted {
   readonly waiting: number;
 }
 
+const LOCK = `${STATE_TOPIC}.promotion`;
 /** How long the other nodes may take to learn of a promotion. */
 const LEARN_MS = 5_000;
 const RETRY_MS = 50;
@@ -64,6 +67,32 @@ const SLICE_ITEMS = 200;
 
 /** @returns nothing if none of the topics is a copy or has an unfinished promotion. */
 export async function promote(parts: PromotionParts): Promise<readonly Promoted[]> {
+  const lock = await acquireLock(parts);
+  try {
+    return await promoteAlone(parts, lock?.signal);
+  } finally {
+    // If the release fails, the lock is free when its session ends.
+    await lock?.release().catch(() => undefined);
+  }
+}
+
+/** @returns undefined if the caller may not use the lock, which 0.3.0 did not require. */
+async function acquireLock({ env, target, warn }: PromotionParts): Promise<Lock | undefined> {
+  const { sessionMs, lockNoticeMs } = INTERVALS;
+  const notice = env.timers.after(lockNoticeMs, () => warn('Another promotion may be running: waiting for its end.'));
+  try {
+    return await target.lock(LOCK, { sessionMs });
+  } catch (error) {
+    if (!isRefusal(error, 'FORBIDDEN', 'UNSUPPORTED')) throw error;
+    warn(`Do not start a second promotion while this one runs, because it has no lock. ${error.message}`);
+    return undefined;
+  } finally {
+    notice.cancel();
+  }
+}
+
+/** @param signal Aborts when the lock is lost. */
+async function promoteAlone(parts: PromotionParts, signal: AbortSignal | undefined): Promise<readonly Promoted[]> {
   const { target, topics: patterns } = parts;
   const rows = stateRows(target, (_, topic) => topic === SCHEDULES_TOPIC || isCovered(patterns, topic));
   const [marked] = await Promise.all([markedIn(target, patterns), rows.refresh()]);
@@ -73,9 +102,8 @@ export async function promote(parts: PromotionParts): Promise<readonly Promoted[
   });
   const isUnfinished = (topic: Marked): boolean => topic.isPromoting ?? hasPromotion(stateOf(rows, topic), topic.name);
   const topics = marked.filter((topic) => copies.has(topic) || isUnfinished(topic));
-  return topics.length === 0
-    ? []
-    : await new Promotion(parts, rows, topics).run(topics.filter((one) => copies.has(one)));
+  if (topics.length === 0) return [];
+  return await new Promotion(parts, rows, topics, signal).run(topics.filter((one) => copies.has(one)));
 }
 
 /** Stops the mirror of a topic, unless the target is below feature level 10. @returns whether step 1 is still due. */
@@ -123,10 +151,12 @@ class Promotion {
   readonly #parts: PromotionParts;
   readonly #rows: Rows;
   readonly #topics: readonly Marked[];
+  readonly #signal: AbortSignal | undefined;
   /** The end of the copied records in each partition, by topic. */
   readonly #tails = new Map<string, readonly number[]>();
 
-  constructor(parts: PromotionParts, rows: Rows, topics: readonly Marked[]) {
+  constructor(parts: PromotionParts, rows: Rows, topics: readonly Marked[], signal: AbortSignal | undefined) {
+    this.#signal = signal;
     this.#parts = parts;
     this.#rows = rows;
     this.#topics = topics;
@@ -141,7 +171,7 @@ class Promotion {
     await this.#warnOfLosses(copies);
     const conditions = new Map(copies.map((topic) => [topic.name, copyCondition(topic)]));
     const prepared = await importState(
-      { client: target, stage: 'prepare', tails: this.#tails, conditions, warn },
+      { client: target, stage: 'prepare', tails: this.#tails, conditions, signal: this.#signal, warn },
       this.#load(copies),
     );
     await concurrently(this.#topics, (topic) => this.#release(topic));
@@ -196,6 +226,10 @@ class Promotion {
   async #warnOfLosses(copies: readonly Marked[]): Promise<void> {
     const { target, warn } = this.#parts;
     const inTarget = await topicsOf(target);
+    const staysCopy = (name: string): boolean => {
+      const other = inTarget.get(name);
+      return other !== undefined && isCopy(other) && !this.#topics.some((topic) => topic.name === name);
+    };
     for (const topic of copies) {
       const { name, partitions } = topic;
       const state = stateOf(this.#rows, topic);
@@ -206,10 +240,11 @@ class Promotion {
         warn(`${name}: the mirror may have missed tombstones, so the topic may have keys that were deleted.`);
       }
       for (const needed of new Set([...this.#load([topic])].flatMap(dependenciesOf))) {
-        const other = inTarget.get(needed);
-        if (other === undefined || !isCopy(other) || copies.some((copy) => copy.name === needed)) continue;
+        if (!staysCopy(needed)) continue;
         warn(`${name}: its dead letters go to ${needed}, which stays a copy. Promote that topic too.`);
       }
+      const steps = stepsTopicOf(name);
+      if (staysCopy(steps)) warn(`${name}: its steps go to ${steps}, which stays a copy. Promote that topic too.`);
     }
   }
 
@@ -218,6 +253,7 @@ class Promotion {
     const { name, mirror } = topic;
     const state = stateOf(this.#rows, topic);
     const tails = this.#tails.get(name) ?? state.promotionOf(name) ?? [];
+    this.#signal?.throwIfAborted();
     await state.setPromotion(name, tails);
     try {
       const { timelines } = await admin.promoteTopic(name);
@@ -237,6 +273,7 @@ class Promotion {
     let records = 0;
     for (let at = 0; at < delayed.length; at += SLICE_ITEMS) {
       const slice = delayed.slice(at, at + SLICE_ITEMS);
+      this.#signal?.throwIfAborted();
       records += (await this.#import(() => state.load(slice))).get(topic.name)?.delayed ?? 0;
       await state.markReceived(slice);
     }

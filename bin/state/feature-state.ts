@@ -56,6 +56,8 @@ export interface ImportContext {
   /** A group keeps the positions that it already has in a topic. */
   readonly keepsPositions: boolean;
   readonly conditions: CopyConditions;
+  /** Once it has aborted, no further queue is replaced. */
+  readonly signal?: AbortSignal | undefined;
   importedIn(topic: string): Imported;
   warn(line: string): void;
 }

@@ -123,7 +123,7 @@ export function isComplete(gaps: readonly Gap[], { feature, topic }: Omit<ItemId
   });
 }
 
-export interface ImportOptions extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'warn'> {
+export interface ImportOptions extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'signal' | 'warn'> {
   readonly keepsPositions?: boolean;
   readonly conditions?: CopyConditions;
 }

@@ -37,6 +37,7 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   const { firstOffsets } = savedQueue(queue, tails.length);
   const saved = { ...settings, firstOffsets: firstOffsets.map((offset, at) => Math.min(offset, tails[at]!)) };
   const info = await lookups.run('describeTopic', { topic });
+  context.signal?.throwIfAborted();
   let isPaused: boolean;
   try {
     await deleteQueue(client, topic, name, condition);

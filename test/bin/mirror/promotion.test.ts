@@ -213,3 +213,60 @@ test('copies no answer after the waiting jobs were imported, because it would no
   expect(await until('the job', () => answers[0] as string | undefined)).toBe('repeated');
   await worker.drain();
 });
+
+test('lets a second promotion wait for the first, instead of deleting the queue that this one imported', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await eu.append('orders', 'a');
+  await copy(eu, us, ['orders']);
+  await using other = us.connect();
+  let hasDeleted = false;
+  const overtaken = intercepted(other, async (_, [operation], call) => {
+    const result = await call();
+    if (operation !== 'deleteQueue') return result;
+    hasDeleted = true;
+    await first;
+    return result;
+  });
+  let second: Promise<unknown> | undefined;
+  const delayed = intercepted(us.client, async (_, [operation], call) => {
+    const result = await call();
+    if (operation !== 'setQueue') return result;
+    us.hasWaited = false;
+    second = us.promote(['orders'], overtaken).catch((error: unknown) => error);
+    await until('the second promotion', () => hasDeleted || us.hasWaited);
+    return result;
+  });
+  const first: Promise<unknown> = us.promote(['orders'], delayed);
+  await first;
+  const outcome = await second;
+  expect(await us.queues('orders')).toEqual(['mails']);
+  expect(outcome).toEqual([]);
+  expect(await us.work('orders', 'mails', 1)).toEqual(['a']);
+});
+
+test.each(['promoteTopic', 'setQueue'])('stops before its next step if it loses its lock during %s', async (step) => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await copy(eu, us, ['orders']);
+  const lost = new AbortController();
+  await using client = us.connect();
+  const lock = client.lock.bind(client);
+  client.lock = (name, options) => lock(name, { ...options, signal: lost.signal });
+  const losing = intercepted(client, (_, [operation], call) => {
+    if (operation === step) lost.abort();
+    return call();
+  });
+  await expect(us.promote(['orders'], losing)).rejects.toMatchObject({ code: 'ABORTED' });
+  expect(await us.queues('orders')).toEqual(step === 'setQueue' ? ['mails'] : []);
+  expect(await us.admin.describeTopic('orders')).toMatchObject({ isPromoting: true });
+  expect(await us.promote(['orders'])).toMatchObject([{ queues: ['mails'] }]);
+});
+
+test('warns of steps that stay a copy', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true, deadLetters: false });
+  await copy(eu, us, ['orders', 'orders.steps']);
+  await us.promote(['orders']);
+  expect(us.warnings).toContainEqual(expect.stringContaining('orders.steps, which stays a copy'));
+});

@@ -29,6 +29,8 @@ export class Region implements AsyncDisposable {
   readonly client: Client;
   /** The warnings of its promotions. */
   readonly warnings: string[] = [];
+  /** Whether a promotion has said that it waits for its lock. It also does so on a slow machine. */
+  hasWaited = false;
 
   constructor(broker: TestBroker) {
     this.broker = broker;
@@ -92,7 +94,11 @@ export class Region implements AsyncDisposable {
   }
 
   promote(topics: readonly string[] = ['*'], target: Client = this.client): Promise<readonly Promoted[]> {
-    return promote({ env: nodePlatform, target, topics, warn: (line) => this.warnings.push(line) });
+    const warn = (line: string): void => {
+      if (line.startsWith('Another promotion')) this.hasWaited = true;
+      else this.warnings.push(line);
+    };
+    return promote({ env: nodePlatform, target, topics, warn });
   }
 
   /** @param aheadMs How much later than now the status is read. */
