@@ -9,5 +9,6 @@ process.on('exit', () => {
   for (const descriptor of terminals) if (!isatty(descriptor)) closeSync(descriptor);
 });
 
-// Not process.exitCode: a socket or timer that a failed command left open would keep the process running.
+// Setting process.exitCode is not enough: a socket or timer that a failed command left open would keep the process
+// running.
 process.exit(await runCommand(process.argv.slice(2), process));

@@ -3,7 +3,7 @@ import { open, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 export interface File {
-  /** Undefined if it is not a regular file. */
+  /** Returns the size in bytes, or undefined if this is not a regular file. */
   size(): Promise<number | undefined>;
   /** Returns fewer bytes only at the end of the file. */
   read(position: number, bytes: number): Promise<Buffer>;

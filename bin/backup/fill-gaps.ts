@@ -23,15 +23,18 @@ const BATCH_BYTES = 64 * 1024;
 const NO_BYTES = new Uint8Array(0);
 const [ERASED, DELETE] = [Buffer.from('erased'), Buffer.from('delete')];
 
-/** The record for an offset without one. */
+/** Creates the filler record for an offset that has no record. */
 export type Filler = (next: Pick<DecodedRecord, 'key' | 'timestampMs'>, isLast: boolean) => NewRecord;
 
-/** For a compacted topic: there is no older record of the next one's key, and the next compaction removes it. */
+/**
+ * Fills a gap in a compacted topic with tombstones for the key of the next record. That key has no older record, and
+ * the next compaction removes the tombstones.
+ */
 export const tombstones: Filler = ({ key, timestampMs }) => ({ key, value: NO_BYTES, timestampMs });
 
 /**
- * For a topic with streams: a stream that does not exist otherwise, which ends with the gap. So its records are erased
- * again.
+ * Fills a gap in a topic with streams. The filler records form a stream of their own, which is deleted at the end of
+ * the gap, so they are erased again.
  */
 export function erasedAs(name: string): Filler {
   const key = Buffer.from(name);
@@ -41,10 +44,10 @@ export function erasedAs(name: string): Filler {
   };
 }
 
-/** The name differs for each restore. */
+/** This filler uses a different stream name for each restore. */
 export const erasedRecords: Filler = erasedAs(`erased-${randomUUID()}`);
 
-/** For a copy that may end within a gap: tombstones of a key that has no other records. */
+/** Fills a gap with tombstones for a key that has no other records. Use it for a copy that may end within a gap. */
 export function emptyAs(name: string): Filler {
   const key = Buffer.from(name);
   return ({ timestampMs }) => ({ key, value: NO_BYTES, timestampMs });
@@ -52,7 +55,7 @@ export function emptyAs(name: string): Filler {
 
 /**
  * The records of `batches` from offset `from` on, with one record at each offset. Batches without gaps stay unchanged.
- * @param batches In the order of their offsets.
+ * @param batches The batches, in offset order.
  */
 export async function* fillGaps(
   batches: AsyncIterable<Uint8Array>,
@@ -81,7 +84,7 @@ export async function* fillGaps(
   if (last !== undefined) yield last;
 }
 
-/** A record for each offset of a gap that no record follows yet. */
+/** Yields a filler record for each offset of a gap that no record follows yet. */
 export function* fillGap(from: number, to: number, missing: Filler, timestampMs: number): Generator<Uint8Array> {
   const filler = new GapFiller(from);
   while (filler.nextOffset < to) {

@@ -38,30 +38,30 @@ const TWO_32 = 2 ** 32;
 /** Positions of a consumer group in one topic. */
 export interface SavedGroup {
   readonly name: string;
-  /** Absent: never. */
+  /** The group never expires if this is absent. */
   readonly expiresAfterMs?: number;
   readonly positions: { readonly partition: number; readonly next: number; readonly note?: string }[];
 }
 
 export interface SavedQueue extends QueueSettings {
-  /** By partition: all records before it were settled. */
+  /** For each partition, the offset below which all records were settled. */
   readonly firstOffsets: readonly number[];
 }
 
-/** Jobs of a queue that nobody has worked on again. */
+/** The dead jobs of a queue that have not been redriven. */
 export interface SavedDeadJobs {
   readonly queue: string;
-  /** By partition: their offsets. */
+  /** The offsets of the jobs, by partition. */
   readonly offsets: readonly (readonly number[])[];
 }
 
 /** The summary of groups and queues that versions 1 to 4 store. */
 export interface TopicState {
-  /** Absent if no consumer group has a position. Version 0.1 of logdrive ignores them. */
+  /** The groups that have a position, if there are any. Version 0.1 of logdrive ignores them. */
   readonly groups?: readonly SavedGroup[];
-  /** Absent if there are none. Version 0.1 of logdrive ignores them. */
+  /** The queues of the topic, if there are any. Version 0.1 of logdrive ignores them. */
   readonly queues?: readonly SavedQueue[];
-  /** A queue that is not here has every dead letter that it ever had. Versions before 0.3 ignore them. */
+  /** If a queue is not listed here, all its dead letters count as dead jobs. Versions before 0.3 ignore this field. */
   readonly deadJobs?: readonly SavedDeadJobs[];
 }
 
@@ -72,7 +72,7 @@ export interface SavedTopic extends TopicState {
   readonly retention: Readonly<Record<string, number | null>>;
   /** Absent if the topic is not compacted. */
   readonly compaction?: { readonly tombstoneRetentionMs: number };
-  /** The records of each key are a stream. Absent if not. */
+  /** Set if the records of each key form a stream. */
   readonly streams?: true;
   /** Where the streams of each partition begin, if the topic was switched to them. */
   readonly streamsFrom?: readonly number[];
@@ -80,13 +80,16 @@ export interface SavedTopic extends TopicState {
   readonly timelines?: readonly Timeline[];
   /** Version 4 only: the topic has later blocks. */
   readonly hasLater?: true;
-  /** Retention also removes what all queues have settled. Absent if not. */
+  /** Set if retention also removes the records that all queues have settled. */
   readonly removesSettled?: true;
-  /** Offsets when the backup began. [earliest, tail) is saved; up to the tail of that time if it is TAIL_UNKNOWN. */
+  /**
+   * The offsets when the backup began. The range [earliest, tail) is saved. If `tail` is TAIL_UNKNOWN, the tail is read
+   * when the partition is saved.
+   */
   readonly partitions: readonly { readonly earliest: number; readonly tail: number }[];
 }
 
-/** Of a partition without a leader. No version takes it for the end of the partition. */
+/** The planned tail of a partition that had no leader. No version mistakes it for the end of the partition. */
 export const TAIL_UNKNOWN: number = Number.MAX_SAFE_INTEGER;
 
 export interface BackupPlan {
@@ -117,25 +120,25 @@ export interface SavedPartition {
   readonly tail: number;
   /** Size of all batches in the backup, including those below `earliest`. */
   readonly bytes: number;
-  /** Number of saved records of a topic that may have gaps. Absent: one record per offset. */
+  /** Number of saved records of a topic that may have gaps. If it is absent, every offset has one. */
   readonly records?: number;
 }
 
 export interface BackupEnd {
-  /** By topic and partition, in the order of the plan. */
+  /** The saved ranges by topic and partition, in the order of the plan. */
   readonly topics: readonly (readonly SavedPartition[])[];
-  /** Topics of the plan that were deleted during the backup, and are not restored. Absent: none. */
+  /** The plan indexes of the topics that were deleted during the backup, if any. They are not restored. */
   readonly deleted?: readonly number[];
-  /** By topic, instead of what the plan has. Absent: the plan has all. */
+  /** The state of each topic, which overrides that in the plan. It is absent if the plan is complete. */
   readonly state?: readonly TopicState[];
 }
 
 export interface LaterBlock {
-  /** Index in the plan. */
+  /** The index of the topic in the plan. */
   readonly topic: number;
-  /** It is the last one of the topic. */
+  /** Whether this is the topic's last block of delayed records. */
   readonly isLast: boolean;
-  /** With their batches. */
+  /** The delayed records, including their batches. */
   readonly rows: readonly LaterInfo[];
 }
 
@@ -154,7 +157,7 @@ export type Block =
 
 const KINDS: readonly Block['kind'][] = ['plan', 'batches', 'end', 'later', 'state'];
 
-/** Whether offsets without a record are no damage: compaction, or erasing, may have removed it. */
+/** Whether offsets without a record are expected, because compaction or erasing may have removed records. */
 export function mayHaveGaps({ compaction, streams }: Pick<SavedTopic, 'compaction' | 'streams'>): boolean {
   return compaction !== undefined || streams === true;
 }

@@ -35,7 +35,7 @@ export class BatchLoader {
     }
   }
 
-  /** Resolves once all batches are acknowledged. @throws as finish() */
+  /** Resolves once all batches are acknowledged. @throws the error of the first append that failed. */
   async settled(): Promise<void> {
     const pending = this.#pending;
     this.#pending = [];

@@ -1,6 +1,6 @@
 /**
  * The first part of a backup: the state of the features, and then the plan with the tails. In this order, a job that is
- * settled or a delayed record that is delivered meanwhile comes again after a restore, and nothing is skipped.
+ * settled or a delayed record that is delivered meanwhile is repeated after a restore, and nothing is skipped.
  */
 import type { Env } from '../../src/base/env.ts';
 import type { Client, Tail, TailOptions, TopicInfo } from '../../src/client/index.ts';
@@ -92,7 +92,7 @@ export async function writeState(
 }
 
 /**
- * @param isLacking Its state will be exported again, and the tails must be read after that.
+ * @param isLacking The topic's state will be exported again, and the tails must be read after that.
  * @returns undefined if the topic was recreated.
  */
 async function planTopic(
@@ -116,7 +116,7 @@ async function planTopic(
   return { ...settingsOf(info!), id, ...(!isOrdinary && { timelines }), partitions };
 }
 
-/** The range of such a partition is read when its records are saved. */
+/** The placeholder for a range that is read only when the partition's records are saved. */
 const UNKNOWN: PlannedRange = { earliest: 0, tail: TAIL_UNKNOWN };
 
 async function rangeOf(saving: Saving, topic: string, partition: number): Promise<PlannedRange> {
@@ -129,7 +129,10 @@ async function rangeOf(saving: Saving, topic: string, partition: number): Promis
   }
 }
 
-/** A partition without a leader costs a short wait. @throws LogError as isOfPartition() */
+/**
+ * Reads the tail, and waits only briefly for a partition without a leader.
+ * @throws LogError that isPartitionError() accepts, if the partition is unavailable.
+ */
 export async function tailOf(saving: Saving, topic: string, partition: number): Promise<Tail> {
   const { env, client, withoutMajority, report } = saving;
   const timeout = new AbortController();

@@ -118,10 +118,10 @@ export interface Progress {
   readonly gapEnd: number;
 }
 
-/** The later blocks of one topic. */
+/** The blocks of delayed records of one topic. */
 export interface LaterProgress {
   readonly places: readonly BlockPlace[];
-  /** It has the last block. */
+  /** Whether the topic's last such block is present. */
   readonly isWhole: boolean;
 }
 
@@ -143,7 +143,7 @@ export class BackupCheck {
     return this.#progress.get(`${topic}/${partition}`);
   }
 
-  /** @param topic Its index in the plan. */
+  /** @param topic The index of the topic in the plan. */
   laterOf(topic: number): LaterProgress {
     return this.#later.get(topic) ?? { places: [], isWhole: false };
   }

@@ -1,7 +1,7 @@
-/** Errors that end a part of a backup, and not the whole. */
+/** Classifies the errors that fail only one part of a backup. */
 import { type ErrorCode, LogError } from '../../src/protocol/index.ts';
 
-/** Whether a partition, not the request, is the reason: the others can be saved. */
+/** Whether an error is caused by one partition rather than by the request, so that the others can be saved. */
 export function isOfPartition(error: unknown): error is LogError {
   return LogError.is(error) && (error.retriable || error.code === 'STORAGE_CORRUPT');
 }

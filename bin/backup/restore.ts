@@ -1,7 +1,7 @@
 /**
  * Restores a backup into a cluster that does not have its topics. Each topic is created as a copy with the saved
- * history, so that nobody else writes to it and retention rests. It gets its records, which are read back, and its
- * queues and positions. Then it is promoted, which starts a new timeline, and gets its delayed records.
+ * history, so that nobody else writes to it and retention is suspended. It gets its records, which are read back, and
+ * its queues and positions. Then it is promoted, which starts a new timeline, and gets its delayed records.
  *
  * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
  */
@@ -23,9 +23,9 @@ export interface RestoreOptions {
   readonly client: Client;
   readonly files: Files;
   readonly path: string;
-  /** Empty selects all topics and the schedules. */
+  /** The topics to restore. An empty list selects all topics and the schedules. */
   readonly topics: readonly string[];
-  /** Undefined: as saved, or one on each node if there are fewer nodes. */
+  /** The replication factor. It defaults to the saved one, capped at the number of nodes. */
   readonly replicas?: number | undefined;
   readonly report: Report;
 }
@@ -36,7 +36,7 @@ interface Restoring extends RestoreOptions {
   readonly nodes: number;
 }
 
-/** No mirror competes with a restore. */
+/** The mirror epoch can be constant, because no mirror competes with a restore. */
 const MIRROR_EPOCH = 1;
 
 export async function restoreBackup(options: RestoreOptions): Promise<BackupSummary> {

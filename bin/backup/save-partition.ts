@@ -8,7 +8,7 @@ export const READ_BYTES: number = 2 * 1024 * 1024;
 /** How long a read waits for a lagging replica before it is retried on another one. */
 export const WAIT_MS = 5_000;
 const ATTEMPTS_MAX = 10;
-/** Each of them has lasted as long as the time limit of the client. */
+/** Few failed reads are allowed, because each one has already taken the client's whole request timeout. */
 const FAILURES_MAX = 2;
 
 /** The offsets of a partition when its backup began. */
@@ -73,7 +73,7 @@ export async function savePartition(
   return { saved: { earliest, tail: earliest < end ? progress!.nextOffset : end, bytes }, damage };
 }
 
-/** What the backup has of a partition that cannot be reached any more. */
+/** Returns the saved range of a partition that has become unreachable. */
 export function savedSoFar({ check }: BackupWriter, topic: number, partition: number): SavedPartition {
   const progress = check.progressOf(topic, partition);
   if (progress === undefined) return { earliest: 0, tail: 0, bytes: 0 };

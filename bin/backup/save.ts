@@ -23,7 +23,7 @@ import { BackupWriter, partialOf } from './writer.ts';
 export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer'> {
   readonly files: Files;
   readonly path: string;
-  /** Empty selects all topics and the schedules. */
+  /** The topics to save. An empty list selects all topics and the schedules. */
   readonly topics: readonly string[];
   /** Continues the partial file of an interrupted backup. */
   readonly resume: boolean;
@@ -160,7 +160,7 @@ async function saveOne(saving: Saving, topic: number, partition: number): Promis
   let range: PlannedRange = planned.partitions[partition]!;
   if (range.tail === TAIL_UNKNOWN) {
     const { earliest, offset: tail } = await tailOf(saving, name, partition);
-    // What was saved of a topic with gaps ends at the tail of that time.
+    // If a topic with gaps was partly saved, the end of that part is the tail of the earlier run.
     range = { earliest, tail: mayHaveGaps(planned) ? (progress?.nextOffset ?? tail) : tail };
   }
   if (!mayHaveGaps(planned)) return savePartition(client, writer, topic, partition, range);

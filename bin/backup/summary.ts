@@ -1,4 +1,4 @@
-/** Used by all `logdrive snapshot` commands: the --topic flag and the summary of a backup. */
+/** The --topic flag and the backup summary, which the `logdrive snapshot` commands share. */
 import { SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
 import { groupedBy } from '../state/concurrently.ts';
@@ -22,7 +22,7 @@ export interface Report {
   progress(line: string): void;
 }
 
-/** Printed by all three commands with `--output json`. */
+/** The document that all three commands print with `--output json`. */
 export interface BackupSummary {
   readonly file: string;
   readonly clusterId: string;

@@ -1,4 +1,4 @@
-/** The settings of a topic that its copy has as well: in a backup, and in another cluster. */
+/** The settings of a topic that carry over to a backup or to a copy in another cluster. */
 import type { RetentionSpec, TopicInfo, TopicSpec } from '../../src/client/index.ts';
 import type { SavedTopic, TopicState } from './format.ts';
 
@@ -19,7 +19,7 @@ export function settingsOf({ name, retention, compaction, streams, partitions }:
   };
 }
 
-/** Without the rule that removes settled records: the work queues have to be there before. */
+/** The spec omits the retention of settled records, because the work queues must exist before that is enabled. */
 export function specOf(topic: TopicSettings, firstOffsets: readonly number[], replicas: number): TopicSpec {
   const { name, compaction, streams, streamsFrom } = topic;
   return {

@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { build, type Plugin } from 'esbuild';
 import { isMain } from './main-module.ts';
 
-/** Not allowed by a strict Content-Security-Policy. */
+/** Matches code that a strict Content-Security-Policy forbids. */
 const FORBIDDEN = /\beval\s*\(|\bnew\s+Function\b|[^.\w]Function\s*\(/;
 
 export interface BrowserBundle {

@@ -1,6 +1,6 @@
 /**
  * Writes the package `logdrive-client` to a folder: the client of `logdrive`, for applications that only connect. It
- * depends on `ws` alone. `npm run client-package` writes it to dist/client-package, behind `npm run build`; tests call
+ * depends on `ws` alone. `npm run client-package` writes it to dist/client-package, after `npm run build`; tests call
  * the function.
  */
 import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -10,11 +10,11 @@ import { type BuildOptions, build } from 'esbuild';
 import { copyDeclarations } from './declarations.ts';
 import { isMain } from './main-module.ts';
 
-/** In src, by subpath of the package. */
+/** The entry modules, relative to src, by subpath of the package. */
 const ENTRIES = { index: 'client/index', tokens: 'client/tokens/index', webhook: 'client/webhook/index' };
 type Entry = keyof typeof ENTRIES;
 
-/** @param at root: directory of package.json, built; outDir: replaced. */
+/** @param at `root` is the directory of package.json, with a finished build. `outDir` is replaced. */
 export async function writeClientPackage(at: { readonly root: string; readonly outDir: string }): Promise<void> {
   const { root, outDir } = at;
   await rm(outDir, { recursive: true, force: true });
@@ -36,7 +36,7 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     ...common,
     entryPoints: Object.fromEntries(Object.entries(ENTRIES).map(([name, path]) => [name, `src/${path}.ts`])),
     outdir: outDir,
-    // All entries have the same classes of errors.
+    // Splitting makes all entry points share the same error classes.
     splitting: true,
     format: 'esm',
     banner: {

@@ -38,14 +38,14 @@ await build({
   minifySyntax: true,
   lineLimit: 120,
   banner: { js: REQUIRE },
-  // For `npm run bench -- profile`. The package does not contain the maps, so the code does not refer to them.
+  // Source maps are for `npm run bench -- profile`. The package omits them, so the code does not refer to them.
   sourcemap: 'external',
   // Keeps the licences of bundled packages.
   legalComments: 'eof',
   logLevel: 'warning',
 });
 
-/** The test broker gives out clients: errors of theirs are of the class that `logdrive/client` has. */
+/** The test broker returns clients, whose errors must be instances of the class that `logdrive/client` exports. */
 const sharedClient: Plugin = {
   name: 'shared-client',
   setup({ onResolve }) {
@@ -81,7 +81,7 @@ await build({
 });
 await build({
   ...commonJs,
-  // One file for both, because the test broker and the embedded broker are the same code.
+  // Both entry points share one file, because the test broker and the embedded broker are the same code.
   stdin: {
     contents: "export * from './src/index.ts'; export * from './src/testing/index.ts';",
     resolveDir: root,

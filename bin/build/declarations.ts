@@ -1,4 +1,4 @@
-/** Copies type declarations as `.d.cts` files, which TypeScript takes for those of CommonJS modules. */
+/** Copies type declarations as `.d.cts` files, which TypeScript treats as declarations of CommonJS modules. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 
@@ -7,7 +7,7 @@ const IMPORT = /((?:from |import\()['"]\.[^'"]+\.)[jt]s(['"])/g;
 export interface DeclarationCopy {
   readonly from: string;
   readonly to: string;
-  /** Relative to `from`, without `.d.ts`. What they import is copied too. */
+  /** The entry modules, relative to `from` and without `.d.ts`. The modules that they import are copied too. */
   readonly entries: readonly string[];
 }
 

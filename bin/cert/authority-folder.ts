@@ -1,9 +1,9 @@
 /**
  * The folder that `logdrive cert` writes:
  *
- *   ca.crt     all trusted authorities; the first one signs
+ *   ca.crt     all trusted CA certificates; the first one signs
  *   ca.key     its private key
- *   chain.crt  its certificate as signed by the authority before it; exists after an authority was replaced
+ *   chain.crt  its certificate as signed by the previous CA; exists only after a CA rotation
  *   n1/        tls.crt, tls.key and ca.crt of one node or user
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
@@ -26,7 +26,7 @@ export interface Authorities {
   readonly signing: KeyedCertificate;
   /** The content of ca.crt. */
   readonly trusted: readonly X509Certificate[];
-  /** The content of chain.crt. Each tls.crt ends with it, for machines that only trust the authority before. */
+  /** The content of chain.crt. Each tls.crt ends with it, for machines that only trust the previous CA. */
   readonly chain: readonly X509Certificate[];
 }
 
@@ -35,7 +35,7 @@ export async function newAuthorities(nowMs: number): Promise<Authorities> {
   return { signing, trusted: [new X509Certificate(signing.certificate)], chain: [] };
 }
 
-/** @returns undefined if the folder has no authority. @throws UsageError if its files do not fit. */
+/** @returns undefined if the folder has no CA. @throws UsageError if its files do not match. */
 export function readAuthorities(dir: string): Authorities | undefined {
   const [certificateFile, keyFile, chainFile] = [join(dir, 'ca.crt'), join(dir, 'ca.key'), join(dir, 'chain.crt')];
   const missing = [certificateFile, keyFile].filter((path) => !existsSync(path));
@@ -64,8 +64,8 @@ function keyProblem(certificate: X509Certificate, pem: string): string | undefin
 }
 
 /**
- * The authorities for new certificates of all holders. The signing one is replaced if it would end before them, or
- * always with `isForced`. The one before it then stays trusted until the next replacement.
+ * Returns the CAs for renewing all certificates. The signing CA is replaced if it would expire before them, or always
+ * with `isForced`. The previous CA then stays trusted until the next rotation.
  */
 export async function renewAuthorities(current: Authorities, nowMs: number, isForced: boolean): Promise<Authorities> {
   const isValid = (certificate: X509Certificate): boolean => endMsOf(certificate) > nowMs;
@@ -82,7 +82,7 @@ export async function renewAuthorities(current: Authorities, nowMs: number, isFo
 
 /**
  * Creates certificates for these holders, by the names of their folders.
- * @param isNewFolder Also creates the files of the authority.
+ * @param isNewFolder Also creates the files of the CA.
  * @throws UsageError if one of the files exists. Then none is created.
  */
 export async function createCertificates(

@@ -1,8 +1,8 @@
 /**
  * Creates certificate authorities and the certificates that they sign: ECDSA with P-256 and SHA-256, all as PEM text.
  *
- * A node shows its certificate to clients and to other nodes, so it is valid for both sides of a connection. A user's
- * certificate contains no host: it identifies a client, and no node accepts it as that of another node.
+ * A node presents its certificate to clients and to other nodes, so it is valid for both sides of a connection. A
+ * user's certificate contains no host: it identifies a client, and no node accepts it as that of another node.
  */
 import './reflection.ts';
 import { createPrivateKey } from 'node:crypto';
@@ -29,9 +29,9 @@ import { USER_URI } from './certificate-files.ts';
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 const DAY_MS = 86_400_000;
 const AUTHORITY_MS = 3_650 * DAY_MS;
-/** Some clients accept no certificate that is valid for longer. */
+/** The lifetime of node and user certificates. Some clients reject certificates that are valid for longer. */
 export const HOLDER_MS: number = 825 * DAY_MS;
-/** A certificate is already valid on machines whose clock is late by this much. */
+/** Certificates are backdated by this much, so that they are already valid on machines whose clock is slow. */
 const CLOCK_DIFFERENCE_MS = 3_600_000;
 const AUTHORITY_USAGES = KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign;
 
@@ -46,14 +46,14 @@ export interface Validity {
   readonly untilMs: number;
 }
 
-/** What a certificate is for. */
+/** The node or user that a certificate identifies. */
 export type Holder = { readonly node: string; readonly hosts: readonly string[] } | { readonly user: string };
 
 export async function createAuthority(nowMs: number): Promise<KeyedCertificate> {
   const keys = await newKeys();
   const identifier = await SubjectKeyIdentifierExtension.create(keys.publicKey);
   const certificate = await X509CertificateGenerator.createSelfSigned({
-    // Each authority has a name of its own, so that a chain is unambiguous while two of them are trusted.
+    // Each CA has a unique name, so that a chain is unambiguous while two CAs are trusted.
     name: [{ CN: [`logdrive authority ${identifier.keyId.slice(0, 8)}`] }],
     keys,
     ...datesOf(validityFrom(nowMs, AUTHORITY_MS)),
@@ -64,15 +64,15 @@ export async function createAuthority(nowMs: number): Promise<KeyedCertificate> 
 }
 
 /**
- * Signs the certificate of an authority with the key of the one before it. A machine that only knows the older
- * authority accepts certificates of the newer one if they come with this certificate.
+ * Cross-signs the certificate of a new CA with the key of the previous one. A machine that trusts only the older CA
+ * accepts certificates of the newer one if they come with this certificate.
  */
 export function signAuthority(older: KeyedCertificate, newer: KeyedCertificate, nowMs: number): Promise<string> {
   const { subjectName, publicKey } = new X509Certificate(newer.certificate);
   return sign(older, subjectName, publicKey, validityFrom(nowMs, AUTHORITY_MS), extensionsOfAuthority());
 }
 
-/** @param validity Default: 825 days from now on. No certificate outlives its authority. */
+/** @param validity Defaults to 825 days from now. No certificate outlives its CA. */
 export async function createCertificate(
   authority: KeyedCertificate,
   holder: Holder,

@@ -1,7 +1,10 @@
 /** What `logdrive cert` reads from certificates. */
 import type { X509Certificate } from 'node:crypto';
 
-/** As Node.js prints them: `DNS:n1.example, IP Address:10.0.0.1`. A value with special characters is a JSON string. */
+/**
+ * Matches one subject alternative name as Node.js prints them: `DNS:n1.example, IP Address:10.0.0.1`. A value with
+ * special characters is a JSON string.
+ */
 const NAME = /(?:^|, )([^:]+):("(?:[^"\\]|\\.)*"|[^,]*)/g;
 
 /** Precedes the name of the user in a user's certificate. */

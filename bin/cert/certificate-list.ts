@@ -14,7 +14,7 @@ interface CertificateRow {
   readonly user: string | undefined;
   readonly validFrom: string;
   readonly validUntil: string;
-  /** SHA-256. */
+  /** The SHA-256 fingerprint. */
   readonly fingerprint: string;
 }
 
@@ -31,7 +31,7 @@ export function listCertificates({ terminal, output }: Invocation, files: readon
   terminal.out.writeText(renderList(output, [...COLUMNS, FINGERPRINT], rows));
 }
 
-/** Writes the certificates of nodes and users to stdout, without the authorities that follow them in the files. */
+/** Writes the certificates of nodes and users to stdout, without the CA certificates that follow them in the files. */
 export function listHolders({ terminal, output }: Invocation, files: readonly string[]): void {
   const rows = files.map((file) => rowOf(file, readCertificates(file)[0]!));
   terminal.out.writeText(renderList(output, COLUMNS, rows));

@@ -9,7 +9,7 @@ import { UsageError } from '../cli/exit.ts';
 const KEY_MODE = 0o600;
 
 /**
- * @param files Texts by path. Files that end with .key are private keys, which only their owner can read.
+ * @param files The contents by path. Files that end with .key are private keys, which only their owner can read.
  * @throws UsageError
  */
 export async function createFiles(files: Readonly<Record<string, string>>): Promise<void> {

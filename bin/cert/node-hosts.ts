@@ -5,7 +5,7 @@ import { nodeIdProblem } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 
 const HOST_CHARS_MAX = 253;
-/** Underscores are no part of domain names, but container engines put them into the names of hosts. */
+/** Underscores are not valid in domain names, but container engines put them into host names. */
 const HOST = /^(\*\.)?([a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?\.)*[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/;
 
 export interface NodeHosts {
@@ -51,7 +51,7 @@ function parseHost(text: string, word: string): string {
     return address;
   }
   if (/:\d*$/.test(text)) refuse(`'${text}' must be a host without a port; certificates are valid for every port`);
-  // The form that is sent in requests: lower case, and punycode for other alphabets.
+  // The name is normalized to the form that requests use: lower case, and punycode for other alphabets.
   const [wildcard, name] = text.startsWith('*.') ? ['*.', text.slice(2)] : ['', text];
   const host = wildcard + domainToASCII(name.replace(/\.$/, ''));
   if (host.length > HOST_CHARS_MAX || !HOST.test(host)) refuse(`'${text}' is neither an IP address nor a host name`);

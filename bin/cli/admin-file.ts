@@ -1,6 +1,6 @@
 /**
  * Reads the file `admin.json` that a running node keeps in its data directory: its address, and a token with all
- * rights. Errors say why there is none.
+ * permissions. Errors say why there is none.
  */
 import { readFile, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -27,7 +27,7 @@ export async function readAdminFile(dataDir: string): Promise<AdminFileContent> 
   return JSON.parse(text) as AdminFileContent;
 }
 
-/** Undefined: there is no such file in the data directory of a node. */
+/** Returns undefined if the directory belongs to a node but has no admin.json. */
 async function textOf(directory: string): Promise<string | undefined> {
   try {
     return await readFile(join(directory, 'admin.json'), 'utf8');
@@ -40,7 +40,7 @@ async function textOf(directory: string): Promise<string | undefined> {
   }
 }
 
-/** Undefined: it belongs to this account. */
+/** Explains which account to use. Returns undefined if this account owns the directory. */
 async function accountProblem(directory: string): Promise<string | undefined> {
   const uid = await ownerOf(directory);
   if (uid === process.geteuid?.()) return undefined;
@@ -49,7 +49,7 @@ async function accountProblem(directory: string): Promise<string | undefined> {
   return `${directory} belongs to another account: run the command as that one, with "sudo -u ${name}" before it`;
 }
 
-/** If the account may not even look at it, the owner of the directory that prevents it. */
+/** Returns the owner of the path or, if this account cannot stat it, of the parent directory that denies access. */
 function ownerOf(path: string): Promise<number> {
   return stat(path).then(
     ({ uid }) => uid,

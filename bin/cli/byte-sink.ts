@@ -1,5 +1,5 @@
 /**
- * Buffered writes to stdout with backpressure. Small writes are collected until the current turn of the event loop ends
+ * Buffered writes to stdout with backpressure. Small writes are collected until the current event-loop tick ends
  * or a chunk is full; isFull is true when the caller should wait.
  *
  * A reader that closes the pipe (EPIPE, as `| head` does) is not an error. On a terminal, control characters are
@@ -11,7 +11,7 @@ import { escapeForTerminal } from '../../src/base/control-characters.ts';
 const CHUNK_BYTES = 64 * 1024;
 
 export class ByteSink {
-  /** False: bytes go to a terminal as they are. */
+  /** If false, bytes are written unescaped, even to a terminal. */
   escapesControls: boolean;
   readonly #stream: Writable;
   #pieces: Uint8Array[] = [];
@@ -44,7 +44,7 @@ export class ByteSink {
   /** Queues `bytes`. The caller must not change them afterwards. */
   write(given: Uint8Array): void {
     if (this.#isClosed) return;
-    // Also half of a character becomes text here, so that the next bytes cannot complete it to a control character.
+    // A partial character is decoded here too, so that the next bytes cannot complete it to a control character.
     const bytes = this.escapesControls ? Buffer.from(escapeForTerminal(Buffer.from(given).toString())) : given;
     this.#pieces.push(bytes);
     this.#pieceBytes += bytes.length;
@@ -77,7 +77,7 @@ export class ByteSink {
     this.#written = new Promise((resolve) => {
       this.#stream.write(chunk, (error) => {
         this.#unwritten -= chunk.length;
-        // So that a caller of flushed() sees that this chunk was not written.
+        // Closing before resolving lets a caller of flushed() see that this chunk was not written.
         if (error) this.#close(error);
         resolve();
       });

@@ -16,7 +16,7 @@ import { EXIT_SIGNALLED } from './signals.ts';
 const SIGNAL_MAX = 31;
 const POLL_MS = 20;
 
-/** The program, or the one that a script ran last, was ended by a signal. */
+/** Whether a signal ended the program, or the last program that a script ran. */
 export function isSignalled(exitCode: number): boolean {
   return exitCode > EXIT_SIGNALLED && exitCode <= EXIT_SIGNALLED + SIGNAL_MAX;
 }
@@ -73,7 +73,7 @@ export class ChildProgram {
         detached: this.#hasGroup,
       });
     } catch (error) {
-      // Only the most common failures are events.
+      // spawn() emits only the most common failures as events, and throws the others.
       throw cannotRun(program, error as Error);
     }
     this.#child = child;
@@ -100,7 +100,7 @@ export class ChildProgram {
     await this.ended;
   }
 
-  /** @returns false if it has ended, with all processes of its group. */
+  /** @returns false if the program and all processes of its group have ended. */
   #send(signal: NodeJS.Signals | 0): boolean {
     const { pid } = this.#child;
     if (pid === undefined) return false;

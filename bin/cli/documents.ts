@@ -43,9 +43,9 @@ export function groupSummaryDocument(group: GroupSummary): GroupSummary {
 }
 
 export interface GroupDocument extends GroupInfo {
-  /** Of all partitions; undefined if that of a partition with a position is unknown. */
+  /** The total lag of all partitions; undefined if the lag of a partition with a position is unknown. */
   readonly lag: number | undefined;
-  /** The latest save. */
+  /** When a position was last saved. */
   readonly savedAtMs: number | undefined;
 }
 

@@ -2,8 +2,8 @@ import { parseWithRepeatedKeys, replacedKeyWarning, withoutComments } from '../.
 import { UsageError } from './exit.ts';
 
 /**
- * JSON that people may have edited: with comments, and commas at the end of lists.
- * @throws UsageError that names the file, and has nothing of its text, which may be secret.
+ * Parses JSON that people may have edited: it allows comments and trailing commas.
+ * @throws UsageError that names the file but does not quote its content, which may be secret.
  */
 export function parseEditedJson(path: string, text: string, warn: (line: string) => void): unknown {
   if (text.trim() === '') throw new UsageError(`${path} is empty`);
@@ -12,7 +12,7 @@ export function parseEditedJson(path: string, text: string, warn: (line: string)
     for (const key of replaced) warn(`logdrive: ${replacedKeyWarning(path, key)}`);
     return value;
   } catch (error) {
-    // Some messages quote a part of the text behind a comma.
+    // Some messages quote part of the input after a comma.
     const reason = (error as Error).message.replace(/, (\.\.\.)?".*$/s, '');
     throw new UsageError(`${path} is not valid JSON: ${reason}`);
   }

@@ -1,7 +1,6 @@
 /**
- * Exit codes and error messages of all commands. The codes come from the error table of the protocol: 0 success,
- * 1 other error, 2 invalid arguments or input, 3 no connection, 4-6 retry later, 7 not found, 8 conflict, 9 not
- * allowed,
+ * Exit codes and error messages of all commands. The codes come from the error table of the protocol: 0 success, 1
+ * other error, 2 invalid arguments or input, 3 no connection, 4-6 retry later, 7 not found, 8 conflict, 9 not allowed,
  * 130 interrupted.
  */
 import { ERROR_TABLE, LogError } from '../../src/protocol/index.ts';
@@ -52,12 +51,12 @@ export function errorDocument(error: unknown): Record<string, unknown> {
 }
 
 function adviceOf({ code, outcome }: LogError): string {
-  // What the table advises is for an operation that may have happened.
+  // The advice in the table assumes that the operation may have taken effect.
   const isHarmless = outcome === 'none' && (code === 'TIMEOUT' || code === 'ABORTED');
   return isHarmless ? 'Nothing was changed. Try again.' : ERROR_TABLE[code].advice;
 }
 
-/** The error as text: what happened, then what to do. @param command As typed: `logdrive topic create`. */
+/** The error as text: what happened, then what to do. @param command The command as typed: `logdrive topic create`. */
 export function errorLines(error: unknown, command = 'logdrive'): string[] {
   if (LogError.is(error)) {
     const unknown = error.outcome === 'unknown' ? '; it may have happened' : '';

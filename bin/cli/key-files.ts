@@ -1,4 +1,4 @@
-/** Public keys as people have them: a JSON Web Key, a set of them, PEM or DER. */
+/** Reads public keys in the common formats: a JSON Web Key, a key set, PEM or DER. */
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import { pemParts } from '../../src/config/pem.ts';
 import { readPemFile } from '../../src/config/text-file.ts';
@@ -6,7 +6,7 @@ import type { PublicKey } from '../../src/protocol/index.ts';
 import { parseEditedJson } from './edited-json.ts';
 import { UsageError } from './exit.ts';
 
-/** Only the public part, whatever the file has. @throws UsageError that shows nothing of the file. */
+/** Returns only the public part of each key. @throws UsageError that does not quote the file's content. */
 export function readPublicKeys(flag: string, file: string, warn: (line: string) => void): readonly PublicKey[] {
   const text = readPemFile(file, flag);
   const keys = text.includes('-----BEGIN')
@@ -30,7 +30,9 @@ function keysOfJson(given: unknown): readonly PublicKey[] {
   });
 }
 
-/** Empty for a key of an unknown kind: a set may have keys for other uses (RFC 7517, section 5). */
+/**
+ * Returns an empty list for a key of unknown type, because a set may have keys for other uses (RFC 7517, section 5).
+ */
 function jwkOf(read: () => KeyObject): readonly PublicKey[] {
   try {
     return [read().export({ format: 'jwk' }) as PublicKey];

@@ -20,7 +20,7 @@ const BAR_CHARS = 20;
 /** Time limit for optional details. A node waits 2 s for each of the others. */
 const DETAILS_MS = 4_000;
 
-/** For details that a command can do without. Undefined: the caller lacks `monitor`, or the node cannot tell. */
+/** Fetches optional details. Returns undefined if the caller lacks `monitor` or the node cannot provide them. */
 export async function balanceIfKnown({ admin }: Client): Promise<BalanceStatus | undefined> {
   try {
     return await admin.describeBalance({ signal: AbortSignal.timeout(DETAILS_MS) });
@@ -65,13 +65,13 @@ export class ProgressBar {
   }
 }
 
-/** `12 moves and 1.5 GB left`. */
+/** Formats the remaining work: `12 moves and 1.5 GB left`. */
 export function describeLeft({ movesLeft, bytesLeft, moves }: BalanceStatus): string {
   if (movesLeft === undefined || bytesLeft === undefined) return `${countOf(moves.length, 'move')} under way`;
   return `${countOf(movesLeft, 'move')} and ${formatBytes(bytesLeft)} left`;
 }
 
-/** `n1 -> n5, 40 %`. */
+/** Formats one move: `n1 -> n5, 40 %`. */
 export function describeMove(
   move: ReplicaMove & { bytes?: number | undefined; copiedBytes?: number | undefined },
 ): string {

@@ -8,7 +8,7 @@ import { CLIENT_FLAGS, DATA_DIR_VARIABLE, type Invocation, TOKEN_VARIABLE } from
 import { UsageError } from './exit.ts';
 import { parseTimeoutMs } from './values.ts';
 
-/** Long enough for an election, short enough that a wrong address is reported quickly. */
+/** The connect timeout is long enough for an election, and short enough to report a wrong address quickly. */
 const CONNECT_TIMEOUT_MS_MAX = 5_000;
 const EXPLAIN_MS = 1_000;
 
@@ -40,7 +40,10 @@ export async function withClient(
   }
 }
 
-/** A change waits for a majority. If there is none, the time of the request ends before the node can say so. */
+/**
+ * Adds a missing majority to a timeout error. A change waits for a majority, so without one the request times out
+ * before the node can report the cause.
+ */
 async function explained(error: unknown, client: Client): Promise<unknown> {
   if (!LogError.is(error) || error.code !== 'TIMEOUT') return error;
   const signal = AbortSignal.timeout(EXPLAIN_MS);
@@ -76,13 +79,13 @@ async function localNodeOf(invocation: Invocation): Promise<LocalNode | undefine
   }
 }
 
-/** Loaded when it is needed, because it needs the module of the data directory. */
+/** The reader of admin.json is imported lazily, because it depends on the storage module. */
 async function nodeOf(dataDir: string): Promise<LocalNode> {
   const { readAdminFile } = await import('./admin-file.ts');
   return await readAdminFile(dataDir);
 }
 
-/** @param side Of a command that connects to two clusters: its flags begin with it, such as `from-`. */
+/** @param side The prefix of the flags, such as `from-`, in a command that connects to two clusters. */
 export function securityOf(invocation: Invocation, side = ''): Pick<ConnectOptions, 'auth' | 'ca' | 'plaintext'> {
   const [tokenFlag, caFlag] = [`${side}token-file`, `${side}ca`];
   const tokenFile = invocation.text(tokenFlag);

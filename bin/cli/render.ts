@@ -55,12 +55,12 @@ function nullForUndefined(_: string, value: unknown): unknown {
   return value === undefined ? null : value;
 }
 
-/** 1234567 as 1,234,567, for table output. */
+/** Formats 1234567 as 1,234,567, for table output. */
 export function groupDigits(count: number): string {
   return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-/** `1 record`, `2,000 records`. */
+/** Formats a count with its noun: `1 record`, `2,000 records`. */
 export function countOf(count: number, noun: string): string {
   return `${groupDigits(count)} ${noun}${count === 1 ? '' : 's'}`;
 }

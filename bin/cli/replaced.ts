@@ -1,7 +1,7 @@
-/** Settings that are read and then replaced, while others may change them too. */
+/** Read-modify-write of settings that others may change concurrently. */
 import { LogError } from '../../src/protocol/index.ts';
 
-/** Undefined: another change was faster, and nothing was replaced. */
+/** Returns undefined if a concurrent change won, in which case nothing was replaced. */
 export async function unlessChanged<T>(change: Promise<T>): Promise<T | undefined> {
   try {
     return await change;
@@ -11,7 +11,7 @@ export async function unlessChanged<T>(change: Promise<T>): Promise<T | undefine
   }
 }
 
-/** @param change Reads the settings, and replaces what it has read. Called again while others are faster. */
+/** @param change Reads the settings and replaces the version that it read. It is retried after each conflict. */
 export async function untilUnchanged<T extends object>(change: () => Promise<T>): Promise<T> {
   for (;;) {
     const changed = await unlessChanged(change());

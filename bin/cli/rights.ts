@@ -1,4 +1,4 @@
-/** The flags that give rights, to users and to issuers of tokens. */
+/** The flags that grant permissions to users and token issuers. */
 import { itemsOf } from '../../src/config/text.ts';
 import { type Rights, TOPIC_RIGHTS } from '../../src/protocol/index.ts';
 import type { Flag, Flags, Invocation } from './command.ts';
@@ -25,14 +25,16 @@ export const RIGHTS_FLAGS: Flags = {
   admin: { kind: 'switch', description: 'Allow everything, including managing users and nodes.' },
 };
 
-/** Empty without such a flag. */
+/** Returns the permissions that the flags grant, which may be none. */
 export function rightsOf(invocation: Invocation): Rights {
   const given = Object.entries(changedRights(invocation));
   return Object.fromEntries(given.filter(([, value]) => (Array.isArray(value) ? value.length > 0 : value === true)));
 }
 
-/** As rightsOf(), with those that are taken away: an empty list, as with `--read ''`, and false, as with
- *  `--no-admin`. */
+/**
+ * Like rightsOf(), but includes revoked permissions: an empty list, as with `--read ''`, and false, as with
+ * `--no-admin`.
+ */
 export function changedRights(invocation: Invocation): Rights {
   const given = invocation.given();
   const lists = LISTS.map((right) => [right, invocation.list(right)] as const).filter(([, texts]) => texts.length > 0);
@@ -43,14 +45,14 @@ export function changedRights(invocation: Invocation): Rights {
   };
 }
 
-/** Names of topics and groups have no spaces. Those of streams may have some. */
+/** Splits a list of patterns. Topic and group names have no spaces, but stream names may. */
 function patternsIn(text: string): readonly string[] {
   if (!text.includes('/')) return itemsOf(text);
   const patterns = text.split(',').map((pattern) => pattern.trim());
   return patterns.filter((pattern) => pattern !== '');
 }
 
-/** `read prices.*; monitor`. */
+/** Formats permissions as in `read prices.*; monitor`. */
 export function describeRights(rights: Rights): string {
   const lists = LISTS.flatMap((right) => (rights[right] === undefined ? [] : `${right} ${rights[right].join(',')}`));
   const flags = SWITCHES.filter((right) => rights[right] === true);

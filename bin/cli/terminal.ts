@@ -1,7 +1,7 @@
 /**
  * Output of a command: data goes to stdout with backpressure, messages go to stderr. Colour and progress appear only on
- * a terminal; NO_COLOR (https://no-color.org) and --no-color switch colour off. Messages may have texts of nodes and
- * records in them, so a terminal gets no control characters but those of this file.
+ * a terminal; NO_COLOR (https://no-color.org) and --no-color switch colour off. Messages may contain strings from nodes
+ * and records, so a terminal gets no control characters but those of this file.
  */
 import type { Writable } from 'node:stream';
 import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
@@ -72,7 +72,7 @@ export class Terminal {
     this.#hasProgress = false;
   }
 
-  /** For a prompt. info() and its like would escape the colour. */
+  /** Formats bold text for a prompt. info() and the other message methods would escape the color codes. */
   bold(text: string): string {
     if (this.#messages.isTTY !== true) return text;
     const shown = escapeControls(text);

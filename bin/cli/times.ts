@@ -14,7 +14,7 @@ const DATE_MS_MAX = 8.64e15;
 /** How far the clocks of two machines may differ. */
 const CLOCK_SKEW_MS = 300_000;
 
-/** In ms since the epoch. */
+/** Returns the time in ms since the epoch. */
 export function parseTime(flag: string, text: string, terminal: Warnings): number {
   const time = typedTime(flag, text, terminal);
   if (time !== undefined) return time;
@@ -53,7 +53,7 @@ interface Reading {
   readonly doubt: string | undefined;
 }
 
-/** Undefined: this is no time. */
+/** Returns undefined if the text is not a time. */
 function typedTime(flag: string, text: string, terminal: Warnings): number | undefined {
   const reading = /^\d+$/.test(text) ? readNumber(flag, text) : readDate(text);
   if (reading?.doubt !== undefined) terminal.warn(`${flag}: '${text}' is ${shown(reading.ms)}; ${reading.doubt}`);

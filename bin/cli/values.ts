@@ -7,7 +7,7 @@ import { LogError, parseReadToken, type ReadLevel, SESSION_MS_MAX, SESSION_MS_MI
 import { UsageError } from './exit.ts';
 import { formatDuration } from './render.ts';
 
-/** Digits, also grouped as this program prints them: 1504 and 1,504. NaN for other text. */
+/** Parses digits, also grouped as this program prints them: 1504 and 1,504. Returns NaN for other text. */
 export function wholeNumber(text: string): number {
   const value = /^(\d+|\d{1,3}(,\d{3})+)$/.test(text) ? Number(text.replaceAll(',', '')) : Number.NaN;
   return Number.isSafeInteger(value) ? value : Number.NaN;
@@ -22,28 +22,28 @@ export function parseCount(flag: string, text: string, min = 0): number {
   return value;
 }
 
-/** Bytes: 4096, 64KiB, 1GB. */
+/** Parses a size such as 4096, 64KiB or 1GB into bytes. */
 export function parseBytes(flag: string, text: string): number {
   const bytes = sizeBytes(text);
   if (bytes === undefined) throw new UsageError(`${flag} must be a size such as 4096, 64KiB or 1GiB, not '${text}'`);
   return bytes;
 }
 
-/** Milliseconds: 250ms, 10s, 5m, 1h, 7d. */
+/** Parses a duration such as 250ms, 10s, 5m, 1h or 7d into milliseconds. */
 export function parseDurationMs(flag: string, text: string): number {
   const ms = durationMs(text);
   if (ms === undefined) throw new UsageError(`${flag} must be a duration such as 250ms, 10s, 5m or 7d, not '${text}'`);
   return ms;
 }
 
-/** For an option of the client library, whose own error would have neither the flag nor the unit that was typed. */
+/** Checks the range of a client option here, because the client's error names neither the flag nor the typed unit. */
 function parseDurationWithin(flag: string, text: string, minMs: number, maxMs: number): number {
   const ms = parseDurationMs(flag, text);
   if (ms >= minMs && ms <= maxMs) return ms;
   throw new UsageError(`${flag} must be from ${formatDuration(minMs)} to ${formatDuration(maxMs)}, not '${text}'`);
 }
 
-/** @param maxMs Default: a day, which the client library allows a request or a job. */
+/** @param maxMs Defaults to one day, the client library's limit for a request or a job. */
 export function parseTimeoutMs(flag: string, text: string, maxMs = 86_400_000): number {
   return parseDurationWithin(flag, text, 1, maxMs);
 }
@@ -63,7 +63,7 @@ export function parseReadLevels(
     throw new UsageError(`--level must be any, atLeast, linearizable or lease, not '${level}'`);
   }
   if (token !== undefined && !isReadToken(token)) {
-    // Without the value: it may be the token of a user.
+    // The message omits the value, which may be a user's access token.
     const what = '--token must be a token returned by an append or a read, such as 7.0.1042.3';
     throw new UsageError(`${what}; that of a user belongs into --token-file or LOGDRIVE_TOKEN`);
   }
@@ -86,9 +86,9 @@ function isReadToken(text: string): boolean {
 /** Default client port of a node. */
 export const CLIENT_PORT = 4437;
 
-/** name=value, split at the first =. */
+/** Parses `name=value`, split at the first `=`, or `name: value`. */
 export function parseHeader(text: string): { readonly key: string; readonly value: string } {
-  // As for curl. A colon without a space may be part of a name, as in `app:id=7`.
+  // The syntax of curl is accepted too. A colon without a space may be part of a name, as in `app:id=7`.
   const curlStyle = /^([^\s:=]+):(?:[ \t]+|(?!.*=))(.*)$/s.exec(text);
   if (curlStyle !== null) return { key: curlStyle[1]!, value: curlStyle[2]! };
   const at = text.indexOf('=');

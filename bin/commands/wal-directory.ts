@@ -1,4 +1,4 @@
-/** Used by all `logdrive wal` commands: opens a data directory and selects its logs. */
+/** Opens a data directory and selects its logs, for all `logdrive wal` commands. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import {

@@ -48,10 +48,10 @@ export async function consumeInGroup(
   if (isInterrupted) throw new ExitError(EXIT_INTERRUPTED);
 }
 
-/** Ends with the client. */
+/** Reports failed saves of positions until the client closes. */
 async function reportUnsaved(client: Client, terminal: Terminal): Promise<void> {
   for await (const event of client.events()) {
-    // The first attempt that failed. The others follow every second.
+    // Only the first failed attempt is reported. Retries follow every second.
     if (event.kind !== 'unsaved' || event.waitedMs > 0) continue;
     terminal.info(`logdrive: cannot save the positions of ${event.group}, retrying. ${event.error.message}`);
   }

@@ -28,7 +28,7 @@ export const rawFormat: RecordFormat = (record, write) => {
 
 export const jsonFormat: RecordFormat = (record, write) => write(Buffer.from(`${JSON.stringify(jsonOf(record))}\n`));
 
-/** The same fields as in HTTP, so that a line can be posted there. */
+/** The document has the same fields as in the HTTP API, so that a line can be posted there. */
 function jsonOf(record: ConsumedRecord): Record<string, unknown> {
   const place = {
     topic: record.topic,

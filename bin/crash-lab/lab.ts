@@ -28,9 +28,9 @@ const FLAGS = [
   ...['--limits-record-bytes-max', '64KiB'],
   ...['--log-level', 'info', '--log-pretty', 'no'],
 ];
-/** Slow enough that faults can hit a running compaction. */
+/** The compaction rate is low enough that faults can hit a running compaction. */
 const PLAIN_FLAGS = ['--compaction-io-bytes-per-second', '1048576'];
-/** Packing a segment takes two seconds. */
+/** With these flags, packing a segment takes two seconds. */
 const PACKING_FLAGS = ['--compaction-io-bytes-per-second', '8388608', '--wal-pack-after-ms', '0'];
 const RECOVERED_WITHIN_MS = 30_000;
 const ACKS_AFTER_RECOVERY = 100;
@@ -135,7 +135,7 @@ export class Lab implements AsyncDisposable {
     await Promise.all(this.nodes.map(({ node }) => node.ready(RECOVERED_WITHIN_MS)));
   }
 
-  /** Waits for a running leader. @param except Not this node, and not according to this node. */
+  /** Waits for a running leader. @param except A node that is neither asked nor accepted as the leader. */
   async leadership(except?: LabNode): Promise<Leadership> {
     return eventually(
       async () => {
@@ -206,7 +206,7 @@ export class Lab implements AsyncDisposable {
     return this.#namespaces;
   }
 
-  /** Created at the first call. */
+  /** Returns the packet filter, which is created at the first call. */
   packetFilter(): Promise<PacketFilter> {
     this.#packetFilter ??= PacketFilter.open();
     return this.#packetFilter;

@@ -37,7 +37,7 @@ export interface NodeExit {
 }
 
 export interface StartOptions {
-  /** Used instead of the configured port. */
+  /** A port to use instead of the configured one. */
   readonly clientPort?: number;
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;

@@ -39,7 +39,7 @@ export class PacketFilter {
     return new PacketFilter(chain);
   }
 
-  /** @param share Share of packets to drop, from 0 to 1. */
+  /** @param share The fraction of packets to drop, from 0 to 1. */
   async drop({ port }: Relay, direction: Direction, share = 1): Promise<void> {
     const which = [direction === 'there' ? '--dport' : '--sport', String(port)];
     const chance = share === 1 ? [] : ['-m', 'statistic', '--mode', 'random', '--probability', String(share)];

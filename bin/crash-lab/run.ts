@@ -33,7 +33,7 @@ export interface LabOptions {
   /** The nodes pack their segments as soon as they are sealed. */
   readonly isPacking: boolean;
   readonly goals: Goals;
-  /** With goals: minimum number of acknowledged records. */
+  /** The minimum number of acknowledged records, which applies only if there are goals. */
   readonly acks: number;
   /** Directory for the report, and for histories and logs of failed episodes. */
   readonly out: string;

@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Child, ChildEvents } from './supervisor.ts';
 
-/** Sent by a supervised node to its parent process. */
+/** The message that a supervised node sends to its parent process. */
 export interface NodeMessage {
   readonly kind: 'ready';
 }
@@ -43,7 +43,8 @@ export function executable(): string {
 export function spawnNode(command: NodeCommand, events: ChildEvents): Child {
   const child = spawn(process.execPath, [...ENGINE_FLAGS, executable(), 'serve', '--supervised', ...command.flags], {
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-    // In its own process group, so that Ctrl-C in the terminal only reaches the supervisor, which then stops the nodes.
+    // The node gets its own process group, so that Ctrl-C in the terminal only reaches the supervisor, which then stops
+    // the nodes.
     detached: true,
     env: { ...ENVIRONMENT, ...process.env },
   });

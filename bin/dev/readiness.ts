@@ -6,7 +6,7 @@ import { readAdminFile } from '../cli/admin-file.ts';
 
 const TIMEOUT_MS = 2_000;
 
-/** @param ca The authority of its certificate, as PEM text; undefined: it has none. */
+/** @param ca The CA certificate that verifies the node, as PEM text; undefined if the node has no TLS. */
 export async function whyNotReady(dataDir: string, ca: string | undefined): Promise<string> {
   let status: number | undefined;
   try {

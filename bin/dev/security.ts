@@ -13,14 +13,14 @@ import { readAdminFile } from '../cli/admin-file.ts';
 const ADMINISTRATOR = 'admin';
 
 export interface Security {
-  /** For LOGDRIVE_CA. */
+  /** The value for LOGDRIVE_CA. */
   readonly caFile: string;
   readonly ca: string;
-  /** Has the token of an administrator. */
+  /** The file that holds an administrator's token. */
   readonly tokenFile: string;
   /** The value of tls.dir for a node. */
   tlsDirOf(nodeId: string): string;
-  /** Writes tokenFile, unless it has a valid token. @param dataDir That of a running node. */
+  /** Writes tokenFile, unless it has a valid token. @param dataDir The directory of a running node. */
   createAdministrator(dataDir: string): Promise<void>;
 }
 

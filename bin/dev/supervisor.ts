@@ -10,7 +10,7 @@
  */
 
 export interface ChildExit {
-  /** undefined when a signal ended it. */
+  /** The exit code; undefined if a signal ended the process. */
   readonly code: number | undefined;
   readonly signal: string | undefined;
 }
@@ -47,7 +47,7 @@ interface Node {
   readonly id: string;
   child: Child | undefined;
   restart: { cancel(): void } | undefined;
-  /** Runs while the node is not ready. */
+  /** This timer runs while the node is not ready. */
   readyTimeout: { cancel(): void } | undefined;
   /** The node was ready at least once, in any of its processes. */
   wasReady: boolean;

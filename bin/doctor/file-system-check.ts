@@ -5,7 +5,7 @@ import { type Finding, failure, ok, warning } from './finding.ts';
 export interface FileSystemReadings {
   /** statfs(2) f_type. */
   readonly magic: number;
-  /** From /proc/self/mountinfo; undefined on systems without it. */
+  /** The entry in /proc/self/mountinfo; undefined on systems without that file. */
   readonly mount: Mount | undefined;
 }
 
@@ -19,7 +19,7 @@ export interface Mount {
 
 type Storage = 'memory' | 'network' | 'layer' | 'fuse' | 'local';
 
-/** From linux/magic.h. Others are assumed to be local. */
+/** File system types by their number in linux/magic.h. Others are assumed to be local. */
 const MAGIC: Readonly<Record<number, readonly [string, Storage]>> = {
   16914836: ['tmpfs', 'memory'],
   2240043254: ['ramfs', 'memory'],
@@ -77,8 +77,10 @@ export function checkFileSystem({ magic, mount }: FileSystemReadings): Finding {
   }
 }
 
-/** Finds the mount of a path in the text of /proc/self/mountinfo: the deepest one, and of several there the last
- *  one. */
+/**
+ * Finds the mount of a path in the text of /proc/self/mountinfo: the deepest mount point, and the last of several
+ * mounts on it.
+ */
 export function mountOf(mountInfo: string, path: string): Mount | undefined {
   let best: Mount | undefined;
   for (const line of mountInfo.split('\n')) {
@@ -94,7 +96,7 @@ export function mountOf(mountInfo: string, path: string): Mount | undefined {
   return best;
 }
 
-/** Spaces in a path are written as \040 there. */
+/** mountinfo writes a space in a path as \040. */
 function unescapeOctal(text: string): string {
   return text.replace(/\\(\d{3})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 8)));
 }

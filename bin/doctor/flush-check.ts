@@ -18,11 +18,11 @@ export interface FlushTimes {
 
 export interface FlushReadings {
   readonly medium: Medium;
-  /** As reported by the device. 'write back': it has a volatile cache, which a flush must write out. */
+  /** The cache mode that the device reports. 'write back': it has a volatile cache, which a flush must write out. */
   readonly writeCache: 'write back' | 'write through' | undefined;
-  /** 4 KiB with O_DSYNC, like writes to the log. */
+  /** The times of 4 KiB writes with O_DSYNC, which is how the log is written. */
   readonly durableWrite: FlushTimes;
-  /** 4 KiB, followed by fdatasync. */
+  /** The times of 4 KiB writes that are followed by fdatasync. */
   readonly writeAndFlush: FlushTimes;
   /** Median of the same write without a flush, ms. */
   readonly plainWriteMs: number;
@@ -33,19 +33,19 @@ export interface FlushFailure {
   readonly failed: string;
 }
 
-/** Below this, ms, a median is faster than the medium can be. */
+/** A median below this many milliseconds is faster than the medium can be. */
 const PLAUSIBLE_MS: Readonly<Record<Medium, number>> = {
-  // A plate turns in 8.3 ms (7,200/min); the block to be written passes the head half a turn later on average.
+  // A platter turns in 8.3 ms (7,200/min); the block to be written passes the head half a turn later on average.
   rotational: 1,
   // The fastest drives with a protected cache take about 20 us for a write, and the kernel adds its part.
   'solid state': 0.02,
-  // The same drives behind a hypervisor: two more crossings.
+  // A virtual disk is one of those drives plus two crossings of the hypervisor.
   virtual: 0.04,
   unknown: 0.02,
 };
 /** A flush that adds less than this much to a write into the page cache does nothing. */
 const PLAIN_FACTOR = 2;
-/** Every acknowledged append waits for one of these: beyond it, users notice. */
+/** Every acknowledged append waits for a flush, so users notice a p99 above this. */
 const SLOW_P99_MS = 50;
 
 export function checkFlush(readings: FlushReadings | FlushFailure): Finding {

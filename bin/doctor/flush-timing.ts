@@ -7,7 +7,7 @@ import type { File } from '../../storage/index.ts';
 
 export const TIMED_FILE_BYTES: number = 64 * 1024 * 1024;
 
-/** In ascending order; never empty. */
+/** Measured durations in ascending order. The list is never empty. */
 export type Samples = readonly number[];
 
 /** Writes every block once, because the blocks of a log are allocated in advance as well. */

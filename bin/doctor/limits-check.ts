@@ -8,7 +8,7 @@ const MiB = 1024 * 1024;
 const MEMORY_GOOD_BYTES = 512 * MiB;
 /** Flushes use up to three threads; reads need at least one more. */
 const THREADS_MIN = 4;
-/** As in package.json: minimum minor version by major version. Later major versions have no minimum. */
+/** The minimum minor version by major version, as in package.json. Later major versions have no minimum. */
 const NODE_MIN: Readonly<Record<number, number>> = { 20: 19, 22: 12 };
 const NODE_MAJOR_BOUNDED = 22;
 const NODE_TESTED: readonly number[] = [20, 22, 24, 26];

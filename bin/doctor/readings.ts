@@ -30,7 +30,7 @@ const THREADS_DEFAULT = 4;
 
 /** @param durationMs Duration of each of three measurements: two of the disk, one of the idle machine. */
 export async function takeReadings(directory: string, durationMs: number): Promise<Readings> {
-  // First, because measuring the disk keeps the machine busy.
+  // The clocks are watched first, because measuring the disk keeps the machine busy.
   const { clock, eventLoop } = await watchClocks(durationMs);
   const disk = new NodeDisk();
   return {

@@ -6,11 +6,11 @@
 import { type Finding, failure, ok, warning } from './finding.ts';
 
 export interface ClockReadings {
-  /** In the order in which they were taken. */
+  /** The samples, in the order in which they were taken. */
   readonly samples: readonly { readonly wallMs: number; readonly monotonicMs: number }[];
 }
 
-/** Larger than what the resolution of Date.now() and a late sample can explain. */
+/** A step of this size cannot be explained by the resolution of Date.now() or by a late sample. */
 const CLOCK_STEP_MS = 5;
 /** NTP corrects a clock by at most 500 ppm; the rest is a margin for rounding. */
 const DRIFT_PPM_MAX = 1_000;

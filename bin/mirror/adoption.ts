@@ -158,7 +158,7 @@ export class Adoption {
     const isPromoted = mirror?.isPromoted === true;
     // A source that was promoted after this topic has its timeline. Any other source would undo the promotion.
     const undoesPromotion = isPromoted && !history.some((timeline) => isSameTimeline(timeline, own.at(-1)!));
-    // The epoch makes a flag void after the next promotion, because it may still be in the file of a service.
+    // The epoch invalidates a flag at the next promotion, because the flag may remain in a service's configuration.
     const epoch = isPromoted ? `@${mirror.epoch}` : '';
     const flags = (undoesPromotion || mismatch !== undefined ? forks : diverged).map(
       ({ partition, common, targetTail }) => `${name}/${partition}:${common}-${targetTail}${epoch}`,
@@ -178,7 +178,10 @@ export class Adoption {
     throw new Undecided(`${what} To ${how}, add --discard-from ${flags.join(',')}`, undoesPromotion);
   }
 
-  /** @param fork From the histories. Undefined: they have no timeline in common, so the records are compared. */
+  /**
+   * @param fork The fork offset according to the histories. It is undefined if they have no timeline in common, and
+   * then the records are compared.
+   */
   async #forkIn(topic: TopicInfo, copy: TopicInfo, partition: number, fork: number | undefined): Promise<Fork> {
     const { source, target } = this.#parts;
     const { name } = topic;

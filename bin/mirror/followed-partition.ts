@@ -95,7 +95,7 @@ export class FollowedPartition {
     void this.#run({ trimTo: holdsTrims ? this.releasedTrim : this.earliest, tail: Math.min(tail, limit) });
   }
 
-  /** @param tail The result of a linearizable read that was sent after `atMs`. Undefined: it failed. */
+  /** @param tail The result of a linearizable read that was sent after `atMs`. Undefined if it failed. */
   confirm(tail: number | undefined, atMs: number): void {
     this.#trustsPolls = tail !== undefined;
     if (tail === undefined) return;

@@ -45,7 +45,7 @@ type Step = 'copied' | 'behind' | 'unchecked';
 
 export class PartitionCopy {
   readonly #parts: PartitionCopyParts;
-  /** Undefined until it is opened, at the tail of the copy. */
+  /** The writer is opened lazily, at the tail of the copy. */
   #writer: Writer | undefined;
   #next: number | undefined;
   #earliest = 0;
@@ -59,7 +59,7 @@ export class PartitionCopy {
     this.#parts = parts;
   }
 
-  /** All records below this offset are copied. Undefined: the copy was not opened yet. */
+  /** All records below this offset are copied. It is undefined until the copy is opened. */
   get next(): number | undefined {
     return this.#next;
   }

@@ -40,7 +40,7 @@ interface Visit {
   readonly earliest: readonly number[];
   readonly followed: StateItem[];
   readonly dependencies: Set<string>;
-  /** Undefined if the tails are not known. */
+  /** The end of the export; undefined if the tails are not known. */
   checkpoint?: Checkpoint;
 }
 

@@ -38,7 +38,7 @@ export class Rows {
   #queued: Promise<void> | undefined;
   /** The rows by topic, then by cluster and kind, then by the rest of their key. */
   readonly #topics = new Map<string, Map<string, Map<string, Row>>>();
-  /** Undefined while the state topic is not known to exist. */
+  /** The read position; undefined while the state topic is not known to exist. */
   #position: { readonly topicId: number; readonly offset: number } | undefined;
 
   /**

@@ -1,4 +1,4 @@
-/** Limits how many pieces of work run at a time. The others wait in the order of their calls. */
+/** Limits how many tasks run at a time. The others wait in the order of their calls. */
 export class Slots {
   #free: number;
   readonly #waiting: (() => void)[] = [];

@@ -23,13 +23,13 @@ import { type RowChange, type RowKey, Rows, STATE_TOPIC } from './rows.ts';
 /** How far the copy of a partition has come. Times are those of the mirror's clock. */
 export interface Progress {
   readonly partition: number;
-  /** All records below this offset are copied. Undefined: that is not known yet. */
+  /** All records below this offset are copied. It is undefined while that is not known. */
   readonly next: number | undefined;
   /** The tail that the source last reported. */
   readonly tail: number;
-  /** When the source reported it. Undefined: it never did. */
+  /** When the source reported that tail; undefined if it never did. */
   readonly tailAtMs: number | undefined;
-  /** An estimate from the size of the records that were copied. */
+  /** The lag in bytes, estimated from the size of the copied records. */
   readonly lagBytes: number;
   /** Every record that the source had acknowledged by this time is copied. */
   readonly syncedAtMs: number | undefined;
@@ -37,7 +37,7 @@ export interface Progress {
 
 export interface Report {
   readonly atMs: number;
-  /** The id of the topic in the target. Undefined: the mirror has not made the topic its copy. */
+  /** The id of the topic in the target; undefined if the mirror has not made the topic its copy. */
   readonly copyId: number | undefined;
   readonly progress: readonly Progress[];
   /** The start of the last complete round of state whose records are copied too. */
@@ -93,7 +93,7 @@ export class MirrorState {
     this.clusterId = clusterId;
   }
 
-  /** Undefined also for a report of version 0.3.0. */
+  /** Returns the last report, or undefined if there is none or version 0.3.0 wrote it. */
   reportOf(topic: string): Report | undefined {
     const row = this.rows.get([this.clusterId, 'topic', topic]);
     const report = row && (JSON.parse(row.value.toString()) as Report & { readonly version?: number });

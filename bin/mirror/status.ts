@@ -18,7 +18,7 @@ export interface StatusParts {
 
 export interface StatusRow {
   readonly topic: string;
-  /** Undefined for a topic that has not become a copy. */
+  /** The partition; undefined for a topic that has not become a copy. */
   readonly partition: number | undefined;
   readonly source: string | undefined;
   readonly copied: number | undefined;
@@ -31,7 +31,7 @@ export interface StatusRow {
   readonly reportedAtMs: number | undefined;
   /** Every record that the source had acknowledged by this time is copied. */
   readonly syncedAtMs: number | undefined;
-  /** The same for the state of groups, queues, delayed records and schedules. */
+  /** Like `syncedAtMs`, but for the state of groups, queues, delayed records and schedules. */
   readonly stateAtMs: number | undefined;
   /** Why the copy does not follow its source, or may not. */
   readonly problem: string | undefined;

@@ -5,17 +5,17 @@ import type { Env } from '../../src/base/env.ts';
 export type MirrorEnv = Pick<Env, 'clock' | 'timers'>;
 
 export interface Intervals {
-  /** Between two polls of a topic. With more topics than this, it is one millisecond per topic. */
+  /** The time between two polls of a topic. With more topics than this, it is one millisecond per topic. */
   readonly pollMs: number;
   /** The pause before a round of state for topics that have had none, and between two checks for new problems. */
   readonly firstStateMs: number;
   /** Time between the starts of two rounds of state. A round also searches for new topics. */
   readonly stateMs: number;
-  /** Before a partition that failed is copied again. */
+  /** The delay before a partition that failed is copied again. */
   readonly partitionRetryMs: number;
-  /** Before a topic that failed is polled again. */
+  /** The delay before a topic that failed is polled again. */
   readonly topicRetryMs: number;
-  /** Before a topic that needs a decision by an operator is polled again. */
+  /** The delay before a topic that needs an operator's decision is polled again. */
   readonly decisionRetryMs: number;
   /** Session timeout of the lock, after which another mirror takes over. */
   readonly sessionMs: number;

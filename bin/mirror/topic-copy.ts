@@ -55,7 +55,7 @@ export class TopicCopy {
     this.#adoption = new Adoption(parts);
   }
 
-  /** Undefined: the topic is no copy yet, or not any more. */
+  /** The running copy; undefined if the topic is not a copy yet, or no longer one. */
   get active(): ActiveCopy | undefined {
     return this.#active;
   }

@@ -35,7 +35,9 @@ export class TopicRounds {
   /** The followed items as they were imported into the target, by name. */
   readonly imported: Map<string, string> = new Map();
   #holdsTrims = false;
-  /** The oldest of each are kept until they are due, so that a copy with a steady lag advances. */
+  /**
+   * The oldest checkpoint and the oldest trim are kept until they are due, so that a copy with a steady lag advances.
+   */
   #checkpoint: Checkpoint | undefined;
   #trim: HeldTrim | undefined;
 

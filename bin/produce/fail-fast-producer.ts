@@ -7,7 +7,7 @@
  * In the first chunk every record uses send(), and the second chunk waits for an acknowledgement: only then does the
  * producer know the limits of the cluster, so that enqueue() can reject a record that is too large.
  *
- * In a topic with streams every record uses send(): that of a closed stream fails alone.
+ * In a topic with streams every record uses send(), because a record for a closed stream fails on its own.
  */
 import { LogError, type Producer } from '../../src/client/index.ts';
 import type { LineRecord, RecordSink } from './line-records.ts';

@@ -21,7 +21,7 @@ export interface TextOptions extends CommonParts {
   readonly recordBytesMax: number;
   /** Called when the first line has a \r that is kept, which is rarely intended. */
   readonly onCarriageReturn: (isAtEnd: boolean) => void;
-  /** Called for the first line without the separator, which may be another one in this file. */
+  /** Called for the first line without the separator, because the input may use a different one. */
   readonly onNoKey: (lineNumber: number) => void;
 }
 
@@ -55,7 +55,7 @@ const JSON_OVERHEAD_BYTES = 65_536;
 
 export interface JsonOptions extends CommonParts {
   readonly recordBytesMax: number;
-  /** Called for the first line whose timestamp is in ms of 1970 to 1973, and in seconds of the present. */
+  /** Called for the first line whose timestamp is in 1970 to 1973 if read as ms, but recent if read as seconds. */
   readonly onSeconds: (lineNumber: number) => void;
 }
 

@@ -17,7 +17,10 @@ export interface LineRecord {
 
 /** The part of the client's producer that is used here. */
 export interface RecordSink {
-  /** Copies the bytes of the record. False: wait for drained(). @throws LogError TOO_LARGE: the record is rejected. */
+  /**
+   * Copies the bytes of the record. If it returns false, the caller must wait for drained().
+   * @throws LogError TOO_LARGE: the record is rejected.
+   */
   enqueue(record: LineRecord, lineNumber: number): boolean;
   drained(): Promise<void>;
 }
@@ -72,8 +75,9 @@ export class LineRecords {
     );
   }
 
-  /** Processes the next bytes of the input. Waits while the producer is full, so memory is limited to one more
-   *  chunk. */
+  /**
+   * Processes the next bytes of the input. Waits while the producer is full, so memory is limited to one more chunk.
+   */
   async push(chunk: Buffer): Promise<void> {
     this.counts.inputBytes += chunk.length;
     this.#splitter.push(chunk);

@@ -1,6 +1,6 @@
 /**
- * Runs a worker of a queue until the command gets a signal. The first signal ends it in order: jobs that were begun are
- * finished, the others go to other workers. After the second one the command ends at once.
+ * Runs a queue worker until the command gets a signal. The first signal shuts it down gracefully: running jobs finish,
+ * and the others go to other workers. The second signal ends the command at once.
  */
 import type { Client, Job, WorkOptions } from '../../src/client/index.ts';
 import { EXIT_INTERRUPTED, ExitError } from '../cli/exit.ts';
@@ -11,7 +11,7 @@ export interface WorkPlan {
   readonly queue: string;
   readonly options: WorkOptions;
   readonly handle: (job: Job<Uint8Array>) => unknown;
-  /** At the second signal. */
+  /** Called at the second signal, before the command ends. */
   readonly onSecondSignal?: () => void;
 }
 

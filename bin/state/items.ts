@@ -3,7 +3,7 @@
 export interface ItemId {
   readonly feature: string;
   readonly topic: string;
-  /** Unique within the feature and the topic. It has no spaces. */
+  /** The key is unique within the feature and the topic, and has no spaces. */
   readonly key: string;
 }
 

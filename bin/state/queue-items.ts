@@ -35,7 +35,7 @@ export interface PartitionValue {
   readonly partition: number;
   /** All records before this offset are settled. */
   readonly firstOpen: number;
-  /** Absent in a summary, which is all that a source before 0.4.0 provides. */
+  /** The exact state. It is absent in a summary, which is all that a source before 0.4.0 provides. */
   readonly exact?: Pick<JobExport, 'dispatched' | 'originalPartitions' | 'unscannedBelow'>;
   /** In a summary, the offsets of the dead jobs. If they are unknown, every dead letter stands for one. */
   readonly dead?: readonly number[] | undefined;
@@ -52,7 +52,7 @@ export type QueueValue = SettingsValue | PartitionValue | SpanValue | { readonly
 
 /** A queue as its items describe it. */
 export interface ExportedQueue extends Omit<SettingsValue, 'kind'> {
-  /** By number. A partition that could not be exported is absent. */
+  /** The partitions by number. One that could not be exported is absent. */
   readonly partitions: ReadonlyMap<number, PartitionValue & { readonly jobs: readonly ExportedJob[] }>;
 }
 

@@ -22,7 +22,7 @@ export const queuesState: FeatureState<QueueValue> = {
         for (const queue of queuesIn(ofTopic)) {
           if (!(await importQueue(context, { topic, removesSettled }, queue))) isWhole = false;
         }
-        // Any earlier, retention could remove records that one of the queues still needs.
+        // This rule is set last, because retention could otherwise remove records that one of the queues still needs.
         if (removesSettled) await setSettled(context.client, topic, isWhole, context.conditions.get(topic));
       },
     ),

@@ -13,7 +13,7 @@ export const SCHEDULES = 'schedules';
 
 interface Stored {
   readonly version: number;
-  /** Undefined if the stream has no record. */
+  /** The value of the last record; undefined if the stream has none. */
   readonly bytes: Uint8Array | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Changes or deletes bytes while a node is stopped, on one replica or at different places on all replicas. Each entry
- * has an intact copy left, so the nodes must repair themselves.
+ * Changes or deletes bytes while a node is stopped, on one replica or at different positions on all replicas. Each
+ * entry has an intact copy left, so the nodes must repair themselves.
  */
 import { createHash } from 'node:crypto';
 import { appendFile, copyFile, open, readFile, rename, rm, stat, truncate } from 'node:fs/promises';

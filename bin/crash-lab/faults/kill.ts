@@ -99,7 +99,7 @@ export const KILLS: readonly Fault[] = [
 /** Kills the node during a compaction. @returns the incomplete file; undefined if the compaction had just ended. */
 async function killInCompaction({ node, disk }: LabNode): Promise<string | undefined> {
   const incomplete = (): Promise<string[]> => unlistedSegments(disk.dataDir, KEYS_LOG);
-  // Checked twice, because a new active segment is not in the manifest for a moment either.
+  // The files are listed twice, because a new active segment is not in the manifest for a moment either.
   const seen = await eventually(
     async () => {
       const before = await incomplete();

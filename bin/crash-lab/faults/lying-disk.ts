@@ -38,7 +38,7 @@ export function whyNoLies(): string | undefined {
 
 let library: string | undefined;
 
-/** Compiled once per run. */
+/** Returns the path of the library, which is compiled once per run. */
 function lyingLibrary(): string {
   if (library !== undefined) return library;
   const dir = mkdtempSync(join(tmpdir(), 'logdrive-lies-'));

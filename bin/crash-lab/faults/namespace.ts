@@ -11,7 +11,7 @@ import type { Evidence, Fault } from './fault.ts';
 import { leaderChange } from './kill.ts';
 import { type Interruption, whileInterrupted } from './network.ts';
 
-/** Sometimes long enough for ARP entries to expire. */
+/** The longest outage. Some outages are long enough for ARP entries to expire. */
 const OUTAGE_MS_MAX = 5_000;
 const CONNECT_TIMEOUT_MS = 300;
 const FLAPS = 10;

@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import { TOPIC_LOG, writtenBytes } from '../files.ts';
 import type { Fault } from './fault.ts';
 
-/** Enough that the node itself has acknowledged some records that are missing in the copy. */
+/** After this many acknowledgements, the node itself has acknowledged records that the copy lacks. */
 const ACKS_SINCE = 400;
 
 export const OLD_COPIES: readonly Fault[] = [

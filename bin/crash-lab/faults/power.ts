@@ -46,7 +46,7 @@ function shuffled(lab: Lab): Powered[] {
 
 export async function cut(victims: readonly Powered[]): Promise<Evidence> {
   for (const { disk } of victims) await disk.writeUnflushed();
-  // Suspended first, so that no process continues after its disk has failed.
+  // The nodes are suspended first, so that no process continues after its disk has failed.
   await Promise.all(victims.map(({ node }) => node.freeze()));
   await Promise.all(victims.map(({ disk }) => disk.cut()));
   await Promise.all(victims.map(({ node }) => node.kill()));

@@ -1,4 +1,4 @@
-/** All rules of the judge, in the order in which their findings are reported: the worst first. */
+/** All rules of the checker, in the order in which their findings are reported: the worst first. */
 import type { Rule } from './rule.ts';
 import * as freshness from './rules/freshness.ts';
 import * as offsets from './rules/offsets.ts';

@@ -5,7 +5,7 @@ export type CallOf<K extends Call['kind']> = Extract<Call, { kind: K }>;
 export type AnswerOf<K extends Answer['kind']> = Extract<Answer, { kind: K }>;
 export type Replica = Extract<Note, { kind: 'replica' }>;
 
-/** A call with its answer, if it has one. Lines: when it began and ended. */
+/** A call with its answer, if it has one, and the lines at which it began and ended. */
 export interface Done<C extends Call = Call> {
   readonly call: C;
   readonly beganLine: number;

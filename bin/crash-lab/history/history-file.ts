@@ -1,9 +1,9 @@
-/** Reads and writes history files. Every event is validated, because the judge would accept a history with a typo. */
+/** Reads and writes history files. Every event is validated, because the checker would accept a history with a typo. */
 import type { HistoryEvent } from './history.ts';
 
 const HEADER = '{"kind":"history","version":1}';
 
-/** The first line of a file; every other is an event. */
+/** Returns the first line of a file. Every other line is an event. */
 export function encodeHeader(): string {
   return `${HEADER}\n`;
 }

@@ -1,6 +1,6 @@
 /**
  * The history of a run: calls of clients and their results, in the order in which one observer saw them. A file has one
- * JSON object a line, so any process can write a history for the judge (judge.ts).
+ * JSON object per line, so any process can write a history for the checker (judge.ts).
  *
  * The order is real time: a call that ended before another one began was over by then. To merge the files of several
  * observers, sort by a shared clock and put beginnings before ends at equal times. A call without a result has an
@@ -19,7 +19,7 @@ export interface Producer {
 /** A record in a response. */
 export interface Sighting {
   readonly offset: number;
-  /** As appended; unique among all records of the partition. */
+  /** The value as it was appended, which is unique among all records of the partition. */
   readonly value: string;
   /** Append time, ms. */
   readonly time?: number;
@@ -28,7 +28,7 @@ export interface Sighting {
   readonly isDamaged?: boolean;
 }
 
-/** The begin of a call. `partition` is unique: a topic that is created again has another name here. */
+/** The start of a call. `partition` is unique: a topic that is created again has another name here. */
 export type Call =
   | {
       readonly kind: 'append';
@@ -37,7 +37,7 @@ export type Call =
       /** One batch. A call with the same values is another attempt at it. */
       readonly values: readonly string[];
       readonly producer?: Producer;
-      /** In a compacted partition: the key of each value, and the values that are tombstones. */
+      /** The key of each value, and the values that are tombstones, if the partition is compacted. */
       readonly keys?: readonly string[];
       readonly tombstones?: readonly string[];
       /** The position among this client's batches, if the client promises that order. */
@@ -50,7 +50,7 @@ export type Call =
       /** 'next': where this client's last read ended, so no record may be skipped or repeated. */
       readonly from: number | 'next' | 'earliest' | 'latest';
       readonly level: Level;
-      /** With level atLeast: the replica must have applied all records before this offset. */
+      /** At level atLeast, the replica must have applied all records before this offset. */
       readonly atLeast?: number;
     }
   | { readonly kind: 'tail'; readonly client: string; readonly partition: string; readonly level: Level }
@@ -61,7 +61,7 @@ export type Call =
 export type Answer =
   | {
       readonly kind: 'acked';
-      /** null: a duplicate whose offset is no longer remembered. */
+      /** The offset is null for a duplicate whose offset is no longer remembered. */
       readonly offset: number | null;
       readonly time?: number;
       readonly term?: number;
@@ -101,7 +101,7 @@ export type Note =
       readonly earliest: number;
       readonly tail: number;
       readonly records: readonly Sighting[];
-      /** Chain checksum behind the record at each of these offsets. */
+      /** Chain checksum after the record at each of these offsets. */
       readonly chain?: readonly { readonly offset: number; readonly sum: string }[];
     };
 

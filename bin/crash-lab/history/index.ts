@@ -1,4 +1,4 @@
-/** The judge of client histories: record a history with Recorder, keep it in a file, judge it. */
+/** The checker of client histories: record a history with Recorder, store it in a file, and check it. */
 
 export { RULES } from './anomalies.ts';
 export {

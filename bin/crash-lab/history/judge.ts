@@ -28,7 +28,7 @@ export interface Counts {
   readonly trimmed: number;
   /** Records that compaction removed, over all replicas at the end. */
   readonly compacted: number;
-  /** Of these, tombstones that were the last record of their key. */
+  /** How many of the compacted records were tombstones and the last record of their key. */
   readonly forgotten: number;
 }
 

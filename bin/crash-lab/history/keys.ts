@@ -24,7 +24,7 @@ export interface KeyedBatches {
 
 export class Keys {
   readonly #dropsTombstones: boolean;
-  /** By value. */
+  /** The records by value. */
   readonly #records = new Map<string, KeyedPlace>();
   readonly #at = new Map<number, KeyedPlace>();
   /** Ascending offsets by key. */

@@ -6,19 +6,19 @@ export class Recorder {
   readonly #onEvent: ((event: HistoryEvent) => void) | undefined;
   #calls = 0;
 
-  /** @param onEvent Is given every event at once, e.g. to append it to a file that outlives this process. */
+  /** @param onEvent Receives each event immediately, e.g. to append it to a file that outlives this process. */
   constructor(onEvent?: (event: HistoryEvent) => void) {
     this.#onEvent = onEvent;
   }
 
-  /** To be called before anything of the call leaves the client. Returns its number. */
+  /** Records the start of a call, and returns its number. Call it before the client sends anything. */
   begin(call: Call): number {
     this.#calls += 1;
     this.#push({ ...call, op: this.#calls });
     return this.#calls;
   }
 
-  /** To be called as soon as the client has its answer. */
+  /** Records the answer to a call. Call it as soon as the client has the answer. */
   end(op: number, answer: Answer): void {
     this.#push({ ...answer, op });
   }

@@ -1,4 +1,4 @@
-/** The interface of the rules of the judge. The rules are in rules/, their list in anomalies.ts. */
+/** The interface of the checker's rules. The rules are in rules/, their list in anomalies.ts. */
 import type { PartitionView } from './view.ts';
 
 export interface Rule {

@@ -1,8 +1,8 @@
 /**
- * A history of one partition, arranged for the rules: batches with all their attempts, answered reads, and who was
- * given which record where. Built in one pass; rules look things up here and never search.
+ * A history of one partition, arranged for the rules: batches with all their attempts, answered reads, and who received
+ * which record where. Built in one pass; rules look things up here and never search.
  *
- * "Line" is the place of an event in the history: the only clock of the judge.
+ * "Line" is the position of an event in the history, which is the checker's only clock.
  */
 import type { Batch, CallOf, Done, Replica } from './calls.ts';
 import type { Answer, Call, HistoryEvent, Note, Sighting } from './history.ts';
@@ -12,7 +12,7 @@ import { Keys } from './keys.ts';
 /** Where records were seen: in a response, or in a replica at the end. */
 interface Source {
   readonly line: number;
-  /** 'reader c1' or 'replica n1'. */
+  /** The observer, such as 'reader c1' or 'replica n1'. */
   readonly who: string;
   readonly isReplica: boolean;
 }
@@ -32,14 +32,14 @@ export class PartitionView {
   readonly sent: Map<string, { readonly batch: Batch; readonly at: number }> = new Map();
   /** The first record seen at each offset. */
   readonly byOffset: Map<number, Witness> = new Map();
-  /** The first place where each value was seen. */
+  /** The first sighting of each value. */
   readonly byValue: Map<string, Witness> = new Map();
   readonly conflicts: Conflict[] = [];
   readonly duplicates: Conflict[] = [];
   readonly damaged: Witness[] = [];
-  /** In the order they began. */
+  /** All calls, in the order in which they began. */
   readonly calls: Done[] = [];
-  /** In the order they ended. */
+  /** The answered calls, in the order in which they ended. */
   readonly answered: Done[] = [];
   readonly replicas: Replica[] = [];
   readonly drained: { readonly client: string; readonly line: number }[] = [];
@@ -205,7 +205,7 @@ function take(view: PartitionView, note: Exclude<Note, { kind: 'healed' }>, line
 function settle(batch: Batch): void {
   const isNone = ({ answer }: Done): boolean => answer?.kind === 'failed' && answer.outcome === 'none';
   batch.isSurelyNot = batch.attempts.every(isNone);
-  // An attempt that surely did nothing does not count as the begin.
+  // An attempt that definitely had no effect does not count as the start.
   batch.beganLine = (batch.attempts.find((attempt) => !isNone(attempt)) ?? batch.attempts[0]!).beganLine;
   const acks = batch.attempts.filter(({ answer }) => answer?.kind === 'acked');
   batch.ackedLine = acks.length === 0 ? undefined : Math.min(...acks.map(({ endedLine }) => endedLine));

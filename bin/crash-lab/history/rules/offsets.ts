@@ -111,7 +111,7 @@ export const TORN_BATCH: Rule = {
   },
 };
 
-/** The place is known to hold something else, or nothing. */
+/** Whether the offset is known to hold another record, or none. */
 function isElsewhere(view: PartitionView, offset: number): boolean {
   return view.byOffset.has(offset) || (view.finalTail !== undefined && offset >= view.finalTail);
 }

@@ -1,4 +1,4 @@
-/** Order: of real time, of each writer, and of what replicas stamp on records. */
+/** Rules for order: real-time order, the order of each writer, and that of append times and terms. */
 
 import type { Batch, Done } from '../calls.ts';
 import type { Rule } from '../rule.ts';
@@ -10,7 +10,7 @@ export function shownEnd(view: PartitionView, { call, answer }: Done): number {
     return answer.offset + call.values.length;
   if (answer?.kind === 'tailIs') return answer.tail;
   if (answer?.kind === 'records') return Math.max(answer.tail ?? 0, (answer.records.at(-1)?.offset ?? -1) + 1);
-  // An ack without its offset, of a batch that was seen.
+  // The ack has no offset, so the offset at which the batch was read counts.
   if (answer?.kind === 'acked' && call.kind === 'append') {
     const place = view.byValue.get(call.values.at(-1)!);
     return place === undefined ? 0 : place.offset + 1;
@@ -18,7 +18,7 @@ export function shownEnd(view: PartitionView, { call, answer }: Done): number {
   return 0;
 }
 
-/** For each line asked for: how far the log was known to reach by the calls that had ended before it. */
+/** Returns, for each given line, how far the log was known to reach from the calls that had ended before it. */
 export function knownEnds(view: PartitionView, lines: readonly number[]): Map<number, number> {
   const ends = new Map<number, number>();
   let at = 0;
@@ -45,7 +45,7 @@ export const RT_ORDER: Rule = {
     );
     for (const { batch, place } of placed) {
       const end = ends.get(batch.beganLine)!;
-      // Read before it was sent at all: that is future-read.
+      // FUTURE_READ reports a record that was read before it was sent.
       const line = view.byOffset.get(place)?.line;
       if (line !== undefined && line < batch.beganLine) continue;
       if (place < end) yield `${batch.values[0]} lies at ${place}; the log reached ${end} before it was sent`;
@@ -53,7 +53,7 @@ export const RT_ORDER: Rule = {
   },
 };
 
-/** Batches with a place, in the order of the log. */
+/** Returns the batches whose offset is known, in log order. */
 function inLogOrder(view: PartitionView): { batch: Batch; place: number }[] {
   return view.batches
     .flatMap((batch) => {
@@ -112,7 +112,7 @@ export const SEQUENCE_GAP: Rule = {
       const key = `${id} ${epoch}`;
       const unread = holes.below(place);
       const { next, unread: unreadThen } = due.get(key) ?? { next: 0, unread: 0 };
-      // What was trimmed before anybody read it may have been the missing one.
+      // A batch that was trimmed before anybody read it may have been the missing one.
       if (sequence > next && unread === unreadThen)
         yield `${batch.values[0]} has sequence ${sequence} of epoch ${epoch}; ${next} was due`;
       due.set(key, { next: sequence + batch.values.length, unread });

@@ -39,7 +39,7 @@ function keptFrom(view: PartitionView): number {
   return Math.min(...view.replicas.map(({ earliest }) => earliest));
 }
 
-/** The same without replicas: the highest log start in any result. */
+/** Like keptFrom(), for a history without replicas: returns the highest log start in any result. */
 function trimmedTo(view: PartitionView): number {
   let start = 0;
   for (const { answer } of view.answered) start = Math.max(start, logStartOf(answer) ?? 0);
@@ -125,7 +125,7 @@ function positionOf(view: PartitionView, client: string, line: number): number {
   return position;
 }
 
-/** A record was read although every attempt to append it was reported as surely not done. */
+/** A record was read although every attempt to append it was reported as having had no effect. */
 export const ABORTED_READ: Rule = {
   name: 'aborted-read',
   *find(view) {
