@@ -41,7 +41,7 @@ export function readAuthorities(dir: string): Authorities | undefined {
   const missing = [certificateFile, keyFile].filter((path) => !existsSync(path));
   if (missing.length === 2) return undefined;
   if (missing.length === 1) {
-    throw new UsageError(`${missing[0]} is missing. Put it back, or create a new authority in another folder`);
+    throw new UsageError(`${missing[0]} is missing. Put it back, or create a new CA in another folder`);
   }
   const trusted = readCertificates(certificateFile);
   const key = readPemFile(keyFile);

@@ -44,7 +44,7 @@ function reasonOf(program: string, error: NodeJS.ErrnoException): string {
 function missingReason(program: string): string {
   const [first = ''] = program.split(' ');
   if (first !== program && first !== '') {
-    return 'there is no such program; its arguments are words of their own, outside of the quotes';
+    return 'there is no such program; pass its arguments as separate words, outside the quotes';
   }
   const isHere = !program.includes('/') && existsSync(program);
   return isHere ? `it is in this folder, and not in PATH: ./${program}` : 'there is no such program';
@@ -63,7 +63,7 @@ export class ChildProgram {
 
   /** @throws UsageError if it cannot be started. */
   constructor([program, ...args]: readonly string[], { env, input }: ChildOptions) {
-    if (!program) throw new UsageError('the program behind -- is empty');
+    if (!program) throw new UsageError('the program after -- is empty');
     this.#hasGroup = input !== undefined || ![0, 1, 2].some((descriptor) => isatty(descriptor));
     let child: ChildProcess;
     try {

@@ -65,7 +65,7 @@ export function parseReadLevels(
   if (token !== undefined && !isReadToken(token)) {
     // The message omits the value, which may be a user's access token.
     const what = '--token must be a token returned by an append or a read, such as 7.0.1042.3';
-    throw new UsageError(`${what}; that of a user belongs into --token-file or LOGDRIVE_TOKEN`);
+    throw new UsageError(`${what}; a user's access token belongs in --token-file or LOGDRIVE_TOKEN`);
   }
   if (known !== undefined && (known === 'atLeast') !== (token !== undefined)) {
     throw new UsageError('--level atLeast requires --token, and --token allows no other level');

@@ -134,7 +134,7 @@ export class Session {
         await this.#runRound(copies);
       } catch (error) {
         if (!LogError.is(error)) throw error;
-        this.#logOnce('state', `groups, queues and records for later are not copied: ${error.message}`);
+        this.#logOnce('state', `groups, queues and delayed records are not copied: ${error.message}`);
         for (const { rounds } of copies) rounds.problem = `Its state is not copied: ${error.message}`;
       }
       for (const { rounds } of copies) rounds.hasHadRound = true;
@@ -155,7 +155,7 @@ export class Session {
     });
     if (running.length === 0) return;
     const [gap] = await new Round(this.#parts, running).run(this.#signal);
-    this.#logOnce('state', gap && `groups, queues and records for later are not copied: ${gap.error.message}`);
+    this.#logOnce('state', gap && `groups, queues and delayed records are not copied: ${gap.error.message}`);
   }
 
   async #untilRoundIsDue(startMs: number, request: number | undefined): Promise<void> {

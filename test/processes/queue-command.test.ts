@@ -165,7 +165,7 @@ test('a program that cannot be started ends the command, and loses no job', asyn
   for (const [program, reason] of [
     ['/does/not/exist', 'cannot run /does/not/exist'],
     [`${process.execPath}/below`, 'there is no such program'],
-    ['', 'the program behind -- is empty'],
+    ['', 'the program after -- is empty'],
   ] as const) {
     const { code, stderr } = await runProgram(words('queue work missing work', '--', program), { timeoutMs: 20_000 });
     expect([code, stderr]).toEqual([2, expect.stringContaining(reason)]);

@@ -23,7 +23,7 @@ test.each([
   ['windows', 'its lines end with CR LF'],
   ['lost', 'the interpreter /usr/bin/nonesuch, which does not exist'],
   ['none', 'there is no such program'],
-  ['windows --all', 'its arguments are words of their own'],
+  ['windows --all', 'pass its arguments as separate words'],
 ])('"%s" cannot be run, and the message says why', async (name, reason) => {
   const child = new ChildProgram([join(dir, name)], { env: {} });
   await expect(child.ended).rejects.toThrow(reason);

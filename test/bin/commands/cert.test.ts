@@ -62,7 +62,7 @@ describe('cert create', () => {
 
   test('refuses a wrong host, and a user without an authority', async () => {
     expect(await refusal('create', 'n1=10.0.0.1:4437', '--out', 'refused')).toContain('a host without a port');
-    expect(await refusal('user', 'shop', '--out', 'refused')).toContain('refused has no authority');
+    expect(await refusal('user', 'shop', '--out', 'refused')).toContain('refused has no CA');
     expect(await refusal('user', 'a shop', '--out', 'tls')).toContain("'a shop'");
     expect(readdirSync(cwd)).not.toContain('refused');
   });
@@ -98,7 +98,7 @@ describe('cert renew', () => {
   test('replaces the authority on request, and when it would end before the new certificates', async () => {
     await cert('create', 'n1=n1.example', '--out', 'current');
     const { stderr } = await cert('renew', 'current', '--authority', '--out', 'next');
-    expect(stderr).toContain('The authority is new');
+    expect(stderr).toContain('The CA was replaced');
     expect(read('next/ca.crt').endsWith(read('current/ca.crt'))).toBe(true);
     expect(read('next/n1/tls.crt').endsWith(read('next/chain.crt'))).toBe(true);
     // The second time removes the first authority, whose key may have been copied.

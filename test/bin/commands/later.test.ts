@@ -47,7 +47,7 @@ test('records are listed and cancelled by their ids', { tags: 'slow' }, async ()
   expect(await run('later', 'rm', 'orders', id)).toBe(`${id} is cancelled\n`);
   expect(await listed()).toHaveLength(1);
   const refused = await logdrive(['later', 'rm', 'orders', '0-999999-1', '-s', node.httpUrl!]);
-  expect([refused.code, refused.stderr]).toEqual([7, expect.stringContaining('0-999999-1 does not wait')]);
+  expect([refused.code, refused.stderr]).toEqual([7, expect.stringContaining('0-999999-1 cannot be canceled')]);
   expect((await logdrive(['later', 'rm', 'orders', 'x', '-s', node.httpUrl!])).code).toBe(2);
 });
 

@@ -49,7 +49,7 @@ test('add prints a token alone to stdout, and what the user may do to stderr', a
   expect(await refusalOf('user', 'add', 'shop', '--admin')).toMatch(
     /^2 .*user shop exists: "logdrive user set" changes/,
   );
-  expect(await refusalOf('user', 'add', 'idle')).toMatch(/^2 .*idle needs a right, such as/);
+  expect(await refusalOf('user', 'add', 'idle')).toMatch(/^2 .*idle needs a permission, such as/);
   expect(await refusalOf('user', 'add', 'x', '--read', 'a*b')).toMatch(/^2 .*read: "a\*b" is no name/);
 });
 
@@ -71,7 +71,7 @@ test('set changes what its flags name, and leaves the rest', async () => {
   );
   const limits = { ...quota, connectionsMax: null, readBytesPerSecond: 1_024 };
   expect(fewer).toEqual([{ ...kept, monitor: null, quota: limits }]);
-  expect(await refusalOf('user', 'set', 'ann')).toMatch(/^2 .*give at least one right or limit/);
+  expect(await refusalOf('user', 'set', 'ann')).toMatch(/^2 .*give at least one permission or limit/);
   expect(await refusalOf('user', 'set', 'none', '--admin')).toMatch(/^7 .*no user "none": create it with/);
   const last = /^2 .*Without user "ann" the cluster has no administrator: give another user/;
   expect(await refusalOf('user', 'set', 'ann', '--no-admin')).toMatch(last);

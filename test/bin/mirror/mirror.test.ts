@@ -309,12 +309,12 @@ test('is made anew after a trial, with what a group and later records had, also 
   };
   const isReported = async (): Promise<boolean> => typeof (await status())[0]?.reportedAtMs === 'number';
   await eventually(isReported, { what: 'a report', timeoutMs: 30_000 });
-  expect(await promote('trial')).toContain('1 record for later');
+  expect(await promote('trial')).toContain('1 delayed record');
   await target!.admin.deleteTopic('trial');
   await eventually(async () => (await endsOf(target!, 'trial', 0))?.[1] === 5, { what: 'a copy', timeoutMs: 30_000 });
   await eventually(isReported, { what: 'the next report', timeoutMs: 30_000 });
   expect(await positionOf()).toBe(3);
-  expect(await promote('trial')).toContain('1 record for later');
+  expect(await promote('trial')).toContain('1 delayed record');
 }, 90_000);
 
 test('is never the copy of itself', async () => {

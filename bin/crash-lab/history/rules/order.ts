@@ -71,7 +71,7 @@ export const NONMONOTONIC_SEND: Rule = {
     for (const { batch } of inLogOrder(view)) {
       for (const [stream, order] of streamsOf(batch)) {
         const before = last.get(stream);
-        if (before !== undefined && order <= before.order) yield `${batch.values[0]} lies behind ${before.value}`;
+        if (before !== undefined && order <= before.order) yield `${batch.values[0]} lies after ${before.value}`;
         if (before === undefined || order > before.order) last.set(stream, { order, value: batch.values[0]! });
       }
     }
@@ -94,7 +94,7 @@ export const FENCED_APPEND: Rule = {
       const { id, epoch } = batch.producer;
       const before = highest.get(id);
       if (before !== undefined && epoch < before.epoch)
-        yield `${batch.values[0]} of epoch ${epoch} lies behind ${before.value} of epoch ${before.epoch}`;
+        yield `${batch.values[0]} of epoch ${epoch} lies after ${before.value} of epoch ${before.epoch}`;
       else highest.set(id, { epoch, value: batch.values[0]! });
     }
   },

@@ -130,7 +130,7 @@ export const ABORTED_READ: Rule = {
   name: 'aborted-read',
   *find(view) {
     for (const [value, { offset, who }] of view.byValue) {
-      if (view.sent.get(value)?.batch.isSurelyNot) yield `${value}, surely not done, received to ${who} at ${offset}`;
+      if (view.sent.get(value)?.batch.isSurelyNot) yield `${who} received the refused ${value} at ${offset}`;
     }
   },
 };
@@ -140,7 +140,7 @@ export const PHANTOM: Rule = {
   name: 'phantom',
   *find(view) {
     for (const [value, { offset, who }] of view.byValue) {
-      if (!view.sent.has(value)) yield `${value} received to ${who} at ${offset}; no client sent it`;
+      if (!view.sent.has(value)) yield `${who} received ${value} at ${offset}; no client sent it`;
     }
   },
 };
@@ -152,7 +152,7 @@ export const FUTURE_READ: Rule = {
     for (const [value, { offset, who, line }] of view.byValue) {
       const batch = view.sent.get(value)?.batch;
       if (batch !== undefined && !batch.isSurelyNot && line < batch.beganLine)
-        yield `${value} received to ${who} at ${offset} before it was sent`;
+        yield `${who} received ${value} at ${offset} before it was sent`;
     }
   },
 };
@@ -164,7 +164,7 @@ export const VANISHED_READ: Rule = {
     const tail = view.finalTail;
     if (tail === undefined) return;
     for (const [offset, { value, who }] of view.byOffset) {
-      if (offset >= tail) yield `${value} received to ${who} at ${offset}; the log ends at ${tail}`;
+      if (offset >= tail) yield `${who} received ${value} at ${offset}; the log ends at ${tail}`;
     }
     for (const { call, answer } of view.answered) {
       const end = tailOf(answer) ?? 0;

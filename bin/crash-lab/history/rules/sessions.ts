@@ -91,7 +91,7 @@ export const INT_NONMONOTONIC_POLL: Rule = {
   *find(view) {
     for (const step of stepsOf(view))
       for (const { before, offset } of neighbours(step))
-        if (offset <= before) yield `${step.who} received ${offset} behind ${before}`;
+        if (offset <= before) yield `${step.who} received ${offset} after ${before}`;
   },
 };
 
