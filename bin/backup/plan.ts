@@ -10,7 +10,7 @@ import { concurrently } from '../state/concurrently.ts';
 import { exportState, type Gap, type StateItem } from '../state/index.ts';
 import type { Lookups } from '../state/lookups.ts';
 import { type SavedTopic, TAIL_UNKNOWN } from './format.ts';
-import { ignoring, isOfPartition, isRefusal } from './refusal.ts';
+import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import type { PlannedRange } from './save-partition.ts';
 import type { Report } from './summary.ts';
 import { settingsOf } from './topic-settings.ts';
@@ -124,7 +124,7 @@ async function rangeOf(saving: Saving, topic: string, partition: number): Promis
     const { earliest, offset: tail } = await tailOf(saving, topic, partition);
     return { earliest, tail };
   } catch (error) {
-    if (!isOfPartition(error)) throw error;
+    if (!isPartitionError(error)) throw error;
     return UNKNOWN;
   }
 }

@@ -32,12 +32,12 @@ export class BackupError extends Error {
 }
 
 /** Position of a block in the file. */
-export interface BlockPlace {
+export interface BlockLocation {
   readonly position: number;
   readonly number: number;
 }
 
-export interface ReadBlock extends BlockPlace {
+export interface ReadBlock extends BlockLocation {
   readonly block: Block;
   /** Position of the next block. */
   readonly end: number;
@@ -70,7 +70,7 @@ export class BackupFile {
   }
 
   /** @throws BackupError if the block is damaged. */
-  async read({ position, number }: BlockPlace): Promise<ReadBlock> {
+  async read({ position, number }: BlockLocation): Promise<ReadBlock> {
     const header = await this.#file.read(position, Math.min(BLOCK_HEADER_BYTES, this.#size - position));
     const bodyBytes = header.length < BLOCK_HEADER_BYTES ? undefined : bodyBytesOf(header);
     const end = position + BLOCK_HEADER_BYTES + (bodyBytes ?? 0);
@@ -83,7 +83,7 @@ export class BackupFile {
 
   /** All blocks, each verified. Stops at the end of the file, even if the end block is missing. */
   async *blocks(): AsyncGenerator<ReadBlock, void, undefined> {
-    let next: BlockPlace = { position: FILE_HEADER_BYTES, number: 0 };
+    let next: BlockLocation = { position: FILE_HEADER_BYTES, number: 0 };
     while (next.position < this.#size) {
       const read = await this.read(next);
       yield read;
@@ -113,14 +113,14 @@ export interface Progress {
   readonly bytes: number;
   readonly records: number;
   /** Positions of its blocks, in the order of the file. */
-  readonly places: (BlockPlace & { readonly firstOffset: number })[];
+  readonly locations: (BlockLocation & { readonly firstOffset: number })[];
   /** End of the last gap between two blocks. A gap is only valid below the earliest saved offset. */
   readonly gapEnd: number;
 }
 
 /** The blocks of delayed records of one topic. */
 export interface LaterProgress {
-  readonly places: readonly BlockPlace[];
+  readonly locations: readonly BlockLocation[];
   /** Whether the topic's last such block is present. */
   readonly isWhole: boolean;
 }
@@ -131,7 +131,7 @@ export class BackupCheck {
   readonly #progress = new Map<string, Progress>();
   readonly #later = new Map<number, LaterProgress>();
   readonly #stateStarts = new Map<string, number>();
-  readonly statePlaces: BlockPlace[] = [];
+  readonly stateLocations: BlockLocation[] = [];
   plan: BackupPlan | undefined;
   end: BackupEnd | undefined;
 
@@ -145,7 +145,7 @@ export class BackupCheck {
 
   /** @param topic The index of the topic in the plan. */
   laterOf(topic: number): LaterProgress {
-    return this.#later.get(topic) ?? { places: [], isWhole: false };
+    return this.#later.get(topic) ?? { locations: [], isWhole: false };
   }
 
   /** The number of the block from which the state of a topic counts. Undefined if it was exported only once. */
@@ -157,7 +157,7 @@ export class BackupCheck {
   add({ block, position, number }: Omit<ReadBlock, 'end'>): void {
     if (this.end !== undefined) throw this.#error(position, 'there is a block after the end block');
     if (block.kind === 'state') {
-      this.statePlaces.push({ position, number });
+      this.stateLocations.push({ position, number });
       for (const topic of block.state.restarts ?? []) this.#stateStarts.set(topic, number);
       return;
     }
@@ -171,8 +171,8 @@ export class BackupCheck {
     else if (block.kind === 'batches') this.#addBatches(block.batches, { position, number });
     else if (block.kind === 'later') {
       const { topic, isLast } = block.later;
-      const places = [...this.laterOf(topic).places, { position, number }];
-      this.#later.set(topic, { places, isWhole: isLast });
+      const locations = [...this.laterOf(topic).locations, { position, number }];
+      this.#later.set(topic, { locations, isWhole: isLast });
     } else if (block.kind === 'end') {
       const plan = this.plan!;
       const { end } = block;
@@ -182,9 +182,9 @@ export class BackupCheck {
     }
   }
 
-  #addBatches(found: BatchesBlock, place: BlockPlace): void {
+  #addBatches(found: BatchesBlock, location: BlockLocation): void {
     const { topic, partition, firstOffset, nextOffset, batches } = found;
-    const { position } = place;
+    const { position } = location;
     const plan = this.plan?.topics[topic];
     if (plan?.partitions[partition] === undefined) {
       throw this.#error(position, `partition ${partition} of topic ${topic} is not in the plan`);
@@ -208,14 +208,14 @@ export class BackupCheck {
       throw this.#error(position, `offset ${firstOffset} follows offset ${before.nextOffset}`);
     }
     const hasGap = !isSparse && before !== undefined && firstOffset > before.nextOffset;
-    const { places = [] } = before ?? {};
-    places.push({ ...place, firstOffset });
+    const { locations = [] } = before ?? {};
+    locations.push({ ...location, firstOffset });
     this.#progress.set(`${topic}/${partition}`, {
       firstOffset: Math.min(before?.firstOffset ?? firstOffset, firstOffset),
       nextOffset: Math.max(before?.nextOffset ?? nextOffset, nextOffset),
       bytes: (before?.bytes ?? 0) + batches.length,
       records: (before?.records ?? 0) + records,
-      places,
+      locations,
       gapEnd: hasGap ? firstOffset : (before?.gapEnd ?? 0),
     });
   }

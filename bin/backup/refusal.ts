@@ -2,7 +2,7 @@
 import { type ErrorCode, LogError } from '../../src/protocol/index.ts';
 
 /** Whether an error is caused by one partition rather than by the request, so that the others can be saved. */
-export function isOfPartition(error: unknown): error is LogError {
+export function isPartitionError(error: unknown): error is LogError {
   return LogError.is(error) && (error.retriable || error.code === 'STORAGE_CORRUPT');
 }
 

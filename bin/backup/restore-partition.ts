@@ -36,12 +36,12 @@ export function partitionsOf(
   const needsFiller = mayHaveGaps(topic) && mirrorEpoch === undefined;
   return end.topics[at]!.map((saved, partition) => {
     const { earliest, tail } = saved;
-    const { places = [], firstOffset: first = tail, gapEnd = 0 } = check.progressOf(at, partition) ?? {};
+    const { locations = [], firstOffset: first = tail, gapEnd = 0 } = check.progressOf(at, partition) ?? {};
     // Batches are appended whole, unless they are rewritten anyway.
     const firstOffset = earliest === tail || needsFiller ? earliest : Math.min(earliest, Math.max(first, gapEnd));
     async function* stored(): AsyncGenerator<Uint8Array> {
-      for (const place of [...places].sort((a, b) => a.firstOffset - b.firstOffset)) {
-        const { block } = await file.read(place);
+      for (const location of [...locations].sort((a, b) => a.firstOffset - b.firstOffset)) {
+        const { block } = await file.read(location);
         if (block.kind !== 'batches') continue;
         for (const batch of splitBatches(block.batches.batches)) if (nextOffsetOf(batch) > firstOffset) yield batch;
       }

@@ -14,7 +14,7 @@ import type { Files } from './files.ts';
 import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { omissionsOf } from './omissions.ts';
 import { deletedWarning, levelOf, type Saving, tailOf, writePlan, writeState } from './plan.ts';
-import { isOfPartition, isRefusal } from './refusal.ts';
+import { isPartitionError, isRefusal } from './refusal.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
 import { type BackupSummary, readSummarizedItems, summaryOf } from './summary.ts';
@@ -141,7 +141,7 @@ async function saveTopic(saving: Saving, at: number, missing: Missing[]): Promis
       saved.push(found.saved);
     } catch (error) {
       if (isRefusal(error, 'TOPIC_NOT_FOUND')) return undefined;
-      if (!isOfPartition(error)) throw error;
+      if (!isPartitionError(error)) throw error;
       const part = savedSoFar(writer, at, partition);
       if (withoutMajority) report.warn(`${what}: ${rangeWarning(part)}. ${error.message}`);
       else missing.push({ what, error });

@@ -9,17 +9,17 @@ export async function* savedItems(file: BackupFile, { plan, end, check }: WholeB
     yield* itemsOfSummary(topic.name, topic);
     // A backup of version 4 that was resumed has some delayed records twice.
     const seen = new Set<string>();
-    for (const place of check.laterOf(at).places) {
-      const { block } = await file.read(place);
+    for (const location of check.laterOf(at).locations) {
+      const { block } = await file.read(location);
       for (const row of block.kind === 'later' ? block.later.rows : []) {
         if (!seen.has(row.id)) yield delayedItem(topic.name, row);
         seen.add(row.id);
       }
     }
   }
-  for (const place of check.statePlaces) {
-    const { block } = await file.read(place);
+  for (const location of check.stateLocations) {
+    const { block } = await file.read(location);
     if (block.kind !== 'state') continue;
-    yield* block.state.items.filter(({ topic }) => place.number >= (check.stateStartOf(topic) ?? 0));
+    yield* block.state.items.filter(({ topic }) => location.number >= (check.stateStartOf(topic) ?? 0));
   }
 }

@@ -14,8 +14,8 @@ export class ByteSink {
   /** If false, bytes are written unescaped, even to a terminal. */
   escapesControls: boolean;
   readonly #stream: Writable;
-  #pieces: Uint8Array[] = [];
-  #pieceBytes = 0;
+  #pending: Uint8Array[] = [];
+  #pendingBytes = 0;
   #isFlushDue = false;
   /** Resolves when the stream has written the last chunk. */
   #written: Promise<void> = Promise.resolve();
@@ -46,9 +46,9 @@ export class ByteSink {
     if (this.#isClosed) return;
     // A partial character is decoded here too, so that the next bytes cannot complete it to a control character.
     const bytes = this.escapesControls ? Buffer.from(escapeForTerminal(Buffer.from(given).toString())) : given;
-    this.#pieces.push(bytes);
-    this.#pieceBytes += bytes.length;
-    if (this.#pieceBytes >= CHUNK_BYTES) this.#writeChunk();
+    this.#pending.push(bytes);
+    this.#pendingBytes += bytes.length;
+    if (this.#pendingBytes >= CHUNK_BYTES) this.#writeChunk();
     else if (!this.#isFlushDue) {
       this.#isFlushDue = true;
       setImmediate(() => {
@@ -69,10 +69,10 @@ export class ByteSink {
   }
 
   #writeChunk(): void {
-    if (this.#pieces.length === 0) return;
-    const chunk = this.#pieces.length === 1 ? this.#pieces[0]! : Buffer.concat(this.#pieces, this.#pieceBytes);
-    this.#pieces = [];
-    this.#pieceBytes = 0;
+    if (this.#pending.length === 0) return;
+    const chunk = this.#pending.length === 1 ? this.#pending[0]! : Buffer.concat(this.#pending, this.#pendingBytes);
+    this.#pending = [];
+    this.#pendingBytes = 0;
     this.#unwritten += chunk.length;
     this.#written = new Promise((resolve) => {
       this.#stream.write(chunk, (error) => {
@@ -87,8 +87,8 @@ export class ByteSink {
   #close(error: NodeJS.ErrnoException): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#pieces = [];
-    this.#pieceBytes = 0;
+    this.#pending = [];
+    this.#pendingBytes = 0;
     this.#onClosed(error.code === 'EPIPE' ? undefined : error);
   }
 }

@@ -21,7 +21,7 @@ export function parseTime(flag: string, text: string, terminal: Warnings): numbe
   throw new UsageError(`${flag} must be ${TIME_FORMS}, not '${text}'`);
 }
 
-export type StartPlace =
+export type StartPosition =
   | 'earliest'
   | 'latest'
   | { readonly offset: number }
@@ -29,7 +29,7 @@ export type StartPlace =
   | { readonly timestamp: number };
 
 /** Where reading starts: earliest, latest, N, -N (the last N records), @time. A date needs no @. */
-export function parseStartPlace(flag: string, text: string, terminal: Warnings): StartPlace {
+export function parseStartPosition(flag: string, text: string, terminal: Warnings): StartPosition {
   if (text === 'earliest' || text === 'latest') return text;
   if (text.startsWith('@') || /^\d{4}-/.test(text)) {
     const timestamp = typedTime(flag, text.replace('@', ''), terminal);

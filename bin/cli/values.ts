@@ -103,16 +103,16 @@ const ESCAPES: Readonly<Record<string, number>> = { n: 0x0a, t: 0x09, r: 0x0d, '
  * everything else is UTF-8.
  */
 export function unescapeBytes(text: string): Buffer {
-  const pieces: Buffer[] = [];
+  const chunks: Buffer[] = [];
   const pattern = /\\(?:x([0-9A-Fa-f]{2})|([ntr0\\]))/g;
   let at = 0;
   for (const match of text.matchAll(pattern)) {
-    pieces.push(Buffer.from(text.slice(at, match.index)));
-    pieces.push(Buffer.from([match[1] === undefined ? ESCAPES[match[2]!]! : Number.parseInt(match[1], 16)]));
+    chunks.push(Buffer.from(text.slice(at, match.index)));
+    chunks.push(Buffer.from([match[1] === undefined ? ESCAPES[match[2]!]! : Number.parseInt(match[1], 16)]));
     at = match.index + match[0].length;
   }
-  pieces.push(Buffer.from(text.slice(at)));
-  return Buffer.concat(pieces);
+  chunks.push(Buffer.from(text.slice(at)));
+  return Buffer.concat(chunks);
 }
 
 /** Quotes text for a command line that the user copies into a shell. */

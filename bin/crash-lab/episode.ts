@@ -4,7 +4,7 @@
  */
 
 import type { Fault } from './faults/fault.ts';
-import { describeAnomalies, type HistoryEvent, judge } from './history/index.ts';
+import { checkHistory, describeAnomalies, type HistoryEvent } from './history/index.ts';
 import { Lab, type LabPlan, TOPIC } from './lab.ts';
 import { readReplica } from './load.ts';
 import { Prng } from './prng.ts';
@@ -95,7 +95,7 @@ export async function runEpisode(plan: EpisodePlan): Promise<EpisodeResult> {
 /** Stops the clients and checks their history against all replicas. */
 async function compareReplicas(
   lab: Lab,
-): Promise<{ readonly text: string; readonly counts: ReturnType<typeof judge>['counts'] }> {
+): Promise<{ readonly text: string; readonly counts: ReturnType<typeof checkHistory>['counts'] }> {
   const { load } = lab;
   load.history.note({ kind: 'healed' });
   await load.stopWriting();
@@ -106,7 +106,7 @@ async function compareReplicas(
     () => Promise.all(lab.nodes.map(async ({ node }) => ({ node: node.id, ...(await readReplica(node, TOPIC)) }))),
   );
   for (const replica of replicas) load.history.note({ kind: 'replica', partition: `${TOPIC}/0`, ...replica });
-  const { anomalies, counts } = judge(load.history.events);
+  const { anomalies, counts } = checkHistory(load.history.events);
   return { text: describeAnomalies(anomalies), counts };
 }
 

@@ -54,12 +54,12 @@ export type Goals = ReadonlyMap<FaultGroup, number>;
  * Selects the next fault: from the group that is furthest from its goal, or if all goals are met, from the group with
  * the fewest faults so far. Within a group all faults are used once, in random order, before one is repeated.
  */
-export class Turns {
+export class FaultSelector {
   readonly #random: Prng;
   readonly #goals: Goals;
   readonly #groups: readonly { readonly name: FaultGroup; readonly faults: readonly Fault[]; left: Fault[] }[];
   readonly #events = new Map<FaultGroup, number>();
-  readonly #turns = new Map<FaultGroup, number>();
+  readonly #picks = new Map<FaultGroup, number>();
 
   constructor(random: Prng, faults: readonly Fault[], goals: Goals) {
     this.#random = random;
@@ -90,12 +90,12 @@ export class Turns {
     const lagging = possible.filter(({ name }) => this.#share(name) < 1);
     const candidates = lagging.length > 0 ? lagging : possible;
     const rank =
-      lagging.length > 0 ? (name: FaultGroup) => this.#share(name) : (name: FaultGroup) => this.#turnsOf(name);
+      lagging.length > 0 ? (name: FaultGroup) => this.#share(name) : (name: FaultGroup) => this.#picksOf(name);
     const least = Math.min(...candidates.map(({ name }) => rank(name)));
     const group = this.#random.pick(candidates.filter(({ name }) => rank(name) === least));
     if (group.left.length === 0) group.left = [...group.faults];
     const fault = group.left.splice(this.#random.below(group.left.length), 1)[0]!;
-    this.#turns.set(group.name, this.#turnsOf(group.name) + 1);
+    this.#picks.set(group.name, this.#picksOf(group.name) + 1);
     return fault;
   }
 
@@ -104,8 +104,8 @@ export class Turns {
     this.#events.set(group, (this.#events.get(group) ?? 0) + events);
   }
 
-  #turnsOf(group: FaultGroup): number {
-    return this.#turns.get(group) ?? 0;
+  #picksOf(group: FaultGroup): number {
+    return this.#picks.get(group) ?? 0;
   }
 
   /** Progress towards the goal of a group. At least 1 if the goal is met or there is none. */

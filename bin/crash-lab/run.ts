@@ -11,7 +11,7 @@ import { EpisodeFailure, type EpisodePlan, runEpisode } from './episode.ts';
 import type { Fault, FaultGroup } from './faults/fault.ts';
 import { encodeHistory, type HistoryEvent } from './history/index.ts';
 import type { Lab } from './lab.ts';
-import { FAULTS, type Goals, Turns, whyNot } from './plan.ts';
+import { FAULTS, FaultSelector, type Goals, whyNot } from './plan.ts';
 import { Prng } from './prng.ts';
 import type { EpisodeReport, LabReport } from './report.ts';
 
@@ -62,9 +62,11 @@ export async function runLab(options: LabOptions): Promise<LabReport> {
   const reports: EpisodeReport[] = [];
   const failures: string[] = [];
   const random = new Prng(options.seed);
-  const turns = new Turns(random, faults, options.goals);
+  const selector = new FaultSelector(random, faults, options.goals);
   const areGoalsMet = (): boolean =>
-    options.goals.size > 0 && turns.areGoalsMet && reports.reduce((sum, { acked }) => sum + acked, 0) >= options.acks;
+    options.goals.size > 0 &&
+    selector.areGoalsMet &&
+    reports.reduce((sum, { acked }) => sum + acked, 0) >= options.acks;
   let running: Lab | undefined;
   const onSignal = (signal: string): void => {
     log(`interrupted by ${signal}; stopping the cluster`);
@@ -73,7 +75,7 @@ export async function runLab(options: LabOptions): Promise<LabReport> {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => onSignal(signal));
   for (let episode = 0; episode < options.episodes && elapsedMinutes() < options.minutes && !areGoalsMet(); episode++) {
     const seed = options.seed + episode;
-    const { faults: selected, network } = turns.together(FAULTS_PER_EPISODE);
+    const { faults: selected, network } = selector.together(FAULTS_PER_EPISODE);
     const disk = diskFor(selected, random);
     log(`episode ${episode + 1}, seed ${seed}, ${disk}, ${network}`);
     const plan: EpisodePlan = {
@@ -98,7 +100,7 @@ export async function runLab(options: LabOptions): Promise<LabReport> {
     try {
       const { report, history, nodeLogs } = await runEpisode(plan);
       reports.push(report);
-      for (const fault of report.faults) if (fault.tookEffect) turns.happened(fault);
+      for (const fault of report.faults) if (fault.tookEffect) selector.happened(fault);
       log(`  acknowledged ${report.acked}, unknown ${report.unknown}, anomalies ${report.anomalies.length}`);
       if (report.anomalies.length + report.vacuous.length > 0) save(history, nodeLogs);
     } catch (error) {

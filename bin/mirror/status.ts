@@ -1,7 +1,7 @@
 /** How far the copies in a cluster are behind. What is not known about the present is left undefined. */
 import type { Client, PartitionInfo } from '../../src/client/index.ts';
 import { isCovered } from '../../src/protocol/index.ts';
-import { isOfPartition, isRefusal } from '../backup/refusal.ts';
+import { isPartitionError, isRefusal } from '../backup/refusal.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
 import type { Rows } from './rows.ts';
 import { lockOf, MirrorState, type Report, stateRows } from './state.ts';
@@ -82,7 +82,7 @@ async function refreshProblem(rows: Rows): Promise<string | undefined> {
     await rows.refresh();
     return undefined;
   } catch (error) {
-    if (isOfPartition(error)) return `The reports of the mirror cannot be read. ${error.message}`;
+    if (isPartitionError(error)) return `The reports of the mirror cannot be read. ${error.message}`;
     throw error;
   }
 }
@@ -93,7 +93,7 @@ async function isUnlocked({ admin }: Client, clusterId: string): Promise<boolean
     return (await admin.describeGroup(lockOf(clusterId))).consumers.length === 0;
   } catch (error) {
     if (isRefusal(error, 'GROUP_NOT_FOUND')) return true;
-    if (isRefusal(error, 'FORBIDDEN') || isOfPartition(error)) return false;
+    if (isRefusal(error, 'FORBIDDEN') || isPartitionError(error)) return false;
     throw error;
   }
 }

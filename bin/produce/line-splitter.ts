@@ -22,7 +22,7 @@ export class LineSplitter {
   readonly #lineBytesMax: number;
   readonly #isWhole: boolean;
   /** Copies of the beginning of the current line, from earlier chunks. */
-  #pieces: Buffer[] = [];
+  #chunks: Buffer[] = [];
   /** Size of the current line so far, including bytes that were not kept. */
   #pendingBytes = 0;
   #lineNumber = 1;
@@ -61,16 +61,16 @@ export class LineSplitter {
   #emitPending(rest: Buffer): void {
     const bytes = this.#pendingBytes + rest.length;
     const lineNumber = this.#lineNumber++;
-    const pieces = this.#pieces;
-    this.#pieces = [];
+    const chunks = this.#chunks;
+    this.#chunks = [];
     this.#pendingBytes = 0;
     if (bytes > this.#lineBytesMax) this.#sink.onOversized(lineNumber, bytes);
-    else this.#sink.onLine(Buffer.concat([...pieces, rest], bytes), lineNumber);
+    else this.#sink.onLine(Buffer.concat([...chunks, rest], bytes), lineNumber);
   }
 
-  #keep(piece: Buffer): void {
-    this.#pendingBytes += piece.length;
-    if (this.#pendingBytes > this.#lineBytesMax) this.#pieces = [];
-    else this.#pieces.push(Buffer.from(piece));
+  #keep(chunk: Buffer): void {
+    this.#pendingBytes += chunk.length;
+    if (this.#pendingBytes > this.#lineBytesMax) this.#chunks = [];
+    else this.#chunks.push(Buffer.from(chunk));
   }
 }

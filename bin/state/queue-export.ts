@@ -9,7 +9,7 @@ import {
   type QueueInfo,
   type QueueSettings,
 } from '../../src/protocol/index.ts';
-import { ignoring, isOfPartition, isRefusal } from '../backup/refusal.ts';
+import { ignoring, isPartitionError, isRefusal } from '../backup/refusal.ts';
 import { concurrently } from './concurrently.ts';
 import type { ExportContext } from './feature-state.ts';
 import { partitionItem, settingsItem, settledItem, spanItems, spanOf } from './queue-items.ts';
@@ -115,7 +115,7 @@ async function readDeadJobs({ admin }: Client, before: QueueInfo): Promise<reado
     });
     return isStable ? offsets : undefined;
   } catch (error) {
-    if (isOfPartition(error) || isRefusal(error, 'QUEUE_NOT_FOUND', 'UNSUPPORTED', 'FORBIDDEN')) return undefined;
+    if (isPartitionError(error) || isRefusal(error, 'QUEUE_NOT_FOUND', 'UNSUPPORTED', 'FORBIDDEN')) return undefined;
     throw error;
   }
 }

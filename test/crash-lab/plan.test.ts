@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Fault, FaultGroup } from '../../bin/crash-lab/faults/fault.ts';
-import { FAULTS, Turns } from '../../bin/crash-lab/plan.ts';
+import { FAULTS, FaultSelector } from '../../bin/crash-lab/plan.ts';
 import { Prng } from '../raft/support/prng.ts';
 
 function fault(group: FaultGroup, name: string, events = 1): Fault {
@@ -14,8 +14,8 @@ test('names of faults are unique', () => {
 });
 
 test('without goals, groups and their faults are selected equally often', () => {
-  const turns = new Turns(new Prng(1), SOME, new Map());
-  const taken = Array.from({ length: 12 }, () => turns.next());
+  const selector = new FaultSelector(new Prng(1), SOME, new Map());
+  const taken = Array.from({ length: 12 }, () => selector.next());
   for (const group of ['kill', 'pause', 'partition'])
     expect(taken.filter((each) => each.group === group)).toHaveLength(4);
   expect(taken.filter(({ name }) => name === 'a')).toHaveLength(2);
@@ -26,12 +26,12 @@ test('selects the group that is furthest from its goal', () => {
     ['kill', 8],
     ['pause', 2],
   ]);
-  const turns = new Turns(new Prng(2), SOME, goals);
+  const selector = new FaultSelector(new Prng(2), SOME, goals);
   const taken: Fault[] = [];
-  while (!turns.areGoalsMet && taken.length < 100) {
-    const next = turns.next();
+  while (!selector.areGoalsMet && taken.length < 100) {
+    const next = selector.next();
     taken.push(next);
-    turns.happened(next);
+    selector.happened(next);
   }
   const events = (group: FaultGroup): number =>
     taken.filter((each) => each.group === group).reduce((sum, each) => sum + each.events, 0);
@@ -43,19 +43,19 @@ test('selects the group that is furthest from its goal', () => {
 
 test('faults that need different networks are not combined', () => {
   const network = [fault('partition', 'relays'), fault('namespace', 'cables'), fault('kill', 'either')];
-  const turns = new Turns(new Prng(4), network, new Map());
-  const clusters = Array.from({ length: 8 }, () => turns.together(3));
+  const selector = new FaultSelector(new Prng(4), network, new Map());
+  const clusters = Array.from({ length: 8 }, () => selector.together(3));
   for (const { faults, network: between } of clusters) {
     const other = between === 'relays' ? 'namespace' : 'partition';
     expect(faults.map(({ group }) => group)).not.toContain(other);
   }
   expect(new Set(clusters.map(({ network: between }) => between))).toEqual(new Set(['relays', 'namespaces']));
-  const killed = new Turns(new Prng(5), [fault('kill', 'a')], new Map());
+  const killed = new FaultSelector(new Prng(5), [fault('kill', 'a')], new Map());
   expect(killed.together(2).network).toBe('relays');
 });
 
 test('faults without an effect do not count towards a goal', () => {
-  const turns = new Turns(new Prng(3), SOME, new Map([['pause', 1]]));
-  for (let n = 0; n < 5; n++) expect(turns.next().group).toBe('pause');
-  expect(turns.areGoalsMet).toBe(false);
+  const selector = new FaultSelector(new Prng(3), SOME, new Map([['pause', 1]]));
+  for (let n = 0; n < 5; n++) expect(selector.next().group).toBe('pause');
+  expect(selector.areGoalsMet).toBe(false);
 });

@@ -4,7 +4,7 @@
  */
 // @module-tag slow
 import { afterEach, expect, test } from 'vitest';
-import { type Counts, describeAnomalies, judge, Recorder } from '../../bin/crash-lab/history/index.ts';
+import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../bin/crash-lab/history/index.ts';
 import { type Client, connect, LogError, type Topic, utf8 } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { LiveCluster } from './support/live-cluster.ts';
@@ -97,7 +97,7 @@ function tailing(topic: Topic<string, string>, history: Recorder): { records: Re
 /** Adds the complete log to the history, and checks it. */
 function expectKept(history: Recorder, node: string, records: readonly ReadRecord[]): Counts {
   history.note({ kind: 'replica', partition: PARTITION, node, earliest: 0, tail: records.length, records });
-  const { anomalies, counts } = judge(history.events);
+  const { anomalies, counts } = checkHistory(history.events);
   expect(describeAnomalies(anomalies)).toBe('');
   return counts;
 }

@@ -1,7 +1,7 @@
 /** A lost node is replaced by an empty one while clients write: real processes, from the command line. */
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { describeAnomalies, judge } from '../../bin/crash-lab/history/index.ts';
+import { checkHistory, describeAnomalies } from '../../bin/crash-lab/history/index.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
@@ -59,7 +59,7 @@ describe('a node that was killed', () => {
         const log = { partition: partitionOf(TOPIC), node: node.id, earliest: 0, tail: records.length, records };
         load.history.note({ kind: 'replica', ...log });
       }
-      expect(describeAnomalies(judge(load.history.events).anomalies)).toBe('');
+      expect(describeAnomalies(checkHistory(load.history.events).anomalies)).toBe('');
     } finally {
       await n4.kill();
     }

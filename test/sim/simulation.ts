@@ -4,7 +4,7 @@
  * the end the judge checks what clients saw, and all replicas are compared (docs/simulation.md).
  */
 
-import { type Counts, describeAnomalies, judge, Recorder } from '../../bin/crash-lab/history/index.ts';
+import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../bin/crash-lab/history/index.ts';
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { type ClientWorld, type PlatformChange, SimClient } from './clients/client-world.ts';
@@ -530,7 +530,7 @@ class Simulation {
   }
 
   #judgeClients(): Omit<Counts, 'seen'> {
-    const { anomalies, counts } = judge(this.#world.recorder.events);
+    const { anomalies, counts } = checkHistory(this.#world.recorder.events);
     if (anomalies.length > 0) throw new Violation(`what clients saw breaks promises:\n${describeAnomalies(anomalies)}`);
     const { seen: _, ...others } = counts;
     return others;

@@ -23,7 +23,7 @@ export interface Batch {
   /** The line of the first attempt that may have worked; if none may, of the first attempt. */
   beganLine: number;
   /** Whether every attempt ended with outcome 'none'. */
-  isSurelyNot: boolean;
+  isRefused: boolean;
   /** The line of the first ack. */
   ackedLine: number | undefined;
   /** The offset in the first ack that has one. */

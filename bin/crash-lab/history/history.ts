@@ -1,6 +1,6 @@
 /**
  * The history of a run: calls of clients and their results, in the order in which one observer saw them. A file has one
- * JSON object per line, so any process can write a history for the checker (judge.ts).
+ * JSON object per line, so any process can write a history for the checker (checker.ts).
  *
  * The order is real time: a call that ended before another one began was over by then. To merge the files of several
  * observers, sort by a shared clock and put beginnings before ends at equal times. A call without a result has an

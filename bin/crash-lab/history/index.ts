@@ -1,6 +1,7 @@
 /** The checker of client histories: record a history with Recorder, store it in a file, and check it. */
 
 export { RULES } from './anomalies.ts';
+export { type Anomaly, type Counts, checkHistory, describeAnomalies, type Verdict } from './checker.ts';
 export {
   type Answer,
   type Call,
@@ -13,5 +14,4 @@ export {
   type Sighting,
 } from './history.ts';
 export { decodeHistory, encodeEvent, encodeHeader, encodeHistory } from './history-file.ts';
-export { type Anomaly, type Counts, describeAnomalies, judge, type Verdict } from './judge.ts';
 export { Recorder } from './recorder.ts';

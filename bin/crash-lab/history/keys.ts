@@ -5,7 +5,7 @@
  */
 import type { Batch } from './calls.ts';
 
-interface KeyedPlace {
+interface KeyedRecord {
   readonly key: string;
   readonly isTombstone: boolean;
 }
@@ -19,32 +19,32 @@ interface Unplaced {
 export interface KeyedBatches {
   readonly compaction: { readonly dropsTombstones: boolean } | undefined;
   readonly batches: readonly Batch[];
-  placeOf(batch: Batch): number | undefined;
+  offsetOf(batch: Batch): number | undefined;
 }
 
 export class Keys {
   readonly #dropsTombstones: boolean;
   /** The records by value. */
-  readonly #records = new Map<string, KeyedPlace>();
-  readonly #at = new Map<number, KeyedPlace>();
+  readonly #records = new Map<string, KeyedRecord>();
+  readonly #at = new Map<number, KeyedRecord>();
   /** Ascending offsets by key. */
-  readonly #places = new Map<string, number[]>();
+  readonly #offsets = new Map<string, number[]>();
   readonly #unplaced = new Map<string, Unplaced>();
 
   constructor(view: KeyedBatches) {
     this.#dropsTombstones = view.compaction?.dropsTombstones === true;
     for (const batch of view.batches) {
       const { keys = [], tombstones = [] } = batch.attempts[0]!.call;
-      const place = view.placeOf(batch);
+      const baseOffset = view.offsetOf(batch);
       for (const [at, value] of batch.values.entries()) {
         const key = keys[at] ?? `none: ${value}`;
         const record = { key, isTombstone: tombstones.includes(value) };
         this.#records.set(value, record);
-        if (place !== undefined) this.#put(place + at, record);
-        else if (!batch.isSurelyNot) this.#mayHave(record);
+        if (baseOffset !== undefined) this.#put(baseOffset + at, record);
+        else if (!batch.isRefused) this.#mayHave(record);
       }
     }
-    for (const places of this.#places.values()) places.sort((a, b) => a - b);
+    for (const offsets of this.#offsets.values()) offsets.sort((a, b) => a - b);
   }
 
   keyOf(value: string): string | undefined {
@@ -60,7 +60,7 @@ export class Keys {
     // No client was promised this record.
     if (record === undefined) return true;
     const { key, isTombstone } = record;
-    const next = firstAfter(this.#places.get(key)!, offset);
+    const next = firstAfter(this.#offsets.get(key)!, offset);
     const isSuperseded = next !== undefined && next < (end ?? Number.POSITIVE_INFINITY);
     if (isSuperseded || (isTombstone && this.#dropsTombstones)) return true;
     const unplaced = this.#unplaced.get(key);
@@ -71,27 +71,27 @@ export class Keys {
 
   /** The last record of a key, if it is after `offset` and a tombstone. */
   deletionAfter(key: string, offset: number): number | undefined {
-    const last = this.#places.get(key)?.at(-1);
+    const last = this.#offsets.get(key)?.at(-1);
     if (last === undefined || last <= offset) return undefined;
     return this.#at.get(last)?.isTombstone === true ? last : undefined;
   }
 
   /** Offsets of tombstones that are the last record of their key. */
   *lastDeletions(): Generator<number> {
-    for (const key of this.#places.keys()) {
+    for (const key of this.#offsets.keys()) {
       const deletion = this.deletionAfter(key, -1);
       if (deletion !== undefined) yield deletion;
     }
   }
 
-  #put(offset: number, record: KeyedPlace): void {
+  #put(offset: number, record: KeyedRecord): void {
     this.#at.set(offset, record);
-    const places = this.#places.get(record.key) ?? [];
-    this.#places.set(record.key, places);
-    places.push(offset);
+    const offsets = this.#offsets.get(record.key) ?? [];
+    this.#offsets.set(record.key, offsets);
+    offsets.push(offset);
   }
 
-  #mayHave({ key, isTombstone }: KeyedPlace): void {
+  #mayHave({ key, isTombstone }: KeyedRecord): void {
     const unplaced = this.#unplaced.get(key) ?? { hasTombstone: false };
     this.#unplaced.set(key, unplaced);
     unplaced.hasTombstone ||= isTombstone;
@@ -99,12 +99,12 @@ export class Keys {
 }
 
 /** Binary search in ascending numbers. */
-function firstAfter(places: readonly number[], offset: number): number | undefined {
-  let [low, high] = [0, places.length];
+function firstAfter(offsets: readonly number[], offset: number): number | undefined {
+  let [low, high] = [0, offsets.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (places[middle]! <= offset) low = middle + 1;
+    if (offsets[middle]! <= offset) low = middle + 1;
     else high = middle;
   }
-  return places[low];
+  return offsets[low];
 }

@@ -72,7 +72,7 @@ export class PartitionView {
   }
 
   /** The offset of a batch's first record as it was read, or else as it was acknowledged. */
-  placeOf(batch: Batch): number | undefined {
+  offsetOf(batch: Batch): number | undefined {
     for (const [at, value] of batch.values.entries()) {
       const witness = this.byValue.get(value);
       if (witness !== undefined) return witness.offset - at;
@@ -106,7 +106,7 @@ export class PartitionView {
       known.attempts.push(done);
       return;
     }
-    const fate = { isSurelyNot: false, ackedLine: undefined, ackedOffset: undefined };
+    const fate = { isRefused: false, ackedLine: undefined, ackedOffset: undefined };
     const batch: Batch = { client, values, producer, order, attempts: [done], beganLine: done.beganLine, ...fate };
     for (const [at, value] of values.entries()) {
       if (this.sent.has(value)) throw new Error(`${value} of ${client} is used in two batches of ${this.name}`);
@@ -204,7 +204,7 @@ function take(view: PartitionView, note: Exclude<Note, { kind: 'healed' }>, line
 /** Derives the outcome of a batch from its attempts. */
 function settle(batch: Batch): void {
   const isNone = ({ answer }: Done): boolean => answer?.kind === 'failed' && answer.outcome === 'none';
-  batch.isSurelyNot = batch.attempts.every(isNone);
+  batch.isRefused = batch.attempts.every(isNone);
   // An attempt that definitely had no effect does not count as the start.
   batch.beganLine = (batch.attempts.find((attempt) => !isNone(attempt)) ?? batch.attempts[0]!).beganLine;
   const acks = batch.attempts.filter(({ answer }) => answer?.kind === 'acked');

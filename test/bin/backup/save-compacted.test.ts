@@ -128,8 +128,8 @@ async function recordsIn(path: string): Promise<(Written & { offset: number })[]
   const { check } = await verifyBackup(path);
   const file = await BackupFile.open(path);
   const records: (Written & { offset: number })[] = [];
-  for (const place of check.progressOf(0, 0)?.places ?? []) {
-    const { block } = await file.read(place);
+  for (const location of check.progressOf(0, 0)?.locations ?? []) {
+    const { block } = await file.read(location);
     if (block.kind !== 'batches') continue;
     const { batches } = block.batches;
     for (let at = 0; at < batches.length; ) {

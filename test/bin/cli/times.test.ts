@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { UsageError } from '../../../bin/cli/exit.ts';
-import { parseStartPlace, parseTime, type StartPlace } from '../../../bin/cli/times.ts';
+import { parseStartPosition, parseTime, type StartPosition } from '../../../bin/cli/times.ts';
 
 let warnings: string[];
 const terminal = { warn: (line: string): void => void warnings.push(line) };
-const start = (text: string): StartPlace => parseStartPlace('--to', text, terminal);
+const start = (text: string): StartPosition => parseStartPosition('--to', text, terminal);
 const until = (text: string): string => new Date(parseTime('--until', text, terminal)).toISOString();
 
 beforeEach(() => {
@@ -14,7 +14,7 @@ beforeEach(() => {
 });
 afterEach(() => vi.unstubAllEnvs());
 
-describe('parseStartPlace', () => {
+describe('parseStartPosition', () => {
   test('accepts every form', () => {
     expect(start('earliest')).toBe('earliest');
     expect(start('latest')).toBe('latest');

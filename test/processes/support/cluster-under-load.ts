@@ -1,6 +1,6 @@
 /** A cluster under load, and the check that all replicas keep what it acknowledged. */
 import { expect } from 'vitest';
-import { type Counts, describeAnomalies, judge } from '../../../bin/crash-lab/history/index.ts';
+import { type Counts, checkHistory, describeAnomalies } from '../../../bin/crash-lab/history/index.ts';
 import { logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
 import { Load, partitionOf, type ReadRecord, readAll } from './load.ts';
@@ -32,7 +32,7 @@ export async function expectKept(cluster: TestCluster, load: Load): Promise<Coun
     );
     hold(load, follower.id, records);
   }
-  const { anomalies, counts } = judge(load.history.events);
+  const { anomalies, counts } = checkHistory(load.history.events);
   expect(describeAnomalies(anomalies)).toBe('');
   return counts;
 }

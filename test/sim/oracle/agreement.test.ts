@@ -1,6 +1,11 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { describeAnomalies, encodeHistory, type HistoryEvent, judge } from '../../../bin/crash-lab/history/index.ts';
+import {
+  checkHistory,
+  describeAnomalies,
+  encodeHistory,
+  type HistoryEvent,
+} from '../../../bin/crash-lab/history/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import { goodHistory, mutatedHistory } from './random-history.ts';
 import { isExplained } from './search.ts';
@@ -9,7 +14,7 @@ const GOOD = 1_500;
 const MUTATED = 4_000;
 
 function compare(seed: number, history: readonly HistoryEvent[]): boolean {
-  const found = describeAnomalies(judge(history).anomalies);
+  const found = describeAnomalies(checkHistory(history).anomalies);
   const isGood = isExplained(history);
   if ((found === '') === isGood) return isGood;
   throw new Error(`seed ${seed}: the search finds it ${isGood ? 'good' : 'bad'}\n${encodeHistory(history)}${found}`);

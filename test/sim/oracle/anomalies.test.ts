@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { decodeHistory, encodeHistory, judge, RULES } from '../../../bin/crash-lab/history/index.ts';
+import { checkHistory, decodeHistory, encodeHistory, RULES } from '../../../bin/crash-lab/history/index.ts';
 import { BAD_HISTORIES } from './bad-histories.ts';
 
-const namesOf = (events: Parameters<typeof judge>[0]): string[] => [
-  ...new Set(judge(events).anomalies.map(({ name }) => name)),
+const namesOf = (events: Parameters<typeof checkHistory>[0]): string[] => [
+  ...new Set(checkHistory(events).anomalies.map(({ name }) => name)),
 ];
 
 describe('the judge', () => {
@@ -11,7 +11,7 @@ describe('the judge', () => {
     'names $anomaly, and nothing else, and passes its good twin ($#)',
     ({ anomaly, bad, good }) => {
       expect(namesOf(bad)).toEqual([anomaly]);
-      expect(judge(good).anomalies).toEqual([]);
+      expect(checkHistory(good).anomalies).toEqual([]);
     },
   );
 
@@ -25,7 +25,7 @@ describe('the judge', () => {
     for (const { bad } of BAD_HISTORIES) {
       const again = decodeHistory(encodeHistory(bad));
       expect(again).toEqual(bad);
-      expect(judge(again)).toEqual(judge(bad));
+      expect(checkHistory(again)).toEqual(checkHistory(bad));
     }
   });
 });

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import {
+  checkHistory,
   decodeHistory,
   encodeEvent,
   encodeHeader,
   encodeHistory,
   type HistoryEvent,
-  judge,
   Recorder,
 } from '../../../bin/crash-lab/history/index.ts';
 import { amount } from '../../support/amount.ts';
@@ -91,13 +91,13 @@ describe('a history that is none', () => {
       'two batches',
     ],
   ])('is refused: %s', (_, events, message) => {
-    expect(() => judge(events)).toThrow(message);
+    expect(() => checkHistory(events)).toThrow(message);
   });
 
   test('counts what happened, since a run in which nothing did proves nothing', () => {
     const nothing = { compacted: 0, forgotten: 0 };
     const counts = { acked: 1, refused: 0, unknown: 0, seen: 0, reads: 1, trimmed: 0, ...nothing };
-    expect(judge(history()).counts).toEqual(counts);
+    expect(checkHistory(history()).counts).toEqual(counts);
   });
 
   test('counts what compaction took out of the replicas, and the deletions that it has forgotten', () => {
@@ -114,7 +114,7 @@ describe('a history that is none', () => {
         records: values.map((value, offset) => ({ offset, value })).slice(2),
       },
     ];
-    expect(judge(events)).toMatchObject({ anomalies: [], counts: { compacted: 5, forgotten: 1 } });
+    expect(checkHistory(events)).toMatchObject({ anomalies: [], counts: { compacted: 5, forgotten: 1 } });
   });
 });
 
@@ -131,7 +131,7 @@ test('a long history is judged in a time that grows with its length', { tags: 's
     const next = batch * 10 + 10;
     recorder.end(read, { kind: 'records', from: batch * 10, next, earliest: 0, tail: next, records });
   }
-  const { anomalies, counts } = judge(recorder.events);
+  const { anomalies, counts } = checkHistory(recorder.events);
   expect(anomalies).toEqual([]);
   expect(counts.seen).toBe(count * 10);
 });

@@ -12,8 +12,8 @@ export function shownEnd(view: PartitionView, { call, answer }: Done): number {
   if (answer?.kind === 'records') return Math.max(answer.tail ?? 0, (answer.records.at(-1)?.offset ?? -1) + 1);
   // The ack has no offset, so the offset at which the batch was read counts.
   if (answer?.kind === 'acked' && call.kind === 'append') {
-    const place = view.byValue.get(call.values.at(-1)!);
-    return place === undefined ? 0 : place.offset + 1;
+    const witness = view.byValue.get(call.values.at(-1)!);
+    return witness === undefined ? 0 : witness.offset + 1;
   }
   return 0;
 }
@@ -35,32 +35,32 @@ export function knownEnds(view: PartitionView, lines: readonly number[]): Map<nu
 export const RT_ORDER: Rule = {
   name: 'rt-order',
   *find(view) {
-    const placed = view.batches.flatMap((batch) => {
-      const place = view.placeOf(batch);
-      return place === undefined || batch.isSurelyNot ? [] : [{ batch, place }];
+    const located = view.batches.flatMap((batch) => {
+      const offset = view.offsetOf(batch);
+      return offset === undefined || batch.isRefused ? [] : [{ batch, offset }];
     });
     const ends = knownEnds(
       view,
-      placed.map(({ batch }) => batch.beganLine),
+      located.map(({ batch }) => batch.beganLine),
     );
-    for (const { batch, place } of placed) {
+    for (const { batch, offset } of located) {
       const end = ends.get(batch.beganLine)!;
       // FUTURE_READ reports a record that was read before it was sent.
-      const line = view.byOffset.get(place)?.line;
+      const line = view.byOffset.get(offset)?.line;
       if (line !== undefined && line < batch.beganLine) continue;
-      if (place < end) yield `${batch.values[0]} lies at ${place}; the log reached ${end} before it was sent`;
+      if (offset < end) yield `${batch.values[0]} lies at ${offset}; the log reached ${end} before it was sent`;
     }
   },
 };
 
 /** Returns the batches whose offset is known, in log order. */
-function inLogOrder(view: PartitionView): { batch: Batch; place: number }[] {
+function inLogOrder(view: PartitionView): { batch: Batch; offset: number }[] {
   return view.batches
     .flatMap((batch) => {
-      const place = view.placeOf(batch);
-      return place === undefined ? [] : [{ batch, place }];
+      const offset = view.offsetOf(batch);
+      return offset === undefined ? [] : [{ batch, offset }];
     })
-    .sort((a, b) => a.place - b.place);
+    .sort((a, b) => a.offset - b.offset);
 }
 
 /** A later batch of a client is before an earlier one. */
@@ -106,11 +106,11 @@ export const SEQUENCE_GAP: Rule = {
   *find(view) {
     const due = new Map<string, { next: number; unread: number }>();
     const holes = new Holes(view);
-    for (const { batch, place } of inLogOrder(view)) {
+    for (const { batch, offset } of inLogOrder(view)) {
       if (batch.producer === undefined) continue;
       const { id, epoch, sequence } = batch.producer;
       const key = `${id} ${epoch}`;
-      const unread = holes.below(place);
+      const unread = holes.below(offset);
       const { next, unread: unreadThen } = due.get(key) ?? { next: 0, unread: 0 };
       // A batch that was trimmed before anybody read it may have been the missing one.
       if (sequence > next && unread === unreadThen)

@@ -130,7 +130,7 @@ export const ABORTED_READ: Rule = {
   name: 'aborted-read',
   *find(view) {
     for (const [value, { offset, who }] of view.byValue) {
-      if (view.sent.get(value)?.batch.isSurelyNot) yield `${who} received the refused ${value} at ${offset}`;
+      if (view.sent.get(value)?.batch.isRefused) yield `${who} received the refused ${value} at ${offset}`;
     }
   },
 };
@@ -151,7 +151,7 @@ export const FUTURE_READ: Rule = {
   *find(view) {
     for (const [value, { offset, who, line }] of view.byValue) {
       const batch = view.sent.get(value)?.batch;
-      if (batch !== undefined && !batch.isSurelyNot && line < batch.beganLine)
+      if (batch !== undefined && !batch.isRefused && line < batch.beganLine)
         yield `${who} received ${value} at ${offset} before it was sent`;
     }
   },

@@ -41,7 +41,7 @@ export interface Verdict {
 const CASES_MAX = 10;
 
 /** @throws Error when the history is invalid, such as a result without a call or a value in two batches. */
-export function judge(history: readonly HistoryEvent[]): Verdict {
+export function checkHistory(history: readonly HistoryEvent[]): Verdict {
   const views = viewsOf(history);
   const anomalies = views.flatMap((view) =>
     RULES.flatMap(({ name, find }) => take(find(view)).map((text) => ({ name, partition: view.name, text }))),
@@ -67,7 +67,7 @@ const NOTHING: Counts = { acked: 0, refused: 0, unknown: 0, seen: 0, reads: 0, t
 
 function countsOf(view: PartitionView): Counts {
   const acked = view.batches.filter(({ ackedLine }) => ackedLine !== undefined).length;
-  const refused = view.batches.filter(({ isSurelyNot }) => isSurelyNot).length;
+  const refused = view.batches.filter(({ isRefused }) => isRefused).length;
   const unknown = view.batches.length - acked - refused;
   const reads = view.answered.filter(({ answer }) => answer?.kind === 'records').length;
   let trimmed = 0;
