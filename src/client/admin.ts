@@ -1,4 +1,4 @@
-/** Topics, nodes, users: what an operator does. Every call is answered by one node, whichever is at hand. */
+/** The operator's API: topics, nodes and users. Each call goes to whichever node is available. */
 import {
   type BalancePlan,
   type BalanceStatus,
@@ -61,16 +61,16 @@ export interface SnapshotInfo {
   readonly nextOffset: number;
 }
 
-/** Those that can leave out partitions without a leader. */
+/** The operations that can leave out partitions without a leader. */
 type PartialName = {
   [Name in OperationName]: 'partial' extends keyof FieldsOf<Name> ? Name : never;
 }[OperationName];
 
 const JOB_FILTER = { job: true, count: true, reason: true, olderThanMs: true, newerThanMs: true } as const;
-/** Those that people look for come first. */
+/** The order in which jobs are listed: the states that people look for come first. */
 const LISTED_STATES = ['running', 'postponed', 'dead', 'waiting'] as const satisfies readonly JobState[];
 
-/** Steps of jobs that were dropped, or are dead for so long, are deleted. */
+/** The steps of a job are deleted after this long without a write, as when the job was dropped or is dead. */
 const STEPS_IDLE_MS = 90 * 24 * 3_600_000;
 
 const CALL_OPTIONS: OptionNames<AdminCallOptions> = { signal: true };
@@ -500,7 +500,7 @@ export class ClientAdmin implements Admin {
         }
         return { ...topic, created: false, differences: differencesOf(spec, topic) };
       } catch (failure) {
-        // That the topic is missing says less than why it was not created.
+        // The reason why the topic was not created is more useful than TOPIC_NOT_FOUND.
         const isAbsent = LogError.is(failure) && failure.code === 'TOPIC_NOT_FOUND';
         throw (isUnknown || isForbidden) && isAbsent ? error : failure;
       }
@@ -686,7 +686,7 @@ export class ClientAdmin implements Admin {
   }
 
   async ensureQueue({ name, steps = false, ...spec }: QueueSpec, options?: AdminCallOptions): Promise<QueueInfo> {
-    // Before the queue, whose workers may be waiting for it.
+    // The steps topic is created before the queue, whose workers may already be waiting.
     if (steps) await this.#ensureSteps(spec.topic, options);
     return await this.#run('createQueue', { queue: name, ...spec }, options);
   }
@@ -773,7 +773,7 @@ export class ClientAdmin implements Admin {
     return await this.#changeJobs('redriveQueue', { topic, queue }, options);
   }
 
-  /** Until all are changed: a request looks at a part of them. */
+  /** Repeats the request until all selected jobs are changed, because one request covers only some of them. */
   async #changeJobs(
     name: 'dropJobs' | 'redriveQueue',
     queue: { readonly topic: string; readonly queue: string },
@@ -950,7 +950,7 @@ export class ClientAdmin implements Admin {
     return withNewFields({ partial: true }, (added) => this.#run(name, { ...fields, ...added }, options));
   }
 
-  /** Replaces what has this version. */
+  /** Runs the operation on condition that the user or issuer has this version. */
   #runIf<Name extends 'setUser' | 'importUser' | 'setIssuer'>(
     ifVersion: string | undefined,
     name: Name,
@@ -960,7 +960,7 @@ export class ClientAdmin implements Admin {
     return withNewFields({ ifVersion }, (added) => this.#run(name, { ...fields, ...added }, options));
   }
 
-  /** Most operations are this and nothing else. */
+  /** Checks the options and fields, and runs the operation. Most methods need nothing else. */
   async #run<Name extends OperationName>(
     name: Name,
     fields: FieldsOf<Name>,
@@ -972,7 +972,7 @@ export class ClientAdmin implements Admin {
   }
 }
 
-/** A partition may be missing on several pages. */
+/** Throws if partitions are missing. The same one may be listed several times, once per page. */
 function expectWhole(missing: readonly MissingPartition[] = [], what = 'The list is not complete'): void {
   const [first] = missing;
   if (first === undefined) return;
@@ -1000,7 +1000,7 @@ function withVersions<Row extends { readonly name: string }>(
   });
 }
 
-/** Limits that are null. The check of fields turns them into undefined, which JSON leaves out. */
+/** The limits that are set to null. The field check would turn them into undefined, which JSON omits. */
 function removedBy(changes: object): Readonly<Record<string, undefined>> {
   return Object.fromEntries(Object.entries(changes).filter(([, value]) => value === null));
 }

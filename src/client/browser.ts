@@ -4,7 +4,7 @@ import type { ConnectOptions } from './connection/options.ts';
 import { browserPlatform } from './connection/platform-browser.ts';
 
 /**
- * Connects to a cluster by the address of one or more of its nodes (`host:port`, `ws://`, `http://`; a text may hold
+ * Connects to a cluster by the address of one or more of its nodes (`host:port`, `ws://`, `http://`; a string may hold
  * several, separated by commas).
  * @throws LogError CONNECTION when no node answered within connectTimeoutMs.
  */

@@ -3,7 +3,7 @@
  * only connects the parts and closes them in order; see node-pool.ts, partition-sender.ts and partition-reader.ts.
  */
 
-// For AsyncDisposable in the declarations, which the library of ES2022 lacks.
+// The declarations need AsyncDisposable, which the ES2022 library lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../base/env.ts';
 import { LogError, type NodeInfo, SCHEDULES_TOPIC } from '../protocol/index.ts';
@@ -162,7 +162,7 @@ class PooledClient implements Client {
   readonly #stop = new AbortController();
   readonly #over = new AbortController();
   readonly #limits: TimerHandle[] = [];
-  /** The time of drain() was not enough. */
+  /** Set when drain() has exceeded its time limit. */
   #late: LogError | undefined;
 
   constructor(platform: Platform, seeds: readonly string[], settings: Settings, signal: AbortSignal | undefined) {
@@ -281,7 +281,7 @@ class PooledClient implements Client {
   }
 
   drain(argument?: DrainOptions): Promise<void> {
-    // As a listener, it gets the name of a signal, an exit code, an event or an error.
+    // When drain() is used as a listener, it gets the name of a signal, an exit code, an event or an error.
     const options = argument && Object.prototype.toString.call(argument) === '[object Object]' ? argument : {};
     checkOptions('drain()', options, { timeoutMs: true });
     const { timeoutMs } = options;
@@ -290,7 +290,7 @@ class PooledClient implements Client {
     return this.#drained ?? Promise.resolve();
   }
 
-  /** Also of a drain() that was called before. */
+  /** Sets a time limit for the drain, even if an earlier drain() call started it. */
   #limit(timeoutMs: number): void {
     const { after } = this.#core.platform.timers;
     if (this.#phase === 'closed') return;
@@ -307,9 +307,9 @@ class PooledClient implements Client {
   async #drain(): Promise<void> {
     const { locks } = this.#core;
     const ending = { stop: this.#stop.signal, over: this.#over.signal, hasLimit: () => this.#limits.length > 0 };
-    // If that fails, they are free when their sessions end.
+    // If a release fails, the lock becomes free when its session expires.
     const release = (some: readonly OpenLock[]) => Promise.allSettled(some.map((lock) => lock.drain()));
-    // Their handlers may still append, and need the locks that they have or wait for.
+    // Consumers drain first: their handlers may still append, and need the locks that they hold or wait for.
     const consumers = [...this.#subscriptions].flatMap((subscription) => subscription.drain?.(ending) ?? []);
     const schedules = [...this.#schedules];
     const schedulesEnded = Promise.all(schedules.map((schedule) => schedule.stop()));
@@ -318,7 +318,7 @@ class PooledClient implements Client {
       void release([...locks].filter(({ isOwned }) => !isOwned));
       for (const schedule of schedules) schedule.abort();
     });
-    // Without any work the producers take nothing more from this call on.
+    // Each step is awaited only if it has work, so that an idle client's producers refuse records from this call on.
     if (schedules.length > 0) await Promise.race([schedulesEnded, isOver]);
     const consumersEnded = consumers.length === 0 ? [] : await Promise.allSettled(consumers);
     if (locks.size > 0) await release([...locks]);
@@ -349,7 +349,7 @@ class PooledClient implements Client {
     this.#cause = cause;
     this.#offSignal?.();
     for (const timer of this.#limits) timer.cancel();
-    // Producers before connections: each record fails with its outcome, and nothing is sent again.
+    // Producers close before connections, so that each record fails with its outcome, and nothing is sent again.
     for (const schedule of [...this.#schedules]) schedule.abort();
     for (const outbox of [...this.#outboxes]) outbox.abort();
     for (const producer of [...this.#producers]) producer.abort(cause);

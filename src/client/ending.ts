@@ -1,15 +1,15 @@
-/** How a client ends its work in order: see Client.drain(). */
+/** How a client shuts down gracefully: see Client.drain(). */
 
-/** The time that work has to stop after its signal has aborted. Then others get it. */
+/** The time that work has to stop after its signal has aborted. Then other processes take it over. */
 export const LAST_WORK_MS = 500;
-/** For what is left to send after that. */
+/** The time for the requests that remain to be sent after that. */
 export const LAST_REQUESTS_MS = 1_000;
 
 /** Limits for work that takes longer than the application wants to wait. They never abort without a time limit. */
 export interface Ending {
-  /** The work in hand is to stop. */
+  /** Aborts when the work in flight must stop. */
   readonly stop: AbortSignal;
-  /** Others get what has not stopped. */
+  /** Aborts when work that has not stopped is handed over to other processes. */
   readonly over: AbortSignal;
   /** Whether the application has set a time limit so far. */
   readonly hasLimit: () => boolean;

@@ -1,7 +1,7 @@
 /**
- * Failures that no call of the application gets: of jobs, schedules, checks of outboxes, and workers that have ended.
- * They are events of the client. If nobody listens, they are lines on stderr, or in the console of a page: a failure
- * must not pass unseen.
+ * Reports failures that no call of the application receives: those of jobs, schedules, outbox checks and workers. They
+ * are client events. If nobody listens, they are written to stderr or to the browser's console, so that no failure goes
+ * unnoticed.
  */
 import { escapeControls, escapeForTerminal } from '../base/control-characters.ts';
 import { captureError, formatError, summarizeError } from '../base/error-info.ts';
@@ -14,9 +14,9 @@ export type Failure = Extract<
   { readonly kind: 'job-failed' | 'worker-ended' | 'schedule-failed' | 'check-failed' }
 >;
 
-/** The same line is written once in this time. */
+/** An identical line is written at most once in this period. */
 const REPEAT_MS = 60_000;
-/** Different lines in that time. */
+/** The maximum number of different lines in that period. */
 const LINES_MAX = 50;
 
 export class Failures {
@@ -30,7 +30,7 @@ export class Failures {
     this.#hub = hub;
   }
 
-  /** @param isSeen The application gets it in another way, too. */
+  /** @param isSeen Whether the application also receives the failure in another way. */
   report(failure: Failure, isSeen = false): void {
     if (!isSeen && !this.#hub.hasListeners) this.#write(failure);
     this.#hub.emit(failure);

@@ -1,4 +1,4 @@
-/** Records that are appended later: when, and the handle to cancel them. */
+/** Delayed records: their due time, and the handle that cancels them. */
 
 import { momentOf } from '../base/times.ts';
 import { type AckMessage, LATER_MS_MAX, LogError, laterId, shown } from '../protocol/index.ts';
@@ -44,7 +44,7 @@ export function whenOf(options: LaterOptions): When {
   throw new LogError('INVALID', `at is a Date, or a time in ms since the epoch, not ${shown(at)}.`);
 }
 
-/** @param ack With the place where the records wait. */
+/** @param ack Has the partition and offset at which the records wait. */
 export function laterOf(requests: Requests, topic: string, ack: AckMessage): Later {
   const { topicId, partition, baseOffset, dueMs = 0 } = ack;
   const id = laterId(partition, baseOffset!, dueMs);

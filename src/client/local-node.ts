@@ -1,4 +1,4 @@
-/** For programs on the machine of a node, which have its address and its own token from its data directory. */
+/** Connects a program on a node's machine, which reads the address and the node's own token from the data directory. */
 import { type Client, connectWith } from './client.ts';
 import type { ConnectOptions } from './connection/options.ts';
 import { nodePlatform } from './connection/platform-node.ts';
@@ -8,7 +8,7 @@ export interface LocalNode {
   readonly url: string;
   /** SHA-256 of its certificate, which may be for other names of this machine. Absent: it has none. */
   readonly fingerprint?: string | undefined;
-  /** Other nodes do not accept it. */
+  /** The node's own token, which other nodes do not accept. */
   readonly token: string;
 }
 
@@ -20,6 +20,6 @@ export function connectToLocalNode(
     fingerprint === undefined
       ? nodePlatform
       : { ...nodePlatform, openSocket: (address: string) => openPinnedSocket(address, fingerprint) };
-  // Without TLS too, the token stays on this machine.
+  // Plaintext is safe here, because the token stays on this machine.
   return connectWith(platform, url, { ...options, auth: { token }, discover: false, plaintext: true });
 }

@@ -1,10 +1,10 @@
 /**
- * A lock that one process has at a time. When no request of the owner is answered for the time of a session, others
- * may get the lock, and the owner's signal is aborted a little earlier. A process that was paused does not notice in
- * time: a storage that compares tokens refuses what it still writes.
+ * A lock that one process holds at a time. If no request of the owner is answered within the session timeout, another
+ * process may get the lock, and the owner's signal aborts a little earlier. A paused process does not notice in time:
+ * storage that compares fencing tokens refuses its late writes.
  */
 
-// For AsyncDisposable in the declarations, which the library of ES2022 lacks.
+// The declarations need AsyncDisposable, which the ES2022 library lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../base/env.ts';
 import { LogError, nameProblem, SESSION_MS_DEFAULT, SESSION_MS_MAX, SESSION_MS_MIN } from '../protocol/index.ts';
@@ -38,13 +38,13 @@ export interface LockHost {
   readonly platform: Platform;
   readonly settings: Pick<Settings, 'clientId'>;
   readonly requests: Requests;
-  /** Of this client: those that it has, and those that it waits for. */
+  /** The locks that this client holds or waits for. */
   readonly locks: Set<OpenLock>;
 }
 
 export interface OpenLock {
   readonly isOwned: boolean;
-  /** The work under it is to end. Then the next in line has it. */
+  /** Asks the work under the lock to stop, then releases the lock to the next in line. */
   drain(): Promise<void>;
 }
 
@@ -63,7 +63,7 @@ export async function acquireLock(host: LockHost, name: string, options: LockOpt
     await lock.acquire();
   } catch (error) {
     offSignal?.();
-    // It may stand in line: others shall not wait for its session to end. If that fails, they do.
+    // The request may still be queued. The release spares others the wait for its session to expire, unless it fails.
     const why: unknown = lock.signal.aborted ? lock.signal.reason : error;
     await lock.release().catch(() => undefined);
     throw why;
@@ -77,7 +77,7 @@ class SessionLock implements Lock, OpenLock {
   token = 0;
   readonly #host: LockHost;
   readonly #sessionMs: number;
-  /** A name of its own for each lock() call, so that a late release frees nothing else. */
+  /** The owner's name, unique to each lock() call, so that a late release frees nothing else. */
   readonly #owner: string;
   readonly #lost = new AbortController();
   readonly #session: Session;
@@ -119,7 +119,7 @@ class SessionLock implements Lock, OpenLock {
         this.token = 0;
       }
     }
-    // At once, since most of the session may be over.
+    // The first renewal is sent at once, since most of the session may be over.
     this.#keep(0);
   }
 
@@ -163,7 +163,7 @@ class SessionLock implements Lock, OpenLock {
     try {
       await this.#host.requests.run('releaseLock', { lock: this.name, owner: this.#owner });
     } catch (error) {
-      // Without its client the lock is free when its session ends.
+      // If the client is closed, the lock becomes free when its session expires.
       if (asLogError(error).code !== 'CLOSED') throw error;
     }
   }
@@ -172,7 +172,7 @@ class SessionLock implements Lock, OpenLock {
     return Math.floor(this.#sessionMs / REQUESTS_PER_SESSION);
   }
 
-  /** Returns when the owner gets or loses the lock, or after that time. */
+  /** Returns when the owner gets or loses the lock, or after `waitMs`. */
   async #request(waitMs: number, limit: Pick<RequestOptions, 'extraMs' | 'timeoutMs'>): Promise<void> {
     const { platform, requests } = this.#host;
     const sentMs = platform.clock.monotonicMs();
@@ -183,18 +183,21 @@ class SessionLock implements Lock, OpenLock {
     if (token > 0 && this.#session.confirm(sentMs, this.#sessionMs)) this.#isOwned = true;
   }
 
-  /** One request is always on its way. Timers would not do: browsers slow down those of hidden pages. */
+  /**
+   * Renews the session with one long poll always in flight. Timers would not do: browsers throttle them in hidden
+   * pages.
+   */
   #keep(waitMs: number): void {
     if (this.signal.aborted) return;
     const { clock, timers } = this.#host.platform;
     const sentMs = clock.monotonicMs();
-    // So that a node that does not answer costs no more than a part of the session.
+    // The time limit keeps an unresponsive node from using up more than a part of the session.
     this.#request(waitMs, { timeoutMs: waitMs + this.#stepMs }).then(
       () => this.#keep(this.#stepMs),
       (caught: unknown) => {
         const error = asLogError(caught);
         if (!error.retriable) this.abort(error);
-        // Until the deadline the next request may still be answered.
+        // The next request may still be answered before the session expires.
         else this.#retry = timers.after(Math.max(0, sentMs + this.#stepMs - clock.monotonicMs()), () => this.#keep(0));
       },
     );

@@ -1,6 +1,7 @@
 /**
- * Records that belong to a transaction of a database: all of them are appended if it was committed, and none if it was
- * not, whatever ends when. If a process dies in between, the others of the same outbox are asked what the database has.
+ * Records that belong to a database transaction: all of them are appended if it committed, and none if it did not,
+ * whichever process fails and when. If a process dies in between, the other processes of the outbox are asked to check
+ * the database.
  */
 import type { TimerHandle } from '../base/env.ts';
 import {
@@ -97,7 +98,7 @@ export interface OutboxHost {
   onOutboxClosed(outbox: ClientOutbox): void;
 }
 
-/** How often it is asked for checks: more often if they are due soon. */
+/** Bounds of the interval between polls for due checks. The interval is shorter with a short `checkAfterMs`. */
 const LOOK_MS_MIN = 100;
 const LOOK_MS_MAX = 5_000;
 const LOOKS = 4;
@@ -114,9 +115,9 @@ export class ClientOutbox implements Outbox {
   readonly #checkAfterMs: number;
   #timer: TimerHandle | undefined;
   #isStopped = false;
-  /** What this process is asked now. One that hangs does not hold up the others. */
+  /** The checks that this process is answering. One that hangs does not hold up the others. */
   readonly #checks = new Set<Promise<void>>();
-  /** By transaction id: ends the wait for its running check. */
+  /** Functions that end the wait for a running check, by transaction id. */
   readonly #running = new Map<string, () => void>();
 
   /** @throws LogError INVALID */
@@ -137,7 +138,7 @@ export class ClientOutbox implements Outbox {
     const { platform, requests, checkOpen } = this.#host;
     checkOpen();
     checkOptions('prepare()', options, { ref: true, signal: true });
-    // Under one id, so that a retry finds what the first attempt has prepared.
+    // All attempts use one id, so that a retry finds what the first attempt has prepared.
     const id = randomProducerId(platform);
     const { ref = id, signal } = options;
     if (typeof ref !== 'string' || ref === '') throw new LogError('INVALID', `ref is a text, not ${shown(ref)}.`);
@@ -250,14 +251,14 @@ export class ClientOutbox implements Outbox {
       }
       await this.#decide(id, verdict);
     } catch (error) {
-      // Its process has decided meanwhile.
+      // The transaction's own process has decided meanwhile.
       if (LogError.is(error) && error.code === 'DECIDED') return;
       const what = `${ref}: ${String((error as Error | null)?.message ?? error)}`;
       this.#failed(LogError.is(error) ? error : new LogError('ABORTED', what, { cause: error }));
     }
   }
 
-  /** The cluster asks again. */
+  /** Reports a failed check. The cluster will ask again. */
   #failed(error: LogError): void {
     if (!this.#isStopped) this.#host.failures.report({ kind: 'check-failed', outbox: this.name, error });
   }
@@ -308,7 +309,7 @@ function tracedJson(record: Pick<PreparedRecord, 'headers'>, baggage: boolean): 
   return trace === undefined ? record : { ...record, headers: { ...trace, ...headers } };
 }
 
-/** Also where there is no Buffer. */
+/** Encodes without Buffer, which browsers lack. */
 function base64Of(bytes: Uint8Array): string {
   let text = '';
   for (const byte of bytes) text += String.fromCharCode(byte);

@@ -1,16 +1,16 @@
 /**
- * The one rule for "this is mine until": for the jobs of a partition, for a lock, and for the partitions of a consumer.
+ * The client's side of a lease: on the jobs of a partition, on a lock, or on the partitions of a consumer.
  *
- * The cluster gives them to others after an agreed time of silence. It counts from the arrival of the last request,
- * this client from the moment at which that was sent, so it ends here first. An answer that came too late confirms
- * nothing.
+ * The cluster gives them to others after an agreed time of silence. The cluster counts from the arrival of the last
+ * request, and this client from when it was sent, so the lease expires here first. A response that arrives too late
+ * confirms nothing.
  */
 import type { TimerHandle } from '../base/env.ts';
 import type { Platform } from './connection/platform.ts';
 
-/** Requests in that time. One that a silent node swallows costs two parts of it; the next one is still answered. */
+/** Requests per session timeout. One that is lost at a silent node costs two intervals; the next is still in time. */
 export const REQUESTS_PER_SESSION = 4;
-/** The share after which the client does not rely on it any more: clocks do not run equally fast. */
+/** The fraction of the timeout after which the client stops relying on the lease, because clocks drift. */
 const SAFE_SHARE = 0.9;
 
 const CLIENT_NAME_CHARS = 60;
@@ -24,11 +24,11 @@ export function memberName(clientName: string, randomBytes: Uint8Array): string 
 export class Session {
   readonly #platform: Pick<Platform, 'clock' | 'timers'>;
   readonly #onOver: () => void;
-  /** Monotonic. */
+  /** When the lease expires, on the monotonic clock. */
   #untilMs = 0;
   #timer: TimerHandle | undefined;
 
-  /** @param onOver Called when others may have what was this client's. A later answer begins a new session. */
+  /** @param onOver Called when the lease may have passed to another client. A later response begins a new session. */
   constructor(platform: Pick<Platform, 'clock' | 'timers'>, onOver: () => void) {
     this.#platform = platform;
     this.#onOver = onOver;
@@ -36,30 +36,32 @@ export class Session {
 
   /**
    * A request that was sent at `sentMs` was answered.
-   * @returns whether what the answer says is surely still so.
+   * @returns whether the response is certain to be still valid.
    */
   confirm(sentMs: number, lengthMs: number): boolean {
     const untilMs = sentMs + lengthMs * SAFE_SHARE;
     if (untilMs <= this.#platform.clock.monotonicMs()) return false;
-    // Answers overtake each other.
+    // Responses may arrive out of order.
     this.#untilMs = Math.max(this.#untilMs, untilMs);
     if (this.#timer === undefined) this.#watch();
     return true;
   }
 
-  /** Monotonic. Also right when timers are late, because the process was stopped. */
+  /**
+   * When the lease expires, on the monotonic clock. It is correct even if timers are late after a pause of the process.
+   */
   get untilMs(): number {
     return this.#untilMs;
   }
 
-  /** Nothing is this client's any more, or it has said so to the cluster. */
+  /** Ends the session: the client has lost the lease, or has told the cluster that it gives it up. */
   end(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#untilMs = 0;
   }
 
-  /** One timer for many answers. */
+  /** Watches for the expiry with one timer, instead of a new one per response. */
   #watch(): void {
     const { clock, timers } = this.#platform;
     this.#timer = timers.after(Math.max(0, this.#untilMs - clock.monotonicMs()), () => {

@@ -66,7 +66,7 @@ export interface TopicDifference {
   readonly actual: number | boolean | undefined;
 }
 
-/** Compares only the members that the spec has; of `retention` always all limits. */
+/** Compares only the fields that the spec has. If it has `retention`, all limits are compared. */
 export function differencesOf(spec: TopicSpec, topic: TopicInfo): readonly TopicDifference[] {
   const { partitions = topic.partitions.length, replicas, retention, compaction } = spec;
   const copies = topic.partitions.map((partition) => partition.replicas.length);

@@ -184,7 +184,9 @@ export interface Topic<V, K = Uint8Array, In = V> {
 
 export interface TopicHost extends ProducerHost, SubscriptionHost {
   readonly oneShots: OneShotAppends;
-  /** Their producers are those of another log, which counts for itself. */
+  /**
+   * Appends of delayed records. They have their own producers, because they go to another log with its own sequences.
+   */
   readonly laterAppends: OneShotAppends;
   checkOpen(): void;
 }
@@ -259,7 +261,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     this.#host.checkOpen();
     if (!Array.isArray(records)) throw new LogError('INVALID', `A batch is a list of records, not ${shown(records)}.`);
     if (records.length === 0) throw new LogError('INVALID', 'A batch needs at least one record.');
-    // Encoded immediately, because the caller may reuse its buffers when the call returns.
+    // The records are encoded immediately, because the caller may reuse its buffers when the call returns.
     const encoded = records.map((record) => this.#encode(record));
     const targets = records.map(({ partition }, at) => partition ?? ownKey(encoded[at]!));
     return { batch: encodeBatch(encoded, this.#host), targets, encoded };
@@ -450,7 +452,7 @@ function isList<T>(value: T | readonly T[]): value is readonly T[] {
   return Array.isArray(value);
 }
 
-/** Also for values that are no options, which the subscription refuses. */
+/** Also accepts values that are not options, which the subscription then refuses. */
 function isInGroup(options: SubscribeOptions | GroupSubscribeOptions): options is GroupSubscribeOptions {
   return (options as Partial<GroupSubscribeOptions> | null)?.group !== undefined;
 }

@@ -85,7 +85,8 @@ export function continueTrace<T>(
   const { context, propagation } = openTelemetry() ?? {};
   if (context === undefined || propagation === undefined) return run();
   const headers = record.headers.filter(({ key }) => options?.baggage === true || !BAGGAGE.test(key));
-  // Not the active context: a record that has no trace would continue the trace in which the worker was started.
+  // With the active context as the base, a record without a trace would continue the trace in which the worker was
+  // started.
   let extracted: unknown = contextOf(new Map());
   try {
     extracted = propagation.extract(extracted, headers, {

@@ -1,27 +1,27 @@
 /**
- * Gives the event loop back in long loops. A loop over records that are here already goes on in microtasks alone, so
- * that timers, sockets and signals, or a page, would stand still until the application has worked on all of them.
+ * Yields to the event loop in long loops. A loop over buffered records runs on microtasks alone, so timers, sockets,
+ * signals and a page would stall until the application has processed all of them.
  *
- * All loops of a client share the time of a turn.
+ * All loops of a client share one time slice per event-loop tick.
  */
 import type { Platform } from './connection/platform.ts';
 
-/** About a frame of a page. */
+/** The length of a time slice: about one frame of a page. */
 const TURN_MS = 16;
-/** A loop goes on without a look at the clock while its steps take little time: so long, and so many. */
+/** While its steps take less than this time, a loop takes more of them between clock reads, up to STEPS_MAX. */
 const UNSEEN_MS = 0.1;
 const STEPS_MAX = 16;
-/** Loops that may go on in one turn. */
+/** The maximum number of loops that resume in one tick. */
 const LOOPS_MAX = 64;
 
 export class Turns {
-  /** How many steps a loop may go before it calls next() again. */
+  /** How many steps a loop may take before it calls next() again. */
   steps = 1;
   readonly #platform: Pick<Platform, 'clock' | 'timers'>;
-  /** Monotonic: when the first step of this turn began, and the last call of next(). */
+  /** When this time slice began, and when next() was last called, on the monotonic clock. */
   #beganMs: number | undefined;
   #calledMs = 0;
-  /** Loops that have used up their turn. In each of the next ones at least one of them goes on. */
+  /** Loops that wait for the next time slice. At least one of them resumes in each tick. */
   readonly #waiting: (() => void)[] = [];
   #isEnding = false;
 
@@ -29,7 +29,7 @@ export class Turns {
     this.#platform = platform;
   }
 
-  /** Called by a loop before it goes on. It waits for the result, if there is one. */
+  /** Called by a loop before it continues. The loop awaits the result, if there is one. */
   next(): Promise<void> | undefined {
     const nowMs = this.#platform.clock.monotonicMs();
     this.#beganMs ??= nowMs;
@@ -49,7 +49,7 @@ export class Turns {
       this.#beganMs = undefined;
       this.#goOn();
     });
-    // Node.js calls all of them in one turn, and each loop does its step before the next one goes on.
+    // Node.js calls all of these in one tick, and each loop takes its step before the next one resumes.
     for (let at = 0; at < others; at += 1) timers.soon(() => this.#goOn());
   }
 

@@ -14,7 +14,7 @@ export interface BackoffOptions {
   readonly factor: number;
 }
 
-/** Longest delay within one operation, as a share of its time limit. */
+/** Longest delay within one operation, as a fraction of its time limit. */
 const OPERATION_SHARE = 1 / 8;
 
 export function operationBackoff(random: Random, options: BackoffOptions, timeoutMs: number): Backoff {
@@ -57,7 +57,7 @@ export class Backoff {
     return Math.max(atLeastMs, this.#random.next() * boundMs);
   }
 
-  /** After a success: the next failure starts with a short delay again. */
+  /** Call after a success, so that the next failure starts with a short delay again. */
   reset(): void {
     this.#boundMs = this.#options.minDelayMs;
   }

@@ -46,10 +46,10 @@ export interface ConnectionOptions {
   readonly clientId: string | undefined;
   readonly isLowPriority: boolean;
   readonly token: string | undefined;
-  /** Where the token comes from, and the next ones. */
+  /** The source of this token and of its renewals. */
   readonly credentials: Credentials;
   readonly trust: Trust | undefined;
-  /** Until WELCOME. */
+  /** Time limit for opening the socket and receiving WELCOME. */
   readonly connectTimeoutMs: number;
   readonly heartbeatMs: number;
   /** Heartbeat interval while a response is awaited. */
@@ -58,7 +58,7 @@ export interface ConnectionOptions {
 
 export interface ConnectionEvents {
   onReady(connection: Connection): void;
-  /** After GOAWAY: send new requests to another node. */
+  /** The node sent GOAWAY: new requests must go to another node. */
   onLeaving(connection: Connection, reason: string): void;
   /** Called before the requests in progress fail, so that their callers can immediately choose another connection. */
   onClosed(connection: Connection, error: LogError): void;
@@ -75,9 +75,9 @@ export interface AppendHandler {
 export interface ChannelHandler {
   onPosition(message: PositionMessage): void;
   onData(message: DataMessage, payload: Uint8Array): void;
-  /** After GOAWAY: continue on another node. */
+  /** The node sent GOAWAY: the subscription must continue on another node. */
   onLeaving(): void;
-  /** undefined after unsubscribe(); CONNECTION when the connection ended. */
+  /** The error is undefined after unsubscribe(), and CONNECTION when the connection ended. */
   onEnd(error: LogError | undefined): void;
 }
 
@@ -93,7 +93,7 @@ interface RequestHandler {
   readonly reject: (error: LogError) => void;
 }
 
-/** The feature level of nodes that take records for later. */
+/** The first feature level that supports delayed records. */
 const LATER_LEVEL = 8;
 
 export class Connection {
@@ -118,11 +118,11 @@ export class Connection {
   #nextChannel = 1;
   /** Payload bytes of #appends. */
   #inflightBytes = 0;
-  /** Runs while the node wants no appends, because this client is above its quota. */
+  /** Runs while the node throttles appends, because this client is above its quota. */
   #appendPause: TimerHandle | undefined;
-  /** Monotonic: when that ends. */
+  /** When #appendPause ends, on the monotonic clock. */
   #appendsAtMs = 0;
-  /** The same for requests, by their kind. Monotonic: when the next one may be sent. */
+  /** When the next request of each throttled kind may be sent, on the monotonic clock. */
   readonly #requestPauses = new Map<string, number>();
   /** The reason of the close, if the socket reported one before. */
   #cause: unknown;
@@ -132,7 +132,7 @@ export class Connection {
     this.#platform = platform;
     this.#options = options;
     this.#events = events;
-    // First, because it may throw.
+    // The socket is opened first, because that may throw.
     this.#socket = platform.openSocket(url, options.trust);
     this.#token = new TokenRenewal(platform, options.credentials, options.token, async (token) => {
       const { body } = await this.request({ kind: 'authenticate', token }, 'background');
@@ -205,7 +205,7 @@ export class Connection {
     });
   }
 
-  /** How long the node wants no such request, because this client is above its quota. */
+  /** How long the node throttles requests of this kind, because this client is above its quota. */
   throttleMs(body: RequestBody): number {
     const untilMs = this.#requestPauses.get(kindOf(body));
     // Without this request a worker would lose its jobs.
@@ -213,13 +213,13 @@ export class Connection {
     return Math.max(0, untilMs - this.#platform.clock.monotonicMs());
   }
 
-  /** Why the node wants no appends for now; undefined: it does. */
+  /** The quota error while the node throttles appends; otherwise undefined. */
   get appendRefusal(): LogError | undefined {
     if (this.#appendPause === undefined) return undefined;
     return this.overQuota(this.#appendsAtMs - this.#platform.clock.monotonicMs());
   }
 
-  /** What a call gets whose time limit ends before the pause that the node wants. */
+  /** The error for a call whose time limit ends while it is throttled. */
   overQuota(pauseMs: number): LogError {
     const details = { retryAfterMs: Math.max(1, Math.ceil(pauseMs)) };
     return new LogError('OVERLOADED', `This client is above its quota on node ${this.nodeId}.`, { details });
@@ -236,7 +236,7 @@ export class Connection {
     this.#capacityWaiters.add(fn);
   }
 
-  /** @param message With `later`, the batch waits until then. */
+  /** @param message With `later`, its records are delayed until that time. */
   append(
     { later, ...message }: Omit<AppendMessage, 'kind' | 'requestId'> & { readonly later?: When | undefined },
     batch: Uint8Array,
@@ -468,7 +468,7 @@ export class Connection {
   #wakeCapacityWaiters(): void {
     const waiters = [...this.#capacityWaiters];
     this.#capacityWaiters.clear();
-    // At the end of the turn, after the handler of the append that was answered.
+    // Waiters run at the end of the event-loop tick, after the handler of the append that was answered.
     for (const wake of waiters) this.#platform.timers.soon(wake);
   }
 

@@ -1,7 +1,7 @@
 /**
- * The token of a client. The application gives it as text, or as a function that returns a fresh one. All connections
- * share the latest token. The function is called for the first connection, before a token expires (token-renewal.ts),
- * and after a node refused one.
+ * The token of a client. The application passes it as a string, or as a function that returns a fresh one. All
+ * connections share the latest token. The function is called for the first connection, before a token expires
+ * (token-renewal.ts), and after a node refused one.
  */
 import { tokenIn } from '../../config/text.ts';
 import { LogError, shown } from '../../protocol/index.ts';
@@ -17,7 +17,7 @@ export class Credentials {
   readonly #source: (() => string | Promise<string>) | undefined;
   readonly #timeoutMs: number;
   #token: string | undefined;
-  /** By the wall clock: a monotonic clock stands still while a computer sleeps. */
+  /** When #token expires, on the wall clock: a monotonic clock stops while a computer sleeps. */
   #expiresMs = Number.POSITIVE_INFINITY;
   /** A node accepted #token. If one refuses it later, it has expired or was revoked, and a new one may help. */
   #wasAccepted = false;
@@ -54,7 +54,7 @@ export class Credentials {
     return await this.#call;
   }
 
-  /** @param leftMs Until it expires; undefined: never. */
+  /** @param leftMs The time until the token expires; undefined if it never does. */
   accepted(token: string | undefined, leftMs: number | undefined): void {
     if (token !== this.#token) return;
     this.#wasAccepted = true;
@@ -77,7 +77,7 @@ export class Credentials {
       throw failed(`failed: ${cause instanceof Error ? cause.message : String(cause)}`, cause);
     }
     const token = typeof given === 'string' ? tokenIn(given) : undefined;
-    // The text itself may contain a secret.
+    // The message omits the string, which may contain a secret.
     if (token === undefined)
       throw failed(`returned ${typeof given === 'string' ? 'text that is no token' : shown(given)}`);
     this.#token = token;

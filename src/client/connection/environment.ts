@@ -3,11 +3,13 @@ import { variableIn } from '../../config/text.ts';
 import { certificateReader } from '../../config/text-file.ts';
 import type { ConnectOptions } from './options.ts';
 
-/** The options, completed by LOGDRIVE_TOKEN and LOGDRIVE_CA. @throws LogError INVALID for a file that cannot be
- *  read. */
+/**
+ * Adds the defaults from LOGDRIVE_TOKEN and LOGDRIVE_CA to the options.
+ * @throws LogError INVALID for a file that cannot be read.
+ */
 export function withEnvironment(options: ConnectOptions): ConnectOptions {
   const [token, path] = ['LOGDRIVE_TOKEN', 'LOGDRIVE_CA'].map((name) => variableIn(process.env, name));
-  // Refused when the client checks its options.
+  // The client refuses such a value when it checks its options.
   if (typeof options !== 'object' || options === null) return options;
   return {
     ...options,

@@ -66,7 +66,7 @@ export type ClientEvent =
       readonly to: number;
     };
 
-/** Unread events of one listener; beyond that the oldest are dropped. */
+/** The maximum number of unread events per listener; beyond that the oldest are dropped. */
 const EVENTS_MAX = 256;
 
 class Listener implements AsyncIterableIterator<ClientEvent> {

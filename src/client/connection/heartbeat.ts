@@ -21,14 +21,17 @@ export interface HeartbeatPeriods {
 export interface HeartbeatHost {
   /** Whether a response is awaited. */
   isAwaiting(): boolean;
-  /** As in SocketLike. */
+  /** See SocketLike.receivedBytes. */
   receivedBytes(): number | undefined;
   ping(nonce: number): void;
   onSilence(): void;
 }
 
 const SILENT_PERIODS_MAX = 2;
-/** While a response is awaited and the runtime does not report partial messages: enough for 1 MB at 200 KB/s. */
+/**
+ * The limit while a response is awaited and the runtime does not report partial messages. It is enough for 1 MB at 200
+ * KB/s.
+ */
 const SILENT_PERIODS_UNSEEN_MAX = 5;
 
 export class Heartbeat {
@@ -38,7 +41,7 @@ export class Heartbeat {
   readonly #idleTicks: number;
   /** Ticks since the last message. */
   #silentTicks = 0;
-  /** At the last tick. */
+  /** The socket's count of received bytes at the last tick. */
   #receivedBytes: number | undefined;
   #nonce = 1;
 

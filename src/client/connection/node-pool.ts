@@ -19,15 +19,15 @@ import type { SocketError } from './socket.ts';
 
 /**
  * Heartbeat interval while a response is awaited; the connection is closed after two to three of them. At most a
- * second, because a hung leader is replaced within that time, and at most this share of an operation's time limit.
+ * second, because a hung leader is replaced within that time, and at most this fraction of an operation's time limit.
  */
 const PROBE_MS_MAX = 1_000;
 const PROBE_SHARE = 1 / 8;
-/** How long an operation waits for one node before it tries the next one as well, as a share of its time limit. */
+/** How long an operation waits for one node before it tries the next one as well, as a fraction of its time limit. */
 const NEXT_NODE_SHARE = 1 / 8;
 /**
- * Longest pause before an operation tries a failed node again, as a share of its time limit: after an outage the next
- * call succeeds soon.
+ * Longest pause before an operation tries a failed node again, as a fraction of its time limit: after an outage the
+ * next call succeeds soon.
  */
 const PAUSE_SHARE = 1 / 8;
 
@@ -37,9 +37,9 @@ const DISCOVERY_PAUSE_MS = 1_000;
 export interface NodePreference {
   /** Node id; undefined: no preference. */
   readonly node?: string | undefined;
-  /** One of these, if `node` is not given or not available. Those in the client's zone come first. */
+  /** The nodes to use if `node` is absent or unavailable. Those in the client's zone come first. */
   readonly oneOf?: readonly string[] | undefined;
-  /** Among equally good nodes, this one. */
+  /** The node that wins among equally good ones. */
   readonly preferred?: string | undefined;
   /** Use this node only if there is no other. */
   readonly avoid?: string | undefined;
@@ -58,17 +58,17 @@ export interface PoolEvents {
 interface Endpoint {
   readonly url: string;
   readonly isSeed: boolean;
-  /** From WELCOME or from the list of nodes. */
+  /** The node's id, from WELCOME or from the list of nodes. */
   nodeId: string | undefined;
   connection: Connection | undefined;
   /** The connection while it opens. Never rejects: undefined after a failure. */
   opening: Promise<Connection | undefined> | undefined;
-  /** Monotonic: when it started to open. */
+  /** When the connection started to open, on the monotonic clock. */
   openedAtMs: number;
   readonly backoff: Backoff;
-  /** Monotonic: no attempt before that time. */
+  /** The earliest time of the next attempt, on the monotonic clock. */
   retryAtMs: number;
-  /** The same for an operation that a caller waits for. */
+  /** Like retryAtMs, for an operation that a caller waits for. */
   urgentRetryAtMs: number;
   lastError: LogError | undefined;
 }
@@ -81,7 +81,7 @@ export class NodePool {
   readonly #trust: (() => Trust) | undefined;
   /** Every server given to connect() uses TLS, so the nodes that they announce must too. */
   readonly #isSecure: boolean;
-  /** By URL; the servers given to connect() first, in that order. */
+  /** Endpoints by URL. The servers passed to connect() come first, in that order. */
   readonly #endpoints = new Map<string, Endpoint>();
   #nodes: readonly NodeInfo[] = [];
   #clusterId: string | undefined;
@@ -90,7 +90,7 @@ export class NodePool {
   readonly #reconnectBackoff: Backoff;
   /** Requests the list of nodes, from the first WELCOME on. */
   #discoveryTimer: TimerHandle | undefined;
-  /** Monotonic: time of the last request for the list of nodes. */
+  /** When the list of nodes was last requested, on the monotonic clock. */
   #discoveredAtMs: number = Number.NEGATIVE_INFINITY;
   /** Called when a connection becomes ready. */
   readonly #readyWaiters = new Set<() => void>();
@@ -133,7 +133,7 @@ export class NodePool {
     return this.hasReady ? undefined : this.#noConnection(undefined);
   }
 
-  /** A node that belongs to no cluster yet has no id of it. */
+  /** `clusterId` is absent if the node belongs to no cluster yet. */
   learnCluster({ clusterId, nodes }: Partial<ClusterInfo> & Pick<ClusterInfo, 'nodes'>): void {
     this.#clusterId = clusterId ?? this.#clusterId;
     if (nodes.length === 0) return;
@@ -250,7 +250,7 @@ export class NodePool {
       .map(({ endpoint }) => endpoint);
   }
 
-  /** Its connection; undefined if it is not ready before the time at which the next endpoint is tried as well. */
+  /** The endpoint's connection; undefined if it is not ready by the time that the next endpoint is tried as well. */
   async #tryEndpoint(
     endpoint: Endpoint,
     preference: NodePreference,
@@ -259,7 +259,7 @@ export class NodePool {
     if (endpoint.connection?.isReady === true) return endpoint.connection;
     const nowMs = this.#platform.clock.monotonicMs();
     if (endpoint.opening === undefined) {
-      // Too early after its GOAWAY or failure.
+      // The endpoint is still backing off after a GOAWAY or a failure.
       if (retryTimeOf(endpoint, preference) > nowMs) return undefined;
       endpoint.openedAtMs = nowMs;
       endpoint.opening = this.#open(endpoint);
@@ -285,14 +285,14 @@ export class NodePool {
       const connection = await operation.race(Promise.race([...openings, patience]));
       return connection?.isReady === true ? connection : undefined;
     } catch {
-      // Stopped: the caller checks the operation.
+      // The operation was stopped, which the caller checks.
       return undefined;
     } finally {
       timer?.cancel();
     }
   }
 
-  /** As #first(), but also ends when another operation gets a connection. */
+  /** Like #first(), but also ends when another operation gets a connection. */
   async #anyReady(
     openings: readonly Promise<Connection | undefined>[],
     patienceMs: number,
@@ -376,7 +376,7 @@ export class NodePool {
   /** Requests the list of nodes if this one is unknown. */
   async #discover(nodeId: string | undefined, operation: Operation): Promise<void> {
     if (nodeId === undefined || this.#endpointsOf(nodeId).length > 0) return;
-    // Stopped: the caller checks the operation.
+    // The race rejects only if the operation was stopped, which the caller checks.
     await operation.race(this.#updateNodes(DISCOVERY_PAUSE_MS, 'awaited')).catch(() => {});
   }
 
@@ -448,7 +448,7 @@ export class NodePool {
       const operation = this.begin(undefined, Number.POSITIVE_INFINITY);
       this.acquire({ isBackground: true }, operation)
         .catch(() => {
-          // Closed, or refused by every node: the next operation reports it.
+          // The client was closed, or every node refused it. The next operation reports that.
         })
         .finally(() => {
           this.#reconnectTimer = undefined;

@@ -10,7 +10,7 @@ import { startTimeLimit } from './time-limit.ts';
 
 export class Operation {
   readonly #platform: Platform;
-  /** Monotonic; Infinity: none. */
+  /** The deadline on the monotonic clock; Infinity if there is none. */
   readonly #deadlineMs: number;
   readonly #timer: TimerHandle | undefined;
   readonly #offSignal: (() => void) | undefined;
@@ -35,7 +35,7 @@ export class Operation {
     }
   }
 
-  /** Ms until the deadline; never below 0. */
+  /** The time until the deadline, never below 0. */
   get remainingMs(): number {
     return Math.max(0, this.#deadlineMs - this.#platform.clock.monotonicMs());
   }
@@ -97,16 +97,16 @@ export class Operation {
   }
 }
 
-/** The same failure. Its cause stays the first one, such as the reason of a signal. */
+/** Copies an error with another outcome. The cause stays the original one, such as the reason of a signal. */
 export function withOutcome(error: LogError, outcome: Outcome): LogError {
   if (error.outcome === outcome) return error;
   return new LogError(error.code, error.message, { outcome, details: error.details, cause: error.cause ?? error });
 }
 
-/** Its cause is the reason of the signal: a time limit and a cancelled request differ only there. */
+/** An ABORTED error whose cause is the signal's reason: only that tells a timeout from a canceled request. */
 export function abortedError(signal: AbortSignal, outcome: Outcome): LogError {
   const { reason } = signal;
-  // The signal of a lock aborts with such an error, and the reason of the signal before it.
+  // A lock's signal aborts with an ABORTED error, whose cause is the reason of the original signal.
   const cause = LogError.is(reason) && reason.code === 'ABORTED' ? reason.cause : reason;
   return new LogError('ABORTED', undefined, { outcome, cause });
 }

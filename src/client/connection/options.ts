@@ -66,7 +66,7 @@ export interface Settings {
   readonly connectTimeoutMs: number;
   readonly requestTimeoutMs: number;
   readonly heartbeatMs: number;
-  /** False: one attempt for each operation. */
+  /** With false, each operation gets only one attempt. */
   readonly retries: boolean;
   readonly backoff: BackoffOptions;
   readonly discover: boolean;
@@ -161,12 +161,12 @@ export function settingsOf(options: ConnectOptions): Settings {
   };
 }
 
-/** undefined for an empty text, which is no token. */
+/** Returns undefined for an empty string, which means no token. */
 function fixedToken(text: string): string | undefined {
   if (text.trim() === '') return undefined;
   const token = tokenIn(text);
   if (token !== undefined) return token;
-  // Without the text, which may be a secret.
+  // The message omits the string, which may be a secret.
   const what = 'The text in auth.token or LOGDRIVE_TOKEN is not a token: it has a character that no token has';
   throw new LogError('INVALID', `${what}, such as a space or a quote.`);
 }
@@ -188,7 +188,7 @@ export function checkOptions<T extends object>(owner: string, options: T, names:
     throw new LogError('INVALID', `${owner} has no option ${shown(name)}; there are ${Object.keys(names).join(', ')}.`);
   }
   const { signal } = options as { readonly signal?: AbortSignal | undefined };
-  // Checked here, because otherwise the call would fail after it has started.
+  // The signal is checked here, because otherwise the call would fail after it has started.
   if (signal === undefined || signal === null || typeof signal.addEventListener === 'function') return;
   throw new LogError('INVALID', `signal is an AbortSignal, such as that of an AbortController, not ${shown(signal)}.`);
 }
@@ -199,7 +199,7 @@ export function number(name: string, value: number, least: number, most: number)
   throw new LogError('INVALID', `${name} is a number from ${least} to ${most}, not ${shown(value)}.`);
 }
 
-/** As number(), for counts and sizes. */
+/** Like number(), for counts and sizes. */
 export function integer(name: string, value: number, least: number, most: number): number {
   if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
   throw new LogError('INVALID', `${name} is an integer from ${least} to ${most}, not ${shown(value)}.`);

@@ -20,10 +20,10 @@ const { clearImmediate, clearInterval, clearTimeout, setImmediate, setInterval, 
 const monotonicMs = performance.now.bind(performance);
 
 function after(delayMs: number, fn: () => void): TimerHandle {
-  // Through setImmediate, so that sockets are read first after a stall of this process (a breakpoint, a long
-  // computation). Otherwise an ack that arrived during the stall would become a timeout with unknown outcome.
+  // The callback goes through setImmediate, so that sockets are read first after a stall of this process (a breakpoint,
+  // a long computation). Otherwise an ack that arrived during the stall would become a timeout with unknown outcome.
   let immediate: NodeJS.Immediate | undefined;
-  // Not unref'd: between two attempts to reconnect only this timer keeps the process alive that awaits an ack.
+  // The timer is not unref'd: between two attempts to reconnect, only it keeps a process alive that awaits an ack.
   const timer = setTimeout(() => {
     immediate = setImmediate(fn);
   }, delayMs);
@@ -48,7 +48,8 @@ export const nodePlatform: Platform = {
   timers: {
     ...longTimers({ after, every }),
     soon(fn: () => void): void {
-      // Not a microtask: this runs after all input of this turn was handled, so that its results are sent together.
+      // Unlike a microtask, this runs after all input of the event-loop tick was handled, so that the results are sent
+      // together.
       setImmediate(fn);
     },
   },
@@ -77,7 +78,7 @@ function hostnameIfAllowed(): string {
 /** The native package is optional: without a build for this machine the portable function is used. */
 function fastestCrc32c(): Crc32c {
   try {
-    // Not imported: webpack, which Next.js uses for servers, would follow it and fail at the machine code.
+    // A static import would make webpack, which Next.js uses for servers, follow it and fail on the native code.
     const { createRequire } = process.getBuiltinModule('node:module');
     const native = createRequire(import.meta.url)('@node-rs/crc32') as { crc32c: Crc32c };
     return (bytes, seed) =>

@@ -30,7 +30,7 @@ export interface Platform {
    */
   sha256(bytes: Uint8Array): Promise<Uint8Array>;
   /**
-   * Prepares the authorities of the option `ca` for openSocket(). Absent where the runtime chooses them, as in
+   * Prepares the CAs of the option `ca` for openSocket(). Absent where the runtime chooses them, as in
    * browsers.
    * @throws LogError INVALID for text without a certificate.
    */
@@ -38,7 +38,7 @@ export interface Platform {
   /**
    * Starts to open a WebSocket with the subprotocol of src/protocol. An unreachable server is reported by onClose, not
    * thrown.
-   * @param trust The authorities that may have signed the server's certificate; absent: those that the runtime trusts.
+   * @param trust The CAs that may have signed the server's certificate; absent: those that the runtime trusts.
    */
   openSocket(url: string, trust?: Trust): SocketLike;
   /** Library and runtime, for the node's log; without versions, which would help an attacker. */

@@ -29,7 +29,7 @@ export function wantedLevel(level: ReadLevel | undefined, token: string | undefi
 }
 
 /**
- * As wantedLevel(), for a subscription to several partitions: each token applies to its own partition, and partitions
+ * Like wantedLevel(), for a subscription to several partitions: each token applies to its own partition, and partitions
  * without one are read at 'any'.
  */
 export function wantedLevels(

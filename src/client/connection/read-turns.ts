@@ -1,11 +1,11 @@
 /**
- * Reads that a client has in flight. A node serves so many at a time for a connection and refuses more, since each may
- * cause a response of 4 MiB. So the others wait here for their turn.
+ * Limits the reads that a client has in flight. A node serves a fixed number at a time per connection and refuses more,
+ * since each may cause a response of 4 MiB. Further reads are queued here.
  */
 import type { Operation } from './operation.ts';
 
 const INFLIGHT_MAX = 16;
-/** Of those that wait for records at the node, perhaps for half a minute. The rest is for the others. */
+/** The limit for long polls, which may wait at the node for half a minute. The remaining slots are for other reads. */
 const WAITING_MAX = 12;
 
 interface Turn {
@@ -15,10 +15,10 @@ interface Turn {
 
 export class ReadTurns {
   readonly #inflight = new Set<Turn>();
-  /** In the order of their calls: those that may wait for records, and the others. */
+  /** The queued long polls and the other queued reads, each in call order. */
   readonly #queued = [new Set<Turn>(), new Set<Turn>()] as const;
 
-  /** Runs `read` in its turn. @throws what stops the operation meanwhile */
+  /** Runs `read` once a slot is free. @throws the error that stops the operation meanwhile. */
   async run<T>(mayWait: boolean, operation: Operation, read: () => Promise<T>): Promise<T> {
     let begin = (): void => undefined;
     const begun = new Promise<void>((resolve) => {

@@ -2,7 +2,7 @@
  * Requests to the cluster, each answered by one node: sent over the best connection, and after a temporary failure
  * again to another node, until the time of the call is over.
  *
- * A request that changes something is sent again only when it surely had no effect yet, or when it is idempotent.
+ * A request that changes something is sent again only when it is known to have had no effect, or when it is idempotent.
  */
 import {
   type FieldsOf,
@@ -77,7 +77,9 @@ export class Requests {
     }
   }
 
-  /** Reads records. If many reads are in flight, it waits for its turn first, which counts as waiting for records. */
+  /**
+   * Reads records. If many reads are in flight, it first waits for a free slot, and that time counts toward `waitMs`.
+   */
   async read(
     body: ReadBody,
     options: Omit<RequestOptions, 'extraMs'> = {},

@@ -23,7 +23,7 @@ export function isLoopback(url: string): boolean {
 }
 
 /**
- * @param servers One or many; a text may hold several, as a list.
+ * @param servers One or many; a string may hold a list of several.
  * @throws LogError INVALID that names the malformed address, or the one that would show the token to the network.
  */
 export function serverUrls(
@@ -34,11 +34,12 @@ export function serverUrls(
   const urls = given
     .flatMap((server) => {
       if (typeof server === 'string') {
-        // Before the list is split: a password may have a separator, and its first part would look like an address.
+        // This check precedes the split: a password may contain a separator, and its first part would look like an
+        // address.
         if (HAS_USER.test(server)) throw notAnAddress(server);
         return itemsOf(server);
       }
-      // Not instanceof: a test of a page may have its own URL class.
+      // instanceof would fail in a test of a page that has its own URL class.
       if (Object.prototype.toString.call(server) === '[object URL]') return (server as URL).href;
       throw new LogError('INVALID', `The address of a server is text or a URL, not ${shown(server)}.`);
     })
@@ -83,7 +84,7 @@ function parsed(text: string, server: string): URL {
 
 function notAnAddress(server: string, cause?: unknown): LogError {
   if (/[@?#]/.test(server)) {
-    // Without the address and the cause, which may have a secret.
+    // The error omits the address and the cause, which may contain a secret.
     const message = 'The address of a server has no user, password or query: log in with a token, as auth.';
     return new LogError('INVALID', message);
   }

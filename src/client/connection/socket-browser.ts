@@ -23,7 +23,8 @@ class BrowserSocket implements SocketLike {
     socket.binaryType = 'arraybuffer';
     socket.onopen = () => this.onOpen?.();
     socket.onmessage = (event) => {
-      // An ArrayBuffer, as binaryType says. Not instanceof: with jsdom it belongs to another realm.
+      // The data is an ArrayBuffer, as binaryType says. instanceof would fail with jsdom, where it belongs to another
+      // realm.
       if (typeof event.data !== 'string') this.onMessage?.(new Uint8Array(event.data as ArrayBuffer));
       else this.close(NORMAL_CLOSURE, 'text messages are not supported');
     };

@@ -22,16 +22,16 @@ const SEND_OPTIONS = { binary: true, compress: false };
 /** Messages of at least this size are built in reused buffers. */
 const REUSED_BYTES_MIN = 64 * 1024;
 const BAD_REQUEST = 400;
-/** Characters of an HTTP response in place of a WebSocket. */
+/** How many characters are kept of an HTTP response that refuses the upgrade. */
 const REFUSAL_CHARS_MAX = 10_000;
-/** One for the message being sent, one for the next. */
+/** One buffer is kept for the message being sent, and one for the next. */
 const BUFFERS_KEPT_MAX = 2;
 
 export function openNodeSocket(url: string, secureContext?: SecureContext): SocketLike {
   return new NodeSocket(url, { secureContext });
 }
 
-/** Accepts the certificate with this SHA-256 fingerprint alone, whatever its authority, its hosts and its age. */
+/** Accepts only the certificate with this SHA-256 fingerprint, regardless of its CA, host names and expiry. */
 export function openPinnedSocket(url: string, fingerprint: string): SocketLike {
   return new NodeSocket(url, { rejectUnauthorized: false }, fingerprint);
 }
@@ -62,7 +62,7 @@ class NodeSocket implements SocketLike {
     this.#socket.on('upgrade', ({ socket }) => {
       this.#stream = socket;
       if (fingerprint === undefined) return;
-      // Before the first message, which has the token.
+      // The certificate is checked before the first message, which contains the token.
       const { fingerprint256 } = (socket as TLSSocket).getPeerX509Certificate() ?? {};
       if (fingerprint256 === fingerprint) return;
       this.#refusal = Object.assign(new Error('it has another certificate than expected'), { isPermanent: true });
@@ -81,14 +81,14 @@ class NodeSocket implements SocketLike {
   #onRefusal(response: IncomingMessage): void {
     let text = '';
     response.setEncoding('utf8');
-    // A response that breaks off has a status all the same.
+    // A truncated response still has a status.
     response.on('error', () => {});
     response.on('data', (part: string) => {
       text = (text + part).slice(0, REFUSAL_CHARS_MAX);
     });
     response.on('close', () => {
       const error = new Error(`the server answered ${response.statusCode}${problemIn(text)}`);
-      // Such as plain HTTP to a port that speaks TLS alone.
+      // A 400 is permanent: it answers plain HTTP at a TLS-only port, for example.
       this.#refusal = Object.assign(error, { isPermanent: response.statusCode === BAD_REQUEST });
       this.#socket.terminate();
     });
@@ -104,7 +104,7 @@ class NodeSocket implements SocketLike {
 
   send(chunks: readonly Uint8Array[]): void {
     if (this.#socket.readyState !== WebSocket.OPEN) return;
-    // Copied into one buffer: `ws` uses it until the operating system has taken all bytes.
+    // The chunks are copied into one buffer, which `ws` uses until the operating system has taken all bytes.
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
     if (bytes < REUSED_BYTES_MIN) {
       this.#socket.send(Buffer.concat(chunks, bytes), SEND_OPTIONS);
@@ -137,7 +137,7 @@ class NodeSocket implements SocketLike {
   }
 }
 
-/** What a node says in its response (RFC 9457); nothing for a response of another server. */
+/** The detail of a node's problem response (RFC 9457); empty for a response of another server. */
 function problemIn(text: string): string {
   try {
     const { detail } = JSON.parse(text) as { readonly detail?: unknown };

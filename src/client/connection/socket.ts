@@ -2,9 +2,9 @@
  * A WebSocket as the client uses it: binary messages in both directions. Implemented by socket-node.ts,
  * socket-browser.ts and the in-process transport of an embedded broker; test/contract/socket.test.ts tests all of them.
  *
- * Set the four callbacks in the turn in which the socket is opened. They are called in this order: onOpen once,
- * onMessage any number of times, onClose once. If the socket cannot be opened, only onError (with the reason, if known)
- * and onClose are called.
+ * Set the four callbacks in the event-loop tick in which the socket is opened. They are called in this order: onOpen
+ * once, onMessage any number of times, onClose once. If the socket cannot be opened, only onError (with the reason, if
+ * known) and onClose are called.
  */
 export interface SocketLike {
   onOpen: (() => void) | undefined;

@@ -1,17 +1,18 @@
-/** TLS in Node.js: the authorities that a client trusts, and errors of the handshake that say what to do. */
+/** TLS in Node.js: the CAs that a client trusts, and errors of the handshake that say what to do. */
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { certificatesIn } from '../../config/pem.ts';
 import { LogError, shown } from '../../protocol/index.ts';
 import type { SocketError } from './socket.ts';
 
-/** @param ca PEM text. Only these authorities are trusted, not those of the system. @throws LogError INVALID */
+/** @param ca PEM text. Only these CAs are trusted, not those of the system. @throws LogError INVALID */
 export function trustedAuthorities(ca: string): SecureContext {
   if (typeof ca !== 'string') throw new LogError('INVALID', `ca is the text of a PEM file, not ${shown(ca)}.`);
   if (!ca.includes('BEGIN')) {
     throw new LogError('INVALID', 'ca has no certificate: it is the text of a PEM file, not its path.');
   }
   try {
-    // Checked, because a damaged one would be ignored, and the error would be about the server's certificate.
+    // The certificates are checked, because a damaged one would be ignored, and the error would blame the server's
+    // certificate.
     return createSecureContext({ ca: certificatesIn(ca).join('') });
   } catch (cause) {
     throw new LogError('INVALID', `ca ${(cause as Error).message}.`, { cause });
@@ -24,7 +25,7 @@ const UNTRUSTED =
 const PLAIN_PORT = 'it does not speak TLS at this port; use http:// if that is intended';
 const TLS_PORT = 'it speaks TLS at this port; use https://';
 
-/** By the code of the error. */
+/** Explanations by error code. */
 const REASONS: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNTRUSTED,
   UNABLE_TO_GET_ISSUER_CERT: UNTRUSTED,
@@ -37,10 +38,10 @@ const REASONS: Readonly<Record<string, string>> = {
   HPE_INVALID_CONSTANT: TLS_PORT,
 };
 
-/** What OpenSSL says of bytes that are no TLS. */
+/** OpenSSL's messages for bytes that are not TLS. */
 const NO_TLS = /wrong version number|packet length too long/;
 
-/** The error of a socket that could not be opened. Those of TLS get a text that says what to do. */
+/** The error of a socket that could not be opened. TLS errors get a message that says what to do. */
 export function explainedTlsError(error: Error): SocketError {
   const reason = reasonOf(error);
   return reason === undefined ? error : Object.assign(new Error(reason, { cause: error }), { isPermanent: true });

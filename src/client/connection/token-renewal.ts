@@ -7,7 +7,7 @@ import { LogError } from '../../protocol/index.ts';
 import type { Credentials } from './credentials.ts';
 import type { Platform } from './platform.ts';
 
-/** Share of the time left after which a new token is sent. */
+/** The fraction of the token's remaining lifetime after which a new token is sent. */
 const RENEWAL_SHARE = 4 / 5;
 const DELAY_MS_MIN = 1_000;
 /** Timers are limited to 24 days. */
@@ -34,7 +34,7 @@ export class TokenRenewal {
     this.#authenticate = authenticate;
   }
 
-  /** @param leftMs Until the token expires; undefined: never. */
+  /** @param leftMs The time until the token expires; undefined if it never does. */
   accepted(leftMs: number | undefined): void {
     this.#credentials.accepted(this.#token, leftMs);
     if (leftMs !== undefined && this.#credentials.isRenewable) this.#renewWithin(leftMs);
@@ -56,7 +56,7 @@ export class TokenRenewal {
     const expiresMs = clock.monotonicMs() + leftMs;
     const delayMs = Math.min(DELAY_MS_MAX, Math.max(DELAY_MS_MIN, leftMs * RENEWAL_SHARE));
     this.#timer = timers.after(delayMs, () => {
-      // After a failure the same share of the rest is waited.
+      // A failed renewal is retried after the same fraction of the remaining lifetime.
       this.#renew().catch(() => this.#renewWithin(expiresMs - clock.monotonicMs()));
     });
   }

@@ -32,7 +32,7 @@ export class TopicDirectory {
   readonly #pool: NodePool;
   readonly #requests: Requests;
   readonly #events: EventHub;
-  /** By name; in the order of last use from the moment on when there are many. */
+  /** Topics by name. Once the cache is half full, they are kept in order of last use. */
   readonly #topics = new Map<string, TopicInfo>();
   readonly #refreshes = new Map<string, Promise<TopicInfo>>();
   /** Names of topics looked up since the last refresh. */

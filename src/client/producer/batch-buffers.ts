@@ -4,7 +4,7 @@
  * again, and sockets copy what they send (socket.ts), so its memory is free.
  */
 
-/** All buffers of one busy producer, and a few for others. */
+/** The pool holds all buffers of one busy producer, and a few for others. */
 const KEPT_MAX = 8;
 
 export class BatchBuffers {

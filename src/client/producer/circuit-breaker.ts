@@ -5,20 +5,20 @@
 import type { Clock } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 
-/** Temporary failures in a row after which it opens. */
+/** The number of consecutive transient failures that opens the breaker. */
 const FAILURES_MAX = 10;
 const TRIAL_MS = 1_000;
 
 interface Trouble {
   failures: number;
-  /** When the next append is tried. Monotonic. */
+  /** When the next append is tried, on the monotonic clock. */
   trialAtMs: number;
   lastError: LogError;
 }
 
 export class CircuitBreaker {
   readonly #clock: Clock;
-  /** By topic: those whose last append failed. */
+  /** The topics whose last append failed. */
   readonly #troubles = new Map<string, Trouble>();
 
   constructor(clock: Clock) {

@@ -7,12 +7,12 @@ import type { LogError } from '../../protocol/index.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 
 const AVOIDED_MS = 5_000;
-/** Partitions that one batch is sent to in turn. */
+/** The maximum number of partitions that are tried for one batch. */
 const PLACES_MAX = 3;
 
 export class LeaderlessPartitions {
   readonly #clock: Clock;
-  /** By topic id and partition: until when. Monotonic. */
+  /** Until when each partition is avoided, on the monotonic clock, by topic id and partition. */
   readonly #avoided = new Map<string, number>();
 
   constructor(clock: Clock) {
@@ -21,7 +21,7 @@ export class LeaderlessPartitions {
 
   add({ topicId, partition }: PartitionRef): void {
     const key = `${topicId}/${partition}`;
-    // Again at the end: the map is in the order of time.
+    // Reinserting the key keeps the map in order of expiry.
     this.#avoided.delete(key);
     this.#avoided.set(key, this.#clock.monotonicMs() + AVOIDED_MS);
   }
@@ -39,7 +39,7 @@ export class LeaderlessPartitions {
     return (this.#avoided.get(`${topicId}/${partition}`) ?? 0) > this.#clock.monotonicMs();
   }
 
-  /** Where to send a batch that may go to any of `count` partitions: to the next one when it finds no leader. */
+  /** The partitions to try, in order, for a batch that may go to any of `count` partitions. */
   placesFrom(first: number, count: number, topicId: number): readonly number[] {
     const good: number[] = [];
     const avoided: number[] = [];
@@ -51,7 +51,7 @@ export class LeaderlessPartitions {
   }
 }
 
-/** Whether only this partition refuses the records, and surely has not appended them. */
+/** Whether only this partition refuses the records, and is known not to have appended them. */
 export function isWithoutLeader({ code, outcome }: LogError): boolean {
   return outcome === 'none' && (code === 'NO_LEADER' || code === 'STORAGE_FULL' || code === 'STORAGE_CORRUPT');
 }

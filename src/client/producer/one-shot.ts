@@ -14,7 +14,7 @@ import { PartitionSender, type SenderHost } from './partition-sender.ts';
 import { randomProducerId } from './producer-options.ts';
 import type { SealedBatch, When } from './send-queue.ts';
 
-/** Internal producers of a partition, and so its concurrent appends. */
+/** The maximum number of internal producers per partition, and so of its concurrent appends. */
 const SLOTS_MAX = 64;
 /**
  * Partitions with a pool; the least recently used pools are removed first. More than the partitions of one topic,
@@ -42,7 +42,7 @@ interface Wanted {
 interface Call extends Wanted {
   /** Appends it to another partition. */
   readonly elsewhere: ((deadlineMs: number) => Promise<AckMessage>) | undefined;
-  /** Monotonic. Undefined: the time limit begins when it is sent. */
+  /** The deadline on the monotonic clock. If undefined, the time limit begins when the batch is sent. */
   readonly deadlineMs: number | undefined;
   readonly resolve: (ack: AckMessage | Promise<AckMessage>) => void;
   readonly reject: (error: LogError) => void;
@@ -54,11 +54,11 @@ interface Call extends Wanted {
 
 export class OneShotAppends {
   readonly #host: SenderHost;
-  /** By topic id and partition; in the order of last use from the moment on when there are many. */
+  /** Pools by topic id and partition. From half of POOLS_MAX on, they are kept in order of last use. */
   readonly #pools = new Map<string, SlotPool>();
   /** Calls in progress, including those that wait for the metadata of the topic. */
   #calls = 0;
-  /** Called when there are none. */
+  /** Called when no call is in progress any more. */
   #endWaiters: (() => void)[] = [];
 
   constructor(host: SenderHost) {
@@ -92,7 +92,8 @@ export class OneShotAppends {
   }
 
   /**
-   * @param places The partition; or several for records that may go to any: the next one if there is no leader.
+   * @param places The partition. Records that may go to any have several, which are tried in order until one has a
+   * leader.
    * @param bytes One record batch, which the caller does not change any more.
    */
   append(

@@ -9,12 +9,12 @@
  *
  * These rules prevent lost, duplicate and reordered records:
  * - A batch keeps its epoch and sequence number while it may be in the log, so that the leader recognises a copy.
- * - After a refusal nothing new is sent until every batch in flight is answered. Batches behind a refused one come back
+ * - After a refusal nothing new is sent until every batch in flight is answered. Batches after a refused one come back
  *   with SEQUENCE_GAP. Then all are sent again, the oldest first.
  * - A batch that is certainly not in the log, and never will be, leaves a gap in the sequence. The next batches
  *   continue in the next epoch, from 0. New numbers in the same epoch would be wrong: a late copy of an old attempt
  *   could match them.
- * - If the outcome of a batch stays unknown, the batches behind it are not sent: the sender is halted until the
+ * - If the outcome of a batch stays unknown, the batches after it are not sent: the sender is halted until the
  *   application calls resume().
  */
 import type { TimerHandle } from '../../base/env.ts';
@@ -51,8 +51,8 @@ export interface SenderIdentity {
 type SenderState = 'idle' | 'connecting' | 'sending' | 'settling' | 'waiting' | 'halted' | 'closed';
 
 /**
- * Time that the server has for one attempt, as a share of the remaining time: an attempt without a response leaves the
- * outcome unknown.
+ * Time that the server has for one attempt, as a fraction of the remaining time: an attempt without a response leaves
+ * the outcome unknown.
  */
 const ATTEMPT_SHARE = 1 / 2;
 /** Attempts after which a producer that the leader does not know is a failure. */
@@ -122,7 +122,7 @@ export class PartitionSender {
     return this.#halt;
   }
 
-  /** @param deadlineMs Monotonic. Default: the time limit of the client from now on. */
+  /** @param deadlineMs The deadline on the monotonic clock. Default: the client's time limit from now on. */
   submit(batch: SealedBatch, deadlineMs: number = this.#nowMs() + this.#host.settings.requestTimeoutMs): void {
     const refusal = this.#state === 'closed' ? closedError('producer') : this.#halt;
     if (refusal !== undefined) {
@@ -322,7 +322,7 @@ export class PartitionSender {
   }
 
   /**
-   * Behind a refused batch a gap is expected. For the oldest batch it means that the leader has forgotten this producer
+   * After a refused batch a gap is expected. For the oldest batch it means that the leader has forgotten this producer
    * after a long pause: continue in a new epoch, unless the batch may be in the log. Or the leader already has the
    * first records of the batch, and expects a later one: then those are skipped.
    */
@@ -378,12 +378,12 @@ export class PartitionSender {
         this.#isReconnecting = true;
         this.#pump();
       },
-      // Not necessary: the connected node continues to forward.
+      // The refresh may fail: the connected node continues to forward.
       () => {},
     );
   }
 
-  // Ends.
+  // Failures and deadlines.
 
   /** Reports the failed batches at the head of the queue. */
   #reportFailedHead(): void {

@@ -66,7 +66,7 @@ export interface ProducerSettings {
   readonly onFull: 'wait' | 'reject';
 }
 
-/** Below 2^32, so that the producer can increment it. */
+/** The limit is below 2^32, so that the producer can increment the epoch. */
 const EPOCH_MAX = 4_000_000_000;
 const ID_BYTES = 16;
 const ID_CHARS_MAX = 200;
@@ -84,7 +84,7 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
   if (id !== undefined && (typeof id !== 'string' || id === '' || id.length > ID_CHARS_MAX)) {
     throw new LogError('INVALID', `The id of a producer is a text of 1 to ${ID_CHARS_MAX} characters.`);
   }
-  // Two names that differ only there would have the same id.
+  // Two names that differ only in lone surrogates would have the same id.
   const problem = textProblem(id ?? '');
   if (problem !== undefined) throw new LogError('INVALID', `The id of a producer ${problem}.`);
   const onFull = options.onFull ?? PRODUCER_DEFAULTS.onFull;

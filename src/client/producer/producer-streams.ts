@@ -25,14 +25,14 @@ export function recordSink<V, K>(producer: SinkProducer<V, K>, turns: Turns): Wr
   });
 }
 
-/** Read in one go. */
+/** The maximum number of acks that one pull enqueues. */
 const ACKS_AT_ONCE = 100;
 
 interface UnreadAcks {
   readonly topic: string;
   readonly ack: AckMessage;
   readonly bytes: number;
-  /** How many of them the reader has. */
+  /** How many of the batch's acks the reader has received. */
   read: number;
 }
 

@@ -44,7 +44,7 @@ export function timeoutError(lastError: LogError | undefined, timeoutMs: number)
   });
 }
 
-/** For records that were never sent because an earlier batch failed. */
+/** The error for records that were never sent because an earlier batch failed. */
 export function notSent(cause: LogError): LogError {
   return new LogError(cause.code, `Not sent, because an earlier batch failed: ${cause.message}`, {
     outcome: 'none',

@@ -2,8 +2,8 @@
  * The unfinished batches of one partition sender: their order, sequence numbers and known outcomes. It decides which
  * batch is sent next, and with which producer id, epoch and sequence. It has no timers and sends nothing itself.
  *
- * Invariants: the sequence numbers of an epoch have no gaps. Batches are sent in order, so behind one that was never
- * sent there is none that was. A batch keeps its epoch and sequence number while it may be in the log.
+ * Invariants: the sequence numbers of an epoch have no gaps. Batches are sent in order, so no sent batch follows an
+ * unsent one. A batch keeps its epoch and sequence number while it may be in the log.
  */
 import type { AckMessage, LogError, ProducerTuple } from '../../protocol/index.ts';
 
@@ -21,11 +21,11 @@ export interface SealedBatch {
   readonly recordCount: number;
   /** The version that the stream of the records must have. */
   readonly ifVersion?: number | 'new' | undefined;
-  /** The records keep their partition, also if their streams lie in another one. */
+  /** The records keep their partition, also if their streams belong to another one. */
   readonly isAnywhere?: boolean | undefined;
   /** See BatchAppenderOptions. */
   readonly mirrorEpoch?: number | undefined;
-  /** It waits until then. The batch counts as one record. */
+  /** The records are delayed until then. The batch counts as one record. */
   readonly later?: When | undefined;
   onAck(ack: AckMessage): void;
   onFailure(error: LogError): void;
@@ -37,7 +37,7 @@ export interface SealedBatch {
 
 export interface Pending {
   readonly batch: SealedBatch;
-  /** Monotonic: it fails at this time, unless another batch was acknowledged recently. */
+  /** When the batch fails, on the monotonic clock, unless another batch was acknowledged recently. */
   readonly deadlineMs: number;
   /** Sequence number of its first record within the epoch. */
   sequence: number;
@@ -60,7 +60,7 @@ const NONE: readonly Pending[] = Object.freeze([]);
 export class SendQueue implements Iterable<Pending> {
   readonly #producerId: string;
   readonly #maxInFlight: number;
-  /** Oldest first. */
+  /** The unfinished batches, oldest first. */
   #pending: Pending[] = [];
   #epoch: number;
   /** Sequence number of the next batch. */
@@ -106,7 +106,7 @@ export class SendQueue implements Iterable<Pending> {
     this.#nextSequence += batch.recordCount;
   }
 
-  /** The oldest batch that is not in flight, if one more may be. Nothing is sent behind a failed batch. */
+  /** The oldest batch that is not in flight, if one more may be. Nothing is sent after a failed batch. */
   nextToSend(): Pending | undefined {
     if (this.#inFlight >= this.#maxInFlight) return undefined;
     for (const pending of this.#pending) {
@@ -149,13 +149,13 @@ export class SendQueue implements Iterable<Pending> {
     }
   }
 
-  /** Batches at the head of which nothing is to be sent. */
+  /** The number of batches at the head of the queue that are skipped entirely. */
   get skippedCount(): number {
     const count = this.#pending.findIndex(({ skipped, batch }) => skipped < batch.recordCount);
     return count === -1 ? this.#pending.length : count;
   }
 
-  /** Removes them, after a later batch was acknowledged. */
+  /** Removes the skipped batches, after a later batch was acknowledged. */
   takeSkipped(): readonly Pending[] {
     const count = this.skippedCount;
     return count > 0 ? this.#pending.splice(0, count) : NONE;
@@ -168,9 +168,9 @@ export class SendQueue implements Iterable<Pending> {
   }
 
   /**
-   * Removes the oldest batch, which is certainly not in the log. Then none behind it can be, because a sequence number
+   * Removes the oldest batch, which is certainly not in the log. Then no later one can be, because a sequence number
    * is missing. They are renumbered; in a new epoch if copies with the old numbers may still arrive.
-   * @param rest What takes its place.
+   * @param rest The batch that replaces it.
    */
   dropHead(rest?: SealedBatch): Pending | undefined {
     const head = this.#pending.shift();

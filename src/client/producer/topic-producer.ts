@@ -6,9 +6,9 @@
  *
  * Records that may go to any partition have batches of their own, which move to another one if theirs has no leader.
  *
- * An open batch is sealed when it is full or after lingerMs. Without lingerMs it is sealed at the end of the turn if
- * nothing of its partition is in flight, else when the batches before it are answered. So batches grow under load, and
- * a single record is sent immediately.
+ * An open batch is sealed when it is full or after lingerMs. Without lingerMs it is sealed at the end of the event-loop
+ * tick if nothing of its partition is in flight, else when the batches before it are answered. So batches grow under
+ * load, and a single record is sent immediately.
  */
 
 import type { TimerHandle } from '../../base/env.ts';
@@ -53,7 +53,7 @@ import { StickyPartition } from './sticky-partition.ts';
 export interface OpenProducer {
   /** Accepts no more records, flushes, then ends. */
   close(): Promise<void>;
-  /** Immediately: records that are not acknowledged fail with CLOSED, and this cause. */
+  /** Closes immediately: unacknowledged records fail with CLOSED and this cause. */
   abort(cause?: unknown): void;
 }
 
@@ -68,9 +68,9 @@ export interface ProducerHost extends SenderHost {
 interface PartitionState {
   readonly partition: number;
   readonly sender: PartitionSender;
-  /** For records that may go to any partition. */
+  /** Whether this state holds the records that may go to any partition. */
   readonly isFree: boolean;
-  /** Of records that are not acknowledged. */
+  /** The size of the unacknowledged records. */
   bytes: number;
   open: OpenBatch | undefined;
   linger: TimerHandle | undefined;
@@ -81,7 +81,7 @@ interface PartitionState {
 
 /** A complete batch that is not acknowledged. */
 interface SentBatch {
-  /** Its number. */
+  /** The batch's number in #unanswered. */
   readonly batch: number;
   readonly state: PartitionState;
   readonly open: OpenBatch;
@@ -110,7 +110,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   #topic: TopicInfo | undefined;
   #isOpening = false;
   readonly #partitions: PartitionState[] = [];
-  /** The same partitions and senders, for records that may go to any. */
+  /** A second state per partition, with the same sender, for records that may go to any partition. */
   readonly #free: PartitionState[] = [];
   #stopWatching: (() => void) | undefined;
   #sticky: StickyPartition | undefined;
@@ -127,7 +127,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   #lastAck: Ack | undefined;
   /** First failure since the last flush(). */
   #failure: LogError | undefined;
-  /** The same for records that failed because of an unknown outcome, until resume(). */
+  /** Like #failure, for records that failed because of an unknown outcome. resume() clears it. */
   #haltFailure: LogError | undefined;
   /** Notified when batches are answered or buffer space is free. */
   readonly #changes = new Changes();
@@ -136,7 +136,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** Set when close() is called: no more records are accepted. */
   #closing: Promise<void> | undefined;
   #isClosed = false;
-  // For the promise of send() without a closure for each: the executor runs in the constructor and sets these two.
+  // These avoid a closure per send(): the promise's executor runs synchronously and sets the two functions.
   #resolve: (ack: Ack) => void = () => {};
   #reject: (error: LogError) => void = () => {};
   readonly #capture = (resolve: (ack: Ack) => void, reject: (error: LogError) => void): void => {
@@ -207,7 +207,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   }
 
   async flush(): Promise<void> {
-    // Not until #waiting is empty: under constant load that may never happen.
+    // This does not wait until #waiting is empty: under constant load that may never happen.
     const lastWaiting = this.#admitted + this.#waiting.length;
     let awaited: Set<number> | undefined;
     await this.#until(() => {
@@ -281,13 +281,15 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     if (signal === undefined || signal === null) return await this.send(record);
     if (signal.aborted) throw abortedError(signal, 'none');
     return await new Promise<Ack>((resolve, reject) => {
-      // The record stays in its batch, with others behind it: only the waiting ends.
+      // The record stays in its batch, with others after it: only the waiting ends.
       const offSignal = onAbort(signal, () => reject(abortedError(signal, 'unknown')));
       this.send(record).then(resolve, reject).finally(offSignal);
     });
   }
 
-  /** For a source that waits for drained() after each record. One that cannot be appended stops nothing. */
+  /**
+   * Accepts a record from a source that waits for drained() after each one. A refused record does not stop the source.
+   */
   #acceptPaced(record: NewRecord<V, K>): void {
     this.#checkOpen();
     try {
@@ -304,9 +306,9 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#checkBytes(scratch);
     const stalledBytes = this.#stalledBytes;
     const isStalled = stalledBytes > 0 && this.#isStalled(scratch, record.partition);
-    // They do not wait for space, which only their leader can give them.
+    // Stalled records do not wait for space, which only a new leader of their partition can free.
     if (isStalled && !isPaced) this.#checkSpace(recordBytes(scratch), stalledBytes, waiter);
-    // A paced source would lose its records one after the other. It waits for its buffer instead.
+    // An open breaker would drop a paced source's records one by one, so that source waits for buffer space instead.
     if (!isPaced) this.#host.breaker?.enter(this.#topicName);
     this.#isLastStalled = isStalled;
     const isChecked = scratch.checked === undefined;
@@ -317,7 +319,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#wait(scratch, record.partition, waiter, isPaced);
   }
 
-  /** The buffer of the last record. A source of records for several partitions waits for none that it does not need. */
+  /** Whether the buffer that got the last record is full, so that a source never waits for the other buffer. */
   get #isFull(): boolean {
     const stalled = this.#stalledBytes;
     return (this.#isLastStalled ? stalled : this.bufferedBytes - stalled) >= this.#settings.maxBufferedBytes;
@@ -328,7 +330,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     return this.#bufferedBytes < maxBufferedBytes || this.#bufferedBytes - this.#stalledBytes < maxBufferedBytes;
   }
 
-  /** Of records that wait for a partition without a leader. */
+  /** The size of the records that wait for a partition without a leader. */
   get #stalledBytes(): number {
     if (this.#topic === undefined || this.#host.leaderless.isEmpty) return 0;
     return this.#partitions.reduce((sum, state) => sum + (this.#isLeaderless(state) ? state.bytes : 0), 0);
@@ -362,7 +364,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   #wait(record: RecordScratch, partition: number | undefined, waiter: Waiter | undefined, isPaced: boolean): void {
     const bytes = recordBytes(record);
     if (!isPaced) this.#checkSpace(bytes, this.bufferedBytes - this.#stalledBytes, waiter);
-    // Copied, because the caller may reuse its buffers when this call returns.
+    // The record is copied, because the caller may reuse its buffers when this call returns.
     const waiting: WaitingRecord = { record: ownedCopy(record), partition, bytes, waiter: waiter && { ...waiter } };
     this.#waiting.push(waiting);
     this.#waitingBytes += bytes;
@@ -370,7 +372,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     if (this.#topic === undefined) this.#openTopic();
   }
 
-  /** Later records wait behind it, so that they keep their order. */
+  /** Awaits the codec's check of a record. Later records wait for it, so that they keep their order. */
   async #check(waiting: WaitingRecord, checked: Promise<void>): Promise<void> {
     try {
       await warnIfSlow(this.#host.platform, "the codec's check of a value, which holds up later records", checked);
@@ -417,7 +419,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     );
   }
 
-  /** Opens those that are new: at first all, later the ones that were added to the topic. */
+  /** Opens the partitions that are not open yet: at first all, later those that were added to the topic. */
   #openPartitions(topic: TopicInfo, producerId: string): void {
     if (topic.id !== this.#topic?.id) return;
     const identity = { producerId, epoch: this.#settings.epoch };
@@ -440,7 +442,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   }
 
   #admitWaiting(): void {
-    // One at a time: a record may complete a batch, and this method may then be called again.
+    // Records are taken one at a time: a record may complete a batch, and this method may then be called again.
     while (this.#hasSpace && this.#waiting.peek()?.record.checked === undefined) {
       const next = this.#waiting.shift();
       if (next === undefined) break;
@@ -449,11 +451,11 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
       this.#waitingBytes -= bytes;
       try {
         if (refusal !== undefined) throw refusal;
-        // Again: it may have been accepted before the first node reported its limits.
+        // The size is checked again: the record may have been accepted before the first node reported its limits.
         this.#checkBytes(record);
         this.#add(record, partition, waiter);
       } catch (error) {
-        // Reported once: by its promise, or by flush() if it has none.
+        // The failure is reported once: by the record's promise, or by flush() if it has none.
         if (waiter === undefined) this.#fail(asLogError(error));
         else waiter.reject(asLogError(error));
       }
@@ -559,7 +561,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     return this.#host.leaderless.has(this.#topic!.id, partition);
   }
 
-  /** @param places The partition; or several, of which the next one gets the batch if there is no leader. */
+  /** @param places The partitions to try in order, until one has a leader. */
   #submit([partition, ...others]: readonly number[], sent: SentBatch, deadlineMs?: number): void {
     const { batch, state, open, bytes } = sent;
     const { sender } = this.#partitions[partition!]!;
@@ -600,7 +602,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#host.breaker?.succeeded(this.#topicName);
     this.#lastAck = ackOf(this.#topicName, ack, ack.recordCount - 1);
     open.resolveAll(this.#topicName, ack);
-    // Not after a failure: an attempt without a response may still use the buffer.
+    // The buffer is reused only after an ack: after a failure, an attempt without a response may still use it.
     if (open.buffer !== undefined) this.#host.buffers.give(open.buffer);
     if (this.#acks === undefined) this.#release(bytes);
     else this.#acks.push(this.#topicName, ack, bytes);

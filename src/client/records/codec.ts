@@ -84,7 +84,7 @@ export function json<Schema extends StandardSchema>(
 ): Codec<SchemaOutput<Schema>, string, SchemaInput<Schema>>;
 export function json(...schemas: readonly unknown[]): Codec<unknown, string> {
   if (schemas.length === 0) return { ...JSON_CODEC };
-  // An undefined one is a mistake, such as a circle of imports.
+  // An undefined schema is a mistake, such as a circular import.
   const [schema] = schemas;
   checkSchema(schema);
   return {
@@ -110,7 +110,7 @@ const JSON_CODEC: Codec<unknown, string> = {
     try {
       return value.length === 0 ? undefined : JSON.parse(DECODER.decode(value));
     } catch {
-      // The parser's own words quote the value.
+      // The parser's own message would quote the value.
       throw new TypeError('the value is not JSON in UTF-8.');
     }
   },

@@ -35,7 +35,7 @@ export function decodeNew(batch: ReceivedBatch, place: Pick<Place, 'endOffset' |
   return new NewRecords(batch, place).next();
 }
 
-/** Decodes the same records in parts: thousands of small records at once would outlive a collection of garbage. */
+/** Decodes the same records in chunks: thousands of small records at once would survive a garbage collection. */
 export class NewRecords {
   readonly #decoder: RecordDecoder;
   readonly #place: Pick<Place, 'endOffset' | 'stream'>;
@@ -49,7 +49,7 @@ export class NewRecords {
   }
 
   /**
-   * The next part, of `max` records at most; empty: there are no more.
+   * The next chunk of at most `max` records; empty if there are no more.
    * @throws LogError INVALID
    */
   next(max: number = Number.POSITIVE_INFINITY): DecodedRecord[] {
@@ -89,7 +89,7 @@ export function decodeBatch<V, K>(
   return records.some(isPromise) ? inOrder(records).then(batchOf) : batchOf(records as readonly LogRecord<V, K>[]);
 }
 
-/** Of several that fail, the first one counts. */
+/** Awaits all values. If several fail, it throws the error of the first one in the list. */
 export async function inOrder<T>(values: readonly (T | Promise<T>)[]): Promise<readonly T[]> {
   const results = await Promise.allSettled(values);
   return results.map((result) => {
@@ -100,7 +100,7 @@ export async function inOrder<T>(values: readonly (T | Promise<T>)[]): Promise<r
 
 /**
  * Returns a promise if the codec needs time to convert the value.
- * @param isJob Then an empty value is no deleted key, and is converted like any other one.
+ * @param isJob For a job, an empty value is not a tombstone, and is converted like any other.
  * @throws LogError INVALID that names the record, with the codec's error as cause; or rejects with it.
  */
 export function decodeRecord<V, K>(
@@ -138,7 +138,7 @@ function notRead(
   { contentType }: Pick<Decoder<unknown>, 'contentType'>,
   cause: unknown,
 ): LogError {
-  // What a schema says is for people; errors of other codecs may quote the value.
+  // A schema's messages are meant for people; errors of other codecs may quote the value.
   const why = cause instanceof SchemaError ? `: ${cause.message}` : '.';
   const what = `The codec (${contentType}) could not read ${place.topic}/${place.partition} at ${place.offset}${why}`;
   return new LogError('INVALID', what, { details: place, cause });

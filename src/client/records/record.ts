@@ -69,7 +69,9 @@ const ENCODER = new TextEncoder();
 const NO_HEADERS: readonly RecordHeader[] = Object.freeze([]);
 
 export interface CheckedRecord extends EncodedRecord {
-  /** Resolves, or rejects with LogError INVALID, when the codec has checked the value. Undefined: it has. */
+  /**
+   * Resolves, or rejects with LogError INVALID, when the codec has checked the value. Undefined if the check is done.
+   */
   readonly checked?: Promise<void> | undefined;
   /** The number of headers that precede those of the trace. */
   readonly ownHeaders?: number;
@@ -163,8 +165,8 @@ function notEncoded({ contentType }: Pick<Encoder<unknown>, 'contentType'>, caus
 }
 
 /**
- * Refuses unknown members, because a misspelt one would be lost. Those of a record that was read are allowed, so that
- * it can be appended again. A switch, because it is three times as fast as a lookup.
+ * Refuses unknown fields, because a misspelt one would be lost. Those of a record that was read are allowed, so that
+ * it can be appended again. A switch is three times as fast as a lookup.
  */
 function checkMembers(record: object): void {
   for (const name in record) {
@@ -187,13 +189,13 @@ function checkMembers(record: object): void {
   }
 }
 
-/** As shown(), for what is in a record: its content must not be in errors, which applications log. */
+/** Like shown(), for the content of a record, which must not appear in errors because applications log them. */
 export function typeNameOf(value: unknown): string {
   if (typeof value === 'string') return 'text';
   return typeof value === 'number' || typeof value === 'bigint' ? 'a number' : shown(value);
 }
 
-/** Usually text for a topic without a codec. */
+/** The error for a key or value that is not bytes: usually a string for a topic without a codec. */
 function notBytes(part: 'value' | 'key', given: unknown, contentType: string): LogError {
   return new LogError(
     'INVALID',
@@ -201,7 +203,7 @@ function notBytes(part: 'value' | 'key', given: unknown, contentType: string): L
   );
 }
 
-/** A copy that shares no memory with the caller's buffers. Not slice(), which returns a view of a Buffer. */
+/** A copy that shares no memory with the caller's buffers. slice() would return a view of a Buffer. */
 export function ownedCopy({ value, key, headers, timestampMs, checked, ownHeaders }: RecordScratch): RecordScratch {
   return {
     value: new Uint8Array(value),

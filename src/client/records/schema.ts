@@ -28,7 +28,7 @@ type Types<Schema extends StandardSchema> = NonNullable<Schema['~standard']['typ
 export type SchemaInput<Schema extends StandardSchema> = Types<Schema>['input'];
 export type SchemaOutput<Schema extends StandardSchema> = Types<Schema>['output'];
 
-/** The message of an error has the first ones. */
+/** The number of issues that an error message lists. */
 const SHOWN_ISSUES = 3;
 const SHOWN_CHARS = 500;
 
@@ -48,7 +48,7 @@ export class SchemaError extends Error {
   }
 }
 
-/** @throws LogError INVALID for anything that is no schema. */
+/** @throws LogError INVALID for anything that is not a schema. */
 export function checkSchema(schema: unknown): asserts schema is StandardSchema {
   // A schema can be a function.
   const standard = (schema as Partial<StandardSchema> | null | undefined)?.['~standard'];
@@ -57,13 +57,13 @@ export function checkSchema(schema: unknown): asserts schema is StandardSchema {
   throw new LogError('INVALID', `${what}; ${shown(schema)} has not.`);
 }
 
-/** What the schema makes of a value. @throws SchemaError, or rejects with it if the schema needs time. */
+/** The schema's output for a value. @throws SchemaError, or rejects with it if the schema is asynchronous. */
 export function outputOf<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Output | Promise<Output> {
   const result = schema['~standard'].validate(value);
   return isPromise(result) ? result.then(outputIn) : outputIn(result);
 }
 
-/** Also of another realm. */
+/** Also recognizes a promise of another realm. */
 export function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
   return typeof (value as Partial<Promise<T>> | null | undefined)?.then === 'function';
 }

@@ -53,7 +53,7 @@ export class ScheduleStore {
     }
   }
 
-  /** As inspect(). @throws LogError INVALID if the state is unreadable. */
+  /** Like inspect(). @throws LogError INVALID if the state is unreadable. */
   async read(): Promise<Stored | undefined> {
     const last = await this.inspect();
     if (last === undefined || last.state !== undefined) return last;

@@ -8,7 +8,7 @@ import { withoutTrace } from '../trace.ts';
 import type { Runner, RunnerHost } from './runner.ts';
 
 const POLL_MS = 5_000;
-/** So many schedules are described one by one, because a list has to pass over those of all other applications. */
+/** Up to this many schedules are described one by one, because a list also has to scan those of other applications. */
 const DESCRIBED_MAX = 4;
 const FIRST_PAGE_STREAMS = 10;
 

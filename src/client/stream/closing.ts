@@ -4,7 +4,7 @@ import { LogError, type StreamInfo } from '../../protocol/index.ts';
 export interface WatchedStream {
   /** Repeats the request for as long as no node answers. */
   describe(): Promise<StreamInfo>;
-  /** Its records behind an offset, or all. Returns true behind the record that closes or deletes the stream. */
+  /** Yields the records after an offset, or all. Returns true after the record that closes or deletes the stream. */
   follow(after: number | undefined): AsyncGenerator<unknown, boolean>;
 }
 
@@ -22,7 +22,7 @@ export function closingOf(stream: WatchedStream): AbortSignal {
   return closing.signal;
 }
 
-/** False: the client was closed before. */
+/** Returns false if the client was closed first. */
 async function untilClosed(stream: WatchedStream): Promise<boolean> {
   for (;;) {
     const info = await stream.describe().catch(unlessNew);

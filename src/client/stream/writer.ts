@@ -1,6 +1,6 @@
 /**
- * Writes many small values to a stream: what comes within a short time is appended together, and one append follows the
- * other. Nobody has to listen: readers continue where they were.
+ * Writes many small values to a stream: values written within a short time are appended together, one append at a time.
+ * No reader has to be connected: readers resume from their positions.
  */
 import type { TimerHandle, Timers } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
@@ -23,18 +23,18 @@ export interface StreamWriter<V> {
 
 const LINGER_MS = 20;
 const LINGER_MS_MAX = 60_000;
-/** In one append. */
+/** The maximum number of values in one append. */
 const VALUES_MAX = 1_000;
-/** Values that wait: above it the writer is too fast for the cluster. */
+/** The maximum number of buffered values. Beyond it, the writer is too fast for the cluster. */
 const WAITING_MAX = 100_000;
 
-/** A stream, as its writer uses it. `R`: a record. */
+/** A stream, as its writer uses it. `R` is the type of an encoded record. */
 export interface WrittenStream<V, R> {
-  /** Closes the stream. */
+  /** The record that closes the stream. */
   readonly end: R;
   /** @throws LogError TOO_LARGE */
   encode(value: V): R;
-  /** Appends as many of the records as one batch may have, the first ones. @returns how many. */
+  /** Appends as many of the first records as fit into one batch. @returns their number. */
   appendFirst(records: readonly R[]): Promise<number>;
 }
 
@@ -46,7 +46,7 @@ export class WriterOfStream<V, R> implements StreamWriter<V> {
   #timer: TimerHandle | undefined;
   #isClosing = false;
   #failure: LogError | undefined;
-  /** The append under way, and those that follow it. */
+  /** Settles when the append in flight and those queued after it have ended. */
   #last: Promise<void> = Promise.resolve();
 
   constructor(stream: WrittenStream<V, R>, timers: Pick<Timers, 'after'>, options: WriterOptions) {
@@ -72,7 +72,7 @@ export class WriterOfStream<V, R> implements StreamWriter<V> {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#last = this.#last.then(() => this.#send());
-    // Its callers get the failure, and write() throws it.
+    // The failure is not lost: the callers of flush() get it, and write() throws it.
     this.#last.catch(() => undefined);
     return this.#last;
   }

@@ -63,7 +63,7 @@ export function tokenMinterIn(clock: Clock, key: SigningKey): TokenMinter {
       iss,
       aud,
       sub: FIELD_CHECKS.text(sub, 'sub'),
-      // With milliseconds, so that a token that follows a revocation counts at once.
+      // The time includes milliseconds, so that a token signed right after a revocation is valid at once.
       iat: nowMs / 1_000,
       exp: (nowMs + lifeMs(expiresIn)) / 1_000,
       logdrive: rights,

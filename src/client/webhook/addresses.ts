@@ -5,7 +5,7 @@
 import { BlockList, isIP } from 'node:net';
 import { urlIn } from '../../base/url.ts';
 
-/** Not public, from the registries of special-purpose addresses at IANA. */
+/** The networks that are not public, from IANA's registries of special-purpose addresses. */
 const SPECIAL_IPV4: readonly (readonly [string, number])[] = [
   ['0.0.0.0', 8],
   ['10.0.0.0', 8],
@@ -31,7 +31,7 @@ const PUBLIC_IPV6: readonly [string, number] = ['2000::', 3];
 const SPECIAL_IPV6: readonly (readonly [string, number])[] = [
   ['2001::', 23],
   ['2001:db8::', 32],
-  // Has an IPv4 address in it.
+  // These addresses (6to4) embed an IPv4 address.
   ['2002::', 16],
   ['3fff::', 20],
 ];
@@ -54,12 +54,12 @@ export function isPublic(address: string): boolean {
   return family === 6 && publicIpv6.check(address, 'ipv6') && !special.check(address, 'ipv6');
 }
 
-/** Without the brackets of an IPv6 address. */
+/** The host of a URL, without the brackets of an IPv6 address. */
 export function hostOf({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '');
 }
 
-/** A name or an address in the form that URLs give it. undefined: the text is neither. */
+/** A host name or an address as URLs normalize it; undefined if the string is neither. */
 export function normalHost(text: string): string | undefined {
   const isIpv6 = isIP(text) === 6;
   const url = isIpv6 || /^[^/\\:?#@]+$/.test(text) ? urlIn(`https://${isIpv6 ? `[${text}]` : text}/`) : undefined;

@@ -1,20 +1,20 @@
 /**
- * Spares a URL that fails: after five failures in a row only one request at a time finds out whether it works again,
- * with growing pauses. Other jobs do not wait for it here, because they would take the places of jobs for other URLs.
+ * A circuit breaker per URL: after five consecutive failures, only one probe request at a time is sent, with growing
+ * pauses. Other jobs do not wait for it here, because they would occupy the slots of jobs for other URLs.
  */
 import type { Clock, Random, Timers } from '../../base/env.ts';
 import { onAbort } from '../connection/on-abort.ts';
 
-/** Requests that failed or have no answer yet, before others are held back. */
+/** The number of failed or unanswered requests from which further ones are held back. */
 const DOUBTS_MAX = 5;
-/** After a success a URL can have any number of requests for so long. */
+/** How long after a success a URL may have any number of requests in flight. */
 const TRUST_MS = 1_000;
 /** How long others wait for the answer to a request. */
 const WAIT_MS = 1_000;
 const PAUSE_MS_MIN = 1_000;
 const PAUSE_MS_MAX = 30_000;
 const AWAY_MS_MAX = 300_000;
-/** URLs that are remembered; the one that was not used for the longest time is forgotten first. */
+/** The maximum number of remembered URLs; the least recently used one is forgotten first. */
 const URLS_MAX = 10_000;
 
 export interface BreakerWorld {
@@ -24,15 +24,15 @@ export interface BreakerWorld {
 }
 
 /**
- * To be called when the request has ended. undefined: not by the receiver. `restMs`: the receiver wants no other one
- * for so long.
+ * Must be called when the request has ended. `isSuccess` is undefined if the receiver did not end it. `restMs` is how
+ * long the receiver wants no further request.
  */
 export type Leave = (isSuccess: boolean | undefined, restMs?: number) => void;
 
-/** Those of a process, so that all webhooks with one URL share what is known of it. */
+/** The breakers of a process, so that all webhooks with the same URL share its state. */
 export class Breakers {
   readonly #world: BreakerWorld;
-  /** By URL, in the order of last use. */
+  /** Breakers by URL, in order of last use. */
   readonly #breakers = new Map<string, Breaker>();
 
   constructor(world: BreakerWorld) {
@@ -56,25 +56,27 @@ export class Breaker {
   readonly #world: BreakerWorld;
   readonly #waiting = new Set<() => void>();
   #underWay = 0;
-  /** Requests are under way, and none has ended since then. */
+  /** Since when requests have been in flight without any of them ending. */
   #silentSinceMs: number | undefined;
-  /** In a row. */
+  /** The number of consecutive failures. */
   #failures = 0;
-  /** Monotonic, as all times here. */
+  /** When the consecutive failures began. All times here are on the monotonic clock. */
   #failingSinceMs: number | undefined;
   #succeededMs = Number.NEGATIVE_INFINITY;
   #pauseMs = PAUSE_MS_MIN;
   #probeAtMs = 0;
-  /** One of the jobs that were sent away, and until when. */
+  /** One of the postponed jobs, and when it is due. */
   #away: { readonly id: string; readonly untilMs: number } | undefined;
-  /** It came back too early: nodes of version 0.2.0 do not know such times. */
+  /** Whether that job came back too early, because nodes of version 0.2.0 ignore the delay. */
   #isIgnored = false;
 
   constructor(world: BreakerWorld) {
     this.#world = world;
   }
 
-  /** Waits for a moment at most. undefined: the request is to be sent later, or the signal was aborted. */
+  /**
+   * Waits briefly for permission to send. Returns undefined if the request must be sent later, or the signal aborted.
+   */
   async enter(signal: AbortSignal): Promise<Leave | undefined> {
     const { clock } = this.#world;
     const deadlineMs = clock.monotonicMs() + WAIT_MS;
@@ -93,8 +95,8 @@ export class Breaker {
   }
 
   /**
-   * When a job that may not be sent now is to come again: after as long as the URL has failed already, so that a
-   * backlog does not go round and round, and not all of it arrives at once.
+   * The delay for a job that may not be sent now. It is about as long as the URL has been failing, so that a backlog is
+   * not redelivered constantly, and does not arrive all at once.
    */
   async sendAway(id: string, signal: AbortSignal): Promise<number> {
     const nowMs = this.#world.clock.monotonicMs();

@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 
-/** Tests have one of their own, which opens no connection. */
+/** Name resolution and dialing. Tests use an implementation that opens no connection. */
 export interface Network {
   /** All addresses of a host name. */
   resolve(host: string): Promise<readonly string[]>;
@@ -17,7 +17,7 @@ export interface Target {
   readonly addresses: readonly string[];
 }
 
-/** The system would try for minutes. */
+/** The time limit for connecting: the operating system would try for minutes. */
 const CONNECT_MS = 10_000;
 
 export const systemNetwork: Network = {
@@ -38,7 +38,7 @@ export const systemNetwork: Network = {
         timeout: CONNECT_MS,
       });
       socket.once('timeout', () => socket.destroy(new Error(`no connection to ${host} within ${CONNECT_MS} ms`)));
-      // Stays: later errors reach the request as well, and must not end the process.
+      // This listener stays: later errors reach the request as well, and must not end the process.
       socket.on('error', reject);
       socket.once('connect', () => {
         socket.setTimeout(0);

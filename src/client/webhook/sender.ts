@@ -29,9 +29,9 @@ export interface Answer {
   readonly ended: Promise<void>;
 }
 
-/** Of an answer, which is not used. */
+/** How much of a response body is read and discarded. */
 const BODY_BYTES_MAX = 64 * 1024;
-/** Answers that have a status and no end yet; the oldest ones are cut off. */
+/** The maximum number of responses that have a status but have not ended; the oldest ones are cut off. */
 const UNENDED_MAX = 100;
 const IDLE_MS = 60_000;
 /** Firewalls refuse requests without these two. */
@@ -64,13 +64,13 @@ export class Sender extends http.Agent {
     );
   }
 
-  /** Resolves with the status. @throws Error without one. */
+  /** Resolves when the status has arrived. @throws Error if none does. */
   post(post: Post): Promise<Answer> {
     return new Promise((resolve, reject) => {
       const { url, headers, body, signal } = post;
       // A request that has no connection yet does not end with its signal.
       const offSignal = onAbort(signal, () => reject(signal.reason));
-      // Not imported by name: OpenTelemetry replaces the member, and adds the trace.
+      // request() is not imported by name, because OpenTelemetry patches the module's property to add the trace.
       const sent = http.request({
         agent: this,
         method: 'POST',
@@ -88,7 +88,7 @@ export class Sender extends http.Agent {
       });
       sent.on('error', (error: NodeJS.ErrnoException) => {
         offSignal();
-        // The host closed a connection that was kept, at the same moment.
+        // The host closed a kept-alive connection just as it was reused.
         if (sent.reusedSocket && error.code === 'ECONNRESET' && !hasStatus) resolve(this.post(post));
         else reject(error);
       });

@@ -6,7 +6,7 @@ const PREFIX = 'whsec_';
 const SECRET_BYTES_MIN = 24;
 const SECRET_BYTES_MAX = 64;
 
-/** @throws LogError INVALID without the secret. */
+/** @throws LogError INVALID, whose message does not contain the secret. */
 export function secretOf(text: string): Uint8Array {
   const base64 = typeof text === 'string' && text.startsWith(PREFIX) ? text.slice(PREFIX.length) : '';
   const secret = Buffer.from(base64, 'base64');

@@ -47,7 +47,7 @@ type AnyJob = Job<unknown, unknown>;
 const GONE = 410;
 const TIMEOUT_MS_DEFAULT = 15_000;
 const TIMEOUT_MS_MAX = 300_000;
-/** A receiver cannot keep a record from being settled for longer. */
+/** The limit of Retry-After, so that a receiver cannot keep a record unsettled for longer. */
 const RETRY_AFTER_MS_MAX = 24 * 3_600_000;
 
 const world: WebhookWorld = { ...nodePlatform, network: systemNetwork, breakers: new Breakers(nodePlatform) };
@@ -170,7 +170,7 @@ function urlOf(given: string | URL, allowed: ReadonlySet<string>): URL {
   return url;
 }
 
-/** Seconds or a date. */
+/** Parses Retry-After, which is a number of seconds or a date. */
 function retryAfterMs(header: string | undefined, nowMs: number): number | undefined {
   if (header === undefined) return undefined;
   const ms = /^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - nowMs;
