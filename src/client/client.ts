@@ -298,7 +298,7 @@ class PooledClient implements Client {
       after(timeoutMs, () => this.#stop.abort(closedError('client'))),
       after(timeoutMs + LAST_WORK_MS, () => this.#over.abort()),
       after(timeoutMs + LAST_WORK_MS + LAST_REQUESTS_MS, () => {
-        this.#late ??= new LogError('TIMEOUT', `Not all work could end in order within ${timeoutMs} ms.`);
+        this.#late ??= new LogError('TIMEOUT', `drain() did not finish within ${timeoutMs} ms.`);
         this.#end(this.#late);
       }),
     );

@@ -141,7 +141,8 @@ export class ClientOutbox implements Outbox {
     // All attempts use one id, so that a retry finds what the first attempt has prepared.
     const id = randomProducerId(platform);
     const { ref = id, signal } = options;
-    if (typeof ref !== 'string' || ref === '') throw new LogError('INVALID', `ref is a text, not ${shown(ref)}.`);
+    if (typeof ref !== 'string' || ref === '')
+      throw new LogError('INVALID', `ref must be a non-empty string, not ${shown(ref)}.`);
     const list = Array.isArray(records) ? records : [records as AnyRecord];
     const send = (json: readonly object[]): Promise<unknown> =>
       requests.run(

@@ -57,7 +57,7 @@ describe('addresses', () => {
   test.each(['https://user:s3cret,1@a', 'a:1 user:s3cret;1@b:2'])(
     'the error for %j has no part of a password with a separator',
     (given) => {
-      expect(() => serverUrls(given)).toThrow(/^The address of a server has no user, password or query/);
+      expect(() => serverUrls(given)).toThrow(/^A server address must have no user, password or query/);
     },
   );
 

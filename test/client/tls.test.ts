@@ -155,7 +155,7 @@ describe('an error of connect() says without delay what to do about', () => {
     expect.objectContaining({ code: 'CONNECTION', outcome: 'none', message: expect.stringMatching(pattern) });
 
   test('a certificate of an unknown authority', async () => {
-    const pattern = /not from an authority that this client trusts; .*LOGDRIVE_CA.* option ca/;
+    const pattern = /not from a CA that this client trusts; .*LOGDRIVE_CA.* option ca/;
     expect(await failure(addressOf('n1'), { ca: undefined })).toEqual(saying(pattern));
     await using other = await testCertificates({});
     expect(await failure(addressOf('n1'), { ca: other.ca })).toEqual(saying(pattern));

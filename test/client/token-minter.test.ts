@@ -32,7 +32,7 @@ describe('tokenMinter()', () => {
   });
 
   test.each<[string, object, RegExp]>([
-    ['no rights', { read: undefined }, /without rights/],
+    ['no rights', { read: undefined }, /needs permissions/],
     ['an unknown right', { write: ['prices'] }, /no option "write"; there are .*append/],
     ['a right that is no list', { read: 'prices' }, /read must be a list/],
     ['a pattern in the middle', { read: ['*.eur'] }, /"\*\.eur"/],

@@ -45,7 +45,7 @@ describe('a record', () => {
     { record: {}, says: /could not encode a record: it takes text, not undefined/ },
     {
       record: { value: 'a', ky: 'k' },
-      says: 'A record has no member "ky"; there are value, key, headers, timestamp, partition.',
+      says: 'A record has no field "ky"; there are value, key, headers, timestamp, partition.',
     },
     { record: { value: 'a', timestamp: '5' }, says: /from 0 to 2\^53 - 1, not "5"/ },
   ])('given as $record is refused in words that help', async ({ record, says }) => {

@@ -47,7 +47,7 @@ test('takes both from variables, and the flags win', async () => {
 });
 
 test.each([
-  { name: 'no authority', flags: () => [], code: 3, says: /does not trust|not from an authority .* LOGDRIVE_CA/ },
+  { name: 'no authority', flags: () => [], code: 3, says: /does not trust|not from a CA .* LOGDRIVE_CA/ },
   { name: 'no token', flags: () => ['--ca', made.caFile], code: 9, says: /UNAUTHENTICATED/ },
   { name: 'a file that is not there', flags: () => ['--ca', '/none'], code: 2, says: /--ca: ENOENT.*\/none/ },
   {

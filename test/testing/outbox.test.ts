@@ -122,7 +122,7 @@ test('what is wrong is refused before anything is prepared', { tags: 'slow' }, a
     [{ value: 'x' }, undefined, 'name its topic'],
     [{ topic: 'none', value: 'x' }, undefined, 'none'],
     [{ topic: 'orders', value: 5 }, undefined, 'text or bytes'],
-    [record, { ref: 5 }, 'ref is a text'],
+    [record, { ref: 5 }, 'ref must be a non-empty string'],
     [{ topic: 'orders', value: 'x'.repeat(3_000_000) }, undefined, 'over the limit'],
   ];
   for (const [records, options, text] of cases) {

@@ -245,7 +245,7 @@ export class Connection {
     assert(this.#isUsable(), 'appends need a usable connection');
     const { nodeId, serverVersion, featureLevel } = this.welcome;
     if (later !== undefined && featureLevel < LATER_LEVEL) {
-      const what = `Node ${nodeId} (version ${serverVersion}) takes no records for later: upgrade it first.`;
+      const what = `Node ${nodeId} (version ${serverVersion}) is too old for delayed records: upgrade it.`;
       this.#platform.timers.after(0, () => handler.onNack(new LogError('UNSUPPORTED', what)));
       return;
     }

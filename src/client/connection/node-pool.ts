@@ -493,10 +493,7 @@ function isTls(url: string): boolean {
 /** @throws LogError INVALID */
 function trustOf({ trust }: Platform, ca: string | (() => string)): () => Trust {
   if (trust === undefined) {
-    throw new LogError(
-      'INVALID',
-      'The option ca works in Node.js only: a browser trusts the authorities of its system.',
-    );
+    throw new LogError('INVALID', 'The option ca works in Node.js only: a browser trusts the system CAs.');
   }
   const read = typeof ca === 'function' ? ca : () => ca;
   let pem = read();

@@ -20,7 +20,7 @@ export function trustedAuthorities(ca: string): SecureContext {
 }
 
 const UNTRUSTED =
-  'its certificate is not from an authority that this client trusts; give the file ca.crt of the cluster with ' +
+  'its certificate is not from a CA that this client trusts; give the file ca.crt of the cluster with ' +
   'LOGDRIVE_CA, or its text as the option ca';
 const PLAIN_PORT = 'it does not speak TLS at this port; use http:// if that is intended';
 const TLS_PORT = 'it speaks TLS at this port; use https://';

@@ -58,7 +58,7 @@ export function endOffsetIn(
   if (end.kind === 'offset') return end.offset;
   return batches.find(({ appendTime }) => {
     if (appendTime !== undefined) return appendTime >= end.timestampMs;
-    throw new LogError('UNSUPPORTED', `Node ${node} runs a version that cannot end a read at a time.`);
+    throw new LogError('UNSUPPORTED', `Node ${node} is too old to end a read at a timestamp.`);
   })?.fromOffset;
 }
 

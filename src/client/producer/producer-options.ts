@@ -82,7 +82,7 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     throw new LogError('INVALID', 'A producer takes id and epoch together, or neither.');
   }
   if (id !== undefined && (typeof id !== 'string' || id === '' || id.length > ID_CHARS_MAX)) {
-    throw new LogError('INVALID', `The id of a producer is a text of 1 to ${ID_CHARS_MAX} characters.`);
+    throw new LogError('INVALID', `A producer id must be a string of 1 to ${ID_CHARS_MAX} characters.`);
   }
   // Two names that differ only in lone surrogates would have the same id.
   const problem = textProblem(id ?? '');

@@ -183,7 +183,7 @@ function checkMembers(record: object): void {
       default:
         throw new LogError(
           'INVALID',
-          `A record has no member ${shown(name)}; there are value, key, headers, timestamp, partition.`,
+          `A record has no field ${shown(name)}; there are value, key, headers, timestamp, partition.`,
         );
     }
   }

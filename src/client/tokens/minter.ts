@@ -56,7 +56,7 @@ export function tokenMinterIn(clock: Clock, key: SigningKey): TokenMinter {
     const { sub, expiresIn, ...given } = options;
     const rights = rightsOf(given, '');
     if (Object.keys(rights).length === 0) {
-      throw new LogError('INVALID', 'A token without rights may do nothing. Add some, such as read: ["prices.eur"].');
+      throw new LogError('INVALID', 'A token needs permissions. Add some, such as read: ["prices.eur"].');
     }
     const nowMs = clock.nowMs();
     const claims = {
@@ -72,7 +72,7 @@ export function tokenMinterIn(clock: Clock, key: SigningKey): TokenMinter {
     const token = `${signed}.${sign(null, Buffer.from(signed), privateKey).toString('base64url')}`;
     if (token.length <= TOKEN_BYTES_MAX) return token;
     const size = `The token has ${token.length} bytes; at most ${TOKEN_BYTES_MAX} are allowed.`;
-    throw new LogError('INVALID', `${size} Shorten the rights: a name that ends with * covers many topics.`);
+    throw new LogError('INVALID', `${size} List fewer topics: a name that ends with * covers many topics.`);
   };
 }
 
@@ -83,7 +83,7 @@ function encoded(value: object): string {
 function lifeMs(expiresIn: string): number {
   const ms = typeof expiresIn === 'string' ? durationMs(expiresIn) : undefined;
   if (ms !== undefined && ms > 0 && ms <= OWN_TOKEN_MS_MAX) return ms;
-  throw new LogError('INVALID', `expiresIn is a text such as '15m' or '90s', at most '1h', not ${shown(expiresIn)}.`);
+  throw new LogError('INVALID', `expiresIn must be like '15m' or '90s', at most '1h', not ${shown(expiresIn)}.`);
 }
 
 /** The errors contain nothing of the key. */

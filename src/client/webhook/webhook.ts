@@ -159,7 +159,7 @@ function urlOf(given: string | URL, allowed: ReadonlySet<string>): URL {
   url.hash = '';
   const host = hostOf(url);
   if (url.username !== '' || url.password !== '') {
-    throw new LogError('INVALID', `The URL of a webhook has no user and password: its requests are signed.`);
+    throw new LogError('INVALID', `A webhook URL must have no user and password: its requests are signed.`);
   }
   if (url.protocol !== 'https:' && !(url.protocol === 'http:' && allowed.has(host))) {
     throw new LogError('INVALID', `The URL of a webhook begins with https://. http:// is for hosts that are allowed.`);
