@@ -99,9 +99,9 @@ export interface OutboxHost {
 }
 
 /** Bounds of the interval between polls for due checks. The interval is shorter with a short `checkAfterMs`. */
-const LOOK_MS_MIN = 100;
-const LOOK_MS_MAX = 5_000;
-const LOOKS = 4;
+const POLL_MS_MIN = 100;
+const POLL_MS_MAX = 5_000;
+const POLLS_PER_DELAY = 4;
 /** A check that takes longer counts as failed, so that its transaction is checked again. */
 const CHECK_TIMEOUT_MS = 30_000;
 /** The part of a wait that the node gets. The rest is for its response. */
@@ -131,7 +131,7 @@ export class ClientOutbox implements Outbox {
     this.#host = host;
     this.#check = check;
     this.#checkAfterMs = integer('checkAfterMs', checkAfterMs, 1, CHECK_MS_MAX);
-    this.#look();
+    this.#pollLater();
   }
 
   async prepare(records: AnyRecord | readonly AnyRecord[], options: PrepareOptions = {}): Promise<Prepared> {
@@ -202,10 +202,10 @@ export class ClientOutbox implements Outbox {
     return this.stop();
   }
 
-  #look(): void {
+  #pollLater(): void {
     if (this.#isStopped) return;
     const { timers, wallTimers = timers } = this.#host.platform;
-    const delayMs = Math.min(Math.max(this.#checkAfterMs / LOOKS, LOOK_MS_MIN), LOOK_MS_MAX);
+    const delayMs = Math.min(Math.max(this.#checkAfterMs / POLLS_PER_DELAY, POLL_MS_MIN), POLL_MS_MAX);
     this.#timer = wallTimers.after(delayMs, async () => {
       const checks = this.#takeChecks();
       this.#checks.add(checks);
@@ -222,7 +222,7 @@ export class ClientOutbox implements Outbox {
       if (!LogError.is(error)) throw error;
       this.#failed(error);
     }
-    this.#look();
+    this.#pollLater();
     await Promise.all(due.map((one) => this.#answerInTime(one)));
   }
 

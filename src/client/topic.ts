@@ -268,7 +268,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
   }
 
   #refsOf(topic: TopicInfo, targets: Sealed['targets']): readonly PartitionRef[] {
-    return this.#placesOf(topic, targets).map((partition) => ({ topic: topic.name, topicId: topic.id, partition }));
+    return this.#candidatesOf(topic, targets).map((partition) => ({ topic: topic.name, topicId: topic.id, partition }));
   }
 
   producer(options: ProducerOptions = {}): Producer<In, K> {
@@ -425,7 +425,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
    * to several, the best one first.
    * @param targets The explicit partition of each record, or its key.
    */
-  #placesOf(topic: TopicInfo, targets: readonly (number | Uint8Array | undefined)[]): readonly number[] {
+  #candidatesOf(topic: TopicInfo, targets: readonly (number | Uint8Array | undefined)[]): readonly number[] {
     const count = topic.partitions.length;
     const found = new Set<number>();
     for (const target of targets) {
@@ -434,7 +434,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     if (found.size > 1) throw new LogError('INVALID', 'The records of a batch must belong to the same partition.');
     const [partition] = found;
     if (partition === undefined)
-      return this.#host.leaderless.placesFrom(this.#keylessAppends++ % count, count, topic.id);
+      return this.#host.leaderless.candidatesFrom(this.#keylessAppends++ % count, count, topic.id);
     if (Number.isInteger(partition) && partition >= 0 && partition < count) return [partition];
     throw new LogError('PARTITION_NOT_FOUND', `Topic "${topic.name}" has no partition ${partition}.`, {
       details: { topic: topic.name, partition },

@@ -28,7 +28,7 @@ export const browserPlatform: Platform = {
         return { cancel: () => clearInterval(timer) };
       },
     }),
-    soon: endOfTurn(),
+    soon: nextTask(),
   },
   random: {
     next: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
@@ -46,7 +46,7 @@ export const browserPlatform: Platform = {
  * Runs functions in the next task, by a message to this page: browsers delay a timeout of 0 by 4 ms, and by 1 s in a
  * hidden tab.
  */
-function endOfTurn(): (fn: () => void) => void {
+function nextTask(): (fn: () => void) => void {
   // jsdom, in which Jest runs tests of pages, has no MessageChannel.
   if (globalThis.MessageChannel === undefined) return (fn) => void setTimeout(fn, 0);
   const waiting: (() => void)[] = [];

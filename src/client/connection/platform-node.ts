@@ -7,7 +7,7 @@ import { type Crc32c, crc32cPortable } from '../../protocol/index.ts';
 import type { Platform } from './platform.ts';
 import { sha256 } from './sha256.ts';
 import { openNodeSocket } from './socket-node.ts';
-import { trustedAuthorities } from './tls-node.ts';
+import { trustedCas } from './tls-node.ts';
 
 /** For fewer bytes the call of native code costs more than it saves. */
 const NATIVE_FROM_BYTES = 128;
@@ -59,7 +59,7 @@ export const nodePlatform: Platform = {
   },
   crc32c: fastestCrc32c(),
   sha256,
-  trust: trustedAuthorities,
+  trust: trustedCas,
   openSocket: openNodeSocket,
   agent: 'logdrive-client node',
   processName: `${hostnameIfAllowed()}:${process.pid}`,

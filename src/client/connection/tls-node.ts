@@ -5,7 +5,7 @@ import { LogError, shown } from '../../protocol/index.ts';
 import type { SocketError } from './socket.ts';
 
 /** @param ca PEM text. Only these CAs are trusted, not those of the system. @throws LogError INVALID */
-export function trustedAuthorities(ca: string): SecureContext {
+export function trustedCas(ca: string): SecureContext {
   if (typeof ca !== 'string') throw new LogError('INVALID', `ca is the text of a PEM file, not ${shown(ca)}.`);
   if (!ca.includes('BEGIN')) {
     throw new LogError('INVALID', 'ca has no certificate: it is the text of a PEM file, not its path.');

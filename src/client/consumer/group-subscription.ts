@@ -92,7 +92,7 @@ class OwnedPartition implements Savable {
     return this.row.grant;
   }
 
-  get isInHand(): boolean {
+  get hasRecordInFlight(): boolean {
     for (const { reader, isBusy } of this.#hands) if (isBusy && reader === this.reader) return true;
     return false;
   }
@@ -374,7 +374,7 @@ export class ConsumerSubscription<V, K>
     for (const { reader } of owned) reader.stop();
     this.onChange();
     const isHandled = (one: OwnedPartition): boolean =>
-      (one.isReady && !one.isInHand) || one.isLost || this.#ending?.over.aborted === true;
+      (one.isReady && !one.hasRecordInFlight) || one.isLost || this.#ending?.over.aborted === true;
     await this.waitFor(() => this.isClosed || owned.every(isHandled));
     await this.#callOnLost(owned);
     if (this.#options.saveMs !== false) await this.#saver.save();

@@ -455,7 +455,7 @@ export class PartitionReader {
     this.#faults = offset === this.#faultOffset ? this.#faults + 1 : 1;
     this.#faultOffset = offset;
     if (this.#faults >= FAULTS_MAX || !this.#host.settings.retries) {
-      const details = { ...error.details, ...this.#place() };
+      const details = { ...error.details, ...this.#errorDetails() };
       this.#fail(new LogError(error.code, error.message, { details, outcome: 'none', cause: error }));
       return;
     }
@@ -562,7 +562,7 @@ export class PartitionReader {
     this.#events.onFailure(withOutcome(error, 'none'));
   }
 
-  #place(): { readonly topic: string; readonly partition: number; readonly offset?: number } {
+  #errorDetails(): { readonly topic: string; readonly partition: number; readonly offset?: number } {
     const { topic, partition } = this.#ref;
     return this.#received === undefined ? { topic, partition } : { topic, partition, offset: this.#received };
   }

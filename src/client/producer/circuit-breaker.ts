@@ -9,7 +9,7 @@ import { LogError } from '../../protocol/index.ts';
 const FAILURES_MAX = 10;
 const TRIAL_MS = 1_000;
 
-interface Trouble {
+interface FailureStreak {
   failures: number;
   /** When the next append is tried, on the monotonic clock. */
   trialAtMs: number;
@@ -19,7 +19,7 @@ interface Trouble {
 export class CircuitBreaker {
   readonly #clock: Clock;
   /** The topics whose last append failed. */
-  readonly #troubles = new Map<string, Trouble>();
+  readonly #streaks = new Map<string, FailureStreak>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -27,15 +27,15 @@ export class CircuitBreaker {
 
   /** @throws LogError CIRCUIT_OPEN unless the append may be sent. */
   enter(topic: string): void {
-    const trouble = this.#troubles.get(topic);
-    if (trouble === undefined || trouble.failures < FAILURES_MAX) return;
+    const streak = this.#streaks.get(topic);
+    if (streak === undefined || streak.failures < FAILURES_MAX) return;
     const nowMs = this.#clock.monotonicMs();
-    const retryAfterMs = Math.ceil(trouble.trialAtMs - nowMs);
+    const retryAfterMs = Math.ceil(streak.trialAtMs - nowMs);
     if (retryAfterMs <= 0) {
-      trouble.trialAtMs = nowMs + TRIAL_MS;
+      streak.trialAtMs = nowMs + TRIAL_MS;
       return;
     }
-    const { failures, lastError } = trouble;
+    const { failures, lastError } = streak;
     const why = `the last ${failures} appends to topic "${topic}" failed, with ${lastError.code}: ${lastError.message}`;
     throw new LogError('CIRCUIT_OPEN', `Not sent, because ${why}`, {
       details: { topic, retryAfterMs },
@@ -44,16 +44,16 @@ export class CircuitBreaker {
   }
 
   succeeded(topic: string): void {
-    this.#troubles.delete(topic);
+    this.#streaks.delete(topic);
   }
 
   /** An error that is not temporary says nothing about the next append. */
   failed(topic: string, error: unknown): void {
     if (!LogError.is(error) || !error.retriable) return;
-    const trouble = this.#troubles.get(topic) ?? { failures: 0, trialAtMs: 0, lastError: error };
-    trouble.failures += 1;
-    trouble.lastError = error;
-    if (trouble.failures === FAILURES_MAX) trouble.trialAtMs = this.#clock.monotonicMs() + TRIAL_MS;
-    this.#troubles.set(topic, trouble);
+    const streak = this.#streaks.get(topic) ?? { failures: 0, trialAtMs: 0, lastError: error };
+    streak.failures += 1;
+    streak.lastError = error;
+    if (streak.failures === FAILURES_MAX) streak.trialAtMs = this.#clock.monotonicMs() + TRIAL_MS;
+    this.#streaks.set(topic, streak);
   }
 }

@@ -8,7 +8,7 @@ import type { PartitionRef } from '../connection/topic-directory.ts';
 
 const AVOIDED_MS = 5_000;
 /** The maximum number of partitions that are tried for one batch. */
-const PLACES_MAX = 3;
+const CANDIDATES_MAX = 3;
 
 export class LeaderlessPartitions {
   readonly #clock: Clock;
@@ -40,14 +40,14 @@ export class LeaderlessPartitions {
   }
 
   /** The partitions to try, in order, for a batch that may go to any of `count` partitions. */
-  placesFrom(first: number, count: number, topicId: number): readonly number[] {
+  candidatesFrom(first: number, count: number, topicId: number): readonly number[] {
     const good: number[] = [];
     const avoided: number[] = [];
-    for (let i = 0; i < count && good.length < PLACES_MAX; i++) {
+    for (let i = 0; i < count && good.length < CANDIDATES_MAX; i++) {
       const partition = (first + i) % count;
       (this.has(topicId, partition) ? avoided : good).push(partition);
     }
-    return [...good, ...avoided].slice(0, PLACES_MAX);
+    return [...good, ...avoided].slice(0, CANDIDATES_MAX);
   }
 }
 

@@ -92,12 +92,12 @@ export class OneShotAppends {
   }
 
   /**
-   * @param places The partition. Records that may go to any have several, which are tried in order until one has a
+   * @param candidates The partition. Records that may go to any have several, which are tried in order until one has a
    * leader.
    * @param bytes One record batch, which the caller does not change any more.
    */
   append(
-    places: readonly PartitionRef[],
+    candidates: readonly PartitionRef[],
     bytes: Uint8Array,
     recordCount: number,
     { signal, ifVersion, later }: OneShotOptions,
@@ -108,7 +108,7 @@ export class OneShotAppends {
         details: { limitBytes, actualBytes: bytes.length },
       });
     }
-    return this.#append(places, { bytes, recordCount, signal, ifVersion, later });
+    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later });
   }
 
   #append([ref, ...others]: readonly PartitionRef[], wanted: Wanted, deadlineMs?: number): Promise<AckMessage> {

@@ -551,17 +551,17 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#unanswered.add(batch);
     const bytes = open.build(this.#host.platform.crc32c);
     state.fillsBatches = bytes.length * 2 > Math.min(this.#settings.maxBatchBytes, this.#limitBytes());
-    const places = state.isFree
-      ? this.#host.leaderless.placesFrom(state.partition, this.#partitions.length, this.#topic!.id)
+    const candidates = state.isFree
+      ? this.#host.leaderless.candidatesFrom(state.partition, this.#partitions.length, this.#topic!.id)
       : [state.partition];
-    this.#submit(places, { batch, state, open, bytes });
+    this.#submit(candidates, { batch, state, open, bytes });
   }
 
   #isLeaderless({ partition }: PartitionState): boolean {
     return this.#host.leaderless.has(this.#topic!.id, partition);
   }
 
-  /** @param places The partitions to try in order, until one has a leader. */
+  /** @param candidates The partitions to try in order, until one has a leader. */
   #submit([partition, ...others]: readonly number[], sent: SentBatch, deadlineMs?: number): void {
     const { batch, state, open, bytes } = sent;
     const { sender } = this.#partitions[partition!]!;

@@ -83,13 +83,13 @@ export interface JobHolder {
 }
 
 /** The origin of a job. */
-export interface JobPlace {
+export interface JobOrigin {
   readonly host: StreamHost;
   readonly queue: string;
 }
 
 /** If the cluster does not guarantee the wake-up, a waiting job runs again after this time to check for its answer. */
-const LOOK_AGAIN_MS = 3_600_000;
+const RECHECK_MS = 3_600_000;
 /** How long a job of a loop stays in flight for its running steps. A worker has its own `timeoutMs`. */
 const LOOP_STEPS_MS = 600_000;
 
@@ -105,7 +105,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   readonly grant: number;
   readonly deliveries: number;
   readonly #held: HeldJob;
-  readonly #place: JobPlace;
+  readonly #origin: JobOrigin;
   readonly #holder: JobHolder;
   #steps: JobSteps | undefined;
   #waits: JobWaits | undefined;
@@ -115,7 +115,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   /** Whether a worker ends the attempt when the handler ends. In a loop over jobs(), nothing marks that moment. */
   hasHandler = false;
 
-  constructor(record: LogRecord<V, K>, held: HeldJob, place: JobPlace, holder: JobHolder) {
+  constructor(record: LogRecord<V, K>, held: HeldJob, origin: JobOrigin, holder: JobHolder) {
     this.topic = record.topic;
     this.partition = record.partition;
     this.offset = record.offset;
@@ -127,7 +127,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     this.grant = held.grant;
     this.deliveries = held.deliveries;
     this.#held = held;
-    this.#place = place;
+    this.#origin = origin;
     this.#holder = holder;
   }
 
@@ -136,7 +136,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get eventId(): string {
-    return eventIdOf(this, this.#held.source, this.#place.host.pool.clusterId);
+    return eventIdOf(this, this.#held.source, this.#origin.host.pool.clusterId);
   }
 
   /** The value as it is stored, before the codec decoded it. Webhooks send it. */
@@ -175,7 +175,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   async #resultOf<T>(checked: () => WaitCall, races: ReadonlySet<unknown>): Promise<T> {
     const call = checked();
     const attempt = this.#ownAttempt;
-    const waits = this.#waits ?? new JobWaits(this.#ownSteps, this.#place.host.platform.timers, () => this.#clusterMs);
+    const waits = this.#waits ?? new JobWaits(this.#ownSteps, this.#origin.host.platform.timers, () => this.#clusterMs);
     this.#waits = waits;
     try {
       return (await attempt.waitFor({ ...call, races }, () => waits.lookUp(call))) as T;
@@ -220,17 +220,17 @@ export class ClientJob<V, K> implements Job<V, K> {
     const hasOwnId = this.id === jobIdOf({ offset: this.offset, headers: [] }, this.#held.source);
     const isUntilAnswered = hasOwnId && reason.length <= REASON_CHARS_MAX;
     const leftMs = Math.max(1, dueMs - this.#clusterMs);
-    const [delayMs, timeoutMs] = [Math.min(leftMs, LOOK_AGAIN_MS), Number.isFinite(leftMs) ? leftMs : undefined];
+    const [delayMs, timeoutMs] = [Math.min(leftMs, RECHECK_MS), Number.isFinite(leftMs) ? leftMs : undefined];
     return this.#holder.settle(this.#held, { how: 'return', delayMs, reason, isUntilAnswered, timeoutMs });
   }
 
   /** The cluster's time, in ms since the epoch. Deadlines use it, because the clocks of workers may differ. */
   get #clusterMs(): number {
-    return Math.floor(this.#place.host.platform.clock.monotonicMs() + this.#held.clockOffsetMs);
+    return Math.floor(this.#origin.host.platform.clock.monotonicMs() + this.#held.clockOffsetMs);
   }
 
   get #ownSteps(): JobSteps {
-    this.#steps ??= stepsOf(this.#place.host, this);
+    this.#steps ??= stepsOf(this.#origin.host, this);
     return this.#steps;
   }
 
@@ -305,14 +305,14 @@ export class ClientJob<V, K> implements Job<V, K> {
       timer?.cancel();
       if (!this.isSettled && !this.isLost) settle();
     };
-    const timer = this.hasHandler ? undefined : this.#place.host.platform.timers.after(LOOP_STEPS_MS, finish);
+    const timer = this.hasHandler ? undefined : this.#origin.host.platform.timers.after(LOOP_STEPS_MS, finish);
     void attempt.close().then(finish);
     if (attempt.isIdle || this.signal.aborted) finish();
     else onAbort(this.signal, finish);
   }
 
   get queue(): string {
-    return this.#place.queue;
+    return this.#origin.queue;
   }
 
   get heldUntilMs(): number {
@@ -321,7 +321,7 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   /** Checks the lease. @throws LogError NOT_HELD if another worker may have the job. */
   expectHeld(): void {
-    const nowMs = this.#place.host.platform.clock.monotonicMs();
+    const nowMs = this.#origin.host.platform.clock.monotonicMs();
     if (!this.isSettled && this.heldUntilMs > nowMs) return;
     // The job is marked as lost, so that the error does not count as a failure of its handler.
     this.lose();

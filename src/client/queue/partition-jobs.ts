@@ -31,7 +31,7 @@ export interface PartitionEvents {
 
 export interface Ask {
   /** How many jobs to take. */
-  readonly places: number;
+  readonly slots: number;
   /** How many of those jobs are prefetched, without a free handler. */
   readonly ahead: number;
   /** Whether to long-poll for jobs. A request that settles jobs never does. */
@@ -48,7 +48,7 @@ interface Pending {
 /** A request in flight. */
 interface Asked {
   /** The slots that its jobs will need. */
-  readonly places: number;
+  readonly slots: number;
   readonly sentMs: number;
   /** Whether the request is a long poll, which reserves no slots. */
   readonly isWaiting: boolean;
@@ -150,8 +150,8 @@ export class PartitionJobs implements JobHolder {
   /** The slots that are reserved by requests in flight that were sent since `sinceMs`. */
   reservedSince(sinceMs: number): number {
     let reserved = 0;
-    for (const { places, sentMs, isWaiting } of this.#inFlight.values()) {
-      if (!isWaiting && sentMs >= sinceMs) reserved += places;
+    for (const { slots, sentMs, isWaiting } of this.#inFlight.values()) {
+      if (!isWaiting && sentMs >= sinceMs) reserved += slots;
     }
     return reserved;
   }
@@ -211,7 +211,7 @@ export class PartitionJobs implements JobHolder {
   }
 
   /** Sends the pending settlements, and takes new jobs. */
-  async ask({ places, ahead, waits }: Ask): Promise<void> {
+  async ask({ slots, ahead, waits }: Ask): Promise<void> {
     const [pending, left] = this.#settling.length > 0 ? [[], this.#pending] : splitBySize(this.#pending);
     this.#pending = left;
     if (pending.length > 0) this.#settling = pending;
@@ -219,16 +219,16 @@ export class PartitionJobs implements JobHolder {
     const request = this.#lastRequest;
     const sentMs = this.#host.platform.clock.monotonicMs();
     const isWaiting = waits && pending.length === 0;
-    this.#inFlight.set(request, { places, sentMs, isWaiting });
-    if (places > 0) this.#askedMs = sentMs;
+    this.#inFlight.set(request, { slots, sentMs, isWaiting });
+    if (slots > 0) this.#askedMs = sentMs;
     this.#isRenewalDue = false;
     const waitMs = isWaiting ? Math.min(WAIT_MS, Math.floor(this.#holdMs / REQUESTS_PER_SESSION)) : 0;
     try {
       const settle = pending.map(({ settlement }) => settlement);
       const held = this.#heldRanges(pending);
-      const answer = await this.#take({ held, settle, recordsMax: places, ahead, waitMs, isLeaving: false });
+      const answer = await this.#take({ held, settle, recordsMax: slots, ahead, waitMs, isLeaving: false });
       const isInTime = this.#answered(sentMs, answer.holdMs);
-      if (places > 0 && request === this.#lastRequest) this.#hadJobs = answer.jobs.length > 0;
+      if (slots > 0 && request === this.#lastRequest) this.#hadJobs = answer.jobs.length > 0;
       this.#settled(pending, answer.notHeld);
       // The jobs in a late response may belong to another worker by now. Those that are still leased here are resent.
       if (isInTime) this.#received(answer.jobs);

@@ -72,7 +72,7 @@ export class PrioritizedJobs<V, K> {
   /** The queue that has ended, or whose job can start now. */
   get #ready(): Lane<V, K> | undefined {
     const over = this.#lanes.find(({ jobs }) => jobs.isOver);
-    if (over !== undefined || this.#taker.places() <= 0) return over;
+    if (over !== undefined || this.#taker.freeSlots() <= 0) return over;
     const ready = this.#lanes.filter(({ jobs }) => jobs.hasBuffered);
     return ready.find(({ credit }) => credit >= JOBS_PER_TURN) ?? ready[0];
   }

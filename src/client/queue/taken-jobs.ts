@@ -22,7 +22,7 @@ import { PartitionJobs } from './partition-jobs.ts';
 
 export interface Taker {
   /** The free slots: how many jobs the application can start now. */
-  places(): number;
+  freeSlots(): number;
   /** How many jobs may be prefetched for the slots that become free during a request. */
   ahead(): number;
   /** Called when prefetched jobs have waited too long. */
@@ -88,7 +88,7 @@ export class TakenJobs<V, K> {
   #openTimer: TimerHandle | undefined;
   /** The monotonic time since which no slot has been free. */
   #busySinceMs: number | undefined;
-  #troubleSinceMs: number | undefined;
+  #failingSinceMs: number | undefined;
   #failure: LogError | undefined;
   #ending: Ending | undefined;
   readonly #offEnding: (() => void)[] = [];
@@ -128,14 +128,14 @@ export class TakenJobs<V, K> {
 
   /** Whether a request is likely to get jobs. That is assumed until the cluster responds, but not during an outage. */
   get mayHaveJobs(): boolean {
-    if (this.#partitions.length === 0) return this.#troubleSinceMs === undefined;
+    if (this.#partitions.length === 0) return this.#failingSinceMs === undefined;
     const sinceMs = this.#host.platform.clock.monotonicMs() - SILENT_MS;
     return this.#partitions.some((partition) => partition.hadJobs && partition.isResponsive(sinceMs));
   }
 
   /** Returns the next job once a slot is free, or undefined at the end. @throws LogError if the worker has failed. */
   async next(): Promise<ClientJob<V, K> | undefined> {
-    const isReady = (): boolean => this.#isOver || (this.#waiting.length > 0 && this.#taker.places() > 0);
+    const isReady = (): boolean => this.#isOver || (this.#waiting.length > 0 && this.#taker.freeSlots() > 0);
     for (;;) {
       if (!isReady()) await this.#changes.until(isReady);
       if (this.#failure !== undefined) throw this.#failure;
@@ -244,7 +244,7 @@ export class TakenJobs<V, K> {
       const jobs: PartitionJobs = new PartitionJobs(this.#host, ref, this.#ref.queue, this.#worker, {
         onAnswer: () => {
           this.#hasWorked = true;
-          this.#troubleSinceMs = undefined;
+          this.#failingSinceMs = undefined;
         },
         onJobs: (held) => {
           for (const job of held) void this.#receive(jobs, job);
@@ -269,8 +269,8 @@ export class TakenJobs<V, K> {
     if (this.#isOver) return;
     const { platform, settings, hub } = this.#host;
     const nowMs = platform.clock.monotonicMs();
-    this.#troubleSinceMs ??= nowMs;
-    const waitedMs = nowMs - this.#troubleSinceMs;
+    this.#failingSinceMs ??= nowMs;
+    const waitedMs = nowMs - this.#failingSinceMs;
     const isGone = GONE_CODES.has(error.code);
     const mayComeBack = isGone ? this.#hasWorked && waitedMs < GONE_MS : error.retriable;
     if (!settings.retries || !mayComeBack) {
@@ -302,8 +302,8 @@ export class TakenJobs<V, K> {
     // The application may have settled jobs in its own loop.
     this.#changes.notify();
     const nowMs = this.#host.platform.clock.monotonicMs();
-    const places = this.#isOver ? 0 : this.#taker.places();
-    const room = this.#isOver ? 0 : places + this.#taker.ahead();
+    const freeSlots = this.#isOver ? 0 : this.#taker.freeSlots();
+    const room = this.#isOver ? 0 : freeSlots + this.#taker.ahead();
     // A long poll reserves no slots, so it may have brought more jobs than fit.
     if (this.#hasNew) this.#handBack(this.#waiting.splice(Math.max(0, room)));
     this.#hasNew = false;
@@ -314,14 +314,14 @@ export class TakenJobs<V, K> {
     if (able.length === 0) return;
     const reserved = this.#partitions.reduce((sum, each) => sum + each.reservedSince(nowMs - RESERVED_MS), 0);
     let free = Math.max(0, wanted - this.#waiting.length - this.#converting - reserved);
-    let ahead = Math.min(free, Math.max(0, wanted - places));
+    let ahead = Math.min(free, Math.max(0, wanted - freeSlots));
     const isDue = (partition: PartitionJobs): boolean => this.#isDue(partition, nowMs);
     const settling = able.filter(({ mustSend }) => mustSend);
     const busy = able.filter((each) => each.hadJobs && !each.mustSend);
     if (settling.length === 0 && busy.length <= 1 && reserved === 0) {
       // Other queues wait to learn whether this one is empty, which a long poll would not tell.
       const waits = ({ hadJobs }: PartitionJobs): boolean => this.#sharing === undefined || !hadJobs;
-      if (free > 0) for (const each of able) void each.ask({ places: free, ahead, waits: waits(each) });
+      if (free > 0) for (const each of able) void each.ask({ slots: free, ahead, waits: waits(each) });
       return;
     }
     // Partitions that are due for a poll come first, then those that must send a request anyway.
@@ -333,7 +333,7 @@ export class TakenJobs<V, K> {
       const early = Math.floor(ahead / (chosen.length - at));
       free -= count;
       ahead -= early;
-      if (count > 0 || partition.mustSend) void partition.ask({ places: count, ahead: early, waits: false });
+      if (count > 0 || partition.mustSend) void partition.ask({ slots: count, ahead: early, waits: false });
     }
   }
 
@@ -346,7 +346,7 @@ export class TakenJobs<V, K> {
     const nowMs = this.#host.platform.clock.monotonicMs();
     const waiting = this.#partitions.filter(({ isWaiting }) => isWaiting);
     const busyMs = nowMs - (this.#busySinceMs ?? Number.POSITIVE_INFINITY);
-    if (busyMs >= BUSY_MS) for (const partition of waiting) void partition.ask({ places: 0, ahead: 0, waits: false });
+    if (busyMs >= BUSY_MS) for (const partition of waiting) void partition.ask({ slots: 0, ahead: 0, waits: false });
     // An idle worker, with a long poll on every partition, has nothing to do.
     else if (waiting.length < this.#partitions.length) this.#schedule();
     if (this.#sharing === undefined) return;

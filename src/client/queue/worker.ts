@@ -57,7 +57,7 @@ export class JobLoop<V, K> implements OpenSubscription {
   readonly #jobs: TakenJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
   readonly #pace = new Pace();
-  readonly #inHand = new Set<ClientJob<V, K>>();
+  readonly #inFlight = new Set<ClientJob<V, K>>();
   /** Whether the application is waiting for the next job. */
   #isWaiting = false;
   #givenMs: number | undefined;
@@ -76,11 +76,11 @@ export class JobLoop<V, K> implements OpenSubscription {
   constructor(host: StreamHost, ref: QueueRef<V, K>, { inHand, signal }: LoopOptions) {
     this.#host = host;
     // This runs for each job, so the jobs in flight are recounted only when no slot seems to be free.
-    const hasPlace = (): boolean => this.#inHand.size < inHand || this.#countInHand() < inHand;
-    const places = (): number => (this.#isWaiting && hasPlace() ? 1 : 0);
+    const hasFreeSlot = (): boolean => this.#inFlight.size < inHand || this.#countInFlight() < inHand;
+    const freeSlots = (): number => (this.#isWaiting && hasFreeSlot() ? 1 : 0);
     this.#jobs = new TakenJobs(host, ref, {
-      places,
-      ahead: () => Math.min(this.#pace.ahead(1, inHand), inHand - this.#countInHand() - places()),
+      freeSlots,
+      ahead: () => Math.min(this.#pace.ahead(1, inHand), inHand - this.#countInFlight() - freeSlots()),
       onLate: () => this.#pace.pause(),
     });
     host.onSubscriptionOpened(this);
@@ -98,7 +98,7 @@ export class JobLoop<V, K> implements OpenSubscription {
     const job = await this.#jobs.next();
     this.#isWaiting = false;
     this.#givenMs = clock.monotonicMs();
-    if (job !== undefined) this.#inHand.add(job);
+    if (job !== undefined) this.#inFlight.add(job);
     this.#current = job;
     return job;
   }
@@ -107,7 +107,7 @@ export class JobLoop<V, K> implements OpenSubscription {
   async leave(): Promise<void> {
     this.#isLeft = true;
     const ended = this.drain();
-    if (this.#countInHand() === 0) return await ended;
+    if (this.#countInFlight() === 0) return await ended;
     this.#endGraceAfter(HOLDS_AFTER_LOOP * this.#jobs.holdMs, () => true);
   }
 
@@ -116,7 +116,7 @@ export class JobLoop<V, K> implements OpenSubscription {
       this.#ending = ending;
       this.#jobs.limit(ending);
     }
-    if (this.#ending !== undefined && this.#isLeft && this.#countInHand() > 0) {
+    if (this.#ending !== undefined && this.#isLeft && this.#countInFlight() > 0) {
       const { hasLimit } = this.#ending;
       this.#endGraceAfter(ABANDONED_DRAIN_MS, () => !hasLimit() && this.#isAbandoned);
     }
@@ -141,7 +141,7 @@ export class JobLoop<V, K> implements OpenSubscription {
   async #end(): Promise<void> {
     this.#jobs.end();
     try {
-      await this.#jobs.until(() => this.#isGraceOver || this.#jobs.isTimeOver || this.#countInHand() === 0);
+      await this.#jobs.until(() => this.#isGraceOver || this.#jobs.isTimeOver || this.#countInFlight() === 0);
       await this.#jobs.leave();
     } finally {
       for (const grace of this.#graces) grace.cancel();
@@ -163,9 +163,9 @@ export class JobLoop<V, K> implements OpenSubscription {
     this.#graces.push(this.#host.platform.timers.after(ms, end));
   }
 
-  #countInHand(): number {
-    for (const job of this.#inHand) if (job.isSettled || job.isLost) this.#inHand.delete(job);
-    return this.#inHand.size;
+  #countInFlight(): number {
+    for (const job of this.#inFlight) if (job.isSettled || job.isLost) this.#inFlight.delete(job);
+    return this.#inFlight.size;
   }
 }
 
@@ -185,7 +185,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     this.#options = options;
     const { concurrency, strict, signal } = options;
     const taker: Taker = {
-      places: () => concurrency - this.#running,
+      freeSlots: () => concurrency - this.#running,
       ahead: () => this.#pace.ahead(concurrency, Math.max(2, concurrency)),
       onLate: () => this.#pace.pause(),
     };

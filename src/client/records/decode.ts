@@ -18,7 +18,7 @@ export interface RecordBatch<V, K = Uint8Array> {
   readonly token: string | undefined;
 }
 
-interface Place {
+interface ReadScope {
   readonly topicId: number;
   readonly partition: number;
   /** Records at or after it are omitted. */
@@ -31,20 +31,20 @@ interface Place {
  * The records from the batch's fromOffset to the end. Markers of streams are left out, unless one stream is read.
  * @throws LogError INVALID
  */
-export function decodeNew(batch: ReceivedBatch, place: Pick<Place, 'endOffset' | 'stream'>): DecodedRecord[] {
-  return new NewRecords(batch, place).next();
+export function decodeNew(batch: ReceivedBatch, scope: Pick<ReadScope, 'endOffset' | 'stream'>): DecodedRecord[] {
+  return new NewRecords(batch, scope).next();
 }
 
 /** Decodes the same records in chunks: thousands of small records at once would survive a garbage collection. */
 export class NewRecords {
   readonly #decoder: RecordDecoder;
-  readonly #place: Pick<Place, 'endOffset' | 'stream'>;
+  readonly #scope: Pick<ReadScope, 'endOffset' | 'stream'>;
   readonly #nextOffset: number;
 
   /** @throws LogError INVALID */
-  constructor(batch: ReceivedBatch, place: Pick<Place, 'endOffset' | 'stream'>) {
+  constructor(batch: ReceivedBatch, scope: Pick<ReadScope, 'endOffset' | 'stream'>) {
     this.#decoder = new RecordDecoder(batch.bytes, batch.fromOffset);
-    this.#place = place;
+    this.#scope = scope;
     this.#nextOffset = batch.nextOffset;
   }
 
@@ -53,7 +53,7 @@ export class NewRecords {
    * @throws LogError INVALID
    */
   next(max: number = Number.POSITIVE_INFINITY): DecodedRecord[] {
-    const { endOffset = this.#nextOffset, stream } = this.#place;
+    const { endOffset = this.#nextOffset, stream } = this.#scope;
     for (;;) {
       const all = this.#decoder.next(max);
       const hasMarkers = stream === undefined && all.some((record) => markerOf(record) !== undefined);
@@ -69,12 +69,12 @@ export class NewRecords {
 
 export function decodeBatch<V, K>(
   batch: ReceivedBatch,
-  place: Place,
+  scope: ReadScope,
   topic: string,
   codec: Decoder<V, K>,
 ): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
-  const { topicId, partition, endOffset = batch.nextOffset } = place;
-  const decoded = decodeNew(batch, place);
+  const { topicId, partition, endOffset = batch.nextOffset } = scope;
+  const decoded = decodeNew(batch, scope);
   const last = decoded.at(-1);
   const batchOf = (records: readonly LogRecord<V, K>[]): RecordBatch<V, K> => ({
     topic,
@@ -134,12 +134,12 @@ export function decodeRecord<V, K>(
 }
 
 function notRead(
-  place: { readonly topic: string; readonly partition: number; readonly offset: number },
+  position: { readonly topic: string; readonly partition: number; readonly offset: number },
   { contentType }: Pick<Decoder<unknown>, 'contentType'>,
   cause: unknown,
 ): LogError {
   // A schema's messages are meant for people; errors of other codecs may quote the value.
   const why = cause instanceof SchemaError ? `: ${cause.message}` : '.';
-  const what = `The codec (${contentType}) could not read ${place.topic}/${place.partition} at ${place.offset}${why}`;
-  return new LogError('INVALID', what, { details: place, cause });
+  const what = `The codec (${contentType}) could not read ${position.topic}/${position.partition} at ${position.offset}${why}`;
+  return new LogError('INVALID', what, { details: position, cause });
 }

@@ -111,7 +111,7 @@ export function encodeInto<V, K>(
   if (typeof record !== 'object' || record === null) {
     throw new LogError('INVALID', `A record is an object such as { value }, not ${typeNameOf(record)}.`);
   }
-  checkMembers(record);
+  checkFields(record);
   encodeContent(scratch, record, codec);
   const { headers } = record;
   const own = headers === undefined || headers === null ? NO_HEADERS : encodeHeaders(headers);
@@ -168,7 +168,7 @@ function notEncoded({ contentType }: Pick<Encoder<unknown>, 'contentType'>, caus
  * Refuses unknown fields, because a misspelt one would be lost. Those of a record that was read are allowed, so that
  * it can be appended again. A switch is three times as fast as a lookup.
  */
-function checkMembers(record: object): void {
+function checkFields(record: object): void {
   for (const name in record) {
     switch (name) {
       case 'value':

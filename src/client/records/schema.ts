@@ -38,8 +38,8 @@ export class SchemaError extends Error {
 
   constructor(issues: readonly SchemaIssue[], what = 'the value does not fit its schema') {
     const texts = issues.slice(0, SHOWN_ISSUES).map(({ path = [], message }) => {
-      const place = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
-      return place === '' ? message : `${place}: ${message}`;
+      const field = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
+      return field === '' ? message : `${field}: ${message}`;
     });
     const more = issues.length > SHOWN_ISSUES ? ` and ${issues.length - SHOWN_ISSUES} more` : '';
     super(`${what}: ${texts.join('; ').slice(0, SHOWN_CHARS)}${more}`);

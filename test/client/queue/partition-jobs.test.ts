@@ -43,7 +43,7 @@ async function withRequest(): Promise<Setup> {
   const received: HeldJob[] = [];
   const ref = { topic: 'orders', topicId: 1, partition: 0 };
   const ask = (): void => {
-    if (jobs.mayAsk) void jobs.ask({ places: 1, ahead: 0, waits: true });
+    if (jobs.mayAsk) void jobs.ask({ slots: 1, ahead: 0, waits: true });
   };
   const jobs: PartitionJobs = new PartitionJobs(host, ref, 'mails', 'ab'.repeat(16), {
     onAnswer: () => undefined,
