@@ -85,7 +85,7 @@ function parsed(text: string, server: string): URL {
 function notAnAddress(server: string, cause?: unknown): LogError {
   if (/[@?#]/.test(server)) {
     // The error omits the address and the cause, which may contain a secret.
-    const message = 'A server address must have no user, password or query: use the option auth.token.';
+    const message = 'A server address must have no user, password or query: use auth.token.';
     return new LogError('INVALID', message);
   }
   return new LogError('INVALID', `"${server}" is not the address of a server (host:port, https:// or http://).`, {

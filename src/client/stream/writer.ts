@@ -60,7 +60,7 @@ export class WriterOfStream<V, R> implements StreamWriter<V> {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#isClosing) throw new LogError('CLOSED', 'This writer was closed.', { outcome: 'none' });
     if (this.#waiting.length >= WAITING_MAX) {
-      throw new LogError('OVERLOADED', `${WAITING_MAX} values are buffered already: await flush() more often.`);
+      throw new LogError('OVERLOADED', `${WAITING_MAX} values are buffered: await flush() more often.`);
     }
     this.#waiting.push(this.#stream.encode(value));
     this.#timer ??= this.#timers.after(this.#lingerMs, () => {
