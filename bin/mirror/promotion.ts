@@ -45,7 +45,7 @@ export interface PromotedPartition {
   readonly copied: number;
   /** The timestamp of the last one, in ms since the epoch. */
   readonly timestampMs: number | undefined;
-  /** The tail that the source last reported. Undefined: it never did. */
+  /** The tail that the source last reported; undefined if it never did. */
   readonly sourceTail: number | undefined;
 }
 
@@ -321,7 +321,7 @@ class Promotion {
   }
 }
 
-/** The timestamp of the record just below an offset. Undefined: there is none. */
+/** The timestamp of the record just below an offset; undefined if there is none. */
 async function timestampBefore(
   client: Client,
   name: string,

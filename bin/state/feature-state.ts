@@ -9,7 +9,7 @@ import type { Lookups } from './lookups.ts';
 /** State that could not be read. */
 export interface Gap {
   readonly feature: string;
-  /** Undefined if any topic may be affected. */
+  /** The affected topic; undefined if any topic may be affected. */
   readonly topic: string | undefined;
   /** A description for the operator. */
   readonly what: string;

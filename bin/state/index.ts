@@ -57,7 +57,7 @@ export interface ExportOptions {
   readonly client: Client;
   /** The names of the topics. SCHEDULES_TOPIC stands for the schedules. */
   readonly topics: readonly string[];
-  /** Asked only for immutable items. If it returns true, the item's value is undefined. */
+  /** Whether the caller already has an immutable item. If so, the item is exported with an undefined value. */
   isKnown?(id: ItemId): boolean;
   readonly withoutMajority?: boolean;
 }
