@@ -1,6 +1,6 @@
 /**
  * Measures the minimum time of one small append through three nodes in plain Node.js: the same number of bytes takes
- * the same way (client, leader, two followers, with a durable write on each, and a response after a majority), but
+ * the same path (client, leader, two followers, with a durable write on each, and a response after a majority), but
  * without protocol, checks and Raft.
  */
 import { once } from 'node:events';

@@ -57,6 +57,6 @@ function run(act: Behavior): void {
   });
 }
 
-// Spread, or all of them would act in the same moment.
+// The starts are staggered, or all clients would act at the same moment.
 for (let at = 0; at < count; at += 1) setTimeout(run, (at * PAUSE_MS) / count, KINDS[at % KINDS.length]!);
 process.once('disconnect', () => process.exit());

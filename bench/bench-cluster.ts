@@ -16,9 +16,9 @@ const POLL_MS = 5;
 export interface BenchClusterOptions {
   readonly nodes: number;
   readonly flags?: readonly string[];
-  /** Of the folder with its data, if a bench has several clusters. */
+  /** The name of the cluster's data folder, if a bench has several clusters. */
   readonly name?: string;
-  /** Both ports use TLS. The bench itself makes its HTTP requests without. */
+  /** Whether both ports use TLS. The bench's own HTTP requests still use plaintext. */
   readonly isSecure?: boolean;
   /** Client ports, then peer ports. Default: free ports. */
   readonly ports?: readonly number[];
@@ -36,7 +36,7 @@ export interface Look {
 
 export class BenchCluster {
   readonly nodes: readonly BenchNode[];
-  /** The authority of its certificates, as PEM text; undefined without TLS. */
+  /** The certificate of the cluster's CA, as PEM text; undefined without TLS. */
   readonly ca: string | undefined;
   readonly #peers: string;
 
@@ -73,7 +73,7 @@ export class BenchCluster {
     return cluster;
   }
 
-  /** Starts an empty node that knows the members. It is not in `nodes`, and no member until somebody adds it. */
+  /** Starts an empty node that knows the members. It is not in `nodes`, and is not a member until it is added. */
   async startNewcomer(context: BenchContext, id: string): Promise<{ readonly peerAddress: string }> {
     const [clientPort, peerPort] = (await freePorts(2)) as [number, number];
     const peerAddress = `127.0.0.1:${peerPort}`;

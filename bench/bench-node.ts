@@ -8,7 +8,7 @@ import { repositoryRoot } from './machine.ts';
 import { type ProcessSample, sampleProcess } from './process-use.ts';
 import { type Scrape, scrape } from './scrape.ts';
 
-/** As in `logdrive dev`. */
+/** The same environment as `logdrive dev` gives its nodes. */
 const ENVIRONMENT = { UV_THREADPOOL_SIZE: '12', MALLOC_ARENA_MAX: '1' };
 const LOG_CHARS_KEPT = 4_000;
 const DRAIN_MS_MAX = 20_000;
@@ -67,7 +67,7 @@ export class BenchNode {
         ? []
         : ['--cpu-prof', `--cpu-prof-dir=${profileDir}`, `--cpu-prof-name=${id}-${this.#lives}.cpuprofile`];
     const args = [
-      // As in `logdrive dev`.
+      // The semi-space size is the same as in `logdrive dev`.
       ...[
         '--max-semi-space-size=8',
         ...profileFlags,
@@ -85,7 +85,7 @@ export class BenchNode {
     ];
     const child = spawn(process.execPath, args, {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-      // In its own process group, so that Ctrl-C only reaches the bench, which then stops the node.
+      // The node has its own process group, so that Ctrl-C only reaches the bench, which then stops the node.
       detached: true,
       env: { ...ENVIRONMENT, ...process.env },
     });
@@ -95,7 +95,7 @@ export class BenchNode {
         this.#log = (this.#log + chunk.toString()).slice(-LOG_CHARS_KEPT);
       });
     }
-    // Not checked over HTTP, because another process could use the port.
+    // Readiness is not checked over HTTP, because another process could use the port.
     this.#saidReady = new Promise((resolve) => {
       child.on('message', (message: { readonly kind: string }) => {
         if (message.kind === 'ready') resolve();

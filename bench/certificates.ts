@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { newAuthorities, createCertificates as writeCertificates } from '../bin/cert/authority-folder.ts';
 
 export interface BenchCertificates {
-  /** The authority, as PEM text. */
+  /** The CA certificate, as PEM text. */
   readonly ca: string;
   readonly flags: readonly string[];
 }

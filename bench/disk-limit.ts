@@ -24,7 +24,7 @@ export interface FlushLoop {
 export interface FlushLoopResult {
   /** Duration of one durable write. */
   readonly milliseconds: Distribution;
-  /** All writers together. */
+  /** The throughput of all writers together. */
   readonly bytesPerSecond: number;
 }
 

@@ -50,7 +50,7 @@ export function fileSystemOf(dir: string, mountsFile = '/proc/self/mounts'): str
     const [, rawPoint = '', type = ''] = line.split(' ');
     const point = rawPoint.replaceAll('\\040', ' ');
     const holds = point === '/' || path === point || path.startsWith(point + sep);
-    // A later mount covers an earlier one at the same place.
+    // A later mount covers an earlier one at the same mount point.
     if (type !== '' && holds && point.length >= best.point.length) best = { point, type };
   }
   return best.type;

@@ -47,7 +47,7 @@ export class ProcessGroup {
     return this.#child?.pid;
   }
 
-  /** Process group id. */
+  /** Samples the resources of all processes in the group. */
   sample(): Promise<ProcessSample> {
     const pid = this.#child?.pid;
     if (pid === undefined) throw new Error(`${this.name} is not running`);
@@ -66,7 +66,8 @@ export class ProcessGroup {
       stdio: ['ignore', 'pipe', 'pipe'],
       cwd,
       env: { ...process.env, ...env },
-      // In its own process group, so that Ctrl-C does not reach it, and its child processes can be killed with it.
+      // The program has its own process group, so that Ctrl-C does not reach it, and its child processes can be killed
+      // with it.
       detached: true,
     });
     this.#child = child;

@@ -48,11 +48,11 @@ export interface ProcessUse {
   /** User and system time. */
   readonly cpuSeconds: number;
   readonly elapsedSeconds: number;
-  /** At the end. */
+  /** The resident memory at the second sample. */
   readonly rssBytes: number;
-  /** Maximum since the start of the process. */
+  /** The peak resident memory since the start of the process. */
   readonly rssBytesPeak: number;
-  /** Only for nodes. */
+  /** The flush statistics, which only nodes have. */
   readonly flushes?: FlushUse;
 }
 
@@ -72,7 +72,7 @@ export interface DiskLimit {
   readonly method: string;
   readonly flush4KiBMsP50: number;
   readonly flush4KiBMsP99: number;
-  /** One writer, 1 MiB per flush. */
+  /** The throughput of one writer at 1 MiB per flush. */
   readonly bytesPerSecond: number;
 }
 
@@ -90,7 +90,7 @@ export interface Ratio {
   /** Median of logdrive / peer over all pairs. */
   readonly ratio: number;
   readonly ratios: readonly number[];
-  /** Minimum or maximum, depending on `better`. */
+  /** The minimum or maximum ratio, depending on `better`. */
   readonly target?: number;
 }
 

@@ -263,7 +263,8 @@ async function measure(
   flags: Flags,
   cleanup: Cleanup,
 ): Promise<Result> {
-  // Both without an await in between, so that a signal cannot leave the directory behind.
+  // The directory is created and registered without an await in between, so that a signal cannot leave the directory
+  // behind.
   const dir = mkdtempSync(join(flags.dir, 'logdrive-bench-'));
   cleanup.defer(dir, () => removeDir(dir));
   const profileDir = flags.profile ? join(flags.out, 'profiles', scenario.name) : undefined;

@@ -35,11 +35,11 @@ function join(client: Client, at: number): GroupSubscription<Uint8Array> {
     group,
     sessionMs,
     onGained: (partitions) => {
-      // After the subscription has started to read them.
+      // The check is deferred until the subscription has started to read the partitions.
       setImmediate(() => {
         subscription.caughtUp().then(
           () => report({ kind: 'reads', consumer, partitions }),
-          // They were lost before.
+          // The partitions were lost before the consumer caught up.
           () => undefined,
         );
       });

@@ -10,7 +10,7 @@ const TIMEOUT_MS = 60_000;
 
 export interface ConsumerProcess {
   send(command: ConsumersCommand): void;
-  /** With SIGKILL. */
+  /** Kills the process with SIGKILL. */
   kill(): Promise<void>;
 }
 

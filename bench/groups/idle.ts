@@ -8,7 +8,7 @@ import type { BenchContext } from '../scenario.ts';
 
 const TOPIC = 'idle-groups';
 const GROUPS_A_CONNECTION = 100;
-/** For background work after many changes, such as compiling and garbage collection. */
+/** The time to wait for background work after many changes, such as compilation and garbage collection. */
 const SETTLE_MS = 15_000;
 const TARGET_PERCENT = 1;
 const TARGET_GROUPS = 1_000;
@@ -45,7 +45,7 @@ export async function idleGroups(
   ];
 }
 
-/** Of each node. */
+/** The CPU use of each node, in percent of one core. */
 async function percentOfCore(cluster: BenchCluster, seconds: number): Promise<number[]> {
   await delay(SETTLE_MS);
   const before = await cluster.look();

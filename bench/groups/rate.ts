@@ -1,5 +1,5 @@
 /**
- * Reads a topic from the start to the tail without a group and in a group, in turn. The time begins with the first
+ * Reads a topic from the start to the tail without a group and in a group, alternately. The time begins with the first
  * record, so that joining the group is not part of it.
  */
 import type { Subscription } from '../../src/client/index.ts';
@@ -60,7 +60,7 @@ export async function rate(
   return figures;
 }
 
-/** @returns records a second. */
+/** @returns records per second. */
 async function readRecords(subscription: Subscription<Uint8Array>, records: number): Promise<number> {
   let begunMs = 0;
   let next = 0;

@@ -37,7 +37,7 @@ export async function rebalance(
     return tookMs;
   };
 
-  // All but one, which joins, leaves and is killed.
+  // All consumers but one stay in the group. That one joins, leaves and is killed.
   const others = consumers - 1;
   const processes: ConsumerProcess[] = [];
   for (let at = 0; at < PROCESSES; at++) {

@@ -7,7 +7,7 @@ import { type BenchContext, nameOfRepeat } from '../scenario.ts';
 import { type Distribution, distributionOf } from '../statistics.ts';
 
 const TOPIC = 'saves';
-/** Saves, and appends, of a repeat. */
+/** The number of saves, and of appends, per repeat. */
 const CALLS = 200;
 /** Each entry is stored by every node. */
 const TARGET_ENTRIES = 1;

@@ -1,4 +1,4 @@
-/** Renders stored results into the marked places of docs/performance.md. Whatever was not measured is left out. */
+/** Renders stored results into the marked sections of docs/performance.md. Whatever was not measured is left out. */
 import type { Machine } from '../machine.ts';
 import type { RatioName } from '../peers/peer.ts';
 import type { Ratio, Result } from '../result.ts';

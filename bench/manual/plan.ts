@@ -3,7 +3,7 @@
  * that the plan takes about 17 minutes on two cores without the long `failures` steps at its end.
  */
 
-/** The marked places in the page that hold figures of logdrive alone. */
+/** The marked sections of the page that hold figures of logdrive alone. */
 export const SECTIONS = ['log', 'jobs', 'scale', 'operations'] as const;
 
 /** The label of a row, and the names of the figures that it shows. */

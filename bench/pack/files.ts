@@ -5,11 +5,11 @@ import { median } from '../statistics.ts';
 
 const MB = 1_000_000;
 const READ_BYTES = 1024 * 1024;
-/** More than two blocks, so that no lookup finds one of the previous lookup in the cache. */
+/** The distance exceeds two blocks, so that no lookup finds one of the previous lookup in the cache. */
 const LOOKUP_DISTANCE_BYTES = 200_000;
 
 export interface Reads {
-  /** Processor time. */
+  /** The processor time of a sequential read. */
   readonly inOrderMsPerMb: number;
   /** Median time of a lookup by offset, from the page cache. */
   readonly oneRecordMs: number;
@@ -17,7 +17,7 @@ export interface Reads {
 
 export interface PackedLog {
   readonly factor: number;
-  /** Processor time, including the read-back. */
+  /** The processor time of packing, including the read-back. */
   readonly packMsPerMb: number;
   readonly plain: Reads;
   readonly packed: Reads;

@@ -80,7 +80,7 @@ const STEPS: readonly Step[] = [
         join(tools.npmDir, 'package.json'),
         JSON.stringify({ private: true, dependencies: PACKAGES }, undefined, 2),
       );
-      // Without install scripts of the packages.
+      // The install scripts of the packages are not run.
       await command('npm', ['install', '--ignore-scripts', '--no-audit', '--no-fund'], tools.npmDir);
     },
   },

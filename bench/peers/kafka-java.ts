@@ -21,7 +21,7 @@ export async function openKafkaJava(settings: KafkaSettings, tools: PeersDir): P
   const servers = settings.brokers.join(',');
   const java = (args: readonly string[]): Promise<string> =>
     outputOf('java', ['-cp', join(settings.jarsDir, '*'), '-Xmx512M', ...args]);
-  /** By record size. */
+  /** The records per second of the previous run, by record size. */
   const perSecond = new Map<number, number>();
   return {
     createTopic: (topic) => library.createTopic(topic),

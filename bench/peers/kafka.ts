@@ -14,7 +14,7 @@ import { startServers } from './servers.ts';
 
 const NODES = 3;
 const READY_MS_MAX = 120_000;
-/** As in the start script of Kafka. */
+/** The same JVM options as in Kafka's start script. */
 const JVM = [
   ...['-Xmx1G', '-Xms1G', '-server', '-XX:+UseG1GC', '-XX:MaxGCPauseMillis=20'],
   ...['-XX:InitiatingHeapOccupancyPercent=35', '-Djava.awt.headless=true'],
@@ -151,7 +151,7 @@ function properties(at: number, { brokerPorts, controllerPorts, dataDir }: NodeP
     // Disables delays that are intended for large installations.
     'group.initial.rebalance.delay.ms=0',
     'log.segment.delete.delay.ms=1000',
-    // For the newer group protocol, in which the brokers set the times of all consumers.
+    // These settings are for the newer group protocol, in which the brokers set the times of all consumers.
     `group.consumer.min.session.timeout.ms=${KAFKA_SESSION_MS}`,
     `group.consumer.session.timeout.ms=${KAFKA_SESSION_MS}`,
     `group.consumer.min.heartbeat.interval.ms=${HEARTBEAT_MS}`,

@@ -69,7 +69,7 @@ export async function openKafkajs({ brokers }: KafkaSettings, tools: PeersDir): 
   const admin = kafka.admin();
   await admin.connect();
   let groups = 0;
-  /** Of appendToEach(). */
+  /** The producer that appendToEach() uses. */
   let eachProducer: Promise<Producer> | undefined;
   const openProducer = async (): Promise<Producer> => {
     const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });

@@ -10,7 +10,7 @@ const PUBLISHES_IN_FLIGHT = 1_000;
  * Fast ingest: messages per acknowledgement, and number of such windows in flight. These values gave the best results.
  */
 const FAST = { ackInterval: 2_000, maxOutstandingAcks: 3 };
-/** Messages added in one turn of the event loop. The library sends them together, which is four times as fast. */
+/** Messages added in one event-loop tick. The library sends them together, which is four times as fast. */
 const FAST_A_TURN = 500;
 const READ_AHEAD = 10_000;
 const REQUEST_MS_MAX = 5_000;

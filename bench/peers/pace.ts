@@ -36,7 +36,7 @@ export async function inLanes(
     const loop = async (): Promise<void> => {
       while (isTimeLeft()) {
         const records = await send(begun++);
-        // Must be after the await, because other loops change the counter.
+        // The addition must come after the await, because other loops change the counter.
         acked += records;
       }
     };

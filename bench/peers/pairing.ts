@@ -80,7 +80,7 @@ export class Pairing {
     }
   }
 
-  /** Processes of the other system's clients and of logdrive. */
+  /** The figures of logdrive and of each client of the other system. */
   figures(): Figure[] {
     return [this.#ours, ...this.#theirs].flatMap(({ system, spec, samples }) =>
       [...samples].map(([name, values]) =>

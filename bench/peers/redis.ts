@@ -11,7 +11,7 @@ import { missingOnPath, onPath, type PeersDir } from './peers-dir.ts';
 import { startServers, versionOf } from './servers.ts';
 
 const READY_MS_MAX = 20_000;
-/** Commands in flight on one connection. The library sends those of one turn together. */
+/** Commands in flight on one connection. The library sends those of one event-loop tick together. */
 const COMMANDS_IN_FLIGHT = 1_000;
 const READ_RECORDS = 5_000;
 

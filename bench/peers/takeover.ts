@@ -10,9 +10,9 @@ import type { ClientSpec } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
 
 const PARTITIONS = 12;
-/** Besides the one that joins and is killed. */
+/** The number of consumers besides the one that joins and is killed. */
 const CONSUMERS = 3;
-/** Between two records of a partition. */
+/** The interval between two records of a partition. */
 const PAUSE_MS = 50;
 /** The partitions are divided when each one was read by the same consumer for this time. */
 const STEADY_MS = 1_500;
@@ -27,11 +27,11 @@ export interface Delivery {
 }
 
 export interface Takeover {
-  /** From the join until every partition is read by its new consumer. */
+  /** The time from the join until every partition is read by its new consumer. */
   readonly joinedMs: number;
   /** The longest time without a record of a partition because of the join. */
   readonly pausedMs: number;
-  /** From SIGKILL until every partition is read again. */
+  /** The time from SIGKILL until every partition is read again. */
   readonly killedMs: number;
 }
 

@@ -36,7 +36,7 @@ export const badClients: Scenario = defineScenario({
     const calm: number[] = [];
     const disturbed: number[] = [];
     for (let repeat = 1; repeat <= repeats; repeat++) {
-      // Not counted: the node warms up, or recovers from the last phase.
+      // This phase is not counted: the node warms up, or recovers from the last phase.
       await measure();
       calm.push(await measure());
       disturbed.push(await besideBadClients(port, clients, measure));

@@ -30,7 +30,7 @@ export const http: Scenario = defineScenario({
     const body = Buffer.from(makeValues(1, size)[0]!);
     const url = `http://${node.address}/v1/topics/${TOPIC}/records`;
     const headers = { 'content-type': 'application/octet-stream' };
-    // For GET requests.
+    // GET requests need a record to read.
     const first = await fetch(url, { method: 'POST', headers, body });
     if (!first.ok) throw new Error(`appending the first record returned ${first.status}: ${await first.text()}`);
     const post = { url, method: 'POST', body, headers } as const;

@@ -41,7 +41,7 @@ export const latency: Scenario = defineScenario({
         if (repeat === 0) continue;
         way.p50s.push(p50);
         way.p99s.push(p99);
-        // One by one, because push(...samples) with too many arguments overflows the stack.
+        // The samples are added one by one, because push(...samples) with too many arguments overflows the stack.
         for (const sample of samples) way.all.push(sample);
       }
     }

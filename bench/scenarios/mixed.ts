@@ -1,7 +1,7 @@
 /**
  * What an application does, all at the same time: records of different sizes for a consumer group, jobs, streams with a
  * reader each, and HTTP requests. Everything comes at a fixed rate, far below the maximum, so the times show what a
- * user of such a cluster sees, and the processor time what is left for more.
+ * user of such a cluster sees, and the processor time shows the headroom.
  */
 import type { Client } from '../../src/client/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';

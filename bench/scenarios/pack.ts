@@ -15,7 +15,10 @@ const MB = 1_000_000;
 const BATCH_RECORDS = 100;
 /** Single appends take runs of this many lines from all over the file. */
 const RUN_LINES = 500;
-/** Enough for the code to be optimized. The file is repeated; its copies are too far apart to help the codec. */
+/**
+ * This volume is enough for the code to be optimized. The file is repeated; its copies are too far apart to help the
+ * codec.
+ */
 const BATCHES_BYTES = 20 * MB;
 const PACKED_WITHIN_MS = 30_000;
 const SEGMENT_BYTES = 8 * 1024 * 1024;

@@ -12,7 +12,7 @@ const TARGET_SIZE = 100;
 /** Record size and chunk size for the comparison with limit-pipe.c. */
 const PIPE_NODES = 3;
 const PIPE_CHUNK_BYTES = 1024 * 1024;
-/** Target as a share of the limit, for records of at least 1 KiB. */
+/** Target as a fraction of the limit, for records of at least 1 KiB. */
 const TARGET_SHARE = 0.6;
 const SHARE_SIZE_MIN = 1_000;
 
@@ -48,7 +48,7 @@ export const produce: Scenario = defineScenario({
       const load = { topic: `produce-${repeat}`, values, producers, each };
       const perSecond = await produceRate(cluster, client, load, settings);
       context.log(`${nameOfRepeat(repeat)}: ${Math.round(perSecond)} records/s`);
-      // Measured next to each repeat, so that both are affected by other programs.
+      // The limit is measured next to each repeat, so that both are affected by other programs.
       const limit = await pipe?.(PIPE_CHUNK_BYTES);
       if (repeat === 0) continue;
       samples.push(perSecond);

@@ -35,7 +35,7 @@ export const recovery: Scenario = defineScenario({
       const producer = await openProducer(client, { topic: TOPIC, values });
       await produceAll(producer, values, count - 1);
       records += count;
-      // Killed during flushes, so that the log has an incomplete end.
+      // The node is killed during flushes, so that the log has an incomplete end.
       const load = produceAll(producer, values, count).catch(() => undefined);
       const samples: number[] = [];
       for (let repeat = 1; repeat <= repeats; repeat++) {

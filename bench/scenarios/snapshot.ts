@@ -1,7 +1,7 @@
 /**
- * Measures the longest turn of the event loop while a partition with many producers takes a snapshot, rebuilds one from
+ * Measures the longest event-loop tick while a partition with many producers takes a snapshot, rebuilds one from
  * the previous one, and is opened from it. It uses log, state and snapshots of one partition on the real disk in one
- * thread. All other partitions of a node have to wait during such a turn.
+ * thread. All other partitions of a node have to wait during such a tick.
  */
 import { readFileSync } from 'node:fs';
 import { runInChunks } from '../../src/base/chunks.ts';
@@ -58,7 +58,7 @@ export const snapshot: Scenario = defineScenario({
   },
 });
 
-/** Runs `work`, and measures the time between the turns of the event loop. */
+/** Runs `work`, and measures the time between the ticks of the event loop. */
 async function longestTurn(work: () => Promise<void>): Promise<Turn> {
   const begunMs = performance.now();
   let isDone = false;
@@ -77,7 +77,7 @@ async function longestTurn(work: () => Promise<void>): Promise<Turn> {
   try {
     await work();
   } finally {
-    // Also after an error; otherwise the process would not end.
+    // The sampling must also stop after an error; otherwise the process would not end.
     isDone = true;
   }
   look();
@@ -85,9 +85,9 @@ async function longestTurn(work: () => Promise<void>): Promise<Turn> {
 }
 
 interface Turn {
-  /** The longest turn, in elapsed time. */
+  /** The longest tick, in elapsed time. */
   readonly turnMs: number;
-  /** The highest processor time of a turn, which does not depend on other programs. */
+  /** The highest processor time of a tick, which does not depend on other programs. */
   readonly cpuMs: number;
   readonly allMs: number;
 }

@@ -102,7 +102,7 @@ async function firstAck(context: BenchContext, dataDir: string, trial: Trial): P
   const { args, cwd } = await trial.command(dataDir, port);
   const [program, ...rest] = args as [string, ...string[]];
   let end = (): Promise<void> => Promise.resolve();
-  // Registered before the start, because this throws during a cleanup.
+  // The step is registered before the start, because defer() throws during a cleanup.
   context.cleanup.defer('logdrive dev', () => end());
   const begunMs = performance.now();
   const child = spawn(program, rest, { stdio: ['ignore', 'ignore', 'pipe'], cwd, detached: true });
@@ -151,8 +151,8 @@ async function appendOne(
 
 async function stop(child: ChildProcess, closed: Promise<unknown>): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
-  // The whole process group, because npm starts the cluster as a grandchild. The nodes have their own groups and are
-  // drained by `logdrive dev`.
+  // The signal goes to the whole process group, because npm starts the cluster as a grandchild. The nodes have their
+  // own groups and are drained by `logdrive dev`.
   const kill = (signal: NodeJS.Signals): void => {
     if (child.pid !== undefined) process.kill(-child.pid, signal);
   };

@@ -14,7 +14,7 @@ import { distributionOf } from '../statistics.ts';
 import { Followers } from '../streams/followers.ts';
 
 const TOPIC = 'streams';
-/** Of a million streams on three nodes. */
+/** The targets for a million streams on three nodes. */
 const TARGETS = { streamBytes: 50, appendsPerSecond: 100_000, firstRecordMs: 20, deliveryMs: 20 };
 const INDEXED_MS_MAX = 30_000;
 const POLL_MS = 20;
@@ -167,7 +167,7 @@ async function readFirst(client: Client, count: number, next: () => number): Pro
   return tookMs;
 }
 
-/** Resolves when each node has `count` streams. @returns ms */
+/** Resolves with the metrics of all nodes once each has `count` streams. */
 async function untilIndexed(cluster: BenchCluster, count: number): Promise<readonly Scrape[]> {
   for (const deadlineMs = performance.now() + INDEXED_MS_MAX; ; await delay(POLL_MS)) {
     const scrapes = await Promise.all(cluster.nodes.map((node) => node.scrape()));

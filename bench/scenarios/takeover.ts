@@ -20,7 +20,7 @@ const FIGURES: readonly { readonly name: string; readonly of: keyof Takeover }[]
   { name: 'a consumer joins: until its partitions are read', of: 'joinedMs' },
   { name: 'a consumer joins: longest pause of a partition', of: 'pausedMs' },
 ];
-/** logdrive is to be faster. */
+/** The target is that logdrive is faster. */
 const TARGET_RATIO = 1;
 
 interface Side {

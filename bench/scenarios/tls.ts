@@ -5,7 +5,7 @@ import { makeValues } from '../payload.ts';
 import { figureOf } from '../result.ts';
 import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 
-/** Smallest share of the rate without TLS, for records below and from this size on. */
+/** The target is a fraction of the rate without TLS. It is lower for records of at least this size. */
 const LARGE_BYTES = 16 * 1024;
 const TARGET_SHARE = 0.6;
 const TARGET_SHARE_LARGE = 0.4;

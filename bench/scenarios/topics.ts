@@ -227,7 +227,7 @@ function oneInFlight(
 interface Steady {
   /** Time from planned to acknowledged, for each append after the warm-up. */
   readonly tookMs: Float64Array;
-  /** Including the warm-up. */
+  /** The rate of appends, including the warm-up. */
   readonly perSecond: number;
   readonly elapsedSeconds: number;
   /** Planned time of the last append. */

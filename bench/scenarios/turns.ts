@@ -1,4 +1,4 @@
-/** A work queue whose keys take turns: how long the single jobs of others wait beside the backlog of one key. */
+/** A work queue that serves its keys round robin: how long single jobs of other keys wait beside one key's backlog. */
 import { type Client, json } from '../../src/client/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { connectTo, VALUES } from '../load.ts';

@@ -7,7 +7,7 @@ import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 
 const NODES = 3;
 const SIZE = 100;
-/** With ten records a request. */
+/** The target, at ten records per request. */
 const TARGET_PER_SECOND = 50_000;
 
 export const work: Scenario = defineScenario({

@@ -8,7 +8,7 @@ import { connectTo } from '../load.ts';
 import type { BenchContext } from '../scenario.ts';
 import { Schedule } from '../schedule.ts';
 
-/** Readers of one connection. */
+/** The number of readers per connection. */
 const PER_CONNECTION = 100;
 /** Streams whose first record is awaited at a time. */
 const OPENED_AT_ONCE = 500;
@@ -37,7 +37,7 @@ export class Followers {
     this.#schedule = new Schedule(load.perSecond);
   }
 
-  /** Resolves when each has received the records that its stream has. */
+  /** Resolves when each reader has received the first record of its stream. */
   static async start(
     context: BenchContext,
     cluster: BenchCluster,
