@@ -485,7 +485,7 @@ export class ConsumerSubscription<V, K>
     return this.#end;
   }
 
-  // For the iterators.
+  // The methods below serve the iterators.
 
   override [Symbol.asyncIterator](): AsyncIterator<LogRecord<V, K>> {
     return new ConsumerIterator(this, this.topicName, this.codec, this.#newHand());

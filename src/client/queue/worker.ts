@@ -2,7 +2,7 @@
  * The two ways to take jobs: a loop of the application, and a worker, which is such a loop with a handler for each job.
  */
 
-// For AsyncDisposable in the declarations, which the library of ES2022 lacks.
+// The declarations need AsyncDisposable, which the ES2022 library lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';

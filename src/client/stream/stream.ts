@@ -1,6 +1,6 @@
 /**
- * One stream of a topic: the records with one key, in order. It is made by its first append. Its version is the offset
- * of its last record: an append may demand one, and then counts only if no other writer was faster.
+ * One stream of a topic: the records with one key, in order. Its first append creates it. Its version is the offset
+ * of its last record: an append may require a version, and then succeeds only if no other writer was faster.
  */
 import {
   BATCH_OVERHEAD_BYTES,
@@ -215,7 +215,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     return { key: this.#key, value: NOTHING, headers: [markerHeader('close')] };
   }
 
-  /** Appends as many of the records as one batch may have, the first ones. @returns how many. */
+  /** Appends as many of the first records as fit into one batch. @returns their number. */
   async #appendFirst(records: readonly CheckedRecord[]): Promise<number> {
     // The limit is known once a node was reached.
     await this.#place();
@@ -247,7 +247,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     return follow ? this.#follow(from, after === undefined, signal) : this.#readAll(from, signal);
   }
 
-  /** Returns true behind the record that closes or deletes the stream; false: the client was closed. */
+  /** Returns true after the record that closes or deletes the stream, and false if the client was closed. */
   async *#follow(
     from: number,
     isFromStart: boolean,
@@ -372,7 +372,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
   async #place(): Promise<PartitionRef> {
     const { directory } = this.#host;
     let topic: TopicInfo = await directory.lookup(this.#topic);
-    // It may have been switched since it was looked up.
+    // Streams may have been enabled since the topic was looked up.
     if (topic.streams !== true) topic = await directory.refresh(this.#topic);
     if (topic.streams !== true) {
       const what = `Topic "${this.#topic}" has no streams. To switch it: admin.enableStreams(), or logdrive topic set --streams`;
