@@ -48,7 +48,7 @@ import {
 } from './topic-subscription.ts';
 
 /** The record that one loop of the application has in flight. */
-interface Hand {
+interface LoopState {
   /** The reader of the record's partition. Undefined if the loop has no record. */
   reader: PartitionReader | undefined;
   offset: number;
@@ -69,7 +69,7 @@ class OwnedPartition implements Savable {
   #aborted: Progress | undefined;
   /** Whether another consumer may own the partition by now. */
   isLost = false;
-  readonly #hands: ReadonlySet<Hand>;
+  readonly #loopStates: ReadonlySet<LoopState>;
   saved: number | undefined;
   isRewound = false;
   /** Whether the application has been told that it owns the partition. */
@@ -77,11 +77,11 @@ class OwnedPartition implements Savable {
   /** Whether the partition is being revoked. */
   isLeaving = false;
 
-  constructor(row: AssignedPartition, reader: PartitionReader, hands: ReadonlySet<Hand>) {
+  constructor(row: AssignedPartition, reader: PartitionReader, loopStates: ReadonlySet<LoopState>) {
     this.row = row;
     this.reader = reader;
     this.saved = row.position?.next;
-    this.#hands = hands;
+    this.#loopStates = loopStates;
   }
 
   get partition(): number {
@@ -93,7 +93,7 @@ class OwnedPartition implements Savable {
   }
 
   get hasRecordInFlight(): boolean {
-    for (const { reader, isBusy } of this.#hands) if (isBusy && reader === this.reader) return true;
+    for (const { reader, isBusy } of this.#loopStates) if (isBusy && reader === this.reader) return true;
     return false;
   }
 
@@ -118,7 +118,7 @@ class OwnedPartition implements Savable {
   #progress(): Progress {
     const { position, deliveredTerm } = this.reader;
     let handled = position;
-    for (const { reader, offset } of this.#hands) {
+    for (const { reader, offset } of this.#loopStates) {
       if (reader === this.reader && handled !== undefined && offset < handled) handled = offset;
     }
     return { handled, term: handled === position ? deliveredTerm : undefined };
@@ -139,7 +139,7 @@ export class ConsumerSubscription<V, K>
   readonly #owned = new Map<number, OwnedPartition>();
   /** The partitions that the consumer owned when its session expired. */
   #interrupted: readonly OwnedPartition[] = [];
-  readonly #hands = new Set<Hand>();
+  readonly #loopStates = new Set<LoopState>();
   #topicId: number | undefined;
   #hasAssignment = false;
   /**
@@ -315,7 +315,7 @@ export class ConsumerSubscription<V, K>
     const saved = position === undefined ? wireStartAt(from) : ({ kind: 'offset', offset: position.next } as const);
     // The application may have chosen a start that no node has resolved yet.
     const start = before !== undefined && before.handled === undefined ? before.reader.resumeAt : saved;
-    const owned = new OwnedPartition(row, this.#newReader({ ...row, position }, start), this.#hands);
+    const owned = new OwnedPartition(row, this.#newReader({ ...row, position }, start), this.#loopStates);
     owned.isRewound = before?.isRewound === true;
     return owned;
   }
@@ -488,50 +488,50 @@ export class ConsumerSubscription<V, K>
   // The methods below serve the iterators.
 
   override [Symbol.asyncIterator](): AsyncIterator<LogRecord<V, K>> {
-    return new ConsumerIterator(this, this.topicName, this.codec, this.#newHand());
+    return new ConsumerIterator(this, this.topicName, this.codec, this.#newLoopState());
   }
 
   protected override batchIterator(): AsyncIterator<RecordBatch<V, K>> {
-    const hand = this.#newHand();
+    const loopState = this.#newLoopState();
     const batches = batchIterator<V, K>(
       this,
       (taken) => this.decodeBatch(taken),
       ({ reader }, { offset, records }) => {
         if (records.length === 0) return;
-        hand.reader = reader;
-        hand.offset = offset;
-        hand.isBusy = true;
+        loopState.reader = reader;
+        loopState.offset = offset;
+        loopState.isBusy = true;
       },
     );
     return {
       next: () => {
-        this.handled(hand);
+        this.handled(loopState);
         return batches.next();
       },
       return: async () => {
-        await this.leaveLoop(hand);
+        await this.leaveLoop(loopState);
         return { value: undefined, done: true };
       },
     };
   }
 
-  #newHand(): Hand {
-    const hand = { reader: undefined, offset: 0, isBusy: false };
-    this.#hands.add(hand);
-    return hand;
+  #newLoopState(): LoopState {
+    const loopState = { reader: undefined, offset: 0, isBusy: false };
+    this.#loopStates.add(loopState);
+    return loopState;
   }
 
   /** Marks a loop's record as handled, because the loop asks for the next one. */
-  handled(hand: Hand): void {
-    if (hand.reader === undefined) return;
-    hand.reader = undefined;
+  handled(loopState: LoopState): void {
+    if (loopState.reader === undefined) return;
+    loopState.reader = undefined;
     // #close() may be waiting for this record.
     if (this.readers.length < this.#owned.size || this.#isDraining) this.onChange();
   }
 
   /** Ends the subscription. Other loops finish their records first, so that no other consumer repeats them. */
-  leaveLoop(hand: Hand): Promise<void> {
-    hand.isBusy = false;
+  leaveLoop(loopState: LoopState): Promise<void> {
+    loopState.isBusy = false;
     return this.drain();
   }
 }
@@ -539,29 +539,29 @@ export class ConsumerSubscription<V, K>
 /** An iterator that tracks which record its loop has in flight. */
 class ConsumerIterator<V, K> extends RecordIterator<V, K> {
   readonly #source: ConsumerSubscription<V, K>;
-  readonly #hand: Hand;
+  readonly #loopState: LoopState;
 
-  constructor(source: ConsumerSubscription<V, K>, topic: string, codec: Decoder<V, K>, hand: Hand) {
+  constructor(source: ConsumerSubscription<V, K>, topic: string, codec: Decoder<V, K>, loopState: LoopState) {
     super(source, topic, codec);
     this.#source = source;
-    this.#hand = hand;
+    this.#loopState = loopState;
   }
 
   override next(): Promise<IteratorResult<LogRecord<V, K>>> {
-    this.#source.handled(this.#hand);
+    this.#source.handled(this.#loopState);
     return super.next();
   }
 
   override async return(): Promise<IteratorResult<LogRecord<V, K>>> {
-    await this.#source.leaveLoop(this.#hand);
+    await this.#source.leaveLoop(this.#loopState);
     return { value: undefined, done: true };
   }
 
   protected override delivered(taken: Taken, record: LogRecord<V, K>): void {
     super.delivered(taken, record);
-    this.#hand.reader = taken.reader;
-    this.#hand.offset = record.offset;
-    this.#hand.isBusy = true;
+    this.#loopState.reader = taken.reader;
+    this.#loopState.offset = record.offset;
+    this.#loopState.isBusy = true;
   }
 }
 

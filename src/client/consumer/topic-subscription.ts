@@ -195,13 +195,13 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
 
   /** The error for a subscription that was closed before its end, so that a partial read does not look complete. */
   #closedEarly(cause: unknown): LogError {
-    const places = this.readers
+    const positions = this.readers
       .filter((reader) => !reader.isFinished)
       .map(
         ({ partition, position, endOffset }) =>
           `partition ${partition} at offset ${position ?? '?'} of ${endOffset ?? '?'}`,
       );
-    const where = places.length === 0 ? 'before the first record' : `with ${places.join(', ')}`;
+    const where = positions.length === 0 ? 'before the first record' : `with ${positions.join(', ')}`;
     return new LogError('CLOSED', `The client was closed before "${this.topicName}" was read to the end: ${where}.`, {
       details: { topic: this.topicName },
       cause,

@@ -190,7 +190,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const batch = encodeBatch(records, this.#host);
     return await oneShots.run(this.#topic, async () => {
       await whenChecked(records);
-      const ack = await this.#atPlace((place) => oneShots.append([place], batch, records.length, options));
+      const ack = await this.#withPartition((target) => oneShots.append([target], batch, records.length, options));
       const { baseOffset, recordCount, appendTimeMs: timestamp } = ack;
       return { offset: baseOffset === undefined ? undefined : baseOffset + recordCount - 1, timestamp };
     });
@@ -203,8 +203,8 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const batch = encodeBatch(records, this.#host);
     return await laterAppends.run(this.#topic, async () => {
       await whenChecked(records);
-      const ack = await this.#atPlace((place) =>
-        laterAppends.append([place], batch, 1, { signal: options.signal, later }),
+      const ack = await this.#withPartition((target) =>
+        laterAppends.append([target], batch, 1, { signal: options.signal, later }),
       );
       return laterOf(requests, this.#topic, ack);
     });
@@ -218,7 +218,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
   /** Appends as many of the first records as fit into one batch. @returns their number. */
   async #appendFirst(records: readonly CheckedRecord[]): Promise<number> {
     // The limit is known once a node was reached.
-    await this.#place();
+    await this.#partitionRef();
     const bytesMax = this.#host.pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
     let bytes = BATCH_OVERHEAD_BYTES;
     const end = records.findIndex((record, at) => {
@@ -254,7 +254,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     signal?: AbortSignal,
   ): AsyncGenerator<LogRecord<V, string>, boolean> {
     // This refuses a topic without streams.
-    await this.#place();
+    await this.#partitionRef();
     const start = isFromStart ? 'earliest' : { offset: from };
     const options = { from: start, signal } as const;
     const records = new TopicSubscription(this.#host, this.#topic, this.#decoder, options, this.name);
@@ -273,11 +273,11 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     onMarker?: (marker: string, record: DecodedRecord) => void,
   ): AsyncGenerator<LogRecord<V, string>> {
     const { requests, directory, settings, platform, turns } = this.#host;
-    let place: PartitionRef | undefined;
+    let target: PartitionRef | undefined;
     let steps = 0;
     for (let offset = from; ; ) {
       const read = (ref: PartitionRef): ReturnType<typeof requests.read> => {
-        place = ref;
+        target = ref;
         const { topic, topicId: id, partition } = ref;
         // Without a zone the connected node is asked: it forwards the read, and the replicas may be out of reach.
         const prefer = { oneOf: settings.zone ? directory.known(topic)?.partitions[partition]?.replicas : undefined };
@@ -286,7 +286,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
         return requests.read({ kind: 'read', ...where, level: 'linearizable' }, { prefer, signal });
       };
       // All pages must come from the same topic.
-      const { body, payload } = await (place === undefined ? this.#atPlace(read) : read(place));
+      const { body, payload } = await (target === undefined ? this.#withPartition(read) : read(target));
       const data = { ...body, compacted: true, filtered: true };
       const batches = checkData(data, payload, Math.max(offset, body.fromOffset), platform.crc32c);
       for (const batch of batches) {
@@ -301,7 +301,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
             ({ steps } = turns);
           }
           steps -= 1;
-          yield decodeRecord(record, batch, this.#topic, place!.partition, this.#decoder);
+          yield decodeRecord(record, batch, this.#topic, target!.partition, this.#decoder);
         }
       }
       if (body.nextOffset >= body.tail) return;
@@ -358,18 +358,18 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
   }
 
   /** Retries once with new metadata if the cached topic was deleted and another one has its name now. */
-  async #atPlace<T>(work: (place: PartitionRef) => Promise<T>): Promise<T> {
-    const place = await this.#place();
+  async #withPartition<T>(work: (target: PartitionRef) => Promise<T>): Promise<T> {
+    const target = await this.#partitionRef();
     try {
-      return await work(place);
+      return await work(target);
     } catch (error) {
       if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
-      if ((await this.#host.directory.refresh(this.#topic)).id === place.topicId) throw error;
-      return await work(await this.#place());
+      if ((await this.#host.directory.refresh(this.#topic)).id === target.topicId) throw error;
+      return await work(await this.#partitionRef());
     }
   }
 
-  async #place(): Promise<PartitionRef> {
+  async #partitionRef(): Promise<PartitionRef> {
     const { directory } = this.#host;
     let topic: TopicInfo = await directory.lookup(this.#topic);
     // Streams may have been enabled since the topic was looked up.
