@@ -64,10 +64,12 @@ export function packed(settlements: readonly JobSettlement[]): JobSettlement[] {
 
 /** How many characters at the end two errors share. That is at least the closing brace, and never all of them. */
 function sharedTail(error: string, base = ''): number {
-  const most = Math.min(error.length - 1, base.length);
   let count = 0;
-  while (count < most && error.charCodeAt(error.length - 1 - count) === base.charCodeAt(base.length - 1 - count)) {
-    count += 1;
+  // The engine compares whole strings far faster than a loop compares their characters, so this is a binary search.
+  for (let most = Math.min(error.length - 1, base.length); count < most; ) {
+    const middle = Math.ceil((count + most) / 2);
+    if (error.slice(-middle) === base.slice(-middle)) count = middle;
+    else most = middle - 1;
   }
   // The cut must not split a surrogate pair.
   return count > 0 && /[\uDC00-\uDFFF]/.test(error.charAt(error.length - count)) ? count - 1 : count;
