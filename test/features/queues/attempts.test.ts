@@ -1,9 +1,10 @@
 /** The stored attempts of jobs, on simulated nodes. */
 import { afterEach, expect, test } from 'vitest';
 import type { FailedAttempt, JobExport, JobSettlement, TakenRange } from '../../../src/protocol/index.ts';
+import { append, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { A, B, take, withQueue } from './workers.ts';
+import { A, B, leaderOf, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
 
@@ -79,6 +80,32 @@ test('an expired lease is an attempt, and an error that is malformed or too larg
   expect(malformed?.error).toEqual({ name: 'Error', message: '{broken' });
   expect(large?.error.truncated).toBe(true);
   expect(JSON.stringify(large?.error).length).toBeLessThanOrEqual(16 * 1024);
+});
+
+test('the job of a recreated topic has none of the attempts of the deleted one', async () => {
+  const cluster = await withQueue(1, { backoffMs: [60_000] });
+  await failFirst(cluster);
+  await cluster.wait(cluster.broker('n1').run('deleteTopic', { topic: 'mails' }));
+  await cluster.createTopic('mails');
+  await cluster.wait(append(cluster, 'mails', ['again']));
+  await cluster.wait(cluster.broker('n1').run('createQueue', QUEUE));
+  await settle(cluster, failing(await takeOne(cluster), 'of the new topic'));
+  expect(messagesOf(await attemptsOf(cluster))).toEqual(['of the new topic']);
+});
+
+test('while the attempts have no leader, jobs are settled and exported before a client times out', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('mails', { replicas: 1 });
+  await cluster.wait(append(cluster, 'mails', ['a', 'b']));
+  await cluster.wait(cluster.broker('n1').run('createQueue', { ...QUEUE, backoffMs: [3_600_000] }));
+  await failFirst(cluster);
+  const on = await leaderOf(cluster);
+  for (const id of THREE) if (id !== on) cluster.kill(id);
+  await cluster.time.advance(5_000);
+  const { taken } = await cluster.wait(take(cluster, A, { on }));
+  await cluster.wait(take(cluster, A, { on, max: 0, settle: failing(taken, 'second') }), 1_500);
+  const page = await cluster.wait(cluster.broker(on).run('exportJobs', { ...QUEUE, partition: 0 }), 5_000);
+  expect((page as JobExport).jobs.map(({ error }) => error)).toEqual(['first', 'second']);
 });
 
 test('workers of 0.3.0, and jobs that succeed, do not raise the feature level', async () => {
