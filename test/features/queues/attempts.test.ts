@@ -1,5 +1,6 @@
 /** The stored attempts of jobs, on simulated nodes. */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
+import { Reads } from '../../../src/partition/reads.ts';
 import type { FailedAttempt, JobExport, JobSettlement, TakenRange } from '../../../src/protocol/index.ts';
 import { append, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -7,6 +8,7 @@ import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { A, B, leaderOf, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
+afterEach(() => void vi.restoreAllMocks());
 
 const QUEUE = { topic: 'mails', queue: 'send' };
 const errorOf = (message: string) => ({ name: 'TypeError', message, stack: `TypeError: ${message}\n    at send` });
@@ -106,6 +108,29 @@ test('while the attempts have no leader, jobs are settled and exported before a 
   await cluster.wait(take(cluster, A, { on, max: 0, settle: failing(taken, 'second') }), 1_500);
   const page = await cluster.wait(cluster.broker(on).run('exportJobs', { ...QUEUE, partition: 0 }), 5_000);
   expect((page as JobExport).jobs.map(({ error }) => error)).toEqual(['first', 'second']);
+});
+
+test('an export reads each attempt once, although neighboring jobs share a stream', async () => {
+  const cluster = await withQueue(12, { backoffMs: [60_000] });
+  const { taken } = await cluster.wait(take(cluster, A, { max: 12 }));
+  const offsets = Array.from({ length: 12 }, (_, offset) => offset);
+  const jobOf = (offset: number): TakenRange => ({ ...taken[0]!, first: offset, last: offset });
+  const failures = offsets.flatMap((offset) => failing([jobOf(offset)], `of ${offset}`));
+  await settle(cluster, failures);
+  await cluster.time.advance(2_000);
+  const reads = vi.spyOn(Reads.prototype, 'streamRecord');
+  const page = await cluster.wait(cluster.broker('n1').run('exportJobs', { ...QUEUE, partition: 0 }));
+  const messages = (page as JobExport).jobs.map(({ attempts = [] }) => messagesOf(attempts));
+  expect(messages).toEqual(offsets.map((offset) => [`of ${offset}`]));
+  expect(reads).toHaveBeenCalledTimes(12);
+});
+
+test('while reads of attempts hang, jobs are exported without them before a client times out', async () => {
+  const cluster = await withQueue(1, { backoffMs: [60_000] });
+  await failFirst(cluster);
+  vi.spyOn(Reads.prototype, 'streamRecord').mockReturnValue(new Promise(() => undefined));
+  const page = await cluster.wait(cluster.broker('n1').run('exportJobs', { ...QUEUE, partition: 0 }), 5_000);
+  expect((page as JobExport).jobs.map(({ error, attempts }) => [error, attempts])).toEqual([['first', undefined]]);
 });
 
 test('workers of 0.3.0, and jobs that succeed, do not raise the feature level', async () => {

@@ -111,13 +111,31 @@ export class Attempts {
    * Reads the latest failed attempts of a job, on any node.
    * @throws LogError if they cannot be read now.
    */
-  async read(topic: CatalogTopic, queue: string, job: JobPosition, max: number = ATTEMPTS_MAX): Promise<JobAttempts> {
+  async read(topic: CatalogTopic, queue: string, job: JobPosition): Promise<JobAttempts> {
+    return (await this.readMany(topic, queue, [job], ATTEMPTS_MAX))[0]!;
+  }
+
+  /**
+   * Like read(), with one result for each job.
+   * @param jobs Jobs of one partition, ordered by offset, so that those of one stream are adjacent.
+   */
+  async readMany(
+    topic: CatalogTopic,
+    queue: string,
+    jobs: readonly JobPosition[],
+    max: number,
+  ): Promise<readonly JobAttempts[]> {
     const stored = await findInternalTopic(this.#context, ATTEMPTS_TOPIC.name);
-    if (stored === undefined) return { attempts: [] };
+    if (stored === undefined) return jobs.map(() => ({ attempts: [] }));
     const { groupId } = stored.partitions[0]!;
-    const call = { groupId, ...addressOf(topic, queue, job), max };
-    const { head } = await this.#requests.send(groupId, 'read-attempts', call, this.#deadlineMs());
-    return { attempts: head.attempts, ...(head.hasEarlier && { hasEarlierAttempts: true }) };
+    const calls: { groupId: number; stream: string; jobs: string[]; max: number }[] = [];
+    for (const position of jobs) {
+      const { stream, job } = addressOf(topic, queue, position);
+      if (calls.at(-1)?.stream !== stream) calls.push({ groupId, stream, jobs: [], max });
+      calls.at(-1)!.jobs.push(job);
+    }
+    const answers = calls.map((call) => this.#requests.send(groupId, 'read-attempts', call, this.#deadlineMs()));
+    return (await Promise.all(answers)).flatMap(({ head }) => head.jobs);
   }
 
   async #append(records: readonly NewRecord[]): Promise<void> {

@@ -1,17 +1,17 @@
 /** The calls to the leader of the internal topic of failed attempts. They need feature level 10. */
-import { type CallTable, defineCalls, having, isCount, isText } from '../../../cluster/index.ts';
-import type { FailedAttempt } from '../../../protocol/index.ts';
+import { type CallTable, defineCalls, having, isCount, isText, listOf } from '../../../cluster/index.ts';
+import type { FailedAttempt, JobAttempts } from '../../../protocol/index.ts';
 
 interface Types {
-  readonly attempt: FailedAttempt;
+  readonly jobAttempts: JobAttempts;
 }
 
 const ROWS = {
   'read-attempts': {
     method: 'attempts',
     form: 'stream',
-    fields: { groupId: 'count', stream: 'text', job: 'text', max: 'count' },
-    answer: { attempts: 'attempt[]', hasEarlier: 'flag' },
+    fields: { groupId: 'count', stream: 'text', jobs: 'text[]', max: 'count' },
+    answer: { jobs: 'jobAttempts[]' },
     isRepeatable: true,
   },
   // The head is followed by a record batch. It may be stored twice, because readers skip duplicates.
@@ -20,11 +20,13 @@ const ROWS = {
 
 export type AttemptCalls = CallTable<typeof ROWS, Types>;
 
+const isAttempt = having<FailedAttempt>({
+  timeMs: isCount,
+  delivery: isCount,
+  worker: isText,
+  error: having<Pick<FailedAttempt['error'], 'name' | 'message'>>({ name: isText, message: isText }),
+});
+
 export const ATTEMPT_CALLS: AttemptCalls = defineCalls<typeof ROWS, Types>(ROWS, {
-  attempt: having<FailedAttempt>({
-    timeMs: isCount,
-    delivery: isCount,
-    worker: isText,
-    error: having<Pick<FailedAttempt['error'], 'name' | 'message'>>({ name: isText, message: isText }),
-  }),
+  jobAttempts: having<Pick<JobAttempts, 'attempts'>>({ attempts: listOf(isAttempt) }),
 });

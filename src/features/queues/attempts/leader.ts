@@ -4,13 +4,13 @@ import { answerOf, notIndexed } from '../../../broker/produce.ts';
 import { unreadable } from '../../../broker/stored-records.ts';
 import { type AnswerOf, type CallOf, type CallServer, serveCalls } from '../../../cluster/index.ts';
 import { crc32c, type Partition } from '../../../partition/index.ts';
-import { BATCH_BYTES_MAX, checkProducedBatch, LogError } from '../../../protocol/index.ts';
+import { BATCH_BYTES_MAX, checkProducedBatch, type JobAttempts, LogError } from '../../../protocol/index.ts';
 import { ATTEMPT_CALLS, type AttemptCalls } from './calls.ts';
 import { attemptIn, distinct, type StoredAttempt } from './records.ts';
 
 type LeaderContext = Pick<Context, 'host' | 'levels'> & { nextTick(): Promise<void> };
 
-/** How many records of a stream are searched for the attempts of one job, from the newest one back. */
+/** How many records of a stream are searched for the attempts of its jobs, from the newest one back. */
 const SEARCHED_MAX = 2_000;
 const RECORDS_PER_TICK = 50;
 
@@ -27,27 +27,38 @@ export function serveAttemptCalls(context: LeaderContext): CallServer {
   });
 }
 
+/** Reads the stream once for all given jobs, because each record costs a read from disk. */
 async function readAttempts(
   context: LeaderContext,
-  { groupId, stream, job, max }: CallOf<'read-attempts', AttemptCalls>,
+  { groupId, stream, jobs, max }: CallOf<'read-attempts', AttemptCalls>,
 ): Promise<AnswerOf<'read-attempts', AttemptCalls>> {
   const { reads } = ledPartition(context, groupId);
   // A deposed leader would not know of later attempts.
   await context.levels.readIndexHere({ groupId, mayLease: false });
   const name = Buffer.from(stream);
   const offsets = await newestOffsets(reads, name, SEARCHED_MAX + 1);
-  const found: StoredAttempt[] = [];
+  const found = new Map(jobs.map((job): [string, StoredAttempt[]] => [job, []]));
+  const incomplete = new Map(found);
   for (const [at, offset] of offsets.slice(-SEARCHED_MAX).reverse().entries()) {
     if (at % RECORDS_PER_TICK === RECORDS_PER_TICK - 1) await context.nextTick();
     const stored = await reads.streamRecord(name, offset);
     // Retention has removed this record meanwhile, and all older ones.
     if (stored === undefined && offset < reads.earliest) break;
     if (stored === undefined) throw unreadable(offset, 'a failed attempt is unavailable');
-    const attempt = attemptIn(stored.record, job);
-    if (attempt !== undefined && found.unshift(attempt) > max && distinct(found).length > max) break;
+    for (const [job, attempts] of incomplete) {
+      const attempt = attemptIn(stored.record, job);
+      if (attempt === undefined) continue;
+      if (attempts.unshift(attempt) > max && distinct(attempts).length > max) incomplete.delete(job);
+    }
+    if (incomplete.size === 0) break;
   }
-  const attempts = distinct(found);
-  return { attempts: attempts.slice(-max), hasEarlier: attempts.length > max || offsets.length > SEARCHED_MAX };
+  return {
+    jobs: jobs.map((job): JobAttempts => {
+      const attempts = distinct(found.get(job)!);
+      const hasEarlier = attempts.length > max || offsets.length > SEARCHED_MAX;
+      return { attempts: attempts.slice(-max), ...(hasEarlier && { hasEarlierAttempts: true }) };
+    }),
+  };
 }
 
 /** The offsets of the newest `max` records of a stream, in ascending order. */

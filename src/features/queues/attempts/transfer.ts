@@ -5,6 +5,7 @@
 import { captureError, shortReason } from '../../../base/error-info.ts';
 import type { Context } from '../../../broker/feature.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
+import { withDeadline } from '../../../node/index.ts';
 import { type ExportedJob, type FailedAttempt, integerOf, LogError, objectOf } from '../../../protocol/index.ts';
 import type { Attempts } from './attempts.ts';
 
@@ -13,9 +14,11 @@ const JOBS_MAX = 256;
 const BYTES_MAX = 2 * 1024 * 1024;
 const ATTEMPTS_PER_JOB = 10;
 const JOBS_AT_ONCE = 32;
+/** Time limit of all reads for one export. Clients wait ten seconds, and must get the jobs by then. */
+const READS_MS_MAX = 4_000;
 const WORKER_CHARS_MAX = 100;
 
-/** Adds their attempts to the first jobs that have any. If these cannot be read, the jobs are exported without them. */
+/** Adds their attempts to the first jobs that have any. Attempts that cannot be read in time are left out. */
 export async function withAttempts(
   { env, attempts: store }: Pick<Context, 'env'> & { readonly attempts: Attempts },
   { topic, queue, partition }: { readonly topic: CatalogTopic; readonly queue: string; readonly partition: number },
@@ -23,14 +26,16 @@ export async function withAttempts(
 ): Promise<readonly ExportedJob[]> {
   const failed = jobs.filter(mayHaveFailed).slice(0, JOBS_MAX);
   const found = new Map<number, readonly FailedAttempt[]>();
-  const read = async ({ offset }: ExportedJob) => {
-    return { offset, ...(await store.read(topic, queue, { partition, offset }, ATTEMPTS_PER_JOB)) };
-  };
+  const deadlineMs = env.clock.monotonicMs() + READS_MS_MAX;
   try {
     for (let at = 0, bytes = 0; at < failed.length && bytes <= BYTES_MAX; at += JOBS_AT_ONCE) {
-      for (const { offset, attempts } of await Promise.all(failed.slice(at, at + JOBS_AT_ONCE).map(read))) {
+      const positions = failed.slice(at, at + JOBS_AT_ONCE).map(({ offset }) => ({ partition, offset }));
+      const reading = store.readMany(topic, queue, positions, ATTEMPTS_PER_JOB);
+      const leftMs = Math.max(1, deadlineMs - env.clock.monotonicMs());
+      const results = await withDeadline(env.timers, leftMs, reading, () => new LogError('TIMEOUT'));
+      for (const [index, { attempts }] of results.entries()) {
         bytes += Buffer.byteLength(JSON.stringify(attempts));
-        if (attempts.length > 0 && bytes <= BYTES_MAX) found.set(offset, attempts);
+        if (attempts.length > 0 && bytes <= BYTES_MAX) found.set(positions[index]!.offset, attempts);
       }
     }
   } catch (error) {
