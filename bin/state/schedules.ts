@@ -43,7 +43,7 @@ export const schedulesState: FeatureState<string> = {
         if (await importSchedule(client, name, Buffer.from(value, 'base64')))
           importedIn(SCHEDULES_TOPIC).schedules += 1;
       } catch (error) {
-        if (!isRefusal(error, 'FORBIDDEN', 'UNSUPPORTED', 'TOPIC_NOT_FOUND')) throw error;
+        if (!isRefusal(error, 'FORBIDDEN', 'UNSUPPORTED', 'TOPIC_NOT_FOUND', 'CLOSED_STREAM', 'TOO_LARGE')) throw error;
         warn(`Schedule ${name} was not restored. ${error.message}`);
       }
     }),
@@ -84,14 +84,14 @@ async function listVersions({ lookups }: ExportContext): Promise<ReadonlyMap<str
 /** @param version A version that the stream has had. */
 async function readLast(client: Client, name: string, version: number): Promise<Stored> {
   const stream = client.topic(SCHEDULES_TOPIC).stream(name);
-  let last: Stored = { version, bytes: undefined };
-  for await (const { value, offset } of stream.read({
-    after: version === 0 ? undefined : version - 1,
-    follow: false,
-  })) {
-    last = { version: offset, bytes: value };
-  }
-  return last;
+  const read = async (after: number | undefined): Promise<Stored> => {
+    let last: Stored = { version, bytes: undefined };
+    for await (const { value, offset } of stream.read({ after, follow: false }))
+      last = { version: offset, bytes: value };
+    return last;
+  };
+  // The stream may have been trimmed beyond that version, and may even be empty.
+  return (await read(version === 0 ? undefined : version - 1).catch(ignoring('TRIMMED'))) ?? (await read(undefined));
 }
 
 /** Replaces the stored state, unless that has a later last run. @returns whether the schedule has this state now. */

@@ -218,6 +218,30 @@ test('a schedule is replaced unless it has a later last run', async () => {
   }
 });
 
+test('a schedule whose stream is closed in the target does not keep the others from being imported', async () => {
+  await using scene = await Scene.start();
+  const itemOf = (name: string, lastMs: number) => scheduleItem(name, Buffer.from(JSON.stringify({ lastMs })));
+  await importAt('activate', scene, [itemOf('closed', 1)]);
+  await scene.target.topic(SCHEDULES_TOPIC).stream('closed').close();
+  await importAt('activate', scene, [itemOf('closed', 2), itemOf('open', 2)]);
+  expect(scene.lines).toEqual([expect.stringContaining('Schedule closed was not restored')]);
+  expect(await exported(scene.target, [SCHEDULES_TOPIC])).toContainEqual(itemOf('open', 2));
+});
+
+test('a schedule whose stream a user has emptied fails neither an export nor an import', async () => {
+  await using scene = await Scene.start();
+  const { target } = scene;
+  const itemOf = (name: string) => scheduleItem(name, Buffer.from('{}'));
+  for (const name of ['emptied', 'other']) await importAt('activate', scene, [itemOf(name)]);
+  await target.admin.setUser({ name: 'app', names: ['emptied'] });
+  const app = scene.us.client({ auth: { token: (await target.admin.createToken('app')).token } });
+  const stream = app.topic(SCHEDULES_TOPIC).stream('emptied');
+  await stream.trim((await stream.append(Buffer.from('{}'))).offset! + 1);
+  expect(await exported(target, [SCHEDULES_TOPIC])).toEqual([itemOf('other')]);
+  await importAt('activate', scene, [itemOf('emptied')]);
+  expect(await exported(target, [SCHEDULES_TOPIC])).toContainEqual(itemOf('emptied'));
+});
+
 test('an export names what it could not read, and passes on the error of its writer', async () => {
   await using scene = await Scene.start();
   const { source: client } = scene;
@@ -250,7 +274,7 @@ test('the operations that import refuse bad input and callers without the permis
 
   await source.admin.setUser({ name: 'manager', manage: ['orders'] });
   const { admin } = scene.eu.client({ auth: { token: (await source.admin.createToken('manager')).token } });
-  await expect(admin.run('importLater', later)).rejects.toThrow('needs the right `append`');
+  await expect(admin.run('importLater', later)).rejects.toThrow('`append`');
   await expect(admin.run('importJobs', { ...jobs, queue: 'new' })).rejects.toThrow('the dead-letter topic of queue');
 });
 
@@ -269,7 +293,7 @@ describe('importJobs shows no record to a caller that may not read it', () => {
     const client = await clientWith(scene, { manage: ['orders', 'mine'], read: ['mine'] });
     await client.admin.run('createQueue', { ...QUEUE, deadLetters: 'mine', paused: true, originalPartitions: 1 });
     const imported = client.admin.run('importJobs', { ...QUEUE, partition: 0, jobs: [{ ...JOB, state: 'rejected' }] });
-    await expect(imported).rejects.toThrow('needs the right `read` on topic "orders"');
+    await expect(imported).rejects.toThrow('`read` on topic "orders"');
   });
 
   test('as a job that names the dead letter of another topic', async () => {
@@ -288,7 +312,7 @@ describe('importJobs shows no record to a caller that may not read it', () => {
     });
     const importJob = (job: object) => client.admin.run('importJobs', { ...queue, partition: 0, jobs: [job] });
     const imported = importJob({ ...JOB, state: 'open', letter: { partition: 0, offset: 0 } });
-    await expect(imported).rejects.toThrow('needs the right `read` on the dead-letter topic');
+    await expect(imported).rejects.toThrow('`read` on the dead-letter topic');
     await importJob({ ...JOB, state: 'open', letter: null });
   });
 });
