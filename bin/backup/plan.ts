@@ -117,7 +117,7 @@ async function planTopic(
 }
 
 /** The placeholder for a range that is read only when the partition's records are saved. */
-const UNKNOWN: PlannedRange = { earliest: 0, tail: TAIL_UNKNOWN };
+export const UNKNOWN: PlannedRange = { earliest: 0, tail: TAIL_UNKNOWN };
 
 async function rangeOf(saving: Saving, topic: string, partition: number): Promise<PlannedRange> {
   try {

@@ -56,7 +56,7 @@ export async function saveCompacted(
   let step = FIRST_STEP;
   for (let end = progress?.firstOffset ?? tail; end > earliest; ) {
     const from = Math.max(earliest, end - step);
-    const read = await readFrom(source, partition, from);
+    const read = await readFrom(source, partition, from, planned.id);
     if (isTrimmed(read)) earliest = Math.min(read.details.earliest, end);
     else if (end - from > 1 && (LogError.is(read) || read.nextOffset < end)) step = Math.ceil((end - from) / 2);
     else if (LogError.is(read)) {
@@ -72,7 +72,7 @@ export async function saveCompacted(
   let hasNewGaps = false;
   let offset = Math.max(tail, progress?.nextOffset ?? 0);
   while (offset < saveUpTo) {
-    const read = await readFrom(source, partition, offset);
+    const read = await readFrom(source, partition, offset, planned.id);
     if (isTrimmed(read)) {
       earliest = read.details.earliest;
       offset = Math.max(offset, earliest);

@@ -39,7 +39,7 @@ export async function savePartition(
   let offset = nextOffset ?? plannedEarliest;
   let damage: LogError | undefined;
   while (offset < tail) {
-    const read = await readFrom(source, partition, offset);
+    const read = await readFrom(source, partition, offset, planned.id);
     if (isTrimmed(read)) {
       // Retention has deleted records since. Those that were saved are no longer part of the topic.
       earliest = Math.min(read.details.earliest, tail);
@@ -91,11 +91,15 @@ export function isTrimmed(
   return LogError.is(read) && read.code === 'TRIMMED' && read.details.earliest !== undefined;
 }
 
-/** Reads at least one batch or gap, retrying on lagging replicas. Returns the errors TRIMMED and STORAGE_CORRUPT. */
+/**
+ * Reads at least one batch or gap, retrying on lagging replicas. Returns the errors TRIMMED and STORAGE_CORRUPT.
+ * @throws LogError TOPIC_NOT_FOUND if `topicId` is given and the topic was recreated with another id.
+ */
 export async function readFrom(
   source: Topic<Uint8Array>,
   partition: number,
   offset: number,
+  topicId?: number,
 ): Promise<BatchRead | LogError> {
   let failures = 0;
   for (let attempt = 1; ; attempt++) {
@@ -103,6 +107,9 @@ export async function readFrom(
       // The first attempt does not wait, because a read in a gap that extends to the tail would wait in vain.
       const waitMs = attempt === 1 ? 0 : WAIT_MS;
       const read = await source.readBatches({ partition, from: { offset }, maxBytes: READ_BYTES, waitMs });
+      if (topicId !== undefined && read.topicId !== topicId) {
+        throw new LogError('TOPIC_NOT_FOUND', `Topic "${source.name}" was deleted and created again.`);
+      }
       if (read.batches.length > 0 || read.nextOffset > offset) return read;
       if (attempt < ATTEMPTS_MAX) continue;
       throw new LogError('TIMEOUT', `Node ${read.node} does not have the record at offset ${offset} yet.`);

@@ -2,19 +2,23 @@
  * Copies topics of a running cluster to one file: the state of their features, and the committed records of each
  * partition up to its tail at the start of the backup. The backup is not a snapshot of one point in time.
  *
+ * A job that the state calls open may die and lose its record to retention before that is saved. So the dead letters
+ * of trimmed topics are saved up to their tails at the end, and the restore finds the job among them.
+ *
  * If a majority of the nodes is lost, `withoutMajority` saves what the remaining nodes know to be committed. That may
  * be less than what was acknowledged, so the offsets are reported before any record is written.
  */
 import { LogError } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
+import { concurrently } from '../state/concurrently.ts';
 import type { Gap } from '../state/index.ts';
 import { Lookups } from '../state/lookups.ts';
 import type { Files } from './files.ts';
 import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { omissionsOf } from './omissions.ts';
-import { deletedWarning, levelOf, type Saving, tailOf, writePlan, writeState } from './plan.ts';
-import { isPartitionError, isRefusal } from './refusal.ts';
+import { deletedWarning, levelOf, type Saving, tailOf, UNKNOWN, writePlan, writeState } from './plan.ts';
+import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
 import { type BackupSummary, readSummarizedItems, summaryOf } from './summary.ts';
@@ -50,7 +54,9 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
   } catch (error) {
     await writer.abandon();
     if (!writer.isBegun) await files.remove(partialOf(path));
-    else report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
+    else if (!(error instanceof UsageError)) {
+      report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
+    }
     throw error;
   }
   const { plan, check, bytes } = writer;
@@ -94,7 +100,19 @@ async function completeState(saving: Saving): Promise<readonly Gap[]> {
     return [];
   }
   await writer.write({ kind: 'state', state: { restarts: lacking, items: [] } });
-  return await writeState(saving, lacking);
+  const gaps = await writeState(saving, lacking);
+  for (const topic of plan.topics) if (lacking.includes(topic.name)) await expectPlannedPartitions(saving, topic);
+  return gaps;
+}
+
+/** A delayed record that went to an added partition would be neither in the new state nor among the records. */
+async function expectPlannedPartitions(saving: Saving, { name, id, partitions }: SavedTopic): Promise<void> {
+  const now = await saving.lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
+  if (now?.id !== id) return;
+  for (const { partition } of now.partitions.slice(partitions.length)) {
+    if ((await tailOf(saving, name, partition)).offset === 0) continue;
+    throw outdatedPlan(`topic ${name} has records in partitions that were added since the backup began`);
+  }
 }
 
 /** @throws LogError when a part could not be reached, after all others were saved. */
@@ -105,16 +123,15 @@ async function saveRecords(saving: Saving, gaps: readonly Gap[]): Promise<Backup
   for (const { what, error } of withoutMajority ? distinct : []) {
     report.warn(`${what} are not saved completely: ${error.message}`);
   }
-  const topics: SavedPartition[][] = [];
-  const deleted: number[] = [];
-  for (const [at, topic] of writer.plan.topics.entries()) {
-    const saved = await saveTopic(saving, at, missing);
-    if (saved === undefined) {
-      report.warn(deletedWarning(topic.name));
-      deleted.push(at);
-    }
-    topics.push(saved ?? topic.partitions.map(() => ({ earliest: 0, tail: 0, bytes: 0 })));
-  }
+  const planned = writer.plan.topics;
+  const saved: (SavedPartition[] | undefined)[] = [];
+  for (const [at, { partitions }] of planned.entries()) saved[at] = await saveTopic(saving, at, partitions, missing);
+  if (!withoutMajority && missing.length === 0) await saveNewDeadLetters(saving, saved, missing);
+  const deleted = [...planned.keys()].filter((at) => saved[at] === undefined);
+  for (const at of deleted) report.warn(deletedWarning(planned[at]!.name));
+  const topics = planned.map(
+    ({ partitions }, at) => saved[at] ?? partitions.map(() => ({ earliest: 0, tail: 0, bytes: 0 })),
+  );
   const [first] = missing;
   if (first === undefined) return { topics, ...(deleted.length > 0 && { deleted }) };
   for (const { what, error } of missing) report.warn(`not saved completely: ${what}. ${error.message}`);
@@ -123,17 +140,42 @@ async function saveRecords(saving: Saving, gaps: readonly Gap[]): Promise<Backup
   throw new LogError(code, `${text} ${message}`, { outcome: 'none', cause: first.error });
 }
 
+/** Extends the dead-letter topics of trimmed topics to their current tails, and updates `saved`. */
+async function saveNewDeadLetters(
+  saving: Saving,
+  saved: (SavedPartition[] | undefined)[],
+  missing: Missing[],
+): Promise<void> {
+  const { topics } = saving.writer.plan;
+  const trimmed = topics.filter((_, at) => saved[at]?.some(({ earliest }) => earliest > 0));
+  const names = new Set<string | false>();
+  await concurrently(trimmed, async ({ name: topic }) => {
+    const listed = await saving.lookups.run('listQueues', { topic }).catch(ignoring('TOPIC_NOT_FOUND', 'UNSUPPORTED'));
+    for (const { deadLetters } of listed?.queues ?? []) names.add(deadLetters);
+  });
+  for (const [at, { name, partitions }] of topics.entries()) {
+    if (!names.has(name) || saved[at] === undefined) continue;
+    const ranges = partitions.map(() => UNKNOWN);
+    saved[at] = await saveTopic(saving, at, ranges, missing);
+  }
+}
+
 /** @returns undefined if the topic was deleted. Partitions that cannot be reached are added to `missing`. */
-async function saveTopic(saving: Saving, at: number, missing: Missing[]): Promise<SavedPartition[] | undefined> {
+async function saveTopic(
+  saving: Saving,
+  at: number,
+  ranges: readonly PlannedRange[],
+  missing: Missing[],
+): Promise<SavedPartition[] | undefined> {
   const { client, writer, withoutMajority, report } = saving;
-  const { name, id, partitions } = writer.plan.topics[at]!;
+  const { name, id } = writer.plan.topics[at]!;
   const saved: SavedPartition[] = [];
-  for (const [partition, { earliest, tail }] of partitions.entries()) {
+  for (const [partition, range] of ranges.entries()) {
     const what = `${name}/${partition}`;
     try {
       // A topic that was created again under this name has other records.
-      if (earliest < tail && (await client.admin.describeTopic(name)).id !== id) return undefined;
-      const found = await saveOne(saving, at, partition);
+      if (range.earliest < range.tail && (await client.admin.describeTopic(name)).id !== id) return undefined;
+      const found = await saveOne(saving, at, partition, range);
       if (found.damage !== undefined) {
         if (!withoutMajority) throw found.damage;
         report.warn(damageWarning(what, found));
@@ -152,18 +194,22 @@ async function saveTopic(saving: Saving, at: number, missing: Missing[]): Promis
   return saved;
 }
 
-async function saveOne(saving: Saving, topic: number, partition: number): Promise<SavedPart> {
+async function saveOne(saving: Saving, topic: number, partition: number, wanted: PlannedRange): Promise<SavedPart> {
   const { env, client, writer, report } = saving;
   const planned = writer.plan.topics[topic]!;
   const { name, compaction } = planned;
   const progress = writer.check.progressOf(topic, partition);
-  let range: PlannedRange = planned.partitions[partition]!;
+  let range = wanted;
   if (range.tail === TAIL_UNKNOWN) {
     const { earliest, offset: tail } = await tailOf(saving, name, partition);
     // If a topic with gaps was partly saved, the end of that part is the tail of the earlier run.
     range = { earliest, tail: mayHaveGaps(planned) ? (progress?.nextOffset ?? tail) : tail };
   }
-  if (!mayHaveGaps(planned)) return savePartition(client, writer, topic, partition, range);
+  if (!mayHaveGaps(planned)) {
+    const part = await savePartition(client, writer, topic, partition, range);
+    if (part.saved.earliest > range.earliest) await expectTrimmed(saving, planned, partition, part.saved.earliest);
+    return part;
+  }
   const beganMs = progress !== undefined ? writer.plan.takenAtMs : env.clock.nowMs();
   const tailNow = async (): Promise<number> => (await client.topic(name).tail(partition, levelOf(saving))).offset;
   const found = await saveCompacted(client, writer, topic, partition, range, tailNow);
@@ -174,6 +220,17 @@ async function saveOne(saving: Saving, topic: number, partition: number): Promis
     );
   }
   return found;
+}
+
+/** A topic that was switched to streams has gaps where streams were erased. Such a gap must not pass for a trim. */
+async function expectTrimmed(saving: Saving, { name }: SavedTopic, partition: number, offset: number): Promise<void> {
+  if ((await saving.lookups.run('describeTopic', { topic: name })).streams !== true) return;
+  if ((await tailOf(saving, name, partition)).earliest >= offset) return;
+  throw outdatedPlan(`streams of topic ${name} were enabled and erased since the backup began`);
+}
+
+function outdatedPlan(why: string): UsageError {
+  return new UsageError(`${why}: remove the partial file and start the backup again`);
 }
 
 function damageWarning(partition: string, { saved, damage }: SavedPart): string {

@@ -19,6 +19,7 @@ import {
   LogError,
   type OffsetSpan,
   REASON_CHARS_MAX,
+  timelineAt,
 } from '../../src/protocol/index.ts';
 import { ignoring } from '../backup/refusal.ts';
 import { isTrimmed, readFrom } from '../backup/save-partition.ts';
@@ -79,7 +80,7 @@ export async function linkDeadLetters(
     };
     const gapStarts = [0, ...dispatched.map(({ last }) => last + 1)];
     if (shared !== undefined && [...gapStarts, ...jobs.keys()].some(isLost)) {
-      letters ??= findLetters(client, topic.name, queue, shared);
+      letters ??= findLetters(client, topic, queue, shared);
       const found = (await letters).filter((letter) => letter.partition === partition && isLost(letter.job.offset));
       for (const { job } of found) jobs.set(job.offset, job);
     }
@@ -127,17 +128,21 @@ interface FoundLetter {
 /** The dead letters of a queue that contain their record, as dead jobs. */
 async function findLetters(
   client: Client,
-  topic: string,
+  topic: TopicInfo,
   { settings }: ExportedQueue,
   shared: readonly SharedRange[],
 ): Promise<readonly FoundLetter[]> {
+  const { clusterId = '' } = await client.admin.cluster();
+  const history = historyOf(topic, clusterId);
   const found: FoundLetter[] = [];
   for (const [at, range] of shared.entries()) {
     for await (const record of recordsIn(client, settings.deadLetters as string, at, range)) {
       const about = readDeadLetter(record);
-      if (about?.topic !== topic || about.queue !== settings.name || about.missing !== undefined) continue;
-      const [, partition, offset] = /^\d+-(\d{1,9})-(\d{1,16})$/.exec(String(about.origin)) ?? [];
+      if (about?.topic !== topic.name || about.queue !== settings.name || about.missing !== undefined) continue;
+      const [, timeline, partition, offset] = /^(\d+)-(\d{1,9})-(\d{1,16})$/.exec(String(about.origin)) ?? [];
       if (offset === undefined) continue;
+      // An earlier topic of this name, or a timeline that was lost, had another job at this offset.
+      if (timelineAt(history, Number(partition), Number(offset)).number !== Number(timeline)) continue;
       const job: ExportedJob = {
         offset: Number(offset),
         state: 'dead',

@@ -95,7 +95,7 @@ class BusyPartition {
           if (bytes.length > 0) batches.push({ bytes });
           nextOffset += BATCH;
         }
-        return { batches, nextOffset, tail: this.all.length, node: 'n1' };
+        return { batches, nextOffset, tail: this.all.length, node: 'n1', topicId: 1 };
       },
     }),
   } as unknown as Source;

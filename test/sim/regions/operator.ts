@@ -153,8 +153,8 @@ export class Operator {
       try {
         await saveBackup({ ...partsOf(it), env: it.process.env, topics: [], resume, withoutMajority: false });
       } catch (error) {
-        // The command was killed before it wrote its plan, and the operator follows the advice of the message.
-        if (!resume || !String(error).includes('the plan is damaged or missing')) throw error;
+        // The partial file has no usable plan, and the operator follows the advice of the message.
+        if (!resume || !String(error).includes('start the backup again')) throw error;
         await files.remove(`${BACKUP}.partial`);
         await save(it);
       }
