@@ -36,7 +36,13 @@ export function captureError(thrown: unknown, bytesMax: number = ERROR_BYTES_MAX
 
 /** The message of an error, followed by what its causes add to it. It has no stack. */
 export function summarizeError({ name, message, code, cause, errors = [] }: ErrorInfo): string {
-  const inner = new Set([...errors, ...(cause === undefined ? [] : [cause])].map(summarizeError));
+  const addedBy = (one: ErrorInfo): string => {
+    const summary = summarizeError(one);
+    // A wrapper often quotes the message of an inner error, which then adds only its own causes.
+    const isQuoted = message.includes(one.message) && summary.startsWith(`${one.message}: `);
+    return isQuoted ? summary.slice(one.message.length + 2) : summary;
+  };
+  const inner = new Set([...errors, ...(cause === undefined ? [] : [cause])].map(addedBy));
   const added = [...inner].filter((summary) => !message.includes(summary)).join('; ');
   return [message, added].filter((part) => part !== '').join(': ') || (code ?? name);
 }

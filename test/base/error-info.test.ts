@@ -28,6 +28,13 @@ describe('a captured error', () => {
     );
   });
 
+  test('does not repeat a message that a wrapper quotes', () => {
+    const cause = new Error('upload failed', { cause: new RangeError('file too large') });
+    expect(summaryOf(new Error('upload failed', { cause }))).toBe('upload failed: file too large');
+    expect(summaryOf(new Error('payout: upload failed', { cause }))).toBe('payout: upload failed: file too large');
+    expect(summaryOf(new Error('payout', { cause }))).toBe('payout: upload failed: file too large');
+  });
+
   test('describes values that are not errors', () => {
     const circular: Record<string, unknown> = { id: 1n };
     circular.self = circular;
