@@ -29,6 +29,8 @@ export function JobActions({ client, caller, topic, queue, job, onChanged }: Job
     onChanged();
     if (!changed) throw new Error(`Job ${id} is no longer ${state}, so nothing was changed.`);
   };
+  // A dead job that somebody else has retried meanwhile is kept. The other states change by themselves.
+  const dropped = state === 'dead' ? { job: id, state } : { job: id };
   const answer = async ({ name = '', value = '' }: Entered): Promise<void> => {
     await client.topic(topic).queue(queue).answer(id, name, parseAnswer(value));
     onChanged();
@@ -57,7 +59,7 @@ export function JobActions({ client, caller, topic, queue, job, onChanged }: Job
           label="Drop"
           isDestructive
           question={`This drops 1 job, ${id}. No worker will receive it again. It cannot be undone.`}
-          run={() => admin.dropJobs(topic, queue, { job: id }).then(expectChange)}
+          run={() => admin.dropJobs(topic, queue, dropped).then(expectChange)}
         />
       )}
     </>

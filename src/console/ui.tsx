@@ -166,6 +166,14 @@ interface ActionProps {
   readonly isDestructive?: boolean;
 }
 
+/**
+ * Whether a click is the second of a double click. The first one may have put another control under the pointer, such
+ * as the button of the next row or of a dialog.
+ */
+function isRepeated({ detail }: MouseEvent): boolean {
+  return detail > 1;
+}
+
 /** A button that performs an action, optionally after a dialog, and shows its error. */
 export function Action(props: ActionProps): JSX.Element {
   const { label, question, fields = [], typed, isDisabled } = props;
@@ -196,7 +204,11 @@ export function Action(props: ActionProps): JSX.Element {
       <button
         type="button"
         disabled={isBusy || isDisabled}
-        onClick={() => (hasQuestion ? setAsked(props) : carryOut(props, {}))}
+        onClick={(event) => {
+          if (isRepeated(event)) return;
+          if (hasQuestion) setAsked(props);
+          else void carryOut(props, {});
+        }}
       >
         {label}
       </button>
@@ -254,6 +266,7 @@ function Question(props: QuestionProps): JSX.Element {
           type="submit"
           class={isDestructive ? 'main danger' : 'main'}
           disabled={isBusy || (typed !== undefined && text !== typed)}
+          onClick={(event) => isRepeated(event) && event.preventDefault()}
         >
           {label}
         </button>

@@ -1,11 +1,11 @@
 /** What an on-call engineer does in the console, in a real browser. Needs `npm run build` and a Chromium. */
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, type JobState, Reject, utf8 } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findChromium, launchChromium } from './support/chromium.ts';
-import { expectUsable, openConsole, type PageOptions } from './support/console.ts';
+import { expectUsable, openConsole, type PageOptions, STEP_MS } from './support/console.ts';
 
 const executablePath = findChromium();
 const PHONE = { width: 360, height: 740 };
@@ -18,20 +18,23 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
   beforeAll(async () => {
     [broker, browser] = await Promise.all([testBroker({ listen: true }), launchChromium(executablePath!)]);
     client = broker.client();
-  });
+  }, 2 * STEP_MS);
 
   afterAll(async () => {
     await browser.close();
     await broker.stop();
-  });
+  }, STEP_MS);
 
   async function open(path: string, options?: PageOptions): Promise<Page> {
     const host = /127\.0\.0\.1:\d+/.exec(broker.url!)![0];
     const { page, expectSafe } = await openConsole(browser, `http://${host}/console/#/${path}`, options);
     onTestFinished(async () => {
-      await expectSafe();
-      await page.context().close();
-    });
+      try {
+        await expectSafe();
+      } finally {
+        await page.context().close();
+      }
+    }, STEP_MS);
     return page;
   }
 
@@ -48,7 +51,9 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const topic = client.topic(name, utf8);
     await topic.appendBatch(Array.from({ length: count }, (_, at) => ({ key: `key-${at}`, value: `{"n":${at}}` })));
     const worker = topic.queue('work').work(() => Promise.reject(error), { onFailed: () => undefined });
-    await eventually(async () => (await jobsOf(name, 'dead')).length === count, { what: 'the dead jobs' });
+    // This count includes a job only after its dead letter has been written.
+    const dead = async () => (await client.admin.describeQueue(name, 'work')).partitions[0]!.dead;
+    await eventually(async () => (await dead()) === count, { what: 'the dead jobs', timeoutMs: STEP_MS });
     await worker.drain();
   }
 
@@ -108,6 +113,65 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await page.getByRole('dialog').getByText('This drops at least 100 dead jobs whose error contains').waitFor();
   });
 
+  /** Sends what a browser sends for the second click of a double click. */
+  async function clickAgain(button: Locator): Promise<void> {
+    await button.hover();
+    await button.page().mouse.down({ clickCount: 2 });
+    await button.page().mouse.up({ clickCount: 2 });
+  }
+
+  test('a double click on Retry does not retry the job that moves up', async () => {
+    const topic = 'twice';
+    await createDeadJobs(topic, 3, new Reject('no address'));
+    const [first, second, third] = await jobsOf(topic, 'dead');
+    const page = await open(`queues/${topic}/work`);
+    const rowOf = (id: string) => page.getByRole('row').filter({ has: page.getByRole('link', { name: id }) });
+    const retry = (id: string) => rowOf(id).getByRole('button', { name: 'Retry' });
+    await retry(first!).click();
+    await rowOf(first!).waitFor({ state: 'detached' });
+    await clickAgain(retry(second!));
+    // Requests are sent in order, so a wrong retry would precede this one.
+    await retry(third!).click();
+    await rowOf(third!).waitFor({ state: 'detached' });
+    expect(await jobsOf(topic, 'dead')).toEqual([second]);
+  });
+
+  test('a double click on Drop does not confirm its own dialog', async () => {
+    await createDeadJobs('hasty', 2, new Reject('no address'));
+    const [first, second] = await jobsOf('hasty', 'dead');
+    const page = await open('queues/hasty/work');
+    await page.getByRole('row', { name: first! }).getByRole('button', { name: 'Drop' }).click();
+    await clickAgain(page.getByRole('dialog').getByRole('button', { name: 'Drop' }));
+    await page.keyboard.press('Escape');
+    await page.getByRole('row', { name: second! }).getByRole('button', { name: 'Retry' }).click();
+    await page.getByRole('link', { name: second! }).waitFor({ state: 'detached' });
+    expect(await jobsOf('hasty', 'dead')).toEqual([first]);
+  });
+
+  test('does not drop a dead job that somebody else has retried meanwhile', async () => {
+    await createDeadJobs('shared', 2, new Reject('no address'));
+    const [first, second] = await jobsOf('shared', 'dead');
+    const page = await open('queues/shared/work');
+    await page.getByRole('row', { name: first! }).getByRole('button', { name: 'Drop' }).click();
+    await client.admin.redriveQueue('shared', 'work', { job: first! });
+    await page.getByRole('link', { name: first! }).waitFor({ state: 'detached' });
+    const dialog = page.getByRole('dialog');
+    await dialog.getByRole('button', { name: 'Drop' }).click();
+    await dialog.getByText(`Job ${first} is no longer dead`).waitFor();
+    expect([await jobsOf('shared', 'waiting'), await jobsOf('shared', 'dead')]).toEqual([[first], [second]]);
+  });
+
+  test('the page of a job whose topic was recreated does not act on the new job at its offset', async () => {
+    await createDeadJobs('again', 1, new Reject('old'));
+    const page = await open(`queues/again/work/${(await jobsOf('again', 'dead'))[0]}`);
+    await page.getByRole('button', { name: 'Drop' }).click();
+    await client.admin.deleteTopic('again');
+    await createDeadJobs('again', 1, new Reject('new'));
+    await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click();
+    await page.getByRole('dialog').getByText('has no job of this id').waitFor();
+    expect(await jobsOf('again', 'dead')).toHaveLength(1);
+  });
+
   test('shows a job with its id and buttons on a phone, and escapes bidirectional controls', async () => {
     await createDeadJobs('odd', 1, new Reject('no address: \u2069\u202eann'));
     const page = await open('queues/odd/work', PHONE);
@@ -156,7 +220,8 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     );
     onTestFinished(() => worker.drain());
     await refunds.append({ value: '500' });
-    await eventually(async () => (await jobsOf('refunds', 'postponed')).length === 1, { what: 'the failure' });
+    const hasFailed = async () => (await jobsOf('refunds', 'postponed')).length === 1;
+    await eventually(hasFailed, { what: 'the failure', timeoutMs: STEP_MS });
     const page = await open('queues/refunds/work');
     await page.getByLabel('Job ID or key').fill((await jobsOf('refunds', 'postponed'))[0]!);
     await page.keyboard.press('Enter');

@@ -21,7 +21,7 @@ export function findChromium(): string | undefined {
 }
 
 export function launchChromium(executablePath: string, args: readonly string[] = []): Promise<Browser> {
-  return chromium.launch({ executablePath, args: [...ARGS, ...args], timeout: 20_000 });
+  return chromium.launch({ executablePath, args: [...ARGS, ...args], timeout: 120_000 });
 }
 
 /** The argument that makes a browser trust a certificate, given as PEM text. */

@@ -7,6 +7,9 @@ import { expect } from 'vitest';
 /** A string for names, keys, values, headers and ids. It would run or load something if it were rendered as HTML. */
 export const MARKUP = `"><img src=x onerror=alert(1)><script src="/stranger.js"></script><b>K-7</b>`;
 
+/** The time limit of one step in the browser. Screens poll every few seconds, and a loaded machine stalls. */
+export const STEP_MS = 120_000;
+
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
 export interface WatchedPage {
@@ -24,6 +27,7 @@ export interface PageOptions {
 export async function openConsole(browser: Browser, url: string, options: PageOptions = {}): Promise<WatchedPage> {
   const { width = 1240, height = 760, colorScheme = 'light' } = options;
   const context = await browser.newContext({ viewport: { width, height }, colorScheme, reducedMotion: 'reduce' });
+  context.setDefaultTimeout(STEP_MS);
   const page = await context.newPage();
   const seen: string[] = [];
   const { host } = new URL(url);
