@@ -5,11 +5,11 @@
  */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Client, connect, Reject, utf8 } from '../../src/client/index.ts';
+import { type Client, createClient, nodePlatform, Reject, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findChromium, launchChromium } from './support/chromium.ts';
-import { expectUsable, MARKUP, openConsole, type PageOptions, type WatchedPage } from './support/console.ts';
+import { expectUsable, MARKUP, openConsole, type PageOptions, STEP_MS, type WatchedPage } from './support/console.ts';
 import { LiveCluster } from './support/live-cluster.ts';
 
 const executablePath = findChromium();
@@ -26,14 +26,15 @@ describe.skipIf(executablePath === undefined)('the console', () => {
 
   beforeAll(async () => {
     [cluster, browser] = await Promise.all([
-      LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' }),
+      LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory', config: { machine: 'laptop' } }),
       launchChromium(executablePath!),
     ]);
     closers.push(
       () => cluster.stop(),
       () => browser.close(),
     );
-    client = await connect(cluster.urls);
+    // The pictures in the manual must not show the name of this machine.
+    client = createClient({ ...nodePlatform, processName: 'app-1:4021' }, cluster.urls);
     closers.push(() => client.close());
     await fill(client);
     if (forDocs) await work(client);
@@ -41,7 +42,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
 
   afterAll(async () => {
     for (const close of closers.splice(0).reverse()) await close();
-  }, 30_000);
+  }, STEP_MS);
 
   async function open(path: string, options?: PageOptions): Promise<WatchedPage & AsyncDisposable> {
     const watched = await openConsole(browser, `${cluster.httpUrl('n1')}/console/#/${path}`, options);
@@ -83,7 +84,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       ['groups/billing', 'Delete group', 'group'],
       ['queues', 'send'],
       ['queues/mail/send', 'Delete queue', 'queue'],
-      [`queues/refunds/pay/${refund}`, 'Attempt 1', 'job'],
+      [`queues/refunds/pay/${refund}`, 'Answer', 'job'],
       ['queues/mail/send?key=ann', 'dead'],
       ['topics/mail/later', 'Cancel delivery'],
       ['schedules', 'report'],
@@ -94,7 +95,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     ];
     for (const [path, ready, name] of screens) await look(overview, path, ready, name);
     await overview.expectSafe();
-  }, 300_000);
+  });
 
   test('filters records, shows new ones as they come, and pauses', async () => {
     await using records = await open('topics/orders/records?from=earliest');
@@ -115,7 +116,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByText('20 matching the text “K-7”').waitFor();
     expect(await page.getByLabel('Filter').inputValue()).toBe('K-7');
     await records.expectSafe();
-  }, 60_000);
+  });
 
   test('a link to a record shows it, however many came after it', async () => {
     await client.admin.createTopic({ name: 'long' });
@@ -129,7 +130,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('button', { name: 'Paused' }).click();
     await page.getByText('Read 5,983 records, 5,983 matching. The last 5,000 are kept.').waitFor();
     await page.getByText('Record 17', { exact: true }).waitFor();
-  }, 60_000);
+  });
 
   test('drops a dead job, and has workers try the others again', async () => {
     await using queue = await open('queues/mail/send');
@@ -146,7 +147,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('link', { name: 'Waiting' }).click();
     await page.getByRole('region', { name: 'Jobs: waiting' }).locator('tbody tr').nth(1).waitFor();
     await queue.expectSafe();
-  }, 60_000);
+  });
 
   test('drops the dead jobs that have a reason, and says which these are', async () => {
     await client.admin.createTopic({ name: 'calls' });
@@ -171,7 +172,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('button', { name: 'All errors' }).click();
     await rows.getByText('busy').waitFor();
     expect(await rows.count()).toBe(1);
-  }, 60_000);
+  });
 
   test('a question stays about its row while the list changes', async () => {
     await client.admin.createTopic({ name: 'moving', streams: true });
@@ -190,7 +191,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     const left: string[] = [];
     for await (const { stream } of client.admin.listStreams('moving')) left.push(stream);
     expect(left).toEqual(['older']);
-  }, 60_000);
+  });
 
   test('can be used with the keyboard alone', async () => {
     await using start = await open('');
@@ -248,7 +249,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     for await (const { name } of client.admin.listTopics()) names.push(name);
     expect(names).not.toContain('by-keys');
     await start.expectSafe();
-  }, 60_000);
+  });
 
   test('asks for a token where one is needed, and keeps only a session', async () => {
     const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', auth: { anonymous: 'no' } });
@@ -311,7 +312,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     } finally {
       await broker.stop();
     }
-  }, 60_000);
+  });
 
   test('shows users with one right what it covers, and which right is missing, on a phone', async () => {
     const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', auth: { anonymous: 'no' } });
@@ -319,6 +320,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       await broker.ready();
       const { admin } = broker.client();
       await fill(broker.client());
+      const { job } = await admin.getJob('mail', 'send', { key: 'ann' });
       const url = new URL('/console/', broker.url!.replace('ws', 'http')).href;
       for (const [user, { rights, screens }] of Object.entries(ONE_RIGHT)) {
         await admin.setUser({ name: user, ...rights });
@@ -327,7 +329,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
         const { page } = watched;
         await page.getByRole('heading', { name: 'Overview' }).waitFor();
         for (const [path, text] of Object.entries(screens)) {
-          await page.evaluate(`location.hash = ${JSON.stringify(`/${path}`)}`);
+          await page.evaluate(`location.hash = ${JSON.stringify(`/${path.replace('JOB', job)}`)}`);
           await page.locator('main').getByText(text).first().waitFor();
           await page.getByText('Loading…').filter({ visible: true }).first().waitFor({ state: 'detached' });
           await expectUsable(page);
@@ -338,7 +340,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     } finally {
       await broker.stop();
     }
-  }, 120_000);
+  });
 
   test('says which node is down, and offers another one when its own is', async () => {
     await using overview = await open('');
@@ -362,23 +364,26 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       `${cluster.httpUrl('n2')}/console/#/`,
     );
     await expectUsable(page);
-  }, 60_000);
+  });
 });
 
-/** Users, and what each sees on some screens. */
+/** Users, and what each sees on some screens. JOB stands for the id of a dead job. */
 const ONE_RIGHT = {
   reader: {
     rights: { read: ['orders'] },
     screens: {
       'topics/orders': 'Record 199',
       'topics/orders/settings': 'requires the “manage” permission',
-      'groups/billing': 'needs the right `names`',
+      'groups/billing': 'needs the permission `names`',
       queues: 'This list requires the “monitor” permission',
       'queues/mail/send': 'There is no topic "mail".',
     },
   },
-  writer: { rights: { append: ['orders'] }, screens: { 'topics/orders': 'needs the right `read`' } },
-  worker: { rights: { work: ['mail'] }, screens: { 'queues/mail/send': 'Retry all' } },
+  writer: { rights: { append: ['orders'] }, screens: { 'topics/orders': 'needs the permission `read`' } },
+  worker: {
+    rights: { work: ['mail'] },
+    screens: { 'queues/mail/send': 'Retry all', 'queues/mail/send/JOB': '"to": "ann"' },
+  },
   owner: { rights: { manage: ['mail'] }, screens: { 'queues/mail/send': 'Delete queue' } },
   member: {
     rights: { names: ['billing', 'report'] },
@@ -386,7 +391,8 @@ const ONE_RIGHT = {
   },
   watcher: {
     rights: { monitor: true },
-    screens: { '': 'Needs attention', 'groups/billing': '180 records behind', schedules: 'report', nodes: 'Memory' },
+    screens: {
+ '': 'Needs attention', 'queues/mail/send/JOB': 'needs the permission `work`', 'groups/billing': '180 records behind', schedules: 'report', nodes: 'Memory' },
   },
   visitor: {
     rights: { read: ['chats/u1*'], append: ['chats/u1*'] },
@@ -415,9 +421,9 @@ async function fill(client: Client): Promise<void> {
   const mail = client.topic('mail', utf8);
   await mail.appendBatch(['ann', 'bob', 'eve'].map((key) => ({ key, value: `{"to":"${key}"}` })));
   const worker = mail.queue('send').work(() => {
-    throw new Reject(`no such address ${MARKUP}`);
+    throw new Reject(forDocs ? 'no such address' : `no such address ${MARKUP}`);
   });
-  await eventually(async () => (await client.topic('mail.dead').tail()).offset === 3, { what: 'the dead letters' });
+  await eventually(async () => (await client.topic('mail.dead').tail()).offset === 3, { what: 'the dead letters', timeoutMs: STEP_MS });
   await worker.drain();
   await mail.appendLater({ key: MARKUP, value: MARKUP }, { afterMs: 3_600_000 });
   await client.schedule('report', { cron: '0 3 * * *' }, { topic: 'mail', value: MARKUP });
@@ -449,7 +455,7 @@ async function createRefund(client: Client): Promise<string> {
     { onFailed: () => undefined },
   );
   const load = () => client.admin.getJob('refunds', 'pay', { key: 'order-9041' });
-  await eventually(async () => (await load()).waitsFor?.kind === 'answer', { what: 'the wait for approval' });
+  await eventually(async () => (await load()).waitsFor?.kind === 'answer', { what: 'the wait for approval', timeoutMs: STEP_MS });
   await worker.drain();
   return (await load()).job;
 }

@@ -75,7 +75,7 @@ describe('a live subscription', MEASURED, () => {
     await expectEnd(() => node.broker!.run('setUser', { user: 'shop', append: ['orders'] }), client.got('end'));
     expect(client.of('end')[0]?.failure).toMatchObject({
       code: 'FORBIDDEN',
-      message: 'User "shop" needs the right `read` on topic "orders".',
+      message: 'User "shop" needs the permission `read` on topic "orders".',
     });
     client.send(append(2), 0, [batchOf('b')]);
     await client.got('ack', 2);

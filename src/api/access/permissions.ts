@@ -130,7 +130,7 @@ export class Permissions {
   /** Audits a refusal, and returns its error. */
   deny(right: keyof Rights, on?: string): LogError {
     const { identity } = this.principal;
-    const reason = `User "${identity.name}" needs the right \`${right}\`${on === undefined ? '' : ` on ${on}`}.`;
+    const reason = `User "${identity.name}" needs the permission \`${right}\`${on === undefined ? '' : ` on ${on}`}.`;
     this.#context.audit.count(identity, { action: right, result: 'denied', reason });
     return new LogError('FORBIDDEN', reason);
   }

@@ -22,7 +22,7 @@ export async function admit(host: RunnerHost, name: string, run: AnyScheduledRec
   const caller = await host.requests.run('whoami', {});
   const missing = missingPermission(caller, name, record);
   if (missing === undefined) return;
-  throw new LogError('FORBIDDEN', `User "${caller.name}" needs the right ${missing} to run schedule "${name}".`);
+  throw new LogError('FORBIDDEN', `User "${caller.name}" needs the permission ${missing} to run schedule "${name}".`);
 }
 
 /**

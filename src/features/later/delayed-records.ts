@@ -239,7 +239,8 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       throw new LogError('NOT_YET', 'This node does not know the topic yet.');
     // A leader of 0.3.0 would ignore the patterns.
     if (patterns !== undefined && !(await topics.tryRaiseLevel(ROUTING_LEVEL))) {
-      const what = `Until all nodes run version 0.4.0, canceling needs the right \`append\` on all of topic "${name}".`;
+      const needed = `the permission \`append\` on all of topic "${name}"`;
+      const what = `Until all nodes run version 0.4.0, canceling needs ${needed}.`;
       throw new LogError('FORBIDDEN', what);
     }
     const only = patterns && { topic: name, patterns };

@@ -95,7 +95,7 @@ describe('a token', () => {
     expect((await failure(first!.run('whoami', {}))).code).toBe('UNAUTHENTICATED');
     expect(second!.readiness().length).toBeGreaterThan(0);
     await cluster.wait(api.run('setUser', { user: 'shop' }));
-    expect(() => second!.readiness()).toThrow('User "shop" needs the right `monitor`.');
+    expect(() => second!.readiness()).toThrow('User "shop" needs the permission `monitor`.');
     await cluster.wait(api.run('deleteUser', { user: 'shop' }));
     expect(() => second!.readiness()).toThrow('The token is not valid');
   });
