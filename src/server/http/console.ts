@@ -1,6 +1,6 @@
 /**
- * Serves the console: three files that the build has made, read once at the start. No part of a request becomes a path.
- * The page gets no permissions from this: it uses the same API as every other client.
+ * Serves the three built files of the console, which are read once at startup. No part of a request is used as a file
+ * path. The console has no permissions of its own: it uses the same API as any other client.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import { acceptedOf, hasTag } from './values.ts';
 const compress = promisify<Buffer, Buffer>(gzip);
 
 export const CONSOLE_PATH = '/console/';
-/** The paths to dist/console from the command-line bundle, the CommonJS bundle, dist/src, and the sources. */
+/** The relative paths of dist/console from the command-line bundle, the CommonJS bundle, dist/src, and the sources. */
 const FOLDERS = ['../console/', '../../console/', '../../../console/', '../../../dist/console/'];
 const FILES = {
   '': { name: 'index.html', type: 'text/html; charset=utf-8' },
@@ -23,7 +23,7 @@ const FILES = {
 } as const;
 
 const HEADERS = {
-  // A browser revalidates on every load, and gets the file only if it has changed.
+  // Browsers revalidate on every load, and download a file only if its ETag has changed.
   'cache-control': 'no-cache',
   'referrer-policy': 'no-referrer',
   'content-security-policy': [
