@@ -17,6 +17,7 @@ if (executablePath === undefined) process.stderr.write('test/e2e/console.long.te
 
 /** Whether the run writes the manual's pictures, whose charts need some traffic first. */
 const forDocs = process.env.UPDATE_DOCS === '1';
+const REJECTION = forDocs ? 'no such address' : `no such address ${MARKUP}`;
 
 describe.skipIf(executablePath === undefined)('the console', () => {
   const closers: (() => Promise<unknown>)[] = [];
@@ -137,7 +138,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     const { page } = queue;
     const rows = page.getByRole('region', { name: 'Jobs: dead' }).locator('tbody tr');
     await rows.nth(2).waitFor();
-    expect(await rows.first().textContent()).toContain(`no such address ${MARKUP}`.slice(0, 60));
+    expect(await rows.first().textContent()).toContain(REJECTION.slice(0, 60));
     await rows.first().getByRole('button', { name: 'Drop' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click();
     await rows.nth(2).waitFor({ state: 'detached' });
@@ -421,7 +422,7 @@ async function fill(client: Client): Promise<void> {
   const mail = client.topic('mail', utf8);
   await mail.appendBatch(['ann', 'bob', 'eve'].map((key) => ({ key, value: `{"to":"${key}"}` })));
   const worker = mail.queue('send').work(() => {
-    throw new Reject(forDocs ? 'no such address' : `no such address ${MARKUP}`);
+    throw new Reject(REJECTION);
   });
   await eventually(async () => (await client.topic('mail.dead').tail()).offset === 3, { what: 'the dead letters', timeoutMs: STEP_MS });
   await worker.drain();
