@@ -393,7 +393,12 @@ const ONE_RIGHT = {
   watcher: {
     rights: { monitor: true },
     screens: {
- '': 'Needs attention', 'queues/mail/send/JOB': 'needs the permission `work`', 'groups/billing': '180 records behind', schedules: 'report', nodes: 'Memory' },
+      '': 'Needs attention',
+      'queues/mail/send/JOB': 'needs the permission `work`',
+      'groups/billing': '180 records behind',
+      schedules: 'report',
+      nodes: 'Memory',
+    },
   },
   visitor: {
     rights: { read: ['chats/u1*'], append: ['chats/u1*'] },
@@ -424,7 +429,10 @@ async function fill(client: Client): Promise<void> {
   const worker = mail.queue('send').work(() => {
     throw new Reject(REJECTION);
   });
-  await eventually(async () => (await client.topic('mail.dead').tail()).offset === 3, { what: 'the dead letters', timeoutMs: STEP_MS });
+  await eventually(async () => (await client.topic('mail.dead').tail()).offset === 3, {
+    what: 'the dead letters',
+    timeoutMs: STEP_MS,
+  });
   await worker.drain();
   await mail.appendLater({ key: MARKUP, value: MARKUP }, { afterMs: 3_600_000 });
   await client.schedule('report', { cron: '0 3 * * *' }, { topic: 'mail', value: MARKUP });
@@ -456,7 +464,10 @@ async function createRefund(client: Client): Promise<string> {
     { onFailed: () => undefined },
   );
   const load = () => client.admin.getJob('refunds', 'pay', { key: 'order-9041' });
-  await eventually(async () => (await load()).waitsFor?.kind === 'answer', { what: 'the wait for approval', timeoutMs: STEP_MS });
+  await eventually(async () => (await load()).waitsFor?.kind === 'answer', {
+    what: 'the wait for approval',
+    timeoutMs: STEP_MS,
+  });
   await worker.drain();
   return (await load()).job;
 }
