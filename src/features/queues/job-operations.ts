@@ -29,6 +29,8 @@ import { expectQueue } from './settings.ts';
 
 /** How long a running job may take to become postponed after it has begun to wait. */
 const WAITS_WITHIN_MS = 5_000;
+/** How long a worker may take to delete the streams of a job that it has completed. */
+const DELETES_WITHIN_MS = 5_000;
 const POLL_MS = 50;
 /** The default and maximum page size of a list of jobs. */
 const LISTED_DEFAULT = 100;
@@ -173,13 +175,20 @@ export class JobOperations {
   }
 
   /**
-   * Whether a job that has finished did so without this answer, which may have taken the place of a deleted timeout.
-   * A worker deletes the answers that it has used, then the job's steps, and then its timeouts.
+   * Whether a job that has finished did so without this answer, which may have taken the place of a deleted answer or
+   * timeout. A worker deletes the answers that it has used, then the job's steps, and then its timeouts.
    */
   async #isUnused(topic: string, steps: string, answer: string): Promise<boolean> {
     const exists = async (stream: string): Promise<boolean> =>
       (await this.#context.streams.streamEnds(topic, stream)) !== undefined;
-    return !(await exists(steps)) && (await exists(answer));
+    const { clock, timers } = this.#context.env;
+    const untilMs = clock.monotonicMs() + DELETES_WITHIN_MS;
+    while (await exists(steps)) {
+      // A worker without the permission `manage` deletes nothing.
+      if (!(await exists(answer)) || clock.monotonicMs() >= untilMs) return false;
+      await sleep(timers, POLL_MS);
+    }
+    return await exists(answer);
   }
 
   /** The value of the first record of a stream. */

@@ -201,6 +201,38 @@ describe('an answer that is in flight while its job finishes', () => {
     expect(results).toEqual([undefined]);
   });
 
+  test('is refused if it takes the place of the deleted answer that won', SLOW, async () => {
+    const { queue, id, work } = await scene();
+    const { mark, streamEnds } = Streams.prototype;
+    let [isDeletingSteps, hasSeenSteps] = [false, false];
+    // The steps are deleted only after the node has found them beside the late answer.
+    const deleting = vi.spyOn(Streams.prototype, 'mark').mockImplementation(async function (this: Streams, ...given) {
+      isDeletingSteps ||= given[1] === `ship/${id}`;
+      if (isDeletingSteps) await eventually(() => hasSeenSteps, { what: 'the check of the late answer' });
+      return await mark.apply(this, given);
+    });
+    const looking = vi.spyOn(Streams.prototype, 'streamEnds').mockImplementation(async function (
+      this: Streams,
+      ...given
+    ) {
+      const ends = await streamEnds.apply(this, given);
+      hasSeenSteps ||= isDeletingSteps && given[1] === `ship/${id}`;
+      return ends;
+    });
+    onTestFinished(() => {
+      for (const spy of [deleting, looking]) spy.mockRestore();
+    });
+    const results: unknown[] = [];
+    delayAnswer(async (append) => {
+      await queue.answer(id, 'approval', true);
+      work(async (job) => results.push(await job.waitFor('approval')));
+      await eventually(() => isDeletingSteps, { what: 'the first answer is deleted' });
+      return await append();
+    });
+    await expect(queue.answer(id, 'approval', false)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect(results).toEqual([true]);
+  });
+
   test('is acknowledged if the job has used it', SLOW, async () => {
     const { queue, id, work, isDone } = await scene();
     const results: unknown[] = [];
