@@ -100,3 +100,17 @@ test('job shows one job by its id or key, and run ends its backoff', { tags: 'sl
   });
   expect((await queue('job', 'refunds', 'pay', `${topicId}-0-1`)).code).toBe(7);
 });
+
+test('jobs escapes the control characters of an error', { tags: 'slow' }, async () => {
+  await using client = await connect(node.httpUrl!);
+  await client.admin.createTopic({ name: 'builds' });
+  await client.admin.ensureQueue({ topic: 'builds', name: 'run' });
+  const builds = client.topic('builds', utf8);
+  await builds.append({ value: 'main' });
+  for await (const job of builds.queue('run').jobs()) {
+    await job.retry({ afterMs: 3_600_000, reason: 'failed:\n\u001b[31m2 tests' });
+    break;
+  }
+  const { stdout } = await logdriveOk(['queue', 'jobs', 'builds', 'run', '-s', node.httpUrl!]);
+  expect(stdout.toString()).toContain('failed:\\u000a\\u001b[31m2 tests');
+});
