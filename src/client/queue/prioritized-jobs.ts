@@ -2,6 +2,9 @@
  * The jobs that one worker takes from several queues, which share its slots. A queue requests jobs only while the
  * queues before it seem empty, so jobs are not leased just to be returned. Unless the order is strict, a queue earns a
  * turn for every JOBS_PER_TURN jobs that start from the queues before it, and then goes first for one job.
+ *
+ * Nothing is prefetched. The cluster does not prefetch retries, woken jobs or last deliveries, so a queue full of those
+ * would seem empty.
  */
 import type { LogError } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
@@ -39,7 +42,9 @@ export class PrioritizedJobs<V, K> {
         quota: () => this.#onRequest(this.#lanes[at]!),
         onSkipped: () => this.#count(this.#lanes[at]!),
       };
-      return { jobs: new TakenJobs(host, ref, taker, sharing), credit: 0, isHeldBack: false };
+      const freeSlots = (): number => taker.freeSlots() - this.#convertingBeside(this.#lanes[at]!);
+      const ownTaker = { ...taker, freeSlots, ahead: () => 0 };
+      return { jobs: new TakenJobs(host, ref, ownTaker, sharing), credit: 0, isHeldBack: false };
     });
   }
 
@@ -77,6 +82,11 @@ export class PrioritizedJobs<V, K> {
     return ready.find(({ credit }) => credit >= JOBS_PER_TURN) ?? ready[0];
   }
 
+  /** The slots that the other queues occupy with jobs whose values are being converted. */
+  #convertingBeside(own: Lane<V, K>): number {
+    return this.#lanes.reduce((sum, lane) => sum + (lane === own ? 0 : lane.jobs.converting), 0);
+  }
+
   #count(started: Lane<V, K>): void {
     if (this.#isStrict) return;
     started.credit = Math.max(0, started.credit - JOBS_PER_TURN);
@@ -100,7 +110,8 @@ export class PrioritizedJobs<V, K> {
   /** How many jobs the queue may request now. */
   #quotaOf(lane: Lane<V, K>): number {
     const busy = this.#lanes.filter(({ jobs }) => jobs.mayHaveJobs);
-    const first = busy.find(({ credit }) => credit >= JOBS_PER_TURN) ?? busy[0];
+    // A queue that is converting a value has a slot for its turn, and holds back no other queue for it.
+    const first = busy.find(({ credit, jobs }) => credit >= JOBS_PER_TURN && jobs.converting === 0) ?? busy[0];
     if (first === undefined) return Number.POSITIVE_INFINITY;
     if (first === lane && first !== busy[0]) return Math.floor(lane.credit / JOBS_PER_TURN);
     // An empty queue before all busy ones keeps its long polls, so that its next job is noticed at once.

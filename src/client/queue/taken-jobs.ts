@@ -122,6 +122,10 @@ export class TakenJobs<V, K> {
     return this.#isOver;
   }
 
+  get converting(): number {
+    return this.#converting;
+  }
+
   get hasBuffered(): boolean {
     return this.#waiting.length > 0;
   }

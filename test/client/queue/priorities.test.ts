@@ -1,5 +1,5 @@
 /** One worker for several queues. Only jobs move the client's monotonic clock, so a stall changes no order. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { nodePlatform, type PriorityOptions, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -32,14 +32,14 @@ async function scene(backlog: Readonly<Record<string, number>>, partitions = 1) 
     queues,
     append,
     started,
-    /** Each job takes 100 ms on the client's clock, so that nothing is prefetched. */
-    work: (options: PriorityOptions, during: () => unknown = () => undefined) =>
+    /** By default, each job takes 100 ms on the client's clock. */
+    work: (options: PriorityOptions, during: () => unknown = () => undefined, jobMs = 100) =>
       client.work(
         queues,
         async (job) => {
           started.push(job.topic);
           await during();
-          nowMs += 100;
+          nowMs += jobMs;
         },
         options,
       ),
@@ -62,6 +62,46 @@ test('by default, a queue gets one job for every nine before it', SLOW, async ()
   await hasStarted(36);
   const round = [...times(9, 'high'), 'low'];
   expect(started).toEqual([...round, ...round, ...round, ...times(3, 'high'), ...times(3, 'low')]);
+});
+
+describe('with fast handlers, the shares hold for jobs that cannot be prefetched', () => {
+  async function expectShares({ client, work, started, hasStarted }: Awaited<ReturnType<typeof scene>>): Promise<void> {
+    // The round trips keep the slot busy while the worker could request more jobs.
+    const during = async (): Promise<void> => {
+      for (let trips = 0; trips < 3; trips += 1) await client.admin.describeTopic('high');
+    };
+    work({ concurrency: 1 }, during, 1);
+    await hasStarted(24);
+    const round = [...times(9, 'high'), 'low'];
+    expect(started).toEqual([...round, ...round, 'high', 'high', 'low', 'low']);
+  }
+
+  test.each(['high', 'low'])('the only deliveries of queue %s', SLOW, async (topic) => {
+    const given = await scene({ high: 20, low: 4 });
+    await given.client.admin.setQueue(topic, `${topic}-queue`, { maxDeliveries: 1 });
+    await expectShares(given);
+  });
+
+  test('retries', SLOW, async () => {
+    const given = await scene({ high: 20, low: 4 });
+    await given.client.admin.setQueue('high', 'high-queue', { backoffMs: [60_000] });
+    const failing = given.queues[0]!.work((job) => job.retry());
+    const postponed = async () => (await given.client.admin.describeQueue('high', 'high-queue')).partitions[0]!.waiting;
+    await eventually(async () => (await postponed()) === 20, { what: 'the first attempts' });
+    await failing.drain();
+    for await (const { job } of given.client.admin.listJobs('high', 'high-queue', { state: 'postponed' })) {
+      await given.client.admin.runJob('high', 'high-queue', job);
+    }
+    await expectShares(given);
+  });
+});
+
+test('a value that is still being converted occupies only its own slot', SLOW, async () => {
+  const { client, queues } = await scene({ high: 30, low: 5 });
+  const low = client.topic('low', { ...utf8, convertValue: () => new Promise<string>(() => undefined) });
+  let count = 0;
+  client.work([queues[0]!, low.queue('low-queue')], () => (count += 1), { concurrency: 5 });
+  await eventually(() => count === 30, { what: 'the jobs of the first queue' });
 });
 
 test('jobs that cannot be decoded use up the turns of their queue', SLOW, async () => {
