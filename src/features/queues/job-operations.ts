@@ -67,7 +67,7 @@ export class JobOperations {
     const letter = await this.#context.deadLetters.readRecord({ group, offset });
     const about = letter && readDeadLetter(letter);
     if (about?.topic === topic.name && about.queue === queue && about.missing === undefined) return result;
-    const what = `Offset ${offset} holds no dead letter of queue "${queue}" that can be sent back.`;
+    const what = `Offset ${offset} holds no dead letter of queue "${queue}" that can be redriven.`;
     throw new LogError('INVALID', what, { details: { offset } });
   }
 
@@ -210,7 +210,7 @@ export class JobOperations {
       while ((await wake()).state === 'running' && clock.monotonicMs() < untilMs);
     } catch (error) {
       if (!LogError.is(error)) throw error;
-      logger.debug({ err: error }, 'a job that has an answer looks for it later');
+      logger.debug({ err: error }, 'could not wake an answered job; the next sweep will wake it');
     }
   }
 

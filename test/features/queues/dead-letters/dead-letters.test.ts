@@ -97,7 +97,7 @@ describe('a dead letter that is sent back', () => {
     const refused = (fields: object) =>
       cluster.wait(failure(cluster.broker('n1').run('redriveQueue', { ...PLACE, ...fields })));
     expect((await refused({ offset: 0 })).message).toBe(
-      'Offset 0 holds no dead letter of queue "send" that can be sent back.',
+      'Offset 0 holds no dead letter of queue "send" that can be redriven.',
     );
     expect((await refused({ offset: 7 })).code).toBe('INVALID');
     expect((await refused({ partition: 1 })).code).toBe('PARTITION_NOT_FOUND');
