@@ -23,6 +23,8 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .map((path) => `test/${path}`);
 
 const usesProcesses = (path: string): boolean => path.startsWith('test/processes/');
+/** This suite has deadlines of half a second that we cannot change, and does not retry when a busy node sheds load. */
+const runsAlone = (path: string): boolean => path === 'test/server/durable-streams-suite.long.test.ts';
 const runsSeeds = (path: string): boolean => /^test\/sim\/(first-)?seeds\.test\.ts$/.test(path);
 
 function project(name: string, include: string[], options: TestProjectInlineConfiguration['test'] = {}) {
@@ -65,10 +67,11 @@ function longProjects() {
       (IS_WHOLE && path.endsWith('.whole.test.ts')) ||
       readFileSync(path, 'utf8').includes('/support/amount.ts'),
   );
-  const unit = long.filter((path) => !usesProcesses(path));
+  const unit = long.filter((path) => !usesProcesses(path) && !runsAlone(path));
   return [
     project('long', unit, { execArgv, testTimeout: 600_000 }),
     project('long-cluster', long.filter(usesProcesses)),
+    project('long-alone', long.filter(runsAlone), { sequence: { groupOrder: 2 } }),
   ];
 }
 
