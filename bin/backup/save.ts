@@ -3,7 +3,7 @@
  * partition up to its tail at the start of the backup. The backup is not a snapshot of one point in time.
  *
  * A job that the state calls open may die and lose its record to retention before that is saved. So the dead letters
- * of trimmed topics are saved up to their tails at the end, and the restore finds the job among them.
+ * of such queues are saved up to their tails at the end, and the restore finds the job among them.
  *
  * If a majority of the nodes is lost, `withoutMajority` saves what the remaining nodes know to be committed. That may
  * be less than what was acknowledged, so the offsets are reported before any record is written.
@@ -12,10 +12,17 @@ import { LogError } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
 import { concurrently } from '../state/concurrently.ts';
-import type { Gap } from '../state/index.ts';
+import { type Gap, summaryOfItems } from '../state/index.ts';
 import { Lookups } from '../state/lookups.ts';
 import type { Files } from './files.ts';
-import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
+import {
+  type BackupEnd,
+  mayHaveGaps,
+  type SavedPartition,
+  type SavedQueue,
+  type SavedTopic,
+  TAIL_UNKNOWN,
+} from './format.ts';
 import { omissionsOf } from './omissions.ts';
 import { deletedWarning, levelOf, type Saving, tailOf, UNKNOWN, writePlan, writeState } from './plan.ts';
 import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
@@ -32,6 +39,8 @@ export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer'> {
   /** Continues the partial file of an interrupted backup. */
   readonly resume: boolean;
 }
+
+type SavingToFile = Saving & Pick<SaveOptions, 'files' | 'path'>;
 
 /** A part of the cluster that was not saved, or not to its end. */
 type Missing = Pick<Gap, 'what' | 'error'>;
@@ -105,7 +114,7 @@ async function completeState(saving: Saving): Promise<readonly Gap[]> {
   return gaps;
 }
 
-/** A delayed record that went to an added partition would be neither in the new state nor among the records. */
+/** A delayed record or dead letter that went to an added partition would be missing from the backup. */
 async function expectPlannedPartitions(saving: Saving, { name, id, partitions }: SavedTopic): Promise<void> {
   const now = await saving.lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
   if (now?.id !== id) return;
@@ -116,7 +125,7 @@ async function expectPlannedPartitions(saving: Saving, { name, id, partitions }:
 }
 
 /** @throws LogError when a part could not be reached, after all others were saved. */
-async function saveRecords(saving: Saving, gaps: readonly Gap[]): Promise<BackupEnd> {
+async function saveRecords(saving: SavingToFile, gaps: readonly Gap[]): Promise<BackupEnd> {
   const { writer, withoutMajority, report } = saving;
   const distinct = [...new Map(gaps.map((gap) => [gap.what, gap])).values()];
   const missing: Missing[] = withoutMajority ? [] : distinct;
@@ -140,23 +149,50 @@ async function saveRecords(saving: Saving, gaps: readonly Gap[]): Promise<Backup
   throw new LogError(code, `${text} ${message}`, { outcome: 'none', cause: first.error });
 }
 
-/** Extends the dead-letter topics of trimmed topics to their current tails, and updates `saved`. */
+/** Saves the new dead letters of queues whose open jobs were trimmed, and updates `saved`. */
 async function saveNewDeadLetters(
-  saving: Saving,
+  saving: SavingToFile,
   saved: (SavedPartition[] | undefined)[],
   missing: Missing[],
 ): Promise<void> {
-  const { topics } = saving.writer.plan;
-  const trimmed = topics.filter((_, at) => saved[at]?.some(({ earliest }) => earliest > 0));
-  const names = new Set<string | false>();
-  await concurrently(trimmed, async ({ name: topic }) => {
-    const listed = await saving.lookups.run('listQueues', { topic }).catch(ignoring('TOPIC_NOT_FOUND', 'UNSUPPORTED'));
-    for (const { deadLetters } of listed?.queues ?? []) names.add(deadLetters);
-  });
-  for (const [at, { name, partitions }] of topics.entries()) {
-    if (!names.has(name) || saved[at] === undefined) continue;
-    const ranges = partitions.map(() => UNKNOWN);
-    saved[at] = await saveTopic(saving, at, ranges, missing);
+  if (!saved.some((partitions) => partitions?.some(({ earliest }) => earliest > 0))) return;
+  const { files, path, writer } = saving;
+  const { plan, check, bytes } = writer;
+  // The queues come from the file, because the source may have deleted them since.
+  const items = await readSummarizedItems(partialOf(path), { plan, check, bytes, end: { topics: [] } }, files);
+  const neededBy = async (at: number): Promise<readonly (string | false)[]> => {
+    const [{ name }, partitions] = [plan.topics[at]!, saved[at] ?? []];
+    const queues = summaryOfItems(items.get(name) ?? [], partitions.length).queues.filter(({ firstOffsets }) =>
+      partitions.some(({ earliest }, partition) => earliest > firstOffsets[partition]!),
+    );
+    if (queues.length > 0) await expectSameDeadLetters(saving, name, queues);
+    return queues.map(({ deadLetters }) => deadLetters);
+  };
+  // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
+  let changed = [...plan.topics.keys()];
+  for (let round = 0; changed.length > 0 && round < plan.topics.length; round++) {
+    const names = new Set<string | false>();
+    await concurrently(changed, async (at) => {
+      for (const name of await neededBy(at)) names.add(name);
+    });
+    changed = [];
+    for (const [at, topic] of plan.topics.entries()) {
+      const before = saved[at];
+      if (!names.has(topic.name) || before === undefined) continue;
+      await expectPlannedPartitions(saving, topic);
+      const ranges = before.map(() => UNKNOWN);
+      saved[at] = await saveTopic(saving, at, ranges, missing);
+      if (saved[at]?.some(({ earliest }, partition) => earliest > before[partition]!.earliest)) changed.push(at);
+    }
+  }
+}
+
+/** A restore looks for a trimmed job only in the dead-letter topic that its queue had when it was saved. */
+async function expectSameDeadLetters(saving: Saving, topic: string, queues: readonly SavedQueue[]): Promise<void> {
+  const listed = await saving.lookups.run('listQueues', { topic }).catch(ignoring('TOPIC_NOT_FOUND', 'UNSUPPORTED'));
+  for (const { name, deadLetters } of listed?.queues ?? []) {
+    if (deadLetters === false || !queues.some((old) => old.name === name && old.deadLetters !== deadLetters)) continue;
+    throw outdatedPlan(`queue ${name} of topic ${topic} got another dead-letter topic since the backup began`);
   }
 }
 

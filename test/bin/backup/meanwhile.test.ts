@@ -6,11 +6,11 @@ import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { createJobs, DAY_MS, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
-/** A client that runs `change` just before its first read of the records of `orders`. */
-function beforeRead(client: Client, change: () => Promise<unknown>): Client {
+/** A client that runs `change` just before its first read of the records of a topic. */
+function beforeRead(client: Client, change: () => Promise<unknown>, name = 'orders'): Client {
   let changed: Promise<unknown> | undefined;
   return intercepted(client, async (method, [topic], call) => {
-    if (method === 'readBatches' && topic === 'orders') {
+    if (method === 'readBatches' && topic === name) {
       changed ??= change();
       await changed;
     }
@@ -102,4 +102,71 @@ test('the gap of a stream that is erased meanwhile is not taken for a trim of th
     await eventually(isErased, { what: 'the erasure', timeoutMs: 40_000 });
   });
   await expect(scene.save('backup', { client })).rejects.toThrow('were enabled and erased');
+});
+
+test('a job that dies and is trimmed meanwhile is kept although its queue is deleted', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  const client = beforeRead(scene.eu.client(), async () => {
+    await work(source, 1, (job) => job.reject('down'));
+    await source.admin.trim('orders', 1);
+    await source.admin.deleteQueue('orders', 'mails');
+  });
+  await scene.save('backup', { client });
+  await scene.restore();
+  expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'dead' }]);
+});
+
+test.each([true, false])('a letter in an added partition fails a backup only if it is needed: %s', async (isNeeded) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders', partitions: 2 });
+  await source.admin.ensureQueue({ topic: 'orders', name: 'mails' });
+  await source.topic('orders', utf8).append({ value: 'done', partition: 1 });
+  await work(source, 1);
+  await source.admin.trim('orders', 1, 1);
+  await source.topic('orders', utf8).append({ value: 'a', partition: 1 });
+  const client = beforeRead(scene.eu.client(), async () => {
+    await source.admin.setPartitions('orders.dead', 2);
+    await work(source, 1, (job) => job.reject('down'));
+    if (isNeeded) await source.admin.trim('orders', 2, 1);
+  });
+  const saved = scene.save('backup', { client });
+  if (isNeeded) return await expect(saved).rejects.toThrow('partitions that were added');
+  await saved;
+  await scene.restore();
+  expect(await work(target, 1)).toEqual(['a']);
+});
+
+test('a job of a dead-letter topic that dies and is trimmed after its record was saved is kept', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders' });
+  await source.admin.ensureQueue({ topic: 'orders', name: 'mails' });
+  await source.topic('orders', utf8).append({ value: 'a' });
+  // The topics are saved in the order of their names, so `orders` comes before `payments`.
+  await source.admin.createTopic({ name: 'payments' });
+  await source.admin.ensureQueue({ topic: 'payments', name: 'charges', deadLetters: 'orders' });
+  await source.topic('payments', utf8).append({ value: 'b' });
+  const change = async (): Promise<void> => {
+    await work(source, 1, (job) => job.reject('down'));
+    for (const topic of ['orders', 'payments']) await source.admin.trim(topic, 1);
+  };
+  await scene.save('backup', { client: beforeRead(scene.eu.client(), change, 'payments') });
+  await scene.restore();
+  expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'dead' }]);
+});
+
+test('a backup fails if a trimmed job may have gone to another dead-letter topic than the saved one', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.createTopic({ name: 'failed' });
+  const client = beforeRead(scene.eu.client(), async () => {
+    await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: 'failed' });
+    await work(source, 1, (job) => job.reject('down'));
+    await source.admin.trim('orders', 1);
+  });
+  await expect(scene.save('backup', { client })).rejects.toThrow('another dead-letter topic');
 });
