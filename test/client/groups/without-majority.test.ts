@@ -39,6 +39,9 @@ test('they stop with their session, since others may have the rest, and go on wh
   await expect.poll(() => seen.length, { timeout: 10_000 }).toBeGreaterThan(0);
   await broker.kill('n1');
   await broker.kill('n2');
+  // A periodic save may have stored everything so far, and then save() has nothing to send.
+  const atKill = seen.length;
+  await expect.poll(() => seen.length, { timeout: 10_000 }).toBeGreaterThan(atKill + 1);
   await expect(subscription.save()).rejects.toMatchObject({ retriable: true });
   await expect.poll(() => signal.aborted, { timeout: 10_000 }).toBe(true);
   const before = seen.length;
