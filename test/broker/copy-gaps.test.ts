@@ -127,6 +127,8 @@ test.each([false, true])('a queue passes gaps of billions at once (streams: %s)'
     .work(({ value }) => void values.push(value));
   const left = async (): Promise<number> => (await client.admin.describeQueue(name, 'q')).partitions[0]!.lag;
   await expect.poll(left, { timeout: 20_000 }).toBe(0);
+  // The lag ends when the jobs are leased, which is before the worker has received them.
+  await expect.poll(() => values.length, { timeout: 20_000 }).toBeGreaterThanOrEqual(3);
   await worker.drain();
   expect(values.sort()).toEqual(['a', 'b', 'c']);
 });

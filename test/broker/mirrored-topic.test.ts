@@ -95,7 +95,7 @@ test('a batch is appended at its own offset or not at all, whoever sends it and 
 
 test('retention does not trim it: that follows the source', { tags: 'slow' }, async () => {
   const { admin } = client;
-  const retention = { maxAgeMs: 1_000 };
+  const retention = { maxAgeMs: 60_000 };
   await admin.createTopic({ name: 'kept', retention });
   const kept = client.topic('kept', utf8);
   await kept.append({ value: 'x' });

@@ -51,11 +51,11 @@ describe('records for later', () => {
     const { broker, client } = await started();
     const orders = client.topic('orders', utf8);
     const [a, b] = [
-      await orders.appendLater({ value: 'a' }, { afterMs: 1_000 }),
-      await orders.appendLater({ value: 'b' }, { afterMs: 1_000 }),
+      await orders.appendLater({ value: 'a' }, { afterMs: HOUR_MS }),
+      await orders.appendLater({ value: 'b' }, { afterMs: HOUR_MS }),
     ];
     expect([await a.cancel(), await client.admin.cancelLater('orders', b.id)]).toEqual([true, true]);
-    await broker.advance(5_000);
+    await broker.advance(HOUR_MS + 5_000);
     expect(await valuesOf(client)).toEqual([]);
   });
 
@@ -162,10 +162,13 @@ describe('a schedule', () => {
   test('appends a record once for each run, whichever process is faster', async () => {
     const { broker, client } = await started();
     const clients = [client, broker.client(), broker.client()];
+    const schedules = [];
     for (const one of clients) {
-      await one.schedule('tick', { everyMs: 1_000 }, { topic: 'orders', key: 'k', value: 'tick' });
+      schedules.push(await one.schedule('tick', { everyMs: 1_000 }, { topic: 'orders', key: 'k', value: 'tick' }));
     }
     for (let second = 0; second < 5; second += 1) await broker.advance(1_000);
+    // The clock keeps running, so another run could fall between the two reads.
+    await Promise.all(schedules.map((schedule) => schedule.stop()));
     const [state] = (await client.topic('.schedules', json<{ runs: number }>()).read({ from: { last: 1 } })).records;
     expect(await valuesOf(client)).toHaveLength(state!.value.runs);
     expect(state!.value.runs).toBeGreaterThanOrEqual(4);
@@ -191,6 +194,8 @@ describe('a schedule', () => {
     const { broker, client } = await started();
     const states = client.topic('.schedules', json<{ afterMs: number; lastMs?: number; runs?: number }>());
     const record = { topic: 'orders', value: 'run' };
+    // The clock starts at the real time, which may be the last seconds of an hour.
+    await broker.advance(HOUR_MS - (Date.now() % HOUR_MS) + MINUTE_MS);
     const first = await client.schedule('s', { cron: '0 * * * *' }, record);
     await first.stop();
     const state = (await states.read({ from: { last: 1 } })).records[0]!.value;
@@ -206,14 +211,21 @@ describe('a schedule', () => {
   test('runs a handler again that has failed, and says why', async () => {
     const { broker, client } = await started();
     let attempts = 0;
-    await client.schedule('report', { everyMs: HOUR_MS }, () => {
+    // The retry is due after a second, and must not succeed before the test has read the failure.
+    let allowSuccess = (): void => undefined;
+    const allowed = new Promise<void>((resolve) => {
+      allowSuccess = resolve;
+    });
+    await client.schedule('report', { everyMs: HOUR_MS }, async () => {
       attempts += 1;
       if (attempts === 1) throw new Error('no paper');
+      await allowed;
     });
     await broker.advance(HOUR_MS);
     const states = client.topic('.schedules', json<{ runs: number; failure?: string }>());
     const last = async () => (await states.read({ from: { last: 1 } })).records[0]!.value;
     expect(await last()).toMatchObject({ runs: 0, failure: 'no paper' });
+    allowSuccess();
     await broker.advance(5_000);
     expect([attempts, (await last()).runs, (await last()).failure]).toEqual([2, 1, undefined]);
   });

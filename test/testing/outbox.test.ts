@@ -1,7 +1,8 @@
 /** Outboxes, as applications use them. */
 import { afterEach, expect, test } from 'vitest';
-import { type Client, type ClientEvent, LogError, type Outbox, utf8 } from '../../src/client/index.ts';
+import { type Client, type ClientEvent, LogError, type Outbox, type Prepared, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
+import { DELIVERY_WAIT_MS_MAX, type Delivery } from '../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
 
@@ -22,6 +23,14 @@ async function valuesOf(client: Client, topic: string): Promise<readonly string[
     values.push(value);
   }
   return values.sort();
+}
+
+/** Commits, and asks again only if a stall of the process has used up the real time that commit() waits. */
+async function deliveryOf(prepared: Prepared): Promise<Delivery> {
+  const beganMs = performance.now();
+  const delivery = await prepared.commit();
+  const hasStalled = performance.now() - beganMs > 0.8 * DELIVERY_WAIT_MS_MAX;
+  return delivery === 'pending' && hasStalled ? await prepared.commit() : delivery;
 }
 
 const prepareBoth = (outbox: Outbox, name: string) =>
@@ -89,7 +98,8 @@ test('a check that hangs does not hold up the others', { tags: 'slow' }, async (
     check: (ref) => (ref === 'a' ? new Promise(() => undefined) : 'commit'),
   });
   await prepareBoth(outbox, 'a');
-  await eventually(async () => (await client.admin.listPrepared())[0]?.checks === 1, { what: 'the first check' });
+  // The count rises with every poll of the outbox.
+  await eventually(async () => (await client.admin.listPrepared())[0]!.checks >= 1, { what: 'the first check' });
   await prepareBoth(outbox, 'b');
   await eventually(async () => (await valuesOf(client, 'orders')).length === 1, { what: 'the second one' });
   expect(await valuesOf(client, 'orders')).toEqual(['b']);
@@ -169,7 +179,7 @@ test.each([1, 3] as const)('what follows commit() comes after its records, with 
   const outbox = client.outbox('checkout', { check: () => 'commit' });
   for (const id of ['a', 'b', 'c']) {
     const prepared = await outbox.prepare({ topic: 'orders', key: id, value: 'placed' }, { ref: id });
-    expect([await prepared.commit(), await prepared.commit()]).toEqual(['delivered', 'delivered']);
+    expect([await deliveryOf(prepared), await deliveryOf(prepared)]).toEqual(['delivered', 'delivered']);
     const stream = client.topic('orders', utf8).stream(id);
     await stream.append('paid');
     await stream.close();
@@ -186,10 +196,10 @@ test('commit() says when records were dropped, or their ref was committed before
   const closed = await outbox.prepare({ topic: 'chats', key: 'c', value: 'late' });
   await client.topic('chats', utf8).stream('c').append('first');
   await client.topic('chats', utf8).stream('c').close();
-  expect(await closed.commit()).toBe('dropped');
+  expect(await deliveryOf(closed)).toBe('dropped');
   const [first, second] = [await prepareBoth(outbox, 'a'), await prepareBoth(outbox, 'a')];
   await client.admin.deleteTopic('mails');
-  expect([await first.commit(), await second.commit()]).toEqual(['dropped', 'repeated']);
+  expect([await deliveryOf(first), await deliveryOf(second)]).toEqual(['dropped', 'repeated']);
   expect(await valuesOf(client, 'orders')).toEqual(['a']);
 });
 
@@ -225,5 +235,5 @@ test('prepare() refuses what the limits of the node refuse in an append', async 
   await expect(prepare(4_097)).rejects.toMatchObject({ code: 'TOO_LARGE', details: { limitBytes: 4_096 } });
   await expect(prepare(3_000, 3_000, 3_000)).rejects.toMatchObject({ code: 'TOO_LARGE' });
   expect(await client.admin.listPrepared()).toEqual([]);
-  expect(await (await prepare(4_096, 3_000)).commit()).toBe('delivered');
+  expect(await deliveryOf(await prepare(4_096, 3_000))).toBe('delivered');
 });

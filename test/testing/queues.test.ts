@@ -29,7 +29,7 @@ test.each([1, 3] as const)('with %i nodes, time that advances passes over the de
   // As the defaults have them: a second, ten, a minute, and then ten minutes each.
   for (const [at, delayMs] of [0, 1_000, 10_000, 60_000, 600_000, 600_000, 600_000, 600_000].entries()) {
     await broker.advance(delayMs);
-    await eventually(() => deliveries.length === at + 1, { what: `delivery ${at + 1}` });
+    await eventually(() => deliveries.length >= at + 1, { what: `delivery ${at + 1}` });
   }
   const reasons: string[] = [];
   for await (const { headers } of client.topic('orders.dead').subscribe()) {

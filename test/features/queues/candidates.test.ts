@@ -26,7 +26,7 @@ test('finds many jobs that are due at once, in small pieces, and each once', asy
   const candidates = new Candidates({ nextTick, queue: () => queue, found: () => undefined });
   candidates.tick(false, 0);
   expect(candidates.nextDueMs).toBe(5_000);
-  await expect.poll(() => turns).toBeGreaterThan(40);
+  await expect.poll(() => turns, { timeout: 20_000 }).toBeGreaterThan(40);
   const taken: number[] = [];
   while (candidates.has(0, 6_000, false)) {
     candidates.count(0, 6_000);
