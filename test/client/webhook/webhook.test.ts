@@ -12,6 +12,7 @@ import { eventually } from '../../support/eventually.ts';
 import { TEST_CERTIFICATE, TEST_KEY } from '../../support/test-certificate.ts';
 
 const SECRETS = [1, 2].map((fill) => `whsec_${Buffer.alloc(32, fill).toString('base64')}`);
+const NOW_MS = Date.UTC(2026, 0, 1);
 
 interface Received {
   readonly method: string | undefined;
@@ -144,18 +145,15 @@ describe('a webhook', () => {
   });
 
   test.each([
-    ['in seconds', '90', 90_000, 90_000],
-    ['as a date', new Date(Date.now() + 100_000).toUTCString(), 95_000, 100_000],
-    ['that is short, but not sooner than the record would be', '0', 1_000, 1_000],
-    ['of years, but only a day', '99999999', 86_400_000, 86_400_000],
-  ])('respects a Retry-After %s', async (_, header, leastMs, mostMs) => {
+    ['in seconds', '90', 90_000],
+    ['as a date', new Date(NOW_MS + 100_000).toUTCString(), 100_000],
+    ['that is short, but not sooner than the record would be', '0', 1_000],
+    ['of years, but only a day', '99999999', 86_400_000],
+  ])('respects a Retry-After %s', async (_, header, afterMs) => {
+    world = { ...world, clock: { ...world.clock, nowMs: () => NOW_MS } };
     const port = await receiver((_, response) => response.writeHead(429, { 'retry-after': header }).end());
     const reason = `localhost:${port} answered with status 429`;
-    const [how, options] = await run(local(port));
-    expect([how, options]).toEqual(['retry', { afterMs: expect.any(Number), reason }]);
-    const { afterMs } = options as { afterMs: number };
-    expect(afterMs).toBeGreaterThanOrEqual(leastMs);
-    expect(afterMs).toBeLessThanOrEqual(mostMs);
+    expect(await run(local(port))).toEqual(['retry', { afterMs, reason }]);
   });
 
   test('gives up a receiver that does not answer in time, or closes the connection', async () => {
