@@ -154,12 +154,13 @@ test('a handler that waits for a lock gets it while the client drains', async ()
 test('a loop has all the time it needs for its last job', async () => {
   await topicWith('slow-loop', 1);
   const client = connect();
-  await client.admin.setQueue('slow-loop', 'send', { holdMs: 1_000 });
+  await client.admin.setQueue('slow-loop', 'send', { holdMs: 3_000 });
   const seen: string[] = [];
   const loop = (async () => {
     for await (const job of client.topic('slow-loop', utf8).queue('send').jobs()) {
       seen.push('begun');
-      await sleep(4_000);
+      // This is longer than the three lease periods that a job gets after its loop has ended.
+      await sleep(10_000);
       await job.ack();
       seen.push('settled');
     }

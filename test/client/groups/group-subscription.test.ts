@@ -43,7 +43,7 @@ function consume(
   handle?: (value: string) => Promise<void>,
 ): Consumer {
   const client = connect();
-  const subscription = client.topic(topic, utf8).subscribe({ group: `${topic}-group`, sessionMs: 1_000, ...options });
+  const subscription = client.topic(topic, utf8).subscribe({ group: `${topic}-group`, sessionMs: 10_000, ...options });
   const seen: string[] = [];
   const done = (async () => {
     for await (const { value } of subscription) {
@@ -101,12 +101,13 @@ describe('consumers of a group', () => {
     ...MEASURED,
   }, async () => {
     const topic = await topicWith(2, 100);
-    const first = consume(topic, { saveMs: false }, () => new Promise((resolve) => setTimeout(resolve, 1)));
+    const options = { saveMs: false, sessionMs: 1_000 } as const;
+    const first = consume(topic, options, () => new Promise((resolve) => setTimeout(resolve, 1)));
     await until(() => first.seen.length >= 20, 'some are handled');
     await first.subscription.save();
     const saved = new Set(first.seen.slice(0, 20));
     await until(() => first.seen.length >= 40, 'more are handled');
-    const second = consume(topic);
+    const second = consume(topic, { sessionMs: 1_000 });
     // As a process that is killed: nothing more is sent.
     await first.client.close();
     const sinceMs = Date.now();
@@ -350,7 +351,7 @@ describe('a consumer', () => {
     const topic = await topicWith(4, 0);
     const other = consume(topic, { instance: 'a' });
     const first = consume(topic, { instance: 'b' });
-    await until(() => first.subscription.partitions.length === 2, 'each has two');
+    await until(() => [other, first].every(({ subscription }) => subscription.partitions.length === 2), 'each has two');
     const before = first.subscription.partitions;
     await first.subscription.drain();
     const second = consume(topic, { instance: 'b' });

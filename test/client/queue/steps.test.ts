@@ -79,7 +79,7 @@ test('steps run side by side, and a name that is used twice is refused', { tags:
 test('a worker that another one has replaced can add no result, and begins no step', { tags: 'slow' }, async () => {
   const topic = await queueWith(['book']);
   const first = connect();
-  let isReplaced = false;
+  let [isShipping, isReplaced] = [false, false];
   const ends: unknown[] = [];
   first
     .topic(topic, utf8)
@@ -89,13 +89,14 @@ test('a worker that another one has replaced can add no result, and begins no st
       if (isReplaced) return;
       await job.step('charge', () => 'card 1');
       const slow = job.step('ship', async () => {
+        isShipping = true;
         await eventually(() => isReplaced, { what: 'another worker has done the step' });
         return 'late';
       });
       ends.push(await slow.catch((error: unknown) => error), job.signal.aborted);
       ends.push(await job.step('mail', () => 'never').catch((error: unknown) => error));
     });
-  await eventually(async () => (await streamsOf(topic)).length === 1, { what: 'the first step is done' });
+  await eventually(async () => isShipping && (await streamsOf(topic)).length === 1, { what: 'the second step runs' });
   // What another worker does first.
   const [name] = (await streamsOf(topic)) as [string];
   await connect().topic(`${topic}.steps`, json<object>()).stream(name).append({ attempt: 2 });
@@ -156,7 +157,8 @@ test('a job waits for an answer without a worker, says for what, and goes on wit
   };
   const worker = queue.work(handler, { concurrency: 1, onFailed: (_, error) => failures.push(error) });
   await eventually(() => results.length === 1, { what: 'the other job is done' });
-  await eventually(async () => (await jobsOf(topic))[0]?.state === 'postponed', { what: 'the job waits' });
+  const states = async (): Promise<string> => (await jobsOf(topic)).map(({ state }) => state).join();
+  await eventually(async () => (await states()) === 'postponed', { what: 'the job waits, and the other is settled' });
   const [job, ...others] = (await jobsOf(topic)) as [JobInfo];
   expect([job.error, job.deliveries, others]).toEqual(['waits for "approval"', 0, []]);
   await queue.answer(job.job, 'approval', { by: 'ann' });

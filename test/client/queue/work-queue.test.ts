@@ -13,7 +13,7 @@ async function queueWith(records: number, settings = {}, partitions = 3): Promis
   const topic = `mails-${topics}`;
   const client = connect();
   await client.admin.createTopic({ name: topic, partitions });
-  await client.admin.ensureQueue({ topic, name: 'send', holdMs: 2_000, ...settings });
+  await client.admin.ensureQueue({ topic, name: 'send', holdMs: 10_000, ...settings });
   const producer = client.topic(topic, utf8).producer();
   for (let at = 0; at < records; at += 1) void producer.send({ key: `k${at}`, value: String(at) });
   await producer.close();
@@ -107,16 +107,20 @@ describe('workers', () => {
     await client.admin.ensureQueue({ topic, name: 'other' });
     const seen: string[] = [];
     let isBroken = true;
+    let rejected = 0;
     const work = (queue: string) =>
       client
         .topic(topic, utf8)
         .queue(queue)
         .work((job) => {
-          if (queue === 'send' && isBroken) throw new Reject('broken');
+          if (queue === 'send' && isBroken) {
+            rejected += 1;
+            throw new Reject('broken');
+          }
           seen.push(`${queue} ${job.id}`);
         });
     const workers = [work('send'), work('other')];
-    await until(() => seen.length === 3, 'the other queue is done');
+    await until(() => seen.length === 3 && rejected === 3, 'both queues have had all jobs');
     isBroken = false;
     for (let sent = 0; sent < 3; ) sent += await client.admin.redriveQueue(topic, 'send');
     await until(() => seen.length >= 6, 'all are handled');
@@ -246,10 +250,11 @@ describe('workers', () => {
 
 test('a worker ends when no node answers', { tags: 'slow' }, async () => {
   await using alone = await testBroker();
+  const setup = alone.client();
+  await setup.admin.createTopic({ name: 'mails' });
+  await setup.admin.ensureQueue({ topic: 'mails', name: 'send' });
+  await setup.topic('mails', utf8).append({ value: 'a' });
   const client = alone.client({ requestTimeoutMs: 500 });
-  await client.admin.createTopic({ name: 'mails' });
-  await client.admin.ensureQueue({ topic: 'mails', name: 'send' });
-  await client.topic('mails', utf8).append({ value: 'a' });
   let finish: (() => void) | undefined;
   const handler = () => new Promise<void>((resolve) => (finish = resolve));
   const worker = client.topic('mails', utf8).queue('send').work(handler);
@@ -315,7 +320,7 @@ test('jobs by hand', { tags: 'slow' }, async () => {
 test('a job that is in hand when the loop ends can still be settled, and no others are taken', {
   tags: 'slow',
 }, async () => {
-  const topic = await queueWith(10, { holdMs: 1_000 }, 1);
+  const topic = await queueWith(10, { holdMs: 3_000 }, 1);
   let inHand: Job<string, string> | undefined;
   for await (const job of connect().topic(topic, utf8).queue('send').jobs({ inHand: 3 })) {
     inHand = job;
@@ -328,7 +333,7 @@ test('a job that is in hand when the loop ends can still be settled, and no othe
     .work((job) => void seen.push(`${job.value}.${job.deliveries}`));
   await until(() => seen.length === 9, 'the others are handled');
   // Longer than the queue waits for a silent worker.
-  await new Promise((resolve) => setTimeout(resolve, 1_500));
+  await new Promise((resolve) => setTimeout(resolve, 4_500));
   await inHand!.ack();
   const { partitions } = await connect().admin.describeQueue(topic, 'send');
   expect(partitions).toMatchObject([{ held: 0, waiting: 0, lag: 0 }]);
