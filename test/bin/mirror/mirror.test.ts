@@ -131,6 +131,19 @@ async function stateCopied(topic: string, to: Client): Promise<void> {
   await eventually(isCopied, { what: `the state of ${topic}`, timeoutMs: 40_000 });
 }
 
+/**
+ * Returns the first successful `mirror status` that shows a complete round of state. A report alone does not prove one,
+ * because a mirror also reports as soon as a problem ends.
+ */
+function statusWithState(topic: string): Promise<readonly object[]> {
+  const read = async (): Promise<readonly object[] | false> => {
+    const { stdout } = await logdriveOk(['mirror', 'status', '--to', us!.url!, '-t', topic, '--output', 'json']);
+    const rows: readonly { readonly stateAtMs: number | null }[] = JSON.parse(stdout.toString());
+    return typeof rows[0]?.stateAtMs === 'number' && rows;
+  };
+  return eventually(read, { what: `a report of the state of ${topic}`, timeoutMs: 30_000 });
+}
+
 test('is equal to its source, however often the mirror is killed, and with a second one that takes over', async () => {
   await source!.admin.createTopic({ name: 'killed' });
   let isOver = false;
@@ -251,13 +264,9 @@ test('can be promoted: with queues, groups and records for later, and without th
   await source!.schedule('report', { everyMs: 1_000 * HOUR_MS }, { topic: 'orders', value: 'run' });
   await using mirror = new QuickMirror('orders');
   await copied('orders');
-  const status = async (): Promise<string> =>
-    (await logdriveOk(['mirror', 'status', '--to', us!.url!, '-t', 'orders', '--output', 'json'])).stdout.toString();
-  await eventually(async () => (JSON.parse(await status())[0]?.reportedAtMs ?? null) !== null, {
-    what: 'a report',
-    timeoutMs: 30_000,
-  });
-  expect(JSON.parse(await status())).toMatchObject([{ topic: 'orders', copied: 10, sourceTail: 10, lagRecords: 0 }]);
+  expect(await statusWithState('orders')).toMatchObject([
+    { topic: 'orders', copied: 10, sourceTail: 10, lagRecords: 0, reportedAtMs: expect.any(Number) },
+  ]);
   await soon.cancel();
   const copy = target!.topic('orders', utf8);
   await expect(copy.append({ value: 'x' })).rejects.toThrow('is a mirror of');
@@ -303,16 +312,11 @@ test('is made anew after a trial, with what a group and later records had, also 
     const { partitions } = await target!.admin.describeGroup('idle');
     return partitions.find(({ topic }) => topic === 'trial')?.next;
   };
-  const status = async (): Promise<readonly { readonly reportedAtMs?: number | null }[]> => {
-    const words = ['mirror', 'status', '--to', us!.url!, '-t', 'trial', '--output', 'json'];
-    return JSON.parse((await logdriveOk(words)).stdout.toString());
-  };
-  const isReported = async (): Promise<boolean> => typeof (await status())[0]?.reportedAtMs === 'number';
-  await eventually(isReported, { what: 'a report', timeoutMs: 30_000 });
+  await statusWithState('trial');
   expect(await promote('trial')).toContain('1 delayed record');
   await target!.admin.deleteTopic('trial');
   await eventually(async () => (await endsOf(target!, 'trial', 0))?.[1] === 5, { what: 'a copy', timeoutMs: 30_000 });
-  await eventually(isReported, { what: 'the next report', timeoutMs: 30_000 });
+  await statusWithState('trial');
   expect(await positionOf()).toBe(3);
   expect(await promote('trial')).toContain('1 delayed record');
 }, 90_000);
