@@ -15,7 +15,12 @@ beforeAll(async () => {
   const config = { raft: { snapshotBytesPerSecond: 1024 * 1024 } };
   cluster = await LiveCluster.start({ nodes: Object.keys(ZONES), storage: 'disk', config, zones: ZONES });
   client = await connect(cluster.urls);
-  await eventually(async () => (await client.admin.cluster()).nodes.every(({ zone }) => zone), { what: 'all zones' });
+  // A node is ready before it has a link to every follower, and forwards reads only over such a link.
+  for (const id of cluster.ids) {
+    await using direct = await connect(cluster.httpUrl(id), { discover: false });
+    const knowsAll = async () => (await direct.admin.cluster()).nodes.every(({ zone, isUp }) => zone && isUp);
+    await eventually(knowsAll, { what: `all zones and links on ${id}` });
+  }
   await client.admin.createTopic({ name: 'orders', partitions: 4 });
   await client.topic('orders', utf8).append({ value: 'first', partition: 0 });
 });

@@ -9,6 +9,8 @@ test('`cluster info` describes a node that was removed while it was down', async
   const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'disk' });
   try {
     await using client = await connect(cluster.httpUrl('n1'), { discover: false });
+    // Both n1 and n2 may be ready through n3 alone, but n1 refuses the removal until it reaches n2.
+    await eventually(async () => (await client.admin.cluster()).nodes.every(({ isUp }) => isUp), { what: 'all links' });
     await cluster.stopNode('n3');
     await client.admin.removeNode('n3');
     await eventually(async () => (await client.admin.cluster()).nodes.length === 2, { what: 'n3 to leave' });
