@@ -97,6 +97,8 @@ describe('a compacted topic', () => {
 
   test('shrinks to the latest records, on every replica, for every kind of reader', { timeout: 60_000 }, async () => {
     await fill(0, ROUNDS);
+    // A replica that lags has few records too, but not the latest.
+    await cluster.applied('latest', KEYS * ROUNDS);
     for (const id of cluster.ids) {
       const { records, wasFlagged } = await eventually(
         async () => {

@@ -73,6 +73,7 @@ describe('a subscription', () => {
   test('seeks in both directions, to stored and future records', async () => {
     const topic = await newTopic();
     await fill(topic, 20);
+    await cluster.applied(topic.name, 20);
     await using subscription = topic.subscribe({ from: 'latest' });
     const records = subscription[Symbol.asyncIterator]();
     await caughtUp(subscription);
@@ -112,6 +113,7 @@ describe('a subscription', () => {
     await fill(topic, 3);
     await fill(topic, 3, 3);
     await client.admin.trim(topic.name, 4);
+    await cluster.applied(topic.name, 6, 4);
     await using beyond = topic.subscribe({ from: { offset: 7 } });
     const past = beyond[Symbol.asyncIterator]();
     await expect(past.next()).rejects.toMatchObject({ code: 'OUT_OF_RANGE', details: { earliest: 4, tail: 6 } });

@@ -5,7 +5,7 @@
 // @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Client, connect, LogError, type LogRecord, type Subscription } from '../../src/client/index.ts';
-import { eventually, within } from '../support/eventually.ts';
+import { within } from '../support/eventually.ts';
 import { LiveCluster } from './support/live-cluster.ts';
 
 const RECORDS = 120;
@@ -31,6 +31,12 @@ async function filled(name: string): Promise<void> {
   for (let i = 0; i < RECORDS; i += 10) {
     await topic.appendBatch(Array.from({ length: 10 }, () => ({ value: new Uint8Array(RECORD_BYTES) })));
   }
+}
+
+/** Waits for all replicas, because a follower serves the old records until it has applied the trim. */
+async function trim(name: string): Promise<void> {
+  await remote.admin.trim(name, TRIM_BEFORE);
+  await cluster.applied(name, RECORDS, TRIM_BEFORE);
 }
 
 /** Offsets up to the failure that ended the iterator. */
@@ -81,7 +87,7 @@ describe.each([
     const name = `paused-${how.length}`;
     const { subscription, records } = await startedReader(name);
     subscription.pause();
-    await remote.admin.trim(name, TRIM_BEFORE);
+    await trim(name);
     subscription.resume();
     expectTold(1, await readOn(records));
     await subscription.close();
@@ -90,7 +96,7 @@ describe.each([
   test('gets its buffered records first, and then TRIMMED', async () => {
     const name = `slow-${how.length}`;
     const { subscription, records } = await startedReader(name);
-    await remote.admin.trim(name, TRIM_BEFORE);
+    await trim(name);
     expectTold(1, await readOn(records));
     subscription.seek({ offset: TRIM_BEFORE });
     const { value } = await subscription[Symbol.asyncIterator]().next();
@@ -102,18 +108,12 @@ describe.each([
 describe('a reader over HTTP', () => {
   test('gets TRIMMED on every node, and continues at earliest', async () => {
     await filled('http');
-    await remote.admin.trim('http', TRIM_BEFORE);
+    await trim('http');
     for (const id of cluster.ids) {
       const read = (offset: number): Promise<Response> =>
         fetch(`${cluster.httpUrl(id)}/v1/topics/http/records?partition=0&offset=${offset}&limit=1&waitMs=0`);
-      const refused = await eventually(
-        async () => {
-          const response = await read(TRIM_BEFORE - 1);
-          const body = (await response.json()) as Record<string, unknown>;
-          return response.status === 200 ? undefined : { status: response.status, ...body };
-        },
-        { what: `${id} to have applied the trim` },
-      );
+      const response = await read(TRIM_BEFORE - 1);
+      const refused = { status: response.status, ...((await response.json()) as object) };
       expect(refused).toMatchObject({ status: 410, code: 'TRIMMED', outcome: 'none', earliest: TRIM_BEFORE });
       const { records } = (await (await read(TRIM_BEFORE)).json()) as { records: { offset: number }[] };
       expect(records[0]!.offset).toBe(TRIM_BEFORE);

@@ -7,6 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Broker, type BrokerConfig, createBroker } from '../../../src/index.ts';
+import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
 
 export interface LiveClusterOptions {
@@ -99,6 +100,20 @@ export class LiveCluster {
   async ready(): Promise<void> {
     const signal = AbortSignal.timeout(READY_MS);
     await Promise.all([...this.#running.values()].map((broker) => broker.ready({ signal })));
+  }
+
+  /** Resolves once every running node has applied the appends and trims that give partition 0 these offsets. */
+  async applied(topic: string, tail: number, earliest = 0): Promise<void> {
+    for (const id of this.running) {
+      await eventually(
+        async () => {
+          const response = await fetch(`${this.httpUrl(id)}/v1/topics/${topic}/records?partition=0&offset=latest`);
+          const page = (await response.json()) as { readonly earliest: number; readonly tail: number };
+          return page.tail >= tail && page.earliest >= earliest;
+        },
+        { what: `${id} to have the offsets ${earliest} to ${tail} of ${topic}` },
+      );
+    }
   }
 
   async stop(): Promise<void> {
