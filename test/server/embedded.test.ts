@@ -6,6 +6,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type Broker, type BrokerConfig, connect, createBroker, utf8 } from '../../src/index.ts';
+import { eventually } from '../support/eventually.ts';
 
 const closers: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
@@ -119,7 +120,7 @@ describe('a broker in this process', () => {
     const embedded = await broker();
     const untilMs = performance.now() + 300;
     while (performance.now() < untilMs);
-    await vi.waitFor(async () => expect(await embedded.metrics()).toMatch(/^logdrive_stalls_total [1-9]/m));
+    await eventually(async () => /^logdrive_stalls_total [1-9]/m.test(await embedded.metrics()), { what: 'the stall' });
     expect(written).not.toHaveBeenCalled();
   });
 

@@ -2,7 +2,7 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { closeAll } from './support/closing.ts';
 import { call, node, startNode } from './support/real-node.ts';
@@ -83,9 +83,12 @@ describe('a consumer group', () => {
       what: 'its partitions',
     });
     const { seen } = (await call(member, fields)).json;
+    const run = vi.spyOn(Object.getPrototypeOf(node.broker), 'run');
+    onTestFinished(() => run.mockRestore());
     const client = new AbortController();
     const waiting = call(member, { ...fields, seen, waitMs: 30_000 }, client.signal).catch((error) => error.name);
-    setTimeout(() => client.abort(), 50);
+    await eventually(() => run.mock.calls.some(([name]) => name === 'syncConsumer'), { what: 'the request to arrive' });
+    client.abort();
     expect(await waiting).toBe('AbortError');
     const ended = 'logdrive_operations_total{operation="syncConsumer",protocol="http",result="refused"} 1\n';
     await eventually(async () => (await metrics()).includes(ended) || undefined, { what: 'the end of its wait' });
@@ -97,12 +100,16 @@ describe('a consumer group', () => {
       await call(request, { owner: 'a' });
       return await call(request, { owner: 'b', waitMs: 10_000 });
     });
-    await eventually(async () => (await call('GET /v1/groups')).json.groups.length === 50 || undefined, {
-      what: 'the locks',
-    });
+    // A request that is sent after the stop would find the port closed.
+    await eventually(
+      async () => {
+        const { groups } = (await call('GET /v1/groups')).json;
+        return groups.filter(({ consumers }: { consumers: number }) => consumers === 2).length === 50;
+      },
+      { what: 'a waiter for each lock' },
+    );
     const beganMs = performance.now();
     await node.drain();
-    // Also ends requests that arrive after that.
     await node.stop();
     for (const answer of await Promise.all(waits)) expect([200, 503]).toContain(answer.status);
     expect(performance.now() - beganMs).toBeLessThan(9_000);

@@ -29,6 +29,12 @@ async function openJobs(): Promise<readonly number[]> {
   return partitions.map(({ held, waiting, lag }: Record<string, number>) => held! + waiting! + lag!);
 }
 
+/** A wait ends after a third of the lease, which a stall can use up unless the lease is long. */
+async function lengthenLeases(more: object = {}): Promise<void> {
+  const { status } = await call('POST /v1/topics/orders/queues/mails/settings', { holdMs: 600_000, ...more });
+  expect(status).toBe(200);
+}
+
 beforeEach(async () => {
   await startNode();
   await call('POST /v1/topics', { name: 'orders', partitions: 3 });
@@ -69,9 +75,9 @@ describe('a worker', () => {
   });
 
   test('waits for the first record, whichever partition it comes to', { tags: 'slow' }, async () => {
+    await lengthenLeases();
     for (const partition of [0, 1, 2]) {
       const waiting = take('w1', { waitMs: 10_000 });
-      // An answer without a job ends a wait after a third of the hold.
       await new Promise((resolve) => setTimeout(resolve, 50));
       await append(partition, `new in ${partition}`);
       const answer = await waiting;
@@ -82,6 +88,7 @@ describe('a worker', () => {
   });
 
   test('gets no more jobs than it wants when all partitions have some at once', { tags: 'slow' }, async () => {
+    await lengthenLeases();
     const waiting = take('w1', { waitMs: 10_000 });
     await new Promise((resolve) => setTimeout(resolve, 50));
     await Promise.all([append(0, 'a'), append(1, 'b'), append(2, 'c')]);
@@ -116,16 +123,19 @@ describe('a worker', () => {
   });
 
   test('decides how a job ends', { tags: 'slow' }, async () => {
+    // The backoff outlasts a stall, so that the returned job comes first.
+    await lengthenLeases({ backoffMs: [3_000] });
     await append(0, 'retry', 'reject', 'return');
     const { jobs } = (await take('w1', { max: 3 })).json;
     const settle = jobs.map((job: Job) => ({ ...placeOf(job), how: job.value, reason: 'as its value says' }));
     const returned = await take('w1', { settle, partition: 0 });
     expect(returned.json.jobs).toMatchObject([{ value: 'return', deliveries: 1 }]);
     const held = returned.json.jobs.map(placeOf);
-    expect((await take('w1', { held, waitMs: 450 })).json.jobs).toMatchObject([{ value: 'retry', deliveries: 2 }]);
+    expect((await take('w1', { held, waitMs: 15_000 })).json.jobs).toMatchObject([{ value: 'retry', deliveries: 2 }]);
   });
 
   test('gets a dead letter again under its first id, and none of another queue', { tags: 'slow' }, async () => {
+    await lengthenLeases();
     await call('POST /v1/topics/orders/queues', { queue: 'other' });
     await append(0, 'a');
     const first = await take('w1');
@@ -135,7 +145,7 @@ describe('a worker', () => {
     await call(other, { worker: 'w1', max: 0, settle: [placeOf(done)] });
     const redrive = () => call('POST /v1/topics/orders/queues/mails/redrive', {});
     await eventually(async () => (await redrive()).json.records === 1, { what: 'the dead letter' });
-    const again = await take('w1', { waitMs: 400 });
+    const again = await take('w1', { waitMs: 15_000 });
     expect(again.json.jobs).toMatchObject([{ id: first.json.jobs[0].id, value: 'a', deliveries: 1 }]);
     expect((await call(other, { worker: 'w1', waitMs: 400 })).json.jobs).toEqual([]);
     const { partitions } = (await call('GET /v1/topics/orders/queues/other')).json;
@@ -206,7 +216,7 @@ test('an unknown queue or topic is refused', { tags: 'slow' }, async () => {
 });
 
 test('a worker reports a whole error as an object, as a traceback, or as a long reason', { tags: 'slow' }, async () => {
-  await call('POST /v1/topics/orders/queues/mails/settings', { holdMs: 600_000 });
+  await lengthenLeases();
   await append(0, 'a', 'b', 'c');
   const jobs: Job[] = [];
   await eventually(

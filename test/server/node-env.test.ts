@@ -30,7 +30,7 @@ describe('the end of a turn', () => {
       timers.soon(() => calls.push('send both'));
     });
     timers.soon(() => calls.push('append 2'));
-    await new Promise((resolve) => setTimeout(resolve, 1));
+    await new Promise(setImmediate);
     expect(calls.slice(0, 3)).toEqual(['append 1', 'append 2', 'send both']);
   });
 
@@ -42,6 +42,8 @@ describe('the end of a turn', () => {
       if (!isOver) timers.soon(again);
     };
     timers.soon(again);
+    // A timer alone may fire before the first round.
+    await new Promise(setImmediate);
     await new Promise<void>((resolve) => setTimeout(resolve, 1));
     isOver = true;
     expect(calls).toBeGreaterThan(0);

@@ -2,27 +2,19 @@
 
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { ConfigError, type ConfigInput, configOf } from '../../src/config/config.ts';
 import { type NodeServer, startServer, VERSION } from '../../src/server/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { freePorts } from '../support/free-ports.ts';
 import { MemoryLogger } from './support/world.ts';
 
 const closers: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
-
-/** A port nobody has at the moment. */
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as { port: number };
-  await new Promise<void>((resolve) => server.close(() => resolve()));
-  return port;
-}
 
 async function start(input: ConfigInput, logger = new MemoryLogger()): Promise<NodeServer> {
   const standard = { listen: '127.0.0.1:0', dataDir: 'memory', storage: 'memory' as const, bootstrap: true };
@@ -33,8 +25,8 @@ async function start(input: ConfigInput, logger = new MemoryLogger()): Promise<N
 
 async function threeNodes(): Promise<NodeServer[]> {
   const ids = ['n1', 'n2', 'n3'];
-  const addresses = await Promise.all(ids.map(async (id) => [id, `127.0.0.1:${await freePort()}`] as const));
-  const peers = Object.fromEntries(addresses);
+  const ports = await freePorts(ids.length);
+  const peers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
   const nodes = await Promise.all(ids.map((nodeId) => start({ nodeId, peers, peerListen: peers[nodeId] as string })));
   await Promise.all(nodes.map((node) => node.ready({ signal: AbortSignal.timeout(15_000) })));
   return nodes;
@@ -125,7 +117,14 @@ describe('one node', () => {
 describe('three nodes', () => {
   test('form a cluster; any node takes an append and each has the record', async () => {
     const nodes = await threeNodes();
-    const cluster = (await call(nodes[2] as NodeServer, 'GET', '/v1/cluster')).json;
+    // A node is ready with a majority, so its link to the third node may come later.
+    const cluster = await eventually(
+      async () => {
+        const { json } = await call(nodes[2] as NodeServer, 'GET', '/v1/cluster');
+        return json.nodes.every(({ up }: { up: boolean }) => up) && json;
+      },
+      { what: 'all links of n3' },
+    );
     expect(cluster.nodes.map(({ id, up }: { id: string; up: boolean }) => [id, up])).toEqual([
       ['n1', true],
       ['n2', true],
