@@ -13,6 +13,7 @@ import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 import { Running } from './support/command-line.ts';
 import { QueueScene } from './support/queue-scene.ts';
+import { replicated } from './support/replicated.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const TOPIC = 'orders';
@@ -115,13 +116,7 @@ describe('snapshot save and restore', () => {
     await savePositions(cluster, 'billing', [1]);
     await logdriveOk(['queue', 'create', TOPIC, 'mails', '-s', cluster.servers]);
     const survivor = cluster.nodes[2]!;
-    await eventually(
-      async () => {
-        const answer = await fetch(`http://${survivor.address}/v1/topics/${TOPIC}/records?offset=${COUNT - 1}&limit=1`);
-        return answer.status === 200;
-      },
-      { what: 'the survivor to know the last record committed' },
-    );
+    await replicated(cluster, TOPIC, COUNT - 1);
     await cluster.nodes[0]!.kill();
     await cluster.nodes[1]!.kill();
 
@@ -378,6 +373,7 @@ describe('a stopped node', () => {
   test('can be inspected, compared and repaired offline', async () => {
     await using cluster = await TestCluster.create({ isNear: true, nodes: 3, flags: SMALL_SEGMENTS });
     await logdriveOk(['produce', TOPIC, '--create', '-s', cluster.servers], { stdin: LINES });
+    await replicated(cluster, TOPIC, COUNT - 1);
     const [first, second] = [cluster.nodes[0]!, cluster.nodes[1]!];
     const running = await logdrive(['wal', 'repair', first.dataDir]);
     expect([running.code, running.stderr]).toEqual([2, expect.stringContaining(`process ${first.pid} is running`)]);

@@ -8,6 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { IS_LONG } from '../support/amount.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
+import { replicated } from './support/replicated.ts';
 import { TestCluster } from './support/test-cluster.ts';
 import type { TestNode } from './support/test-node.ts';
 
@@ -26,6 +27,7 @@ const LINES = Array.from({ length: COUNT }, (_, at) => `${line(at)}\n`).join('')
 async function filledCluster(nodes: number, isNear = true): Promise<TestCluster> {
   const cluster = await TestCluster.create({ nodes, isNear, flags: SMALL_SEGMENTS });
   await logdriveOk(['produce', TOPIC, '--create', '-s', cluster.servers], { stdin: LINES });
+  await replicated(cluster, TOPIC, COUNT - 1);
   return cluster;
 }
 
@@ -154,6 +156,7 @@ test.each([1, 3])(
     await using cluster = await filledCluster(nodes, nodes > 1);
     // In a separate batch.
     await logdriveOk(['produce', TOPIC, '-s', cluster.servers], { stdin: 'behind\n' });
+    await replicated(cluster, TOPIC, COUNT);
     await Promise.all(cluster.nodes.map((node) => node.drain()));
     for (const node of cluster.nodes) await flipAt((await segmentsOf(node)).at(-1)!, line(COUNT - 1));
     const { address } = cluster.nodes[0]!;
