@@ -68,11 +68,15 @@ test('an order is in the database and in both topics, or nowhere', async () => {
   await eventually(async () => (await client.admin.listPrepared()).length === 0, { what: 'no open transactions' });
   child.kill('SIGINT');
   expect(await ended).toEqual([0, null]);
-  const orders = await idsIn('shop-orders', (value) => JSON.parse(value).id);
+  // A committed record may reach its topic after the commit has returned.
+  const orders = await ordersInDatabase();
+  const patient = { timeout: 15_000 };
+  await expect.poll(() => idsIn('shop-orders', (value) => JSON.parse(value).id), patient).toEqual(orders);
   expect(new Set(orders).size).toBe(orders.length);
-  expect(await idsIn('shop-mails', (value) => value.split(' ').at(-1)!.slice(0, -1))).toEqual(orders);
+  await expect
+    .poll(() => idsIn('shop-mails', (value) => value.split(' ').at(-1)!.slice(0, -1)), patient)
+    .toEqual(orders);
   expect(orders.length).toBeGreaterThanOrEqual(4);
-  expect(await ordersInDatabase()).toEqual(orders);
 });
 
 async function ordersInDatabase(): Promise<readonly string[]> {
