@@ -77,7 +77,12 @@ describe.runIf(hasReleased)('features that need a level, while a cluster is upgr
     // Reading needs nothing new, so the old version could still be put back.
     expect(await run((admin) => admin.describeGroup('g'))).toMatch(/^GROUP_NOT_FOUND/);
     expect(await level()).toBe(0);
-    for (const operation of [grow, save]) expect(await run(operation)).toBe('done');
+    const grown = async (): Promise<string | false> => {
+      const result = await run(grow);
+      return !result.includes('cannot be reached') && result;
+    };
+    expect(await eventually(grown, { what: 'n3 to be connected' })).toBe('done');
+    expect(await run(save)).toBe('done');
     expect(await level()).toBe(2);
     expect(await run(user)).toBe('done');
     expect(await level()).toBe(4);
@@ -87,9 +92,11 @@ describe.runIf(hasReleased)('features that need a level, while a cluster is upgr
     expect(await level()).toBe(7);
     expect(await run(streams)).toBe('done');
     expect(await level()).toBe(10);
-    expect(await n3.get('/v1/access/users')).toMatchObject({ users: [{ name: 'alice' }] });
+    // The catalogs of the other nodes may lag behind that of n1.
+    const patient = { timeout: 15_000 };
+    await expect.poll(() => n3.get('/v1/access/users'), patient).toMatchObject({ users: [{ name: 'alice' }] });
     expect((await client.admin.describeGroup('g')).partitions).toMatchObject([{ topic: 't', next: 1 }]);
-    expect((await client.admin.describeTopic('t')).partitions).toHaveLength(3);
+    await expect.poll(async () => (await client.admin.describeTopic('t')).partitions, patient).toHaveLength(3);
 
     await upgrade(n3, released.executable);
     await eventually(() => n1.log.includes('supports feature level 0') || undefined, { what: 'n3 to be refused' });

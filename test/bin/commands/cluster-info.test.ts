@@ -23,4 +23,4 @@ test('`cluster info` describes a node that was removed while it was down', async
   } finally {
     await cluster.stop();
   }
-}, 30_000);
+});
