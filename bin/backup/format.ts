@@ -44,7 +44,7 @@ export interface SavedGroup {
 }
 
 export interface SavedQueue extends QueueSettings {
-  /** For each partition, the offset below which all records were settled. */
+  /** The offset of each partition below which all records were settled. */
   readonly firstOffsets: readonly number[];
 }
 

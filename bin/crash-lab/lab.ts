@@ -30,7 +30,7 @@ const FLAGS = [
 ];
 /** The compaction rate is low enough that faults can hit a running compaction. */
 const PLAIN_FLAGS = ['--compaction-io-bytes-per-second', '1048576'];
-/** With these flags, packing a segment takes two seconds. */
+/** These flags make packing a segment take two seconds. */
 const PACKING_FLAGS = ['--compaction-io-bytes-per-second', '8388608', '--wal-pack-after-ms', '0'];
 const RECOVERED_WITHIN_MS = 30_000;
 const ACKS_AFTER_RECOVERY = 100;

@@ -102,7 +102,7 @@ export interface DescribeOptions extends AdminCallOptions {
 export type QueueSpec = Partial<QueueSettings> & {
   readonly topic: string;
   readonly name: string;
-  /** For restores: the first unsettled offset of each partition. It replaces `from`. */
+  /** The first unsettled offset of each partition, which a restore passes in place of `from`. */
   readonly firstOffsets?: readonly number[];
   /** Also creates `TOPIC.steps`, which `job.step()` and `job.waitFor()` need. Default: false. */
   readonly steps?: boolean;

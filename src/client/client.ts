@@ -59,7 +59,7 @@ export interface Client extends AsyncDisposable {
   readonly cluster: { readonly id: string | undefined; readonly nodes: readonly NodeInfo[] };
   /** Returns a handle for a topic whose keys and values are bytes. It does not create the topic. */
   topic(name: string): Topic<Uint8Array, Uint8Array>;
-  /** With a codec, keys and values are encoded and decoded automatically. */
+  /** A codec encodes and decodes the keys and values. */
   topic<V, K = Uint8Array, In = V>(name: string, codec: Codec<V, K, In>): Topic<V, K, In>;
   /**
    * Like `queue.work()`, for several queues with one concurrency limit. Earlier queues have priority. Unless `strict`

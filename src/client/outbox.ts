@@ -37,7 +37,7 @@ export interface OutboxOptions {
   readonly checkAfterMs?: number;
 }
 
-/** With a topic handle, its codec encodes and checks the key and the value, as for append(). */
+/** The codec of a topic handle encodes and checks the key and the value, as for append(). */
 export interface PreparedRecord<T extends TopicOrName = string> {
   readonly topic: T;
   readonly key?: KeyOf<T, string | Uint8Array> | undefined;

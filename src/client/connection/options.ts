@@ -44,7 +44,7 @@ export interface ConnectOptions {
   readonly heartbeatMs?: number;
   /** The backoff between attempts. `false` disables retries and automatic reconnection. */
   readonly reconnect?: false | ReconnectOptions;
-  /** With `false`, the client connects only to the given servers, not to other nodes. Default: true. */
+  /** Whether the client also connects to nodes other than the given servers. Default: true. */
   readonly discover?: boolean;
   /** The availability zone of this client. Reads and subscriptions prefer replicas on nodes with the same `zone`. */
   readonly zone?: string | undefined;
@@ -66,7 +66,7 @@ export interface Settings {
   readonly connectTimeoutMs: number;
   readonly requestTimeoutMs: number;
   readonly heartbeatMs: number;
-  /** With false, each operation gets only one attempt. */
+  /** The value `false` gives each operation only one attempt. */
   readonly retries: boolean;
   readonly backoff: BackoffOptions;
   readonly discover: boolean;

@@ -12,7 +12,7 @@ const CANDIDATES_MAX = 3;
 
 export class LeaderlessPartitions {
   readonly #clock: Clock;
-  /** Until when each partition is avoided, on the monotonic clock, by topic id and partition. */
+  /** The monotonic time until which each partition is avoided, by topic id and partition. */
   readonly #avoided = new Map<string, number>();
 
   constructor(clock: Clock) {

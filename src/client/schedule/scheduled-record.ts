@@ -8,7 +8,7 @@ import { PartitionSender, type SenderHost } from '../producer/partition-sender.t
 import { encodeContent, encodeHeaders, type NewRecord, newScratch, typeNameOf } from '../records/record.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic-record.ts';
 
-/** What is appended to a topic at each run. With a topic handle, its codec encodes and checks the key and the value. */
+/** What is appended to a topic at each run. The codec of a topic handle encodes and checks the key and the value. */
 export interface ScheduledRecord<T extends TopicOrName = string> {
   readonly topic: T;
   readonly key?: KeyOf<T, string> | undefined;
