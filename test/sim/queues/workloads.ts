@@ -4,6 +4,7 @@ import type { Workload } from '../workloads/workload.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
 import { FAILED_ATTEMPTS } from './failed-attempts.ts';
 import { ON_CALL } from './on-call.ts';
+import { PRIORITIES } from './priorities.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
 import { QUEUE_SETTINGS } from './queue-settings.ts';
 
@@ -16,4 +17,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   QUEUE_EXPIRY,
   FAILED_ATTEMPTS,
   ON_CALL,
+  PRIORITIES,
 ];

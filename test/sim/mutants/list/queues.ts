@@ -5,6 +5,7 @@ import type { Mutant } from '../mutant.ts';
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/queue-leader.ts';
 const KEYED = 'src/features/queues/keyed-candidates.ts';
+const PRIORITIES = 'src/client/queue/prioritized-jobs.ts';
 const SENDER = 'src/broker/delivery.ts';
 
 export const QUEUE_MUTANTS: readonly Mutant[] = [
@@ -50,5 +51,15 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     id: 'run-now-needs-an-answer',
     mistake: '`runJob()` ends the delay of a job only if the job has an answer.',
     edits: [{ file: 'src/features/queues/job-operations.ts', from: 'isForced: true', to: 'isForced: false' }],
+  },
+  {
+    id: 'priorities-ignored',
+    mistake: 'A worker requests jobs from a queue although an earlier one has a backlog.',
+    edits: [{ file: PRIORITIES, from: 'isFirst ? Number.POSITIVE_INFINITY : 0', to: 'Number.POSITIVE_INFINITY' }],
+  },
+  {
+    id: 'low-priority-starves',
+    mistake: 'A queue earns no turns from the jobs of earlier queues.',
+    edits: [{ file: PRIORITIES, from: 'lane.credit + 1 : 0', to: '0 : 0' }],
   },
 ];
