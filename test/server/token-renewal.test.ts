@@ -9,6 +9,9 @@ import { closeAll, closeLater } from './support/closing.ts';
 import { append, batchOf, type Client, subscribe, valuesOf, welcomed } from './support/session-client.ts';
 import { MemoryLogger, until } from './support/world.ts';
 
+/** How much earlier than the wall clock says a timer may fire. */
+const ROUNDING_MS = 50;
+
 const signer = new TestSigner();
 let node: NodeServer;
 
@@ -40,18 +43,23 @@ async function renew(client: Client, requestId: number, token: string): Promise<
 }
 
 test('a connection lives as long as its last token, and its subscription has no gap', { tags: 'slow' }, async () => {
-  const client = await connected(tokenFor('u42', 1_500));
-  expect((await client.got('welcome')).tokenMs).toBeGreaterThan(500);
+  const client = await connected(tokenFor('u42', 4_000));
+  expect((await client.got('welcome')).tokenMs).toBeGreaterThan(0);
   client.send(subscribe(), 1);
-  for (const round of [1, 2]) {
+  let expiresMs = 0;
+  for (const [round, lifetimeMs] of [
+    [1, 5_000],
+    [2, 6_000],
+  ] as const) {
     client.send(append(round), 0, [batchOf(`record ${round}`)]);
     await client.got('ack', round);
-    const left = (await renew(client, round, tokenFor('u42', 1_500 * (round + 1)))) as { readonly tokenMs: number };
-    expect(left.tokenMs).toBeGreaterThan(1_500);
+    expiresMs = Date.now() + lifetimeMs;
+    const { tokenMs } = (await renew(client, round, tokenFor('u42', lifetimeMs))) as { readonly tokenMs: number };
+    expect(tokenMs).toBeGreaterThan(expiresMs - Date.now() - ROUNDING_MS);
   }
-  const startedMs = performance.now();
-  expect(await client.closed()).toBe(CLOSE_CODES.unauthenticated);
-  expect(performance.now() - startedMs).toBeGreaterThan(2_500);
+  await until('the connection closes', () => client.closeCode !== undefined, 30_000);
+  expect(client.closeCode).toBe(CLOSE_CODES.unauthenticated);
+  expect(Date.now()).toBeGreaterThan(expiresMs - ROUNDING_MS);
   expect(client.of('error')[0]?.failure.message).toMatch(/^The token expired/);
   expect(valuesOf(client, 1)).toEqual(['record 1', 'record 2']);
 });

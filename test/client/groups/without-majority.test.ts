@@ -14,10 +14,12 @@ afterAll(async () => {
 });
 
 test('they stop with their session, since others may have the rest, and go on where they were', async () => {
+  const setup = broker.client();
+  await setup.admin.createTopic({ name: 'orders' });
+  for (let at = 0; at < 120; at += 1) await setup.topic('orders', utf8).append({ value: String(at) });
+  await setup.close();
   const client = broker.client({ requestTimeoutMs: 1_000 });
-  await client.admin.createTopic({ name: 'orders' });
   const orders = client.topic('orders', utf8);
-  for (let at = 0; at < 120; at += 1) await orders.append({ value: String(at) });
   const unsaved: string[] = [];
   const watching = (async () => {
     for await (const event of client.events()) if (event.kind === 'unsaved') unsaved.push(event.error.code);
