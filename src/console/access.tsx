@@ -7,7 +7,7 @@ import { usePolled } from './polled.ts';
 import { RecordFeed } from './record-feed.ts';
 import { textIn } from './record-text.ts';
 import type { Session } from './session.ts';
-import { Action, Facts, Heading, Table, Trouble } from './ui.tsx';
+import { Action, Alert, Facts, Heading, Table } from './ui.tsx';
 
 const AGAIN_MS = 10_000;
 const AUDIT_TOPIC = '.audit';
@@ -49,7 +49,7 @@ function All({ client }: Pick<Session, 'client'>): JSX.Element {
   );
   return (
     <>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       <Table
         label="Users"
         rows={value?.users}
@@ -96,7 +96,7 @@ function Audit({ client }: Pick<Session, 'client'>): JSX.Element {
   return (
     <section class="card">
       <h2>Audit log</h2>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {isRecorded === false && <p class="quiet">The audit log starts when the first user is created.</p>}
       {isRecorded === true && <Events client={client} />}
     </section>
@@ -122,7 +122,7 @@ function Events({ client }: Pick<Session, 'client'>): JSX.Element {
   const { records, problem } = feed.state.value;
   return (
     <>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {records
         .slice(-EVENTS_MAX)
         .reverse()

@@ -17,7 +17,7 @@ import { linkTo, route } from './route.ts';
 import { Schedules } from './schedules.tsx';
 import { connection, loginReason, logOut, lostAtMs, type Session } from './session.ts';
 import { Topics } from './topics.tsx';
-import { Action, Dialog, Heading, Trouble } from './ui.tsx';
+import { Action, Alert, Dialog, Heading } from './ui.tsx';
 
 interface Screen {
   readonly title: string;
@@ -90,7 +90,7 @@ function Frame({ client }: Pick<Session, 'client'>): JSX.Element {
         <Connection client={client} />
         {screen === undefined && <Heading title="Page not found" />}
         {(at === '' || asked.value !== undefined) && screen?.show(now)}
-        {asked.value === undefined && <Trouble text={asked.problem} />}
+        {asked.value === undefined && <Alert text={asked.problem} />}
       </main>
       {dialog === 'jump' && <Jump {...now} screens={SCREENS} onClose={close} />}
       {dialog === 'keys' && (
@@ -125,7 +125,7 @@ function Connection({ client }: Pick<Session, 'client'>): JSX.Element {
   return (
     <div role="status">
       {lostAtMs.value !== undefined && (
-        <p class="trouble">
+        <p class="alert">
           <span aria-hidden="true">▲ </span>
           This node is not responding, so the data is stale. Reconnecting…{' '}
           {others.length > 0 && 'Open the console on another node: '}

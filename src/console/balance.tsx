@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import type { BalancePlan, BalanceStatus, Client } from '../client/browser.ts';
 import { count, counted, duration, size } from './format.ts';
 import { usePolled } from './polled.ts';
-import { Action, type Column, Table, Trouble } from './ui.tsx';
+import { Action, Alert, type Column, Table } from './ui.tsx';
 
 /** The poll interval of the preview is long, because a plan can cost a node seconds of CPU time. */
 const PLAN_AGAIN_MS = 60_000;
@@ -50,7 +50,7 @@ const PLAN_COLUMNS: readonly Column<PlannedNode>[] = [
 
 function Preview({ client }: Pick<BalanceProps, 'client'>): JSX.Element {
   const { value: plan, problem } = usePolled((signal) => client.admin.planBalance({ signal }), PLAN_AGAIN_MS, [client]);
-  if (problem !== undefined) return <Trouble text={problem} />;
+  if (problem !== undefined) return <Alert text={problem} />;
   return (
     <>
       <Table label="Before and after" columns={PLAN_COLUMNS} rows={plan?.nodes} empty="There are no nodes." />
@@ -85,7 +85,7 @@ export function Moves({ status }: Pick<BalanceProps, 'status'>): JSX.Element {
   return (
     <>
       <p>{`${isRunning ? 'Balancing' : 'Moving replicas'}${left}${rate}.`}</p>
-      <Trouble text={waitsFor && `Waiting: ${waitsFor}`} />
+      <Alert text={waitsFor && `Waiting: ${waitsFor}`} />
       <Table label="Moves" columns={MOVE_COLUMNS} rows={moves} empty="No move is in progress." />
     </>
   );

@@ -10,7 +10,7 @@ import { may } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { startOf } from './start-place.ts';
-import { Action, Heading, hasText, NameFilter, Table, Time, Trouble } from './ui.tsx';
+import { Action, Alert, Heading, hasText, NameFilter, Table, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 /** The time span of the lag chart, whose samples are collected only while the page is open. */
@@ -31,7 +31,7 @@ function List({ client }: Session): JSX.Element {
       <Heading title="Groups">
         <NameFilter text={text} onText={setText} />
       </Heading>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       <Table
         label="Consumer groups and locks"
         rows={value?.filter(({ group }) => hasText(group, text))}
@@ -89,7 +89,7 @@ function Group({ client, caller, name }: Session & { name: string }): JSX.Elemen
           {value?.expiresAfterMs != null && `, deleted after ${duration(value.expiresAfterMs)} of inactivity`}
         </p>
       </Heading>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {hasPositions && (
         <Chart title="Lag in records" values={inSteps(lags)} stepMs={AGAIN_MS} minutes={MINUTES} format={count} />
       )}

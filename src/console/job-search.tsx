@@ -7,7 +7,7 @@ import type { JobRef } from './job-actions.tsx';
 import { jobColumns } from './jobs.tsx';
 import { goTo } from './route.ts';
 import { noteError, type Session, textOf } from './session.ts';
-import { State, Table, Trouble } from './ui.tsx';
+import { Alert, State, Table } from './ui.tsx';
 
 type QueueRef = Omit<JobRef, 'id'>;
 
@@ -87,7 +87,7 @@ export function JobsOfKey({ client, topic, queue, jobKey }: Session & QueueRef &
           </button>
         )}
       </p>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {jobs.length > 0 && (
         <Table
           label="Jobs of the key"

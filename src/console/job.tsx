@@ -10,7 +10,7 @@ import { bestView, shownAs } from './record-text.ts';
 import { may } from './rights.ts';
 import { linkTo } from './route.ts';
 import type { Session } from './session.ts';
-import { Copy, Facts, Heading, State, Time, Trouble } from './ui.tsx';
+import { Alert, Copy, Facts, Heading, State, Time } from './ui.tsx';
 
 /** Poll intervals by state. A job that is about to change is polled more often. */
 const POLL_MS = { waiting: 2_000, running: 2_000, postponed: 5_000, dead: 10_000, completed: 30_000 };
@@ -42,7 +42,7 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
           <a href={linkTo(['topics', topic])}>{topic}</a>
         </p>
       </Heading>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {job === undefined ? (
         <p class="quiet loading">Loading…</p>
       ) : (
@@ -55,7 +55,7 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
             <Copy label="Copy link" text={() => link} />
           </div>
           {job.missing?.map(({ part, reason }) => (
-            <Trouble key={part} text={`Incomplete ${part}: ${reason}.`} />
+            <Alert key={part} text={`Incomplete ${part}: ${reason}.`} />
           ))}
           <div class="split">
             <div class="column">

@@ -7,7 +7,7 @@ import { useRows } from './polled.ts';
 import { may, mayRetry } from './rights.ts';
 import { linkTo, replaceQuery, route } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, type Column, Table, Time, Trouble } from './ui.tsx';
+import { Action, Alert, type Column, Table, Time } from './ui.tsx';
 
 /** The number of error buttons is limited, because an error that contains an id is unique to its job. */
 const REASONS_MAX = 8;
@@ -53,7 +53,7 @@ export function Jobs({ topic, name, state, total, onChanged, ...now }: JobsProps
   const loaded = more === undefined ? '' : ` of the first ${count(value?.length ?? 0)}`;
   return (
     <>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {isDead && value && <Reasons jobs={value} current={reason} loaded={loaded} />}
       {listed > 0 && (
         <p class="buttons">

@@ -5,7 +5,7 @@ import { useOverview } from './overview.tsx';
 import { useList } from './polled.ts';
 import { goTo } from './route.ts';
 import type { Session } from './session.ts';
-import { Dialog, Trouble } from './ui.tsx';
+import { Alert, Dialog } from './ui.tsx';
 
 interface Target {
   readonly kind: string;
@@ -59,7 +59,7 @@ export function Jump({ screens, onClose, ...now }: JumpProps): JSX.Element {
           <input value={text} autocomplete="off" onInput={({ currentTarget }) => setText(currentTarget.value)} />
         </label>
       </form>
-      <Trouble text={topics.problem ?? groups.problem ?? overview.problem} />
+      <Alert text={topics.problem ?? groups.problem ?? overview.problem} />
       <ul class="targets">
         {found.slice(0, SHOWN_MAX).map((target) => (
           <li key={`${target.kind} ${target.name}`}>

@@ -5,13 +5,13 @@ import { counted } from './format.ts';
 import { useRows } from './polled.ts';
 import { may } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Table, Time, Trouble } from './ui.tsx';
+import { Action, Alert, Table, Time } from './ui.tsx';
 
 export function Later({ client: { admin }, caller, topic: { name } }: Session & { topic: TopicInfo }): JSX.Element {
   const { value, problem, refresh, more } = useRows((signal) => admin.listLater(name, { signal }), [admin, name]);
   return (
     <>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       <Table
         label="Delayed records"
         rows={value}

@@ -7,7 +7,7 @@ import { type NodeFacts, useOverview } from './overview.tsx';
 import { usePolled } from './polled.ts';
 import { maySeeAll } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Facts, Heading, Trouble } from './ui.tsx';
+import { Action, Alert, Facts, Heading } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 const WHILE_MOVING_MS = 1_000;
@@ -35,7 +35,7 @@ export function Nodes(now: Session): JSX.Element {
           <BalanceActions client={client} status={status} refresh={balance.refresh} />
         )}
       </Heading>
-      <Trouble text={cluster.problem ?? overview.problem ?? balance.problem} />
+      <Alert text={cluster.problem ?? overview.problem ?? balance.problem} />
       {status?.isDone === false && <Moves status={status} />}
       {!maySeeAll(caller) && <p class="quiet">Health checks and metrics require the “monitor” permission.</p>}
       <div class="cards wide">

@@ -6,7 +6,7 @@ import { count, counted } from './format.ts';
 import { usePolled } from './polled.ts';
 import { may } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Heading, hasText, NameFilter, Table, Time, Trouble } from './ui.tsx';
+import { Action, Alert, Heading, hasText, NameFilter, Table, Time } from './ui.tsx';
 
 const POLL_MS = 5_000;
 /** A node lists at most this many transactions per partition of `.later`. */
@@ -34,7 +34,7 @@ export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
       <Heading title="Outboxes">
         <NameFilter text={text} onText={setText} />
       </Heading>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {value !== undefined && value.length > 0 && <p class="quiet">{summaryOf(value)}</p>}
       <Table
         label="Undecided transactions"

@@ -8,7 +8,7 @@ import { maySeeAll } from './rights.ts';
 import { linkTo } from './route.ts';
 import { merged } from './series.ts';
 import type { Session } from './session.ts';
-import { Facts, Heading, Table, Trouble } from './ui.tsx';
+import { Alert, Facts, Heading, Table } from './ui.tsx';
 
 type Problem = OverviewAnswer['problems'][number];
 export type NodeFacts = OverviewAnswer['nodes'][number];
@@ -41,7 +41,7 @@ export function Overview(now: Session): JSX.Element {
       <Heading title="Overview">
         {cluster.value && <Health cluster={cluster.value} problems={isWhole ? state.value?.problems : undefined} />}
       </Heading>
-      <Trouble text={cluster.problem ?? state.problem} />
+      <Alert text={cluster.problem ?? state.problem} />
       {!isWhole && <p class="quiet">Problems, charts and rates require the “monitor” permission.</p>}
       {isWhole && state.value !== undefined && <Attention problems={problems} />}
       <div class="cards">

@@ -11,7 +11,7 @@ import { usePolled } from './polled.ts';
 import { may, maySeeAll } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, Facts, Heading, hasText, NameFilter, Table, Tabs, Trouble } from './ui.tsx';
+import { Action, Alert, Facts, Heading, hasText, NameFilter, Table, Tabs } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 /** A node sends this in place of a dead-letter topic that the user may not know. */
@@ -33,7 +33,7 @@ function List(now: Session): JSX.Element {
       <Heading title="Queues">
         <NameFilter text={text} onText={setText} />
       </Heading>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {maySeeAll(now.caller) ? (
         <Table
           label="Work queues"
@@ -90,7 +90,7 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
           />
         )}
       </Heading>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {value && <Stalls queue={value} />}
       {may(caller, 'work', topic) && <JobFinder topic={topic} queue={name} />}
       <Tabs
@@ -155,7 +155,7 @@ function Stalls({ queue: { partitions, missing = [] } }: { queue: QueueInfo }): 
   return (
     <>
       {[...new Set([...stalls, ...missing.map(({ reason }) => reason)])].map((text) => (
-        <Trouble key={text} text={text} />
+        <Alert key={text} text={text} />
       ))}
     </>
   );

@@ -13,7 +13,7 @@ import { replaceQuery, route } from './route.ts';
 import { save } from './save.ts';
 import { type Session, textOf } from './session.ts';
 import { shareable, startOf, typed } from './start-place.ts';
-import { Trouble } from './ui.tsx';
+import { Alert } from './ui.tsx';
 
 const ROWS = 50;
 const ALL = 'all';
@@ -60,7 +60,7 @@ export function Records({ client, caller, topic }: Session & { topic: TopicInfo 
         search={search}
         feed={opened.feed}
       />
-      <Trouble text={opened.problem} />
+      <Alert text={opened.problem} />
       {/^\d+$/.test(given.from) && Number(given.from) < earliest && (
         <p class="quiet">Records before offset {count(earliest)} are no longer retained.</p>
       )}
@@ -241,7 +241,7 @@ function Status({ feed, filter, partitions }: { feed: RecordFeed; filter: string
           silent.length > 0 &&
           ` Waiting for ${silent.length === 1 ? 'partition' : 'partitions'} ${silent.join(', ')}.`}
       </p>
-      <Trouble text={problem} />
+      <Alert text={problem} />
     </>
   );
 }

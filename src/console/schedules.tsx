@@ -6,7 +6,7 @@ import { count, duration } from './format.ts';
 import { useList } from './polled.ts';
 import { may } from './rights.ts';
 import type { Session } from './session.ts';
-import { Action, Heading, State, Table, Time, Trouble } from './ui.tsx';
+import { Action, Alert, Heading, State, Table, Time } from './ui.tsx';
 
 const ERRORS_MAX = 20;
 
@@ -18,7 +18,7 @@ export function Schedules({ client, caller }: Session): JSX.Element {
   return (
     <>
       <Heading title="Schedules" />
-      <Trouble text={problem} />
+      <Alert text={problem} />
       <Table
         label="Schedules"
         rows={rows}

@@ -10,7 +10,7 @@ import { may, mayOnStream } from './rights.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { TopicSettings } from './topic-settings.tsx';
-import { Action, Heading, Table, Tabs, Time, Trouble } from './ui.tsx';
+import { Action, Alert, Heading, Table, Tabs, Time } from './ui.tsx';
 
 const AGAIN_MS = 5_000;
 const PARTS = ['records', 'partitions', 'streams', 'queues', 'later', 'settings'] as const;
@@ -48,7 +48,7 @@ export function Topic({ name, ...now }: Session & { name: string }): JSX.Element
           isCurrent: one === part,
         }))}
       />
-      <Trouble text={problem} />
+      <Alert text={problem} />
       {topic && <Part {...now} topic={topic} refresh={refresh} part={part} />}
     </>
   );
@@ -150,7 +150,7 @@ function Streams({ client, caller, topic }: PartProps): JSX.Element {
         </label>
         <button type="submit">Show records</button>
       </form>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       <Table
         label="Streams, most recently written first"
         rows={value}
@@ -213,7 +213,7 @@ function Queues({ client, topic: { name } }: PartProps): JSX.Element {
   const { value, problem } = useList((signal) => client.admin.listQueues(name, { signal }), [client, name]);
   return (
     <>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       <Table
         label="Queues"
         rows={value}

@@ -6,7 +6,7 @@ import { useList } from './polled.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
 import { Topic } from './topic.tsx';
-import { Action, Heading, hasText, NameFilter, Table, Trouble } from './ui.tsx';
+import { Action, Alert, Heading, hasText, NameFilter, Table } from './ui.tsx';
 
 export function Topics(now: Session): JSX.Element {
   const [, name] = route.value.path;
@@ -23,7 +23,7 @@ function List({ client, caller }: Session): JSX.Element {
         {(caller.admin === true || (caller.manage ?? []).length > 0) && <Create client={client} refresh={refresh} />}
         <NameFilter text={text} onText={setText} />
       </Heading>
-      <Trouble text={problem} />
+      <Alert text={problem} />
       <Table
         label="Topics"
         rows={rows}

@@ -30,9 +30,9 @@ export function hasText(name: string, text: string): boolean {
 }
 
 /** Shows an error, such as why data is missing or stale. */
-export function Trouble({ text }: { text: string | undefined }): JSX.Element | null {
+export function Alert({ text }: { text: string | undefined }): JSX.Element | null {
   return text === undefined ? null : (
-    <p class="trouble" role="alert">
+    <p class="alert" role="alert">
       <span aria-hidden="true">▲ </span>
       {text}
     </p>
@@ -212,11 +212,11 @@ export function Action(props: ActionProps): JSX.Element {
       >
         {label}
       </button>
-      {!hasQuestion && <Trouble text={problem} />}
+      {!hasQuestion && <Alert text={problem} />}
       {asked && (
         <Dialog title={asked.label} onClose={close}>
           <Question {...asked} isBusy={isBusy} onYes={(entered) => carryOut(asked, entered)} onNo={close} />
-          <Trouble text={problem} />
+          <Alert text={problem} />
         </Dialog>
       )}
     </>
