@@ -33,7 +33,7 @@ export interface LaterList {
 const ID = /^(\d{1,3})-(\d{1,16})-(\d{1,10})$/;
 const MINUTE_MS = 60_000;
 
-export interface LaterPlace {
+export interface LaterIdParts {
   readonly partition: number;
   /** The offset at which the record was stored in the cluster's log of delayed records. */
   readonly offset: number;
@@ -46,7 +46,7 @@ export function laterId(partition: number, offset: number, dueMs: number): strin
 }
 
 /** @throws LogError INVALID */
-export function parseLaterId(id: string): LaterPlace {
+export function parseLaterId(id: string): LaterIdParts {
   const [partition, offset, minute] = (ID.exec(id) ?? []).slice(1).map(Number);
   if (minute !== undefined && Number.isSafeInteger(offset)) {
     return { partition: partition!, offset: offset!, minute };

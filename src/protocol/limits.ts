@@ -87,7 +87,7 @@ export const QUEUE_AHEAD_MAX = 50_000;
 /** Why a job is rejected: stored with the record until its dead letter is written. Longer strings are cut. */
 export const REASON_CHARS_MAX = 1_000;
 /** Jobs that one worker may have in flight in a partition. */
-export const IN_HAND_MAX = 1_000;
+export const WORKER_JOBS_MAX = 1_000;
 /** How long a record can wait until it is appended. */
 export const LATER_MS_MAX: number = 90 * 24 * 3_600_000;
 export const LATER_PER_PAGE_MAX = 1_000;
@@ -102,7 +102,7 @@ export const REF_CHARS_MAX = 256;
 export const CHECK_MS_DEFAULT = 60_000;
 export const CHECK_MS_MAX: number = 24 * 3_600_000;
 /** Defaults of a queue. */
-export const HOLD_MS_DEFAULT = 30_000;
+export const LEASE_MS_DEFAULT = 30_000;
 export const DELIVERIES_DEFAULT = 8;
 export const BACKOFF_MS_DEFAULT: readonly number[] = [1_000, 10_000, 60_000, 600_000];
 /** Users, the tokens of each, and issuers of tokens, in a cluster. */

@@ -12,12 +12,12 @@ import type { CatalogQueue } from '../../machines/index.ts';
 import {
   answerStreamOf,
   firstChars,
-  IN_HAND_MAX,
   type JobRange,
   type JobSettlement,
   LogError,
   type QueuePartitionInfo,
   stepsTopicOf,
+  WORKER_JOBS_MAX,
 } from '../../protocol/index.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
@@ -136,7 +136,7 @@ export class QueueLeader {
     const unreported = unreportedJobs(state, request);
     const settled = this.#storeAndSettle(settle, settings, worker);
     const resendCount = countOf(unreported);
-    const recordsMax = Math.min(request.recordsMax, IN_HAND_MAX - countOf(request.held)) - resendCount;
+    const recordsMax = Math.min(request.recordsMax, WORKER_JOBS_MAX - countOf(request.held)) - resendCount;
     const capacity = { recordsMax, bytesMax, prefetch };
     const released = isLeaving ? this.#release(worker, settle) : undefined;
     const dispatching = isLeaving ? NOTHING : this.#dispatcher.dispatch(worker, capacity, settings);

@@ -15,7 +15,6 @@ import type { TopicMachine } from '../../node/index.ts';
 import {
   DEAD_LETTER_HEADER,
   type FieldsOf,
-  IN_HAND_MAX,
   type JobRange,
   type JobSource,
   LogError,
@@ -28,6 +27,7 @@ import {
   splitBatches,
   type TakeBody,
   WAIT_MS_MAX,
+  WORKER_JOBS_MAX,
 } from '../../protocol/index.ts';
 import type { Streams } from '../streams/index.ts';
 import { Attempts } from './attempts/index.ts';
@@ -236,6 +236,9 @@ export class Queues implements Feature {
 /** Bounds the ranges of a request by the most jobs that a worker can lease in a partition. @throws LogError INVALID */
 function checkJobCount(what: string, ranges: readonly JobRange[]): void {
   const count = ranges.reduce((sum, { first, last }) => sum + Math.max(1, last - first + 1), 0);
-  if (count <= IN_HAND_MAX) return;
-  throw new LogError('INVALID', `A request names at most ${IN_HAND_MAX} ${what} jobs of a partition, not ${count}.`);
+  if (count <= WORKER_JOBS_MAX) return;
+  throw new LogError(
+    'INVALID',
+    `A request names at most ${WORKER_JOBS_MAX} ${what} jobs of a partition, not ${count}.`,
+  );
 }

@@ -5,7 +5,7 @@ import {
   DELIVERIES_DEFAULT,
   deadLettersOf,
   type FieldsOf,
-  HOLD_MS_DEFAULT,
+  LEASE_MS_DEFAULT,
   LogError,
   type QueueSettings,
   SESSION_MS_MAX,
@@ -33,7 +33,7 @@ type GivenSettings = Omit<FieldsOf<'createQueue'>, 'firstOffsets' | 'originalPar
 /** The settings of a new queue, with defaults. @throws LogError INVALID */
 export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {
   const { topic, queue: name } = fields;
-  const delivery = { holdMs: HOLD_MS_DEFAULT, maxDeliveries: DELIVERIES_DEFAULT, backoffMs: BACKOFF_MS_DEFAULT };
+  const delivery = { holdMs: LEASE_MS_DEFAULT, maxDeliveries: DELIVERIES_DEFAULT, backoffMs: BACKOFF_MS_DEFAULT };
   const defaults = { name, from: 'earliest', ...delivery, deadLetters: deadLettersOf(topic, undefined) } as const;
   return changedSettings(defaults, fields);
 }

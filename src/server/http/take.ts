@@ -13,7 +13,6 @@ import {
   eventIdOf,
   FIELD_CHECKS,
   type Fields,
-  IN_HAND_MAX,
   integerOf,
   isForQueue,
   type JobRange,
@@ -26,6 +25,7 @@ import {
   REASON_CHARS_MAX,
   recordsOfJobs,
   WAIT_MS_MAX,
+  WORKER_JOBS_MAX,
 } from '../../protocol/index.ts';
 import { type ReadDependencies, type ShownRecord, shownRecord } from './read.ts';
 import { idOf } from './values.ts';
@@ -148,7 +148,7 @@ class Taking {
     this.#unsettled = [...settle];
     const settled = new Set(settle.map(keyOf));
     this.#held = new Map(held.map((job) => [keyOf(job), job] as const).filter(([key]) => !settled.has(key)));
-    this.#max = Math.min(max, IN_HAND_MAX - this.#held.size);
+    this.#max = Math.min(max, WORKER_JOBS_MAX - this.#held.size);
   }
 
   get isEmpty(): boolean {
@@ -343,8 +343,8 @@ function failureIn(
 
 function listOf(value: unknown, name: string): readonly unknown[] {
   if (value === undefined) return [];
-  if (Array.isArray(value) && value.length <= IN_HAND_MAX) return value;
-  throw new LogError('INVALID', `${name} must be a list of at most ${IN_HAND_MAX} jobs`);
+  if (Array.isArray(value) && value.length <= WORKER_JOBS_MAX) return value;
+  throw new LogError('INVALID', `${name} must be a list of at most ${WORKER_JOBS_MAX} jobs`);
 }
 
 function jobRefOf(job: Fields, name: string): JobRef {

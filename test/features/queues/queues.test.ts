@@ -1,7 +1,7 @@
 /** Work queues through the operations of the broker, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { RangeReader } from '../../../src/features/queues/range-reader.ts';
-import { IN_HAND_MAX, QUEUE_OPEN_MAX, QUEUES_PER_TOPIC_MAX } from '../../../src/protocol/index.ts';
+import { QUEUE_OPEN_MAX, QUEUES_PER_TOPIC_MAX, WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';
 import { append, failure, THREE, valuesOn } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { A, acked, B, leaderOf, take, withQueue } from './workers.ts';
@@ -290,8 +290,8 @@ describe('a work queue', () => {
       );
       return [partitions[0]!.blocked !== undefined, partitions[0]!.held, partitions[0]!.lag];
     };
-    for (let open = 0; open < QUEUE_OPEN_MAX; open += IN_HAND_MAX) {
-      await cluster.wait(take(cluster, `${open}`.padStart(32, '0'), { max: IN_HAND_MAX }));
+    for (let open = 0; open < QUEUE_OPEN_MAX; open += WORKER_JOBS_MAX) {
+      await cluster.wait(take(cluster, `${open}`.padStart(32, '0'), { max: WORKER_JOBS_MAX }));
     }
     expect((await cluster.wait(take(cluster, A))).values).toEqual([]);
     expect(await blocked()).toEqual([true, QUEUE_OPEN_MAX, 10]);
@@ -299,7 +299,7 @@ describe('a work queue', () => {
     const again = await cluster.wait(take(cluster, A, { max: 20 }));
     expect(again.values).toHaveLength(20);
     await cluster.wait(take(cluster, A, { settle: acked(again.taken), max: 0 }));
-    expect(await blocked()).toEqual([false, QUEUE_OPEN_MAX - IN_HAND_MAX, 10]);
+    expect(await blocked()).toEqual([false, QUEUE_OPEN_MAX - WORKER_JOBS_MAX, 10]);
   });
 
   test('gives such a record to a busy worker, also when another one leaves', async () => {
