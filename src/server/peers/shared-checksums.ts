@@ -3,7 +3,7 @@
  * of its own over all of it. A large chunk is read once; each frame then combines its checksum with that of the bytes
  * before it. To read a megabyte takes 0.1 to 0.5 ms of the leader's only thread, to combine takes a microsecond.
  *
- * Chunks are frozen from the moment they are sent (TurnWriter.push), so a sum stays true. One that did not would make a
+ * Chunks are frozen once they are sent (CoalescingWriter.push), so a sum stays true. One that did not would make a
  * frame that its receiver refuses.
  */
 import { type Crc32c, crc32cJoin } from '../../protocol/index.ts';

@@ -10,7 +10,7 @@ import type { Timers } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Lane } from '../../partition/index.ts';
 import type { Crc32c } from '../../protocol/index.ts';
-import { TurnWriter } from '../socket/turn-writer.ts';
+import { CoalescingWriter } from '../socket/coalescing-writer.ts';
 import type { ShownCertificate } from './certificate-check.ts';
 import {
   encodeMessageHead,
@@ -48,7 +48,7 @@ export class PeerSocket {
   readonly #socket: Socket;
   readonly #context: PeerSocketContext;
   readonly #reader: PeerFrameReader;
-  readonly #writer: TurnWriter;
+  readonly #writer: CoalescingWriter;
   #handler: PeerSocketHandler;
   #nextSequence = 0;
   /** Raft messages of this tick, heads and bodies, not framed yet. */
@@ -67,7 +67,7 @@ export class PeerSocket {
     this.#context = context;
     this.#handler = handler;
     this.#reader = new PeerFrameReader(context.crc32c);
-    this.#writer = new TurnWriter(socket, context.timers);
+    this.#writer = new CoalescingWriter(socket, context.timers);
     socket.setNoDelay(true);
     socket.setKeepAlive(true, 10_000);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));

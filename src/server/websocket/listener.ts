@@ -18,10 +18,10 @@ import type { Metrics } from '../../base/metrics.ts';
 import { CLOSE_CODES, FRAME_BYTES_MAX, LogError, SUBPROTOCOL } from '../../protocol/index.ts';
 import { httpError, problemOf, rawAnswer } from '../http/problem.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
+import { CoalescingWriter } from '../socket/coalescing-writer.ts';
 import { credentialOf, identityOf } from '../socket/identity.ts';
 import { type OriginRule, originProblem } from '../socket/origin.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
-import { TurnWriter } from '../socket/turn-writer.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import { Session, type SessionClient, type SessionOptions } from './session.ts';
 
@@ -186,7 +186,7 @@ class WsSocket implements ClientSocket {
   events: ClientSocketEvents | undefined;
   readonly #webSocket: WebSocket;
   readonly #socket: Socket;
-  readonly #writer: TurnWriter;
+  readonly #writer: CoalescingWriter;
   /** The bytes received of an incomplete message. */
   #halfBytes = 0;
   /** The bytes that come now complete a message. */
@@ -196,7 +196,7 @@ class WsSocket implements ClientSocket {
   constructor(webSocket: WebSocket, socket: Socket, timers: Timers, onPart: (bytes: number) => void) {
     this.#webSocket = webSocket;
     this.#socket = socket;
-    this.#writer = new TurnWriter(socket, timers);
+    this.#writer = new CoalescingWriter(socket, timers);
     webSocket.on('message', (data, isBinary) => {
       this.#isWhole = true;
       if (isBinary) this.events?.onMessage(data as Buffer);

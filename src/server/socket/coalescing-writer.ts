@@ -18,7 +18,7 @@ const TLS_WRITE_BYTES = 256 * 1024;
 
 type Writable = Pick<Socket, 'write' | 'cork' | 'uncork' | 'destroyed' | 'writableLength'>;
 
-export class TurnWriter {
+export class CoalescingWriter {
   readonly #socket: Writable;
   readonly #timers: Timers;
   readonly #isTls: boolean;

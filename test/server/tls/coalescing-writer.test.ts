@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import { afterEach, expect, test } from 'vitest';
 import { NodeTimers } from '../../../src/server/node-env.ts';
-import { TurnWriter } from '../../../src/server/socket/turn-writer.ts';
+import { CoalescingWriter } from '../../../src/server/socket/coalescing-writer.ts';
 import { TEST_CERTIFICATE, TEST_KEY } from '../../support/test-certificate.ts';
 import { closeAll, closeLater } from '../support/closing.ts';
 import { until } from '../support/world.ts';
@@ -24,7 +24,7 @@ test('a client that does not read has few bytes encrypted, and receives all of t
   const client = connect({ port, host: '127.0.0.1', servername: 'localhost', ca: TEST_CERTIFICATE });
   closeLater(() => void client.destroy());
   const [socket] = await accepted;
-  const writer = new TurnWriter(socket, new NodeTimers());
+  const writer = new CoalescingWriter(socket, new NodeTimers());
   for (let at = 0; at < FRAMES; at++) writer.push(Buffer.of(at), Buffer.alloc(FRAME_BYTES - 1, at));
   // The buffers of the system take some megabytes; the rest stands still.
   let before = -1;
