@@ -19,7 +19,7 @@ import type { NodePool, NodePreference } from './node-pool.ts';
 import { type Operation, withOutcome } from './operation.ts';
 import type { Settings } from './options.ts';
 import type { Platform } from './platform.ts';
-import { ReadTurns } from './read-turns.ts';
+import { ReadLimiter } from './read-limiter.ts';
 
 type ReadBody = Extract<RequestBody, { readonly kind: 'read' }>;
 
@@ -40,7 +40,7 @@ export class Requests {
   readonly #platform: Platform;
   readonly #settings: Settings;
   readonly #pool: NodePool;
-  readonly #readTurns = new ReadTurns();
+  readonly #readLimiter = new ReadLimiter();
 
   constructor(platform: Platform, settings: Settings, pool: NodePool) {
     this.#platform = platform;
@@ -88,7 +88,7 @@ export class Requests {
     const calledMs = clock.monotonicMs();
     const operation = this.#pool.begin(options.signal, Number.POSITIVE_INFINITY);
     try {
-      return await this.#readTurns.run(body.waitMs > 0, operation, () => {
+      return await this.#readLimiter.run(body.waitMs > 0, operation, () => {
         const waitMs = Math.max(0, body.waitMs - Math.floor(clock.monotonicMs() - calledMs));
         return this.send({ ...body, waitMs }, 'read', { ...options, extraMs: waitMs });
       });

@@ -8,15 +8,15 @@ const INFLIGHT_MAX = 16;
 /** The limit for long polls, which may wait at the node for half a minute. The remaining slots are for other reads. */
 const WAITING_MAX = 12;
 
-interface Turn {
+interface Slot {
   readonly mayWait: boolean;
   readonly begin: () => void;
 }
 
-export class ReadTurns {
-  readonly #inflight = new Set<Turn>();
+export class ReadLimiter {
+  readonly #inflight = new Set<Slot>();
   /** The queued long polls and the other queued reads, each in call order. */
-  readonly #queued = [new Set<Turn>(), new Set<Turn>()] as const;
+  readonly #queued = [new Set<Slot>(), new Set<Slot>()] as const;
 
   /** Runs `read` once a slot is free. @throws the error that stops the operation meanwhile. */
   async run<T>(mayWait: boolean, operation: Operation, read: () => Promise<T>): Promise<T> {
@@ -24,15 +24,15 @@ export class ReadTurns {
     const begun = new Promise<void>((resolve) => {
       begin = resolve;
     });
-    const turn: Turn = { mayWait, begin };
-    this.#queued[mayWait ? 0 : 1].add(turn);
+    const slot: Slot = { mayWait, begin };
+    this.#queued[mayWait ? 0 : 1].add(slot);
     this.#next();
     try {
       await operation.race(begun);
       return await read();
     } finally {
-      this.#queued[mayWait ? 0 : 1].delete(turn);
-      this.#inflight.delete(turn);
+      this.#queued[mayWait ? 0 : 1].delete(slot);
+      this.#inflight.delete(slot);
       this.#next();
     }
   }
@@ -41,11 +41,11 @@ export class ReadTurns {
     const [waiting, others] = this.#queued;
     while (this.#inflight.size < INFLIGHT_MAX) {
       const waitingCount = [...this.#inflight].filter(({ mayWait }) => mayWait).length;
-      const [turn] = waiting.size > 0 && waitingCount < WAITING_MAX ? waiting : others;
-      if (turn === undefined) return;
-      this.#queued[turn.mayWait ? 0 : 1].delete(turn);
-      this.#inflight.add(turn);
-      turn.begin();
+      const [slot] = waiting.size > 0 && waitingCount < WAITING_MAX ? waiting : others;
+      if (slot === undefined) return;
+      this.#queued[slot.mayWait ? 0 : 1].delete(slot);
+      this.#inflight.add(slot);
+      slot.begin();
     }
   }
 }

@@ -40,7 +40,7 @@ test('reads that wait for records take turns, and leave some to others', async (
   expect(new Set(await it.world.run(Promise.all([...waiting, ...others])))).toEqual(new Set(['ok']));
 });
 
-test('a read that waits for its turn waits so much less for records', async () => {
+test('a read that waits for a slot waits so much less for records', async () => {
   const it = await held();
   const reads = Array.from({ length: 13 }, () => read(it, { waitMs: 5_000 }));
   await it.world.settle();
@@ -52,7 +52,7 @@ test('a read that waits for its turn waits so much less for records', async () =
   await it.world.run(Promise.all(reads));
 });
 
-test('a read that waits for its turn can be aborted, and ends with the client', async () => {
+test('a read that waits for a slot can be aborted, and ends with the client', async () => {
   const it = await held();
   const aborting = new AbortController();
   const sent = Array.from({ length: 16 }, () => read(it));
