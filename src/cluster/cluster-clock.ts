@@ -52,11 +52,15 @@ export class ClusterClock implements Clock {
     const report = (text: string) => (jumpMs: number) =>
       logger.warn({ jumpSeconds: Math.round(jumpMs / 1_000), holdSeconds: holdMs / 1_000 }, text);
     this.#alone = new HeldClock(own, {
-      ...{ jumpMs: CLOCK_LEAP_MS, holdMs, earliestMs: CLOCK_SET_MS },
+      jumpMs: CLOCK_LEAP_MS,
+      holdMs,
+      earliestMs: CLOCK_SET_MS,
       onJump: report('the clock of this node leapt ahead by years: the node ignores the new time for a while'),
     });
     this.#removal = new HeldClock(own, {
-      ...{ jumpMs: CLOCK_JUMP_MS, holdMs, earliestMs: 0 },
+      jumpMs: CLOCK_JUMP_MS,
+      holdMs,
+      earliestMs: 0,
       onJump: report('the clock of this node jumped ahead: retention ignores the new time for a while'),
     });
   }

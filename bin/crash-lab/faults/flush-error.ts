@@ -16,7 +16,9 @@ export function whyNoInjection(): string | undefined {
 
 export const FLUSH_ERRORS: readonly Fault[] = (['leader', 'follower'] as const).map((role) => ({
   name: `EIO on a flush of the ${role}`,
-  ...{ group: 'flush error', needsImages: false, events: 1 },
+  group: 'flush error',
+  needsImages: false,
+  events: 1,
   run: async (lab) => {
     const { node } = await lab.pick(role);
     const logFrom = node.log.length;

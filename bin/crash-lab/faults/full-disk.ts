@@ -14,7 +14,9 @@ const DETECTED_WITHIN_MS = 15_000;
 export const FULL_DISKS: readonly Fault[] = [
   {
     name: 'full disk under every node',
-    ...{ group: 'full disk', needsImages: true, events: 1 },
+    group: 'full disk',
+    needsImages: true,
+    events: 1,
     run: async (lab) => {
       const fillers = await Promise.all(lab.nodes.map(({ disk }) => fill(disk)));
       const leader = await eventually(() => refusingLeader(lab), {
@@ -29,7 +31,9 @@ export const FULL_DISKS: readonly Fault[] = [
   },
   {
     name: 'full disk under the leader',
-    ...{ group: 'full disk', needsImages: true, events: 1 },
+    group: 'full disk',
+    needsImages: true,
+    events: 1,
     run: async (lab) => {
       const { leader } = await lab.leadership();
       const filler = await fill(leader.disk);

@@ -15,12 +15,16 @@ const RECHECK_MS = 50;
 export const KILLS: readonly Fault[] = [
   {
     name: 'SIGKILL of the leader',
-    ...{ group: 'kill', needsImages: false, events: 1 },
+    group: 'kill',
+    needsImages: false,
+    events: 1,
     run: async (lab) => killLeader(lab),
   },
   {
     name: 'SIGKILL of a follower',
-    ...{ group: 'kill', needsImages: false, events: 1 },
+    group: 'kill',
+    needsImages: false,
+    events: 1,
     run: async (lab) => {
       const victim = await lab.pick('follower');
       await victim.node.kill();
@@ -30,7 +34,9 @@ export const KILLS: readonly Fault[] = [
   },
   {
     name: 'SIGKILL of all nodes at once',
-    ...{ group: 'kill', needsImages: false, events: 3 },
+    group: 'kill',
+    needsImages: false,
+    events: 3,
     run: async (lab) => {
       const acked = lab.load.acked;
       await Promise.all(lab.nodes.map(({ node }) => node.kill()));
@@ -39,7 +45,9 @@ export const KILLS: readonly Fault[] = [
   },
   {
     name: 'SIGKILL again and again while a node recovers',
-    ...{ group: 'kill', needsImages: false, events: LOOPS },
+    group: 'kill',
+    needsImages: false,
+    events: LOOPS,
     run: async (lab) => {
       const { node } = await lab.pick(lab.random.chance(0.5) ? 'leader' : 'follower');
       for (let loop = 0; loop < LOOPS; loop++) {
@@ -53,7 +61,9 @@ export const KILLS: readonly Fault[] = [
   },
   {
     name: 'SIGKILL while a log is compacted',
-    ...{ group: 'kill', needsImages: false, events: 1 },
+    group: 'kill',
+    needsImages: false,
+    events: 1,
     run: async (lab) => {
       await lab.keys();
       const victim = await lab.pick(lab.random.chance(0.5) ? 'leader' : 'follower');
@@ -74,7 +84,9 @@ export const KILLS: readonly Fault[] = [
   atMoment('while it writes a snapshot', /snapshot/),
   {
     name: 'SIGKILL while leadership is transferred',
-    ...{ group: 'kill', needsImages: false, events: 1 },
+    group: 'kill',
+    needsImages: false,
+    events: 1,
     run: async (lab) => {
       const { leader, term } = await lab.leadership();
       const to = lab.random.pick(lab.others(leader));
@@ -130,7 +142,9 @@ export async function leaderChange(lab: Lab, { leader, term }: Leadership): Prom
 function atMoment(when: string, file: RegExp): Fault {
   return {
     name: `SIGKILL of a node ${when}`,
-    ...{ group: 'kill', needsImages: false, events: 1 },
+    group: 'kill',
+    needsImages: false,
+    events: 1,
     run: async (lab) => {
       const victim = await lab.pick(lab.random.chance(0.5) ? 'leader' : 'follower');
       const seen = await firstChange(victim, file);

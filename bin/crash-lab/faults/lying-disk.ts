@@ -53,7 +53,9 @@ function lyingLibrary(): string {
 export const LYING_DISKS: readonly Fault[] = [
   {
     name: 'lying disk of a follower, then a power cut',
-    ...{ group: 'lying disk', needsImages: true, events: 1 },
+    group: 'lying disk',
+    needsImages: true,
+    events: 1,
     run: async (lab) => {
       const victim = powered(await lab.pick('follower'));
       const { node, disk } = victim;

@@ -13,7 +13,9 @@ const ACKS_SINCE = 400;
 export const OLD_COPIES: readonly Fault[] = [
   {
     name: 'old copy of a follower put back',
-    ...{ group: 'old copy', needsImages: false, events: 1 },
+    group: 'old copy',
+    needsImages: false,
+    events: 1,
     run: async (lab) => {
       const { node, disk } = await lab.pick('follower');
       const copy = `${disk.dataDir}.copy`;

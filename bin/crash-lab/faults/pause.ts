@@ -6,7 +6,9 @@ import { leaderChange } from './kill.ts';
 export const PAUSES: readonly Fault[] = [
   {
     name: 'SIGSTOP of the leader',
-    ...{ group: 'pause', needsImages: false, events: 1 },
+    group: 'pause',
+    needsImages: false,
+    events: 1,
     run: async (lab) => {
       const before = await lab.leadership();
       before.leader.node.pause();
@@ -20,7 +22,9 @@ export const PAUSES: readonly Fault[] = [
   },
   {
     name: 'SIGSTOP of a follower',
-    ...{ group: 'pause', needsImages: false, events: 1 },
+    group: 'pause',
+    needsImages: false,
+    events: 1,
     run: async (lab) => {
       const { node } = await lab.pick('follower');
       node.pause();

@@ -189,7 +189,11 @@ export class ConsumerSubscription<V, K>
       },
     });
     this.#saver = new PositionSaver({
-      ...{ host, member: this.#member, group, topic: topicName, saveMs },
+      host,
+      member: this.#member,
+      group,
+      topic: topicName,
+      saveMs,
       partitions: () => [...this.#owned.values()],
       onFenced: (partition) => {
         this.#lose([...this.#owned.values()].filter((owned) => owned.partition === partition));

@@ -255,7 +255,13 @@ class Taking {
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const { topicId, queue } = this.#names;
     const { taken, notHeld, holdMs, batches, timelines } = await this.#broker.take({
-      ...{ topic: { id: topicId }, partition, queue, ...this.#worker, settle, waitMs, isLeaving: false },
+      topic: { id: topicId },
+      partition,
+      queue,
+      ...this.#worker,
+      settle,
+      waitMs,
+      isLeaving: false,
       held: [...this.#held.values()].filter(isHere).map(rangeOf),
       recordsMax: max,
       bytesMax: Math.max(1, this.#bytesLeft),
