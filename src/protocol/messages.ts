@@ -25,11 +25,11 @@ export const MESSAGES = {
     frame: { number: 1, sender: 'client', channel: 'connection', payload: 'none' },
     fields: {
       versionMin: [1, 'u32'], // lowest protocol version that the client supports
-      versionMax: [2, 'u32'], // highest one
-      clientId: [3, 'text?'], // for logs and metrics; may be empty
-      token: [4, 'text?'], // names the caller; empty: none
+      versionMax: [2, 'u32'], // highest protocol version that the client supports
+      clientId: [3, 'text?'], // name of the client in logs and metrics; may be empty
+      token: [4, 'text?'], // access token of the caller; empty if it has none
       agent: [5, 'text?'], // name and version of the client library; may be empty
-      isLowPriority: [6, 'flag?', 'low_priority'], // an overloaded node refuses its appends before others
+      isLowPriority: [6, 'flag?', 'low_priority'], // an overloaded node refuses this client's appends first
     },
   },
   welcome: {
@@ -38,15 +38,15 @@ export const MESSAGES = {
       version: [1, 'u32'], // the protocol version of this connection
       nodeId: [2, 'text'],
       clusterId: [3, 'text?'], // empty before the cluster is formed
-      serverVersion: [4, 'text'], // of the software
-      recordBytesMax: [5, 'u64'], // key, value and headers of one record
-      batchBytesMax: [6, 'u64'], // one record batch
-      frameBytesMax: [7, 'u64'], // one WebSocket message
-      heartbeatMs: [8, 'u32'], // see "Heartbeats"
-      inflightBytesMax: [9, 'u64'], // unanswered appends of this connection
+      serverVersion: [4, 'text'], // software version of the node
+      recordBytesMax: [5, 'u64'], // size limit of one record: key, value and headers
+      batchBytesMax: [6, 'u64'], // size limit of one record batch
+      frameBytesMax: [7, 'u64'], // size limit of one WebSocket message
+      heartbeatMs: [8, 'u32'], // heartbeat interval; see "Heartbeats" in protocol.md
+      inflightBytesMax: [9, 'u64'], // size limit of the unanswered appends of this connection
       nodes: [10, 'Node[]'], // the cluster, as this node knows it
-      featureLevel: [11, 'u32'], // from 1 on: the node takes Operation; 0: version 0.1.0
-      tokenMs: [12, 'u64?'], // time until the token expires; 0: never, or there is none
+      featureLevel: [11, 'u32'], // 0 for version 0.1.0; from level 1, the node accepts Operation
+      tokenMs: [12, 'u64?'], // time until the token expires; 0 if it never expires or there is no token
     },
   },
   // Payload: exactly one record batch.
@@ -55,37 +55,36 @@ export const MESSAGES = {
     fields: {
       requestId: [1, 'u64'], // chosen by the client, returned in ACK or NACK; not reused while the request waits
       topic: [2, 'topic', 3],
-      partition: [4, 'u32'], // counts from 0
-      producer: [5, 'Producer?'], // absent: no de-duplication
-      redirect: [6, 'flag'], // true: a node that does not lead responds with NOT_LEADER instead of forwarding
-      timeoutMs: [7, 'count32?'], // how long the server tries; at most 10,000, which 0 also means
-      ifVersion: [8, 'version?'], // 1: the stream of the records must be new; above: must have this version plus 2
-      isAnywhere: [9, 'flag?'], // records of a backup keep their partition, also if their streams lie in another one
-      // not 0: the batch is copied, and has its base offset already or is refused. At feature level 10 it may have
-      // fewer records than offsets, or none; the sequence and the ACK then count its offsets
+      partition: [4, 'u32'], // partition number, counted from 0
+      producer: [5, 'Producer?'], // without a producer, the append is not deduplicated
+      redirect: [6, 'flag'], // if set, a node that is not the leader returns NOT_LEADER instead of forwarding
+      timeoutMs: [7, 'count32?'], // time limit on the server, at most 10,000; 0 means 10,000
+      ifVersion: [8, 'version?'], // 1 requires a new stream; a higher value is the required version plus 2
+      isAnywhere: [9, 'flag?'], // restored records keep their partition, even if their keys map to another one
+      // set by a mirror, whose batch must carry the correct base offset; see "Mirrors" in protocol.md
       mirrorEpoch: [10, 'count?'],
     },
   },
   // A majority of the replicas has flushed the batch. Its records have the offsets baseOffset to
-  // baseOffset + recordCount - 1, for ever.
+  // baseOffset + recordCount - 1, permanently.
   ack: {
     frame: { number: 4, sender: 'server', channel: 'connection', payload: 'none' },
     fields: {
       requestId: [1, 'u64'],
       topicId: [2, 'u64'],
       partition: [3, 'u32'],
-      // of the first record
-      // ignore baseOffset: known records are not consecutive, or their offsets are forgotten
+      // offset of the first record
+      // if set, ignore baseOffset: the duplicates are not consecutive, or their offsets are no longer known
       baseOffset: [4, 'offset', 9],
       recordCount: [5, 'u32'],
-      term: [6, 'u64'], // in which the last record was appended
-      appendTimeMs: [7, 'u64'], // of the last record; never decreases within a partition
-      duplicate: [8, 'flag'], // all records were already there; offset and time are the original ones
-      // not 0: this many of the first records were already there, the others are new
-      // with known_count: of the first new record; the others follow it
+      term: [6, 'u64'], // term in which the last record was appended
+      appendTimeMs: [7, 'u64'], // append time of the last record; never decreases within a partition
+      duplicate: [8, 'flag'], // all records were duplicates; the offset and time are the original ones
+      // number of leading duplicates in a batch whose other records are new; otherwise 0
+      // offset of the first new record, if known_count is set; the other new records follow it
       partly: [10, 'partly?', 11],
-      throttleMs: [12, 'u32?'], // the client is above its quota: wait this long before the next APPEND
-      dueMs: [13, 'u64?'], // of APPEND_LATER: when the batch will be appended, in ms since the epoch
+      throttleMs: [12, 'u32?'], // how long a client over its quota should wait before the next APPEND
+      dueMs: [13, 'u64?'], // due time of an APPEND_LATER batch, in ms since the epoch
     },
   },
   nack: {
@@ -101,10 +100,10 @@ export const MESSAGES = {
       topic: [1, 'topic', 2],
       partition: [3, 'u32'],
       start: [4, 'StartAt'], // required
-      creditBytes: [5, 'u64'], // the first credit
-      level: [6, 'level'], // read level of the start; empty: any
-      token: [7, 'ReadToken?'], // with level atLeast only
-      stream: [8, 'text?'], // not empty: only the records with this key
+      creditBytes: [5, 'u64'], // initial credit
+      level: [6, 'level'], // read level at the start of the subscription; empty means any
+      token: [7, 'ReadToken?'], // read token, allowed only with the level atLeast
+      stream: [8, 'text?'], // if set, only records with this key are returned
     },
   },
   // Payload: whole record batches as stored, in order. The first may begin below fromOffset; the client skips the
@@ -113,17 +112,17 @@ export const MESSAGES = {
     frame: { number: 7, sender: 'server', channel: 'subscription', payload: 'required' },
     fields: {
       fromOffset: [1, 'u64'], // the client's position
-      nextOffset: [2, 'u64'], // the client's position afterwards
+      nextOffset: [2, 'u64'], // the client's position after this message
       tail: [3, 'u64'],
       compacted: [4, 'flag'], // offsets may be missing because compaction removed them; also set for one stream
       filtered: [5, 'flag'], // offsets may be missing because the client requested one stream
-      appendTimes: [6, 'times?'], // of each batch: ms since the epoch, then since the previous one; none from 0.1.0
+      appendTimes: [6, 'times?'], // append time of each batch in ms, delta-encoded; not sent by 0.1.0
     },
   },
   credit: {
     frame: { number: 8, sender: 'client', channel: 'subscription', payload: 'none' },
     fields: {
-      bytes: [1, 'u64'], // added to the credit of this channel
+      bytes: [1, 'u64'], // amount to add to the credit of this channel
     },
   },
   position: {
@@ -135,9 +134,9 @@ export const MESSAGES = {
       caughtUp: [4, 'flag'], // offset is at the tail
       topicId: [5, 'u64'],
       node: [6, 'text'], // the responding node
-      level: [7, 'level'], // the level of the start in the first POSITION, then any
+      level: [7, 'level'], // read level in the first POSITION; later ones report any
       appliedOffset: [8, 'u64'], // the node has applied all records below it
-      term: [9, 'u64'], // as the node knows it
+      term: [9, 'u64'], // current term, as known to the node
     },
   },
   unsubscribe: {
@@ -160,25 +159,26 @@ export const MESSAGES = {
   pong: {
     frame: { number: 13, sender: 'both', channel: 'connection', payload: 'none' },
     fields: {
-      nonce: [1, 'u64'], // that of the PING
+      nonce: [1, 'u64'], // nonce of the PING that is answered
     },
   },
   goaway: {
     frame: { number: 14, sender: 'server', channel: 'connection', payload: 'none' },
     fields: {
-      reason: [1, 'text'], // for people
+      reason: [1, 'text'], // human-readable explanation
       reconnectAfterMs: [2, 'u32'], // wait this long before connecting again
       preferred: [3, 'text?'], // URL of a node to use, or empty
     },
   },
-  // On channel 0 about the connection, which closes next; on another channel about that subscription.
+  // An error on channel 0 concerns the connection, which then closes. On another channel, it concerns that
+  // subscription.
   error: {
     frame: { number: 15, sender: 'server', channel: 'both', payload: 'none' },
     fields: {
       failure: [1, 'failure'],
     },
   },
-  // Exactly one member of body.
+  // Exactly one field of body is set.
   request: {
     frame: { number: 16, sender: 'client', channel: 'connection', payload: 'none' },
     fields: {
@@ -186,17 +186,17 @@ export const MESSAGES = {
       body: ['RequestBody'],
     },
   },
-  // Exactly one member of body. Payload: with `read` and `taken` only.
+  // Exactly one field of body is set. Only `read` and `taken` have a payload.
   response: {
     frame: { number: 17, sender: 'server', channel: 'connection', payload: 'optional' },
     fields: {
       requestId: [1, 'u64'],
       body: ['ResponseBody'],
-      throttleMs: [13, 'u32?'], // the client is above its quota: wait this long before the next such request
+      throttleMs: [13, 'u32?'], // how long a client over its quota should wait before the next such request
     },
   },
-  // As APPEND, for a batch that waits until it is due. ACK comes once it is safe, and counts it as one record: its
-  // offset is where it waits, and the next sequence number is one more. For nodes of feature level 8.
+  // Like APPEND, but the batch is appended when it is due. The ACK comes once the batch is durable, and has its offset
+  // in the topic .later. The batch counts as one record in the sequence. Requires feature level 8.
   appendLater: {
     frame: { number: 18, sender: 'client', channel: 'connection', payload: 'required' },
     fields: {
@@ -205,30 +205,30 @@ export const MESSAGES = {
       partition: [4, 'u32'],
       producer: [5, 'Producer?'],
       timeoutMs: [6, 'count32?'],
-      delayMs: [7, 'u64'], // from now on
-      atMs: [8, 'u64?'], // not 0: counts instead of the delay, in ms since the epoch
-      routing: [9, 'text?'], // key: the keys choose the partition again when it is due; explicit: it stays
+      delayMs: [7, 'u64'], // delay, counted from now
+      atMs: [8, 'u64?'], // due time in ms since the epoch; overrides the delay unless it is 0
+      routing: [9, 'text?'], // "key" partitions the records again when they are due; "explicit" keeps the partition
     },
   },
 } as const;
 
-/** What the messages consist of. */
+/** The nested messages. */
 export const PARTS = {
   Node: {
     id: [1, 'text'],
-    url: [2, 'text?'], // for clients, ws://host:port/v1/ws; empty if unknown
+    url: [2, 'text?'], // client address, ws://host:port/v1/ws; empty if unknown
     isUp: [3, 'flag', 'up'], // the responding node is connected to it
-    version: [4, 'text?'], // of its software; empty if unknown
+    version: [4, 'text?'], // software version; empty if unknown
     diskUuid: [5, 'text?'], // empty if unknown
-    partitionsLed: [6, 'u32'], // as far as the responding node knows
-    peerAddress: [7, 'text'], // for other nodes
+    partitionsLed: [6, 'u32'], // number of partitions that it leads, as known to the responding node
+    peerAddress: [7, 'text'], // address for connections from other nodes
     state: [8, 'nodeState'], // joining, member, drained, leaving; empty if unknown
     zone: [9, 'text?'], // its availability zone; empty if it has none
   },
   Failure: {
     code: [1, 'text'], // see errors.md; treat an unknown one as INTERNAL
-    message: [2, 'cutText'], // for people; at most 1,000 characters
-    outcome: [3, 'outcome'], // none: it did not happen; anything else: it may have happened
+    message: [2, 'cutText'], // human-readable explanation, at most 1,000 characters
+    outcome: [3, 'outcome'], // "none" if the operation had no effect; with any other value, it may have had one
     // a JSON object of the details in errors.md, or empty; ignore other names
     details: [4, 'details', 'details_json'],
   },
@@ -243,8 +243,8 @@ export const PARTS = {
   ReadToken: {
     topicId: [1, 'u64'],
     partition: [2, 'u32'],
-    offset: [3, 'u64'], // of the record itself, not of the next one
-    term: [4, 'u64'], // of the leader that appended it; at least 1
+    offset: [3, 'u64'], // offset of the record itself, not of the next one
+    term: [4, 'u64'], // term of the leader that appended the record; at least 1
   },
   // One of the operations in http.md, by name.
   Operation: {
@@ -259,11 +259,11 @@ export const PARTS = {
     topic: [1, 'topic', 2],
     partition: [3, 'u32'],
     start: [4, 'StartAt'], // required
-    bytesMax: [5, 'u64'], // if there is a batch, at least one whole batch is returned
-    waitMs: [6, 'u32'], // at the tail: wait this long for a record, at most 30,000
-    level: [7, 'level'], // empty: any
-    token: [8, 'ReadToken?'], // with level atLeast only
-    stream: [9, 'text?'], // not empty: only the records with this key
+    bytesMax: [5, 'u64'], // size limit of the response; the first batch is returned even if it is larger
+    waitMs: [6, 'u32'], // how long to wait for a record at the tail, at most 30,000
+    level: [7, 'level'], // read level; empty means any
+    token: [8, 'ReadToken?'], // read token, allowed only with the level atLeast
+    stream: [9, 'text?'], // if set, only records with this key are returned
   },
   // Payload: zero or more record batches, as in DATA.
   ReadResult: {
@@ -283,19 +283,19 @@ export const PARTS = {
   Tail: {
     topic: [1, 'topic', 3],
     partition: [2, 'u32'],
-    level: [4, 'tailLevel'], // empty: linearizable
-    token: [5, 'ReadToken?'], // with level atLeast only
+    level: [4, 'tailLevel'], // read level; empty means linearizable
+    token: [5, 'ReadToken?'], // read token, allowed only with the level atLeast
   },
   TailResult: {
     topicId: [1, 'u64'],
     earliest: [2, 'u64'],
     tail: [3, 'u64'],
     node: [4, 'text'], // the responding node
-    term: [5, 'u64'], // as that node knows it
+    term: [5, 'u64'], // current term, as known to that node
     level: [6, 'level'], // as in ReadResult
     appliedOffset: [7, 'u64'],
   },
-  // Jobs of one delivery, both ends included.
+  // Consecutive jobs of one delivery. Both ends are inclusive.
   JobRange: {
     first: [1, 'u64'],
     last: [2, 'u64'],
@@ -303,32 +303,33 @@ export const PARTS = {
   },
   JobSettlement: {
     '...': [1, 'JobRange', 'jobs'],
-    how: [2, 'settlement'], // 0 ack, 1 retry, 2 reject, 3 return: it was not begun
-    // of a retry, for which the queue else has its own; or of a return: nobody gets the job before
+    how: [2, 'settlement'], // 0 ack, 1 retry, 2 reject, 3 return (the job was not started)
+    // whether delay_ms is given; without it, a retry uses the backoff of the queue
+    // time until a retried or returned job is delivered again
     delayMs: [3, 'delay?', 4],
     reason: [5, 'text?'],
-    // with a return whose reason is `waits for "A", "B"`: at feature level 10, only an answer ends its delay
+    // marks a return whose reason is `waits for "A", "B"`; at feature level 10, only an answer ends its delay
     isUntilAnswered: [6, 'flag?', 'until_answered'],
-    error: [7, 'text?'], // with a retry or a reject: JSON of the whole error, as in the HTTP API
-    // with until_answered, also for a job that only sleeps: at feature level 10, its delay ends after this time
+    error: [7, 'text?'], // the whole error of a retry or reject, as JSON in the format of the HTTP API
+    // at feature level 10, the time after which a wait or sleep marked with until_answered ends
     timeoutMs: [8, 'u64?'],
     // `error` continues with this many UTF-16 code units from the end of the request's first error without this field
     errorTail: [9, 'u32?'],
   },
-  // Gives work of a queue to a worker, and takes back what it settled.
+  // Takes jobs from a queue, renews the worker's lease, and settles jobs.
   Take: {
     topic: [1, 'topic', 3],
     partition: [2, 'u32'],
     queue: [4, 'text'],
     worker: [5, 'id'], // 16 bytes
-    held: [6, 'JobRange[]'], // everything that it has; what is missing is sent again
+    held: [6, 'JobRange[]'], // all jobs that the worker holds; unlisted ones are sent again
     settle: [7, 'JobSettlement[]'],
     recordsMax: [8, 'u32'],
     bytesMax: [9, 'u64'],
     waitMs: [10, 'u32'],
-    isLeaving: [11, 'flag', 'leaving'], // it takes no more, and returns what it does not settle
-    ahead: [12, 'u32?'], // so many of records_max, the last ones, have no free handler yet
-    workerName: [13, 'text?'], // for people, such as the name of its host; at most 100 characters are kept
+    isLeaving: [11, 'flag', 'leaving'], // the worker takes no more jobs, and returns those that it does not settle
+    ahead: [12, 'u32?'], // how many of the records_max jobs, the last ones, are prefetched
+    workerName: [13, 'text?'], // display name, such as the host name; truncated to 100 characters
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],
@@ -343,11 +344,11 @@ export const PARTS = {
   // Payload: record batches with these records.
   Taken: {
     taken: [1, 'TakenRange[]'],
-    notHeld: [2, 'JobRange[]'], // settled too late: other workers have them
-    holdMs: [3, 'u32'], // silence after which the worker loses its jobs
+    notHeld: [2, 'JobRange[]'], // jobs that were settled too late, and belong to other workers
+    holdMs: [3, 'u32'], // lease: a worker that is silent this long loses its jobs
     topicId: [4, 'u64'],
-    timelines: [5, 'PartitionTimeline[]?'], // oldest first; none: the ids of the cluster and the topic name the jobs
-    nowMs: [6, 'u64?'], // with jobs: the time of the cluster, for the deadlines of their steps
+    timelines: [5, 'PartitionTimeline[]?'], // oldest first; if empty, job ids use the cluster id and topic id
+    nowMs: [6, 'u64?'], // cluster time, sent with jobs for the deadlines of their steps
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {
@@ -363,20 +364,20 @@ export const PARTS = {
  * the message are those of the choice.
  */
 export const CHOICES = {
-  // Exactly one member.
+  // Exactly one field is set.
   StartAt: {
-    offset: [1, 'u64', 'offset'], // from earliest to tail, both included
+    offset: [1, 'u64', 'offset'], // an offset from earliest to tail, inclusive
     earliest: [2, 'flag'], // the first stored offset
     latest: [3, 'flag'], // the tail
     timestamp: [4, 'u64', 'timestampMs', 'timestamp_ms'], // the first record that was appended at or after this time
     last: [5, 'u64', 'count'], // this many records before the tail, or earliest
   },
   RequestBody: {
-    read: [7, 'Read'], // read
-    tail: [8, 'Tail'], // tail
-    operation: [18, 'Operation'], // result; the members above but read and tail are for version 0.1.0
-    take: [19, 'Take'], // taken
-    authenticate: [20, 'Authenticate'], // authenticated
+    read: [7, 'Read'], // the response is read
+    tail: [8, 'Tail'], // the response is tail
+    operation: [18, 'Operation'], // the response is result; replaces the fields above except read and tail
+    take: [19, 'Take'], // the response is taken
+    authenticate: [20, 'Authenticate'], // the response is authenticated
   },
   ResponseBody: {
     failure: [2, 'failure', 'failure'],
@@ -391,7 +392,7 @@ export const CHOICES = {
 type Parts = typeof PARTS;
 type Choices = typeof CHOICES;
 
-/** What the code has for a type that a row names. */
+/** The TypeScript type for the type that a row names. */
 type ValueOf<Type> = Type extends `${infer Item}[]`
   ? readonly ValueOf<Item>[]
   : Type extends keyof Bodies
@@ -489,7 +490,7 @@ export interface WantedLevel {
 
 export type TakeBody = RequestOf<'take'>;
 export type OperationBody = RequestOf<'operation'> & {
-  /** It travels as the message of its own that version 0.1.0 has for it (legacy-requests.ts). */
+  /** The operation is sent as its dedicated message of version 0.1.0 (legacy-requests.ts). */
   readonly isLegacy: boolean;
 };
 export type LegacyResult = 'topic' | 'topics' | 'cluster' | 'snapshot' | 'done';
