@@ -9,6 +9,7 @@ export * from './disk/node-disk.ts';
 export * from './log/chain.ts';
 export { COMPACTED_PREFIX_BYTES, compactEntry } from './log/compacted-entry.ts';
 export * from './log/data-directory.ts';
+export * from './log/flush-guard.ts';
 export * from './log/format.ts';
 export * from './log/incoming-snapshot.ts';
 export * from './log/log.ts';

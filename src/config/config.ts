@@ -56,7 +56,7 @@ export interface Config {
     readonly snapshotBytesPerSecond: number;
     readonly uncommittedBytesMax: number;
   };
-  readonly wal: { readonly segmentBytes: number; readonly packAfterMs?: number };
+  readonly wal: { readonly segmentBytes: number; readonly inlineFlush: boolean; readonly packAfterMs?: number };
   readonly disk: {
     readonly warnBelowBytes: number;
     readonly warnBelowPercent: number;

@@ -127,6 +127,7 @@ const schema = group({
   }),
   wal: group({
     segmentBytes: integer(64 * MiB, 64 * KiB, 1024 * MiB, 'Size at which a segment file is sealed.'),
+    inlineFlush: flag(true, 'Flushes small writes on the main thread while the disk is fast and otherwise idle.'),
     packAfterMs: Type.Optional(
       Type.Integer({
         minimum: 0,

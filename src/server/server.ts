@@ -9,7 +9,15 @@
  */
 import { hostname } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
-import { crc32c, DataDirectory, type Disk, isStorageError, MemoryDisk, NodeDisk } from '../../storage/index.ts';
+import {
+  crc32c,
+  DataDirectory,
+  type Disk,
+  FlushGuard,
+  isStorageError,
+  MemoryDisk,
+  NodeDisk,
+} from '../../storage/index.ts';
 import {
   Broker,
   type BrokerApi,
@@ -183,6 +191,7 @@ export class NodeServer {
     this.#directory = await DataDirectory.open(disk, this.#config.dataDir, {
       nodeId,
       randomBytes: (count) => this.#env.random.bytes(count),
+      flushGuard: this.#flushGuard(disk instanceof NodeDisk && this.#config.wal.inlineFlush),
       flushesInFlightMax: flushesAtOnce(),
       ...(disk instanceof NodeDisk && { reserveBytes: RESERVE_BYTES }),
       onFatal: (error) => this.#die(error),
@@ -203,6 +212,17 @@ export class NodeServer {
     this.#env.logger.info({ node: nodeId, clientUrl, peerPort, dataDir: this.#config.dataDir }, 'node started');
     this.#directory.refillReserve().catch((error: unknown) => {
       this.#env.logger.warn({ err: error }, 'cannot reserve disk space for trims on a full disk');
+    });
+  }
+
+  #flushGuard(allowsInline: boolean): FlushGuard {
+    const { clock, timers, logger } = this.#env;
+    return new FlushGuard({
+      clock,
+      timers,
+      allowsInline,
+      onInline: () => this.#metrics.add('logdrive_wal_inline_flushes_total', 1),
+      onStall: (stall) => logger.warn(stall, 'an inline flush paused the node; using the thread pool for a while'),
     });
   }
 

@@ -21,6 +21,9 @@ export type OpenMode =
   /** The file must not exist. Its directory entry is durable after syncDirectory. */
   | 'create';
 
+/** The thread that makes the system calls of a write. With 'main', the process is blocked until they return. */
+export type WriteThread = 'pool' | 'main';
+
 export interface Disk {
   /** Opens a file. IO with cause ENOENT when it is missing, or EEXIST when 'create' finds one. Files get mode 0600. The
    *  hint only affects speed: 'durable-writes' is for files that mostly use writeDurable. */
@@ -72,9 +75,10 @@ export interface File {
   write(position: number, chunks: readonly Uint8Array[]): Promise<void>;
   /**
    * Like write(), but durable when it resolves, with the file size that it needs. Earlier write() calls may still not
-   * be durable. At most CHUNKS_MAX chunks, so that it is one system call and one flush.
+   * be durable. At most CHUNKS_MAX chunks, so that it is one system call and one flush. The thread, by default
+   * the pool, only affects speed.
    */
-  writeDurable(position: number, chunks: readonly Uint8Array[]): Promise<void>;
+  writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void>;
   /** Truncates the file, or extends it with zeros. Not durable before flush(). */
   setBytes(bytes: number): Promise<void>;
   /** Makes everything written so far durable, including the size. */

@@ -1,8 +1,8 @@
 /**
  * The real disk. In this folder only this file and those of the lock use node:fs.
  *
- * On Linux a file with the hint 'durable-writes' is opened with O_DSYNC: one pwritev then writes and flushes, with one
- * call to the thread pool. Other files, and other systems (macOS, for development), use write and fdatasync. Every
+ * On Linux a file with the hint 'durable-writes' is opened with O_DSYNC: one pwritev then writes and flushes, in one
+ * system call. Other files, and other systems (macOS, for development), use write and fdatasync. Every
  * write goes through writeAll, which checks counts: on a full disk libuv reports a short write only by its count.
  * Nothing is repeated after a failed flush; the caller ends the process.
  */
@@ -20,6 +20,7 @@ import {
   PAGE_BYTES,
   parentPath,
   totalBytes,
+  type WriteThread,
 } from './disk.ts';
 import { diskError, isOutOfHandles, StorageError } from './errors.ts';
 import { acquireLock, lockHolder } from './lock.ts';
@@ -39,14 +40,46 @@ function call<T>(action: string, file: string, start: (done: Done<T>) => void): 
   });
 }
 
+/** Like call(), for the synchronous API. */
+async function callSync<T>(action: string, file: string, run: () => T): Promise<T> {
+  try {
+    return run();
+  } catch (error) {
+    throw diskError(error, action, file);
+  }
+}
+
+/** The system calls of a durable write. */
+interface WriteCalls {
+  writev(fd: number, path: string, chunks: readonly Uint8Array[], position: number): Promise<number>;
+  fdatasync(fd: number, path: string): Promise<void>;
+}
+
+const WRITE_CALLS: Readonly<Record<WriteThread, WriteCalls>> = {
+  pool: {
+    writev: (fd, path, chunks, position) => call('write', path, (done) => fs.writev(fd, chunks, position, done)),
+    fdatasync: (fd, path) => call('fdatasync', path, (done) => fs.fdatasync(fd, (error) => done(error, undefined))),
+  },
+  main: {
+    writev: (fd, path, chunks, position) => callSync('write', path, () => fs.writevSync(fd, chunks, position)),
+    fdatasync: (fd, path) => callSync('fdatasync', path, () => fs.fdatasyncSync(fd)),
+  },
+};
+
 /** Writes all chunks at `position`, continues after a short count, and checks the total. */
-async function writeAll(fd: number, path: string, position: number, chunks: readonly Uint8Array[]): Promise<void> {
+async function writeAll(
+  calls: WriteCalls,
+  fd: number,
+  path: string,
+  position: number,
+  chunks: readonly Uint8Array[],
+): Promise<void> {
   let left = chunks;
   let at = position;
   while (left.length > 0) {
     const part = left.slice(0, CHUNKS_MAX);
     const wanted = totalBytes(part);
-    const written = await call<number>('write', path, (done) => fs.writev(fd, part, at, done));
+    const written = await calls.writev(fd, path, part, at);
     if (written === 0 && wanted > 0)
       throw new StorageError('IO', 'write failed: no bytes were written', { file: path, position: at });
     at += written;
@@ -95,14 +128,14 @@ class NodeFile implements File {
   }
 
   write(position: number, chunks: readonly Uint8Array[]): Promise<void> {
-    return writeAll(this.#fd, this.#path, position, chunks);
+    return writeAll(WRITE_CALLS.pool, this.#fd, this.#path, position, chunks);
   }
 
-  async writeDurable(position: number, chunks: readonly Uint8Array[]): Promise<void> {
+  async writeDurable(position: number, chunks: readonly Uint8Array[], thread: WriteThread = 'pool'): Promise<void> {
     assert(chunks.length <= CHUNKS_MAX, `${chunks.length} chunks in one flush`);
-    await this.write(position, chunks);
-    if (this.#isSynchronous) return;
-    await call<void>('fdatasync', this.#path, (done) => fs.fdatasync(this.#fd, (error) => done(error, undefined)));
+    const calls = WRITE_CALLS[thread];
+    await writeAll(calls, this.#fd, this.#path, position, chunks);
+    if (!this.#isSynchronous) await calls.fdatasync(this.#fd, this.#path);
   }
 
   async setBytes(bytes: number): Promise<void> {

@@ -6,7 +6,7 @@
  * repair. At most one frame is in flight, and zeros are only written past its end (preallocation.ts).
  */
 import assert from 'node:assert/strict';
-import { CHUNKS_MAX, type File, totalBytes } from '../disk/disk.ts';
+import { CHUNKS_MAX, type File, totalBytes, type WriteThread } from '../disk/disk.ts';
 import { Preallocation } from '../disk/preallocation.ts';
 import type { ByteCount, EntryHeader, LogEntry, LogIndex } from '../types.ts';
 import { encodeFooter, type SegmentSummary } from './footer.ts';
@@ -39,6 +39,11 @@ export interface ActiveStart {
   readonly marks: IndexTable;
   readonly termRuns: TermRuns;
 }
+
+/** Runs the write of a frame of `bytes`, on a thread of its choice. */
+export type RunWrite = (write: (thread: WriteThread) => Promise<void>, bytes: ByteCount) => Promise<void>;
+
+const ON_POOL: RunWrite = (write) => write('pool');
 
 export class ActiveSegment {
   readonly path: string;
@@ -123,7 +128,7 @@ export class ActiveSegment {
    * Writes one frame with `entries` (without entries it only proves the previous one). Durable when it resolves. After
    * an error, nothing after dataEnd is valid.
    */
-  async writeFrame(entries: readonly LogEntry[], commitHint: LogIndex): Promise<ByteCount> {
+  async writeFrame(entries: readonly LogEntry[], commitHint: LogIndex, run: RunWrite = ON_POOL): Promise<ByteCount> {
     const chunks = chunksOf(entries);
     const bodyBytes = totalBytes(chunks);
     const position = this.#dataEnd;
@@ -145,7 +150,7 @@ export class ActiveSegment {
     );
     const end = position + FRAME_HEADER_BYTES + bodyBytes;
     await this.#preallocation.reach(end);
-    await this.file.writeDurable(position, [frame, ...chunks]);
+    await run((thread) => this.file.writeDurable(position, [frame, ...chunks], thread), end - position);
     this.#noteFlushed(entries, position + FRAME_HEADER_BYTES);
     this.#dataEnd = end;
     this.#frames++;

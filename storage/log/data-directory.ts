@@ -22,6 +22,7 @@ import type { HandleCache } from '../disk/handle-cache.ts';
 import { isTemporary, replaceFile } from '../disk/small-file.ts';
 import { RESERVE_BYTES_MIN, SpaceReserve } from '../disk/space-reserve.ts';
 import type { GroupId, Offset } from '../types.ts';
+import type { FlushGuard } from './flush-guard.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { type Identity, loadIdentity, storeIdentity } from './identity.ts';
 import { Log } from './log.ts';
@@ -38,6 +39,8 @@ export interface DataDirectoryOptions {
   /** Maximum number of concurrent flushes of all logs. The rest of the thread pool (4 threads by default) stays free
    *  for reads. */
   readonly flushesInFlightMax?: number;
+  /** Measures flushes, and runs some of them on the main thread. Without it, the thread pool does all. */
+  readonly flushGuard?: FlushGuard;
   /** Maximum number of files open for reading, for all logs. */
   readonly openFilesMax?: number;
   /** Space that is kept for a full disk, at most 1 % of the disk. It should hold what all logs accept before they find
@@ -387,6 +390,7 @@ export class DataDirectory {
       own: { clusterId, groupId, diskUuid: this.diskUuid },
       handles: this.#handles,
       scheduler: this.#scheduler,
+      flushGuard: this.#options.flushGuard,
       reserve: this.#reserve,
     };
   }

@@ -5,6 +5,7 @@
 import type { Disk } from '../disk/disk.ts';
 import type { HandleCache } from '../disk/handle-cache.ts';
 import type { SpaceReserve } from '../disk/space-reserve.ts';
+import type { FlushGuard } from './flush-guard.ts';
 import type { FlushScheduler } from './flush-scheduler.ts';
 import type { LogIdentity } from './segment-header.ts';
 
@@ -15,5 +16,6 @@ export interface LogContext {
   readonly own: LogIdentity;
   readonly handles: HandleCache;
   readonly scheduler: FlushScheduler;
+  readonly flushGuard?: FlushGuard | undefined;
   readonly reserve: SpaceReserve;
 }

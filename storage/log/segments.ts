@@ -12,7 +12,7 @@ import { totalBytes } from '../disk/disk.ts';
 import { isTransient } from '../disk/errors.ts';
 import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
-import { ActiveSegment } from './active-segment.ts';
+import { ActiveSegment, type RunWrite } from './active-segment.ts';
 import { encodeFooter, type SegmentSummary, sameSummary } from './footer.ts';
 import type { Mark } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
@@ -116,7 +116,11 @@ export class Segments {
   }
 
   async writeFrame(entries: readonly LogEntry[], commitHint: LogIndex): Promise<ByteCount> {
-    return this.#context.scheduler.run('entries', () => this.#active.writeFrame(entries, commitHint));
+    const { scheduler, flushGuard } = this.#context;
+    const isAlone = (): boolean => scheduler.inFlight === 1;
+    const run: RunWrite | undefined =
+      flushGuard && ((write, bytes) => flushGuard.run({ entries: entries.length, bytes, isAlone, write }));
+    return scheduler.run('entries', () => this.#active.writeFrame(entries, commitHint, run));
   }
 
   /** Preallocates space for the next frames, after one of `frameBytes`. Runs in the background. */

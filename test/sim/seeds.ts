@@ -150,6 +150,7 @@ const EFFECTS = [
   'disk short',
   'disk lie',
   'disk never',
+  'disk inline',
   'disk slow',
   'bit-flip',
   'lost-write',

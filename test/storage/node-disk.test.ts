@@ -38,6 +38,39 @@ function shorten(take: (wanted: Uint8Array[], call: number) => number): { calls:
   return seen;
 }
 
+describe('a durable write on the main thread', () => {
+  const chunks = [1, 2].map((value) => new Uint8Array(1000).fill(value));
+
+  test('is continued after a short count', async () => {
+    vi.spyOn(fs, 'writevSync').mockImplementationOnce((fd, _, position) =>
+      fs.writeSync(fd, chunks[0]!, 0, 10, position),
+    );
+    await file.writeDurable(0, chunks, 'main');
+    expect(fs.writevSync).toHaveBeenCalledTimes(2);
+    expect(fs.readFileSync(path).equals(Buffer.concat(chunks))).toBe(true);
+  });
+
+  test('flushes a file that was opened without the hint', async () => {
+    const fdatasync = vi.spyOn(fs, 'fdatasyncSync');
+    const plain = await new NodeDisk().open(path, 'write');
+    await plain.writeDurable(0, chunks, 'main');
+    await plain.close();
+    expect(fdatasync).toHaveBeenCalledOnce();
+  });
+
+  test.each(['EIO', 'ENOSPC', 'EROFS'])('fails with %s as on the pool', async (code) => {
+    const cause = Object.assign(new Error(code), { code });
+    vi.spyOn(fs, 'writev').mockImplementation(((_fd: number, _chunks: unknown, _position: number, done: Written) =>
+      done(cause, 0)) as unknown as typeof fs.writev);
+    vi.spyOn(fs, 'writevSync').mockImplementation(() => {
+      throw cause;
+    });
+    const onPool: unknown = await file.writeDurable(0, chunks, 'pool').catch((error: unknown) => error);
+    expect(onPool).toMatchObject({ code: code === 'EIO' ? 'IO' : 'FULL', file: path, cause });
+    await expect(file.writeDurable(0, chunks, 'main')).rejects.toStrictEqual(onPool);
+  });
+});
+
 describe('a short write', () => {
   const chunks = [1, 2, 3, 4].map((value) => new Uint8Array(1000).fill(value));
 

@@ -1,5 +1,5 @@
 /** A disk that forwards all calls to another one. Tests override single methods. */
-import type { DirectoryItem, Disk, DiskLock, File, OpenMode } from '../../storage/index.ts';
+import type { DirectoryItem, Disk, DiskLock, File, OpenMode, WriteThread } from '../../storage/index.ts';
 
 export class WrappedDisk implements Disk {
   readonly below: Disk;
@@ -68,8 +68,8 @@ export class WrappedFile implements File {
     return this.below.write(position, chunks);
   }
 
-  writeDurable(position: number, chunks: readonly Uint8Array[]): Promise<void> {
-    return this.below.writeDurable(position, chunks);
+  writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void> {
+    return this.below.writeDurable(position, chunks, thread);
   }
 
   setBytes(bytes: number): Promise<void> {

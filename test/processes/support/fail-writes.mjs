@@ -4,16 +4,20 @@
  */
 import fs from 'node:fs';
 
-const { writev } = fs;
+const { writev, writevSync } = fs;
 let isFailing = false;
 
 process.on('SIGUSR2', () => {
   const code = process.env.FAIL_WRITES_WITH;
   isFailing = !isFailing;
-  fs.writev = !isFailing
-    ? writev
-    : (_fd, _chunks, _position, done) => {
-        process.stderr.write(`failing a write with ${code}\n`);
-        setImmediate(() => done(Object.assign(new Error(code), { code }), 0));
+  const failure = () => {
+    process.stderr.write(`failing a write with ${code}\n`);
+    return Object.assign(new Error(code), { code });
+  };
+  fs.writev = !isFailing ? writev : (_fd, _chunks, _position, done) => setImmediate(done, failure(), 0);
+  fs.writevSync = !isFailing
+    ? writevSync
+    : () => {
+        throw failure();
       };
 });

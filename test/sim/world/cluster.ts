@@ -8,7 +8,7 @@ import { Broker, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import { Session, type SessionOptions } from '../../../src/server/websocket/session.ts';
-import { DataDirectory, isStorageError } from '../../../storage/index.ts';
+import { DataDirectory, FlushGuard, isStorageError } from '../../../storage/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import { type Call, type CallKind, ModelDisk, type ModelDiskOptions } from '../../support/model-disk.ts';
 import { noKeySets } from '../../support/no-key-sets.ts';
@@ -214,6 +214,7 @@ export class SimCluster {
     const directory = await DataDirectory.open(disk, DATA_PATH, {
       nodeId: node.id,
       randomBytes: (count) => env.random.bytes(count),
+      flushGuard: new FlushGuard({ ...env, allowsInline: true, onInline: () => undefined, onStall: () => undefined }),
       onFatal: (error) => this.#endedByItself(node, process, error),
     });
     if (process.isOver) return;

@@ -2,8 +2,9 @@
  * The disk of one machine as its current process sees it. The model disk below (test/support) forgets what was not
  * flushed. This class adds the duration of calls and their faults: errors, ignored flushes, partial writes, and calls
  * that never return. Results reach the process as events, so a paused process gets them later and a dead one never.
+ * A write on the main thread pauses the process until it returns.
  */
-import { type File, type OpenMode, StorageError } from '../../../storage/index.ts';
+import { type File, type OpenMode, StorageError, type WriteThread } from '../../../storage/index.ts';
 import type { ModelDisk } from '../../support/model-disk.ts';
 import { WrappedDisk, WrappedFile } from '../../support/wrapped-disk.ts';
 import type { SimProcess } from './process.ts';
@@ -17,6 +18,9 @@ export type DurableCall = 'write' | 'flush' | 'sync';
  */
 export type DurableResult = 'done' | 'torn' | 'EIO' | 'dropped' | 'short' | 'lie' | 'never';
 
+/** A pause that outlasts every run. */
+const FOREVER_MS = 1e9;
+
 export interface DiskFaults {
   /** Duration of the next durable call, ms. */
   durableMs(): number;
@@ -24,6 +28,8 @@ export interface DiskFaults {
   readMs(): number;
   resultOf(call: DurableCall, path: string): DurableResult;
   failsRead(path: string): boolean;
+  /** Counts a write on the main thread. */
+  blocked(result: DurableResult): void;
 }
 
 export class MachineDisk extends WrappedDisk {
@@ -56,14 +62,25 @@ export class MachineDisk extends WrappedDisk {
     return this.#faults.failsRead(path) ? Promise.reject(ioError('read', path)) : file.read(position, into);
   }
 
-  async writeDurable(file: File, path: string, position: number, chunks: readonly Uint8Array[]): Promise<void> {
+  async writeDurable(
+    file: File,
+    path: string,
+    position: number,
+    chunks: readonly Uint8Array[],
+    thread?: WriteThread,
+  ): Promise<void> {
     const result = this.#faults.resultOf('write', path);
     if (result === 'torn' || result === 'EIO' || result === 'lie') await file.write(position, chunks);
     if (result === 'short') {
       const bytes = Buffer.concat(chunks);
       await file.write(position, [bytes.subarray(0, bytes.length >> 1)]);
     }
-    await this.takesMs(this.#faults.durableMs(), path, result);
+    const ms = this.#faults.durableMs();
+    if (thread === 'main') {
+      this.#faults.blocked(result);
+      this.#process.pause(result === 'never' ? FOREVER_MS : ms);
+    }
+    await this.takesMs(ms, path, result);
     if (result !== 'lie') await file.writeDurable(position, chunks);
   }
 
@@ -98,8 +115,8 @@ class MachineFile extends WrappedFile {
     return this.#disk.read(this.below, this.#path, position, into);
   }
 
-  override writeDurable(position: number, chunks: readonly Uint8Array[]): Promise<void> {
-    return this.#disk.writeDurable(this.below, this.#path, position, chunks);
+  override writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void> {
+    return this.#disk.writeDurable(this.below, this.#path, position, chunks, thread);
   }
 
   override flush(): Promise<void> {

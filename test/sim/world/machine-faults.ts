@@ -8,6 +8,8 @@ const TORN_SHARE = 0.3;
 /** After an injected error, the process may end for this long. */
 const EXPECTED_MS = 5_000;
 
+type Effect = Exclude<DurableResult, 'done'> | 'slow' | 'read-EIO' | 'inline' | 'inline never';
+
 export class MachineFaults implements DiskFaults {
   readonly #scheduler: Scheduler;
   readonly #random: Prng;
@@ -31,7 +33,7 @@ export class MachineFaults implements DiskFaults {
   wallSkewMs = 0;
   clockRate = 1;
   /** How often each fault occurred. */
-  readonly effects: Record<'torn' | 'EIO' | 'dropped' | 'short' | 'lie' | 'never' | 'slow' | 'read-EIO', number> = {
+  readonly effects: Record<Effect, number> = {
     torn: 0,
     EIO: 0,
     dropped: 0,
@@ -40,6 +42,8 @@ export class MachineFaults implements DiskFaults {
     never: 0,
     slow: 0,
     'read-EIO': 0,
+    inline: 0,
+    'inline never': 0,
   };
   #failureExpectedUntilMs = -1;
   /** Data on the disk was damaged, so the process may end when it reads them. */
@@ -103,6 +107,10 @@ export class MachineFaults implements DiskFaults {
     this.effects['read-EIO'] += 1;
     this.#failureExpectedUntilMs = this.#scheduler.nowMs + EXPECTED_MS;
     return true;
+  }
+
+  blocked(result: DurableResult): void {
+    this.#counted(result === 'never' ? 'inline never' : 'inline');
   }
 
   #counted<F extends keyof MachineFaults['effects']>(fate: F): F {

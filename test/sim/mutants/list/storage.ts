@@ -15,8 +15,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACTIVE,
-        from: 'await this.file.writeDurable(position, [frame, ...chunks]);',
-        to: 'await this.file.write(position, [frame, ...chunks]);',
+        from: 'this.file.writeDurable(position, [frame, ...chunks], thread)',
+        to: 'this.file.write(position, [frame, ...chunks])',
       },
     ],
   },
@@ -37,8 +37,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACTIVE,
-        from: 'await this.file.writeDurable(position, [frame, ...chunks]);',
-        to: 'await this.file.writeDurable(position, [frame, ...chunks]).catch(() => this.file.flush());',
+        from: 'this.file.writeDurable(position, [frame, ...chunks], thread)',
+        to: 'this.file.writeDurable(position, [frame, ...chunks], thread).catch(() => this.file.flush())',
       },
     ],
   },
