@@ -63,7 +63,9 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
   const clusterId = randomBytes(16).toString('base64url');
   const java = (name: string, args: readonly string[]): ProcessGroup =>
     new ProcessGroup(context.cleanup, {
-      ...{ name, program: 'java', cwd: dir },
+      name,
+      program: 'java',
+      cwd: dir,
       args: ['-cp', classPath, ...args],
     });
   const processes = await Promise.all(

@@ -48,7 +48,11 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
   await writeFile(join(dir, '.erlang.cookie'), randomBytes(16).toString('hex'), { mode: 0o400 });
   const shared = { HOME: dir, ERL_EPMD_PORT: String(epmdPort), ERL_EPMD_ADDRESS: '127.0.0.1' };
   const epmd = new ProcessGroup(context.cleanup, {
-    ...{ name: 'epmd', program: onPath('epmd')!, args: [], cwd: dir, env: shared },
+    name: 'epmd',
+    program: onPath('epmd')!,
+    args: [],
+    cwd: dir,
+    env: shared,
   });
   epmd.start();
   await epmd.ready(() => listens(epmdPort!));
@@ -81,7 +85,9 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
   const ctl = { program: script('rabbitmqctl'), env: shared };
   // A queue only gets replicas on nodes that are running when it is created.
   await new ProcessGroup(context.cleanup, {
-    ...{ name: 'rabbitmqctl await_online_nodes', cwd: dir, ...ctl },
+    name: 'rabbitmqctl await_online_nodes',
+    cwd: dir,
+    ...ctl,
     args: ['-n', names[0]!, 'await_online_nodes', String(NODES), '--timeout', '60'],
   }).output();
   const version = await versionOf(context, ctl.program, { args: ['version'], env: shared });

@@ -19,7 +19,13 @@ export function ratioOf({ spec, peer, client, logdrive, theirs }: Pairs): Ratio 
   const ratios = logdrive.map((value, at) => value / theirs[at]!);
   const { name: work, unit, better, target } = spec;
   return {
-    ...{ work, unit, better, peer, client, ratio: median(ratios), ratios },
+    work,
+    unit,
+    better,
+    peer,
+    client,
+    ratio: median(ratios),
+    ratios,
     logdriveMedian: median(logdrive),
     peerMedian: median(theirs),
     ...(target !== undefined && { target }),

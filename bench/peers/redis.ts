@@ -32,7 +32,9 @@ async function start(context: BenchContext, tools: PeersDir, dir: string): Promi
   const [port] = await freePorts(1);
   const program = onPath('redis-server')!;
   const server = new ProcessGroup(context.cleanup, {
-    ...{ name: 'redis', program, cwd: dir },
+    name: 'redis',
+    program,
+    cwd: dir,
     args: [
       ...['--port', String(port), '--bind', '127.0.0.1', '--dir', dir, '--save', '', '--daemonize', 'no'],
       ...['--appendonly', 'yes', '--appendfsync', 'always'],

@@ -213,7 +213,8 @@ describe('the records of a trimmed stream', () => {
     await erased(cluster, 'ann');
     for (const id of THREE) expect(await holding(cluster.node(id).disk, SECRET)).toEqual([]);
     expect(await cluster.wait(cluster.broker('n2').streamEnds(TOPIC.name, 'ann'))).toMatchObject({
-      ...{ began: 0, version: 2 },
+      began: 0,
+      version: 2,
       first: { [MARKER_HEADER]: 'create' },
     });
   });

@@ -57,8 +57,11 @@ function produceOn(
     env: { clock: { monotonicMs: () => 0 }, timers },
     host: { get: () => partition },
     routes: {
-      ...{ partition: () => route, leader: () => 'n1', waitForLeader: () => Promise.resolve() },
-      ...{ expectNotStopped: () => undefined, ...routes },
+      partition: () => route,
+      leader: () => 'n1',
+      waitForLeader: () => Promise.resolve(),
+      expectNotStopped: () => undefined,
+      ...routes,
     },
     admission: new Admission(),
     shedding: { expect: () => undefined },

@@ -142,13 +142,11 @@ describe('topics', () => {
     };
     await fill();
     expect(await earliest()).toEqual([0, 0, 0]);
-    await cluster.wait(cluster.broker('n2').run('setRetention', { topic: 't', ...{ ...KEEP_ALL, maxBytes: 150_000 } }));
+    await cluster.wait(cluster.broker('n2').run('setRetention', { topic: 't', ...KEEP_ALL, maxBytes: 150_000 }));
     await cluster.time.advance(2_000);
     const [left = 0] = await earliest();
     expect(left).toBeGreaterThan(10);
-    await cluster.wait(
-      cluster.broker('n3').run('setRetention', { topic: 't', ...{ ...KEEP_ALL, maxAgeMs: 3_600_000 } }),
-    );
+    await cluster.wait(cluster.broker('n3').run('setRetention', { topic: 't', ...KEEP_ALL, maxAgeMs: 3_600_000 }));
     await fill();
     expect(await earliest()).toEqual([left, left, left]);
     expect((await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }))).retention).toEqual({
@@ -161,7 +159,7 @@ describe('topics', () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t');
     const set = (name: string, maxBytes: number): Promise<LogError> =>
-      cluster.wait(failure(cluster.broker('n1').run('setRetention', { topic: name, ...{ ...KEEP_ALL, maxBytes } })));
+      cluster.wait(failure(cluster.broker('n1').run('setRetention', { topic: name, ...KEEP_ALL, maxBytes })));
     for (const bad of [0, -1, 1.5, Number.NaN]) expect((await set('t', bad)).code).toBe('INVALID');
     expect((await set('u', 5)).code).toBe('TOPIC_NOT_FOUND');
     expect((await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }))).retention).toEqual(KEEP_ALL);

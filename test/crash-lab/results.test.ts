@@ -9,9 +9,20 @@ import { runsText } from './results.ts';
 const DOCUMENT = 'test/crash-lab/results.md';
 
 const GOOD: LabReport = {
-  ...{ commit: 'abc1234', machine: 'a machine', seed: 1, minutes: 1, episodes: 1, acked: 9, delivered: 9 },
-  ...{ events: { kill: 3 }, runs: { 'SIGKILL of the leader': 3 }, notRun: {}, recoveredMs: { median: 1, most: 2 } },
-  ...{ anomalies: [], vacuous: [], failures: [] },
+  commit: 'abc1234',
+  machine: 'a machine',
+  seed: 1,
+  minutes: 1,
+  episodes: 1,
+  acked: 9,
+  delivered: 9,
+  events: { kill: 3 },
+  runs: { 'SIGKILL of the leader': 3 },
+  notRun: {},
+  recoveredMs: { median: 1, most: 2 },
+  anomalies: [],
+  vacuous: [],
+  failures: [],
 };
 
 describe('the results of the lab', () => {

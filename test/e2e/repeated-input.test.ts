@@ -46,8 +46,10 @@ describe('input that is repeated', () => {
       const response = await fetch(`${cluster.httpUrl('n1')}/v1/topics/lines/records`, {
         method: 'POST',
         headers: {
-          ...{ 'content-type': 'application/json', 'producer-id': 'lines' },
-          ...{ 'producer-epoch': '0', 'producer-seq': `${from}` },
+          'content-type': 'application/json',
+          'producer-id': 'lines',
+          'producer-epoch': '0',
+          'producer-seq': `${from}`,
         },
         body: JSON.stringify({ records }),
       });

@@ -18,18 +18,25 @@ const LEVEL = { kind: 'raise-level', level: 4 };
 const ADMIN: Rights = { admin: true };
 
 const user = (name: string, rights: Rights = { read: ['a*'] }, more: object = {}) => ({
-  ...{ kind: 'set-user', name, rights, quota: {} },
+  kind: 'set-user',
+  name,
+  rights,
+  quota: {},
   ...more,
 });
 const withoutUser = (name: string) => ({ kind: 'delete-user', name });
 const verifier = { storedKey: 's', serverKey: 'k' };
 const tokenOf = (id: string, expiresAtMs?: number): StoredToken => ({
-  ...{ id, createdAtMs: 1, hash: `hash of ${id}` },
+  id,
+  createdAtMs: 1,
+  hash: `hash of ${id}`,
   ...(expiresAtMs !== undefined && { expiresAtMs }),
   scram: { salt: 'x', iterations: 4_096, sha256: verifier, sha512: verifier },
 });
 const token = (name: string, id: string, expiresAtMs?: number) => ({
-  ...{ kind: 'add-token', name, token: tokenOf(id, expiresAtMs) },
+  kind: 'add-token',
+  name,
+  token: tokenOf(id, expiresAtMs),
 });
 const withoutToken = (name: string, id: string) => ({ kind: 'delete-token', name, id });
 const issuer = (name: string, grant: object = { read: ['a'] }, iss = `https://${name}`) => ({

@@ -242,14 +242,19 @@ describe('duplicates', () => {
     const replica = await leader(ALONE);
     await replica.wait(replica.append(['a', 'b', 'c'], tuple(0)));
     expect(await replica.wait(replica.append(['b', 'c', 'd', 'e'], tuple(1)))).toMatchObject({
-      ...{ kind: 'appended', baseOffset: 1, isDuplicate: false, partly: { knownCount: 2, newOffset: 3 } },
+      kind: 'appended',
+      baseOffset: 1,
+      isDuplicate: false,
+      partly: { knownCount: 2, newOffset: 3 },
     });
     await replica.wait(replica.append(['other']));
     expect(await replica.wait(replica.append(['e', 'f'], tuple(4)))).toMatchObject({
-      ...{ baseOffset: undefined, partly: { knownCount: 1, newOffset: 6 } },
+      baseOffset: undefined,
+      partly: { knownCount: 1, newOffset: 6 },
     });
     expect(await replica.wait(replica.append(['d', 'e', 'f'], tuple(3)))).toMatchObject({
-      ...{ baseOffset: undefined, isDuplicate: true },
+      baseOffset: undefined,
+      isDuplicate: true,
     });
     expect(await replica.wait(replica.append(['g'], tuple(6)))).toMatchObject({ baseOffset: 7, isDuplicate: false });
   });

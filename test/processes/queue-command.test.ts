@@ -81,9 +81,19 @@ async function deadLettersOf(topic: string): Promise<readonly DeadLetter[]> {
 test('queues are created, listed, described and deleted', async () => {
   await logdriveOk(words('topic create orders --partitions 2'));
   const settings = {
-    ...{ name: 'mails', from: 'latest', holdMs: 10_000, maxDeliveries: 3, backoffMs: [1_000, 60_000] },
-    ...{ deadLetters: 'failed', ratePerSecond: 50, order: 'key', share: null, perKey: 2 },
-    ...{ ratePerKey: null, paused: null, expiresAfterMs: null },
+    name: 'mails',
+    from: 'latest',
+    holdMs: 10_000,
+    maxDeliveries: 3,
+    backoffMs: [1_000, 60_000],
+    deadLetters: 'failed',
+    ratePerSecond: 50,
+    order: 'key',
+    share: null,
+    perKey: 2,
+    ratePerKey: null,
+    paused: null,
+    expiresAfterMs: null,
   };
   const flags = '--from latest --hold 10s --max-deliveries 3 --backoff 1s,1m --dead-letters failed --rate 50';
   const byKey = '--order key --per-key 2';
@@ -91,7 +101,9 @@ test('queues are created, listed, described and deleted', async () => {
   const jobs = { waiting: 0, running: 0, postponed: 0, dead: 0 };
   const partition = { ...counts, jobs, firstOpen: 0, blocked: null, stopped: null };
   const info = {
-    ...{ topic: 'orders', ...settings, workers: 0 },
+    topic: 'orders',
+    ...settings,
+    workers: 0,
     partitions: [0, 1].map((at) => ({ partition: at, ...partition })),
   };
   expect(await resultOf(`queue create orders mails ${flags} ${byKey}`)).toEqual(info);

@@ -38,7 +38,8 @@ test('an operation that changes something is logged with its caller and its resu
       {
         operation: 'setRetention',
         fields: { topic: 'none', maxAgeMs: 5 },
-        ...{ code: 'TOPIC_NOT_FOUND', reason: 'There is no topic "none".' },
+        code: 'TOPIC_NOT_FOUND',
+        reason: 'There is no topic "none".',
         ...caller,
         protocol: 'http',
       },
@@ -48,7 +49,8 @@ test('an operation that changes something is logged with its caller and its resu
       refused,
       {
         operation: 'trim',
-        ...{ code: 'INVALID', reason: expect.stringMatching(/^before must be .{1,60}$/) },
+        code: 'INVALID',
+        reason: expect.stringMatching(/^before must be .{1,60}$/),
         ...caller,
         protocol: 'http',
       },

@@ -38,7 +38,13 @@ describe('a consumer group', () => {
       partitions: [
         { topic: 'orders', partition: 0, owner: 'c1', next: null, term: null, note: null, savedAtMs: null, lag: null },
         {
-          ...{ topic: 'orders', partition: 1, owner: 'c1', next: 1, term: null, note: 'batch 7', lag: 1 },
+          topic: 'orders',
+          partition: 1,
+          owner: 'c1',
+          next: 1,
+          term: null,
+          note: 'batch 7',
+          lag: 1,
           savedAtMs: expect.any(Number),
         },
       ],

@@ -387,7 +387,9 @@ test('nobody takes a consumer off topics that it may not read itself', async () 
   tokens.set('half', (await api.run('createToken', { user: 'half' })).token);
   const join = (user: string, fields: object): Promise<string> =>
     request(user, {
-      ...{ kind: 'operation', isLegacy: false, name: 'syncConsumer' },
+      kind: 'operation',
+      isLegacy: false,
+      name: 'syncConsumer',
       fields: { group, topics: ['orders2'], ...fields },
     });
   const readBy = async (): Promise<readonly unknown[]> => {

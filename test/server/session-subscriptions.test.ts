@@ -174,7 +174,9 @@ describe('subscriptions', () => {
       const { tail, ...rest } = { tail: 1_000, topicId: 1, earliest: 0, isStranded: false, restsAt: undefined };
       const empty = listener.broker.result(listener.broker.find({ name: 'orders' }, 0), 0, 1);
       return {
-        ...{ ...rest, tail, position },
+        ...rest,
+        tail,
+        position,
         stamp: () => listener.broker.stamp(tail),
         next: () => {
           begun.push(position);
@@ -207,7 +209,12 @@ describe('subscriptions', () => {
     const subscribeBelow = broker.subscribe.bind(broker);
     // Compaction took what lies between the position and the tail: the read ends with the next record.
     const behindHole = {
-      ...{ topicId: 1, position: 0, earliest: 0, tail: 3, isStranded: false, restsAt: undefined },
+      topicId: 1,
+      position: 0,
+      earliest: 0,
+      tail: 3,
+      isStranded: false,
+      restsAt: undefined,
       close: () => undefined,
       stamp: () => broker.stamp(3),
       next: (_bytesMax: number, onWaiting?: () => void) => {

@@ -403,7 +403,10 @@ class Simulation {
     this.#healNodes([...this.#cluster.nodes.keys()]);
     const catalog = this.view.groups.get(CATALOG_GROUP)!;
     const cut = interruptChange({
-      ...{ cluster: this.#cluster, unlucky: this.#harm.unlucky, random, catalog },
+      cluster: this.#cluster,
+      unlucky: this.#harm.unlucky,
+      random,
+      catalog,
       groups: [catalog, ...topics.flatMap(({ name }) => this.#groupOf(name) ?? [])],
       begin: () => {
         this.#directChanges?.change();
@@ -538,8 +541,12 @@ class Simulation {
 
   #allEffects({ compacted, forgotten }: Pick<Counts, 'compacted' | 'forgotten'>): Record<string, number> {
     return {
-      ...{ ...this.#effects, ...this.#world.done, ...effectsOf(this.view), ...effectsOn(this.#cluster) },
-      ...{ 'record compacted': compacted, 'tombstone removed': forgotten },
+      ...this.#effects,
+      ...this.#world.done,
+      ...effectsOf(this.view),
+      ...effectsOn(this.#cluster),
+      'record compacted': compacted,
+      'tombstone removed': forgotten,
     };
   }
 

@@ -46,7 +46,8 @@ const CHANGES: Record<string, (log: Opened['log'], whole: readonly LogEntry[]) =
     log.rewrite(1, 4, { keep: ({ payload }) => payload, throttle: async () => undefined }),
   'the active segment is rewritten': (log, whole) =>
     log.rewrite(6, 6, {
-      ...{ keep: ({ payload }) => payload, throttle: async () => undefined },
+      keep: ({ payload }) => payload,
+      throttle: async () => undefined,
       supply: async (index) => whole[index - 1],
     }),
   'the prefix is trimmed': (log) => log.trimPrefix(3),

@@ -258,7 +258,11 @@ describe('repair', () => {
     const before = await snapshotOfFiles(disk);
     expect(await repairDirectory(disk, PATH)).toEqual([
       {
-        ...{ file: segment(1), groupId: 1, position: 4096 + 96, indexes: { first: 1, last: 1 }, needs: 'peer' },
+        file: segment(1),
+        groupId: 1,
+        position: 4096 + 96,
+        indexes: { first: 1, last: 1 },
+        needs: 'peer',
         what: 'entries 1..1 fail their checksum',
       },
     ]);

@@ -27,7 +27,9 @@ function compacted(log: readonly (readonly Made[])[], clean: number): { stored: 
   const all: DecodedRecord[] = [];
   const whole = log.map((records) => {
     const made = records.map(({ key, isTombstone }, at) => ({
-      ...{ key: bytes(`k${key}`), timestampMs: 1_000 + all.length + at, headers: [{ key: 'h', value: bytes('1') }] },
+      key: bytes(`k${key}`),
+      timestampMs: 1_000 + all.length + at,
+      headers: [{ key: 'h', value: bytes('1') }],
       value: bytes(isTombstone ? '' : `v${all.length + at}`),
     }));
     const batch = encodeRecordBatch(made, { nowMs: 0, crc32c });

@@ -10,7 +10,10 @@ test('a topic without limits and leader has the same fields as any other', () =>
     typeof topicDocument
   >[0];
   expect(printed(topicDocument(topic))).toEqual({
-    ...{ name: 't', id: 1, partitions: [{ ...partition, leader: null }], compaction: null },
+    name: 't',
+    id: 1,
+    partitions: [{ ...partition, leader: null }],
+    compaction: null,
     retention: { maxBytes: null, maxAgeMs: null, maxRecords: null },
   });
 });
@@ -19,7 +22,9 @@ test('a node that is not known yet has the same fields as any other', () => {
   const node = { id: 'n1', peerAddress: 'a:1', isUp: false, partitionsLed: 0, state: 'unknown' } as const;
   const cluster = { nodeId: 'n1', nodes: [node] } as unknown as Parameters<typeof clusterDocument>[0];
   expect(printed(clusterDocument(cluster))).toEqual({
-    ...{ clusterId: null, nodeId: 'n1', catalogLeader: null },
+    clusterId: null,
+    nodeId: 'n1',
+    catalogLeader: null,
     nodes: [{ ...node, url: null, diskUuid: null, version: null }],
   });
 });

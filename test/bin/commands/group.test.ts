@@ -46,7 +46,10 @@ test('info shows the lag of each partition and of all', async () => {
   await save('reports', [40, 10]);
   const info = await resultOf('info', 'reports');
   expect(info).toMatchObject({
-    ...{ group: 'reports', kind: 'group', lag: 100, consumers: [] },
+    group: 'reports',
+    kind: 'group',
+    lag: 100,
+    consumers: [],
     partitions: [
       { topic: TOPIC, partition: 0, next: 40, lag: 60, owner: null },
       { topic: TOPIC, partition: 1, next: 10, lag: 40, owner: null },
@@ -79,7 +82,10 @@ test('reset shows what moves, and moves it unless it is a dry run', async () => 
   ];
   const last = ['reset', 'billing', '--topic', TOPIC, '--to', '-5'];
   expect(await resultOf(...last, '--dry-run')).toEqual({
-    ...{ group: 'billing', topic: TOPIC, dryRun: true, partitions: moves },
+    group: 'billing',
+    topic: TOPIC,
+    dryRun: true,
+    partitions: moves,
   });
   expect(await resultOf('info', 'billing')).toMatchObject({ partitions: [{ next: 40 }, { next: 10 }] });
   expect(await resultOf(...last)).toMatchObject({ dryRun: false, partitions: moves });

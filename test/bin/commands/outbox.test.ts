@@ -57,8 +57,13 @@ test('HTTP prepares, checks and decides, and repeats are safe', async () => {
   expect(answer).toEqual({
     status: 201,
     json: {
-      ...{ outbox: 'web', id: '7', ref: 'order-7', records: 2, checks: 0 },
-      ...{ preparedMs: expect.any(Number), checkMs: expect.any(Number) },
+      outbox: 'web',
+      id: '7',
+      ref: 'order-7',
+      records: 2,
+      checks: 0,
+      preparedMs: expect.any(Number),
+      checkMs: expect.any(Number),
     },
   });
   expect((await call(`POST ${path}/records`, body)).json.preparedMs).toBe(answer.json.preparedMs);

@@ -48,7 +48,11 @@ test('streams are listed, described, trimmed, closed and deleted', async () => {
     ['007', '0', '3', '0', '2', 'open', '-'],
   ]);
   expect(JSON.parse(await run('trim', 'chats', '007', '--before', '2', '--json'))).toMatchObject({
-    ...{ stream: '007', records: 1, earliest: 2, version: 2, isDeleted: null },
+    stream: '007',
+    records: 1,
+    earliest: 2,
+    version: 2,
+    isDeleted: null,
   });
   expect(linesOf(await run('close', 'chats', '007'))[1]).toEqual(['007', '0', '1', '2', '6', 'closed', 'not yet']);
   expect(linesOf(await run('rm', 'chats', '007'))[1]).toMatchObject({ 0: '007', 2: '0', 5: 'deleted' });

@@ -175,13 +175,17 @@ describe('limits', () => {
 describe('timeouts', () => {
   test('are the defaults on a fast machine', () => {
     expect(proposeTimeouts({ flushMs: 1, stallMs: 5 })).toMatchObject({
-      ...{ heartbeatMs: 40, electionMsMin: 200, electionMsMax: 400 },
+      heartbeatMs: 40,
+      electionMsMin: 200,
+      electionMsMax: 400,
     });
   });
 
   test('increase with slow writes and stalls, and are always valid', () => {
     expect(proposeTimeouts({ flushMs: 80, stallMs: 33 })).toMatchObject({
-      ...{ heartbeatMs: 140, electionMsMin: 710, electionMsMax: 1_420 },
+      heartbeatMs: 140,
+      electionMsMin: 710,
+      electionMsMax: 1_420,
     });
     for (const flushMs of [0.1, 7, 31, 123, 999]) {
       const { heartbeatMs, electionMsMin } = proposeTimeouts({ flushMs, stallMs: flushMs * 3 });

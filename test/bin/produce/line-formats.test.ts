@@ -11,7 +11,11 @@ test.each([
 ])('of the first line %j, with --crlf: %s, a CR that is kept is reported', (line, isCrlf, reported) => {
   const found: boolean[] = [];
   const { recordOf } = textFormat({
-    ...{ ...COMMON, isCrlf, isWhole: false, keySeparator: undefined, onNoKey: () => undefined },
+    ...COMMON,
+    isCrlf,
+    isWhole: false,
+    keySeparator: undefined,
+    onNoKey: () => undefined,
     onCarriageReturn: (isAtEnd) => found.push(isAtEnd),
   });
   for (const at of [1, 2]) recordOf(Buffer.from(line), at);

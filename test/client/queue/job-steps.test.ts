@@ -64,7 +64,11 @@ class Scene {
 
   begin(attempt: number): void {
     const job = {
-      ...{ topic: 'orders', queue: 'mails', id: '1-0-7', eventId: 'x-1-0-7', deliveries: attempt },
+      topic: 'orders',
+      queue: 'mails',
+      id: '1-0-7',
+      eventId: 'x-1-0-7',
+      deliveries: attempt,
       heldUntilMs: 0,
       expectHeld: () => {
         if (this.holder !== attempt) throw new LogError('NOT_HELD');

@@ -59,10 +59,23 @@ function jobOf(settled: unknown[], given: Partial<Job<unknown, unknown>> = {}): 
     async (...values: readonly unknown[]) =>
       void settled.push(how, ...values);
   return {
-    ...{ topic: 'orders', partition: 0, offset: 7, timestamp: 1, key: undefined, value: { id: 1 }, headers: [] },
-    ...{ id: '5-0-7', eventId: 'c1-5-0-7', grant: 9, deliveries: 1, signal: new AbortController().signal },
-    ...{ ack: settle('ack'), retry: settle('retry'), reject: settle('reject') },
-    ...{ handBack: settle('handBack'), postpone: settle('postpone') },
+    topic: 'orders',
+    partition: 0,
+    offset: 7,
+    timestamp: 1,
+    key: undefined,
+    value: { id: 1 },
+    headers: [],
+    id: '5-0-7',
+    eventId: 'c1-5-0-7',
+    grant: 9,
+    deliveries: 1,
+    signal: new AbortController().signal,
+    ack: settle('ack'),
+    retry: settle('retry'),
+    reject: settle('reject'),
+    handBack: settle('handBack'),
+    postpone: settle('postpone'),
     ...given,
   } as Job<unknown, unknown>;
 }

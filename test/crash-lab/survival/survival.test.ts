@@ -46,9 +46,20 @@ describe('a cell', () => {
   const kept = { kept: 'kept', tests: held('test/a.test.ts', 'is kept'), lab: ['a fault', 'another'] };
   const cells = { 'one of three': kept, 'a majority': { kept: '?', tests: { none: 'why' } }, all: kept };
   const good: LabReport = {
-    ...{ commit: 'abc1234', machine: 'a machine', seed: 1, minutes: 1, episodes: 1, acked: 9, delivered: 9 },
-    ...{ events: {}, runs: { 'a fault': 2 }, notRun: {}, recoveredMs: { median: 1, most: 2 } },
-    ...{ anomalies: [], vacuous: [], failures: [] },
+    commit: 'abc1234',
+    machine: 'a machine',
+    seed: 1,
+    minutes: 1,
+    episodes: 1,
+    acked: 9,
+    delivered: 9,
+    events: {},
+    runs: { 'a fault': 2 },
+    notRun: {},
+    recoveredMs: { median: 1, most: 2 },
+    anomalies: [],
+    vacuous: [],
+    failures: [],
   };
 
   test('shows how often its faults were run, and never shows a bad run as a good one', () => {

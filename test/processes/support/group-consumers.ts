@@ -51,8 +51,12 @@ export class ConsumerProcess extends JournaledProcess {
     const [kind, what = '', offset, atUs] = line.split(' ');
     if (kind === 'handled' || kind === 'late') {
       const handled = {
-        ...{ by: this.name, record: `${what}/${offset}`, partition: what, atUs: Number(atUs) },
-        ...{ isUnsaved: false, isFenced: kind === 'late' },
+        by: this.name,
+        record: `${what}/${offset}`,
+        partition: what,
+        atUs: Number(atUs),
+        isUnsaved: false,
+        isFenced: kind === 'late',
       };
       this.handled.push(handled);
       this.#unsaved.push(handled);

@@ -45,7 +45,8 @@ export function repeatJob(context: InProcess, topic: GroupTopic, paceMs: number)
       topic: { name: topic.name },
       partition: 0,
       redirect: false,
-      ...{ producer: { id, epoch: EPOCH, sequence }, timeoutMs: random.pick([100, 300, 2_000]) },
+      producer: { id, epoch: EPOCH, sequence },
+      timeoutMs: random.pick([100, 300, 2_000]),
       batch: batchOf(topic, values, random.pick([0, 50, 300])),
     };
     replica.broker.api.append(request).then(

@@ -34,7 +34,10 @@ export class Consumer implements Work {
     const { random, sdk } = it;
     const revokeMs = random.pick([HURRIED_MS, 60_000]);
     const subscription = sdk.topic(topic, utf8).subscribe({
-      ...{ group, sessionMs, revokeMs, saveMs: random.pick([50, 300, 1_000]) },
+      group,
+      sessionMs,
+      revokeMs,
+      saveMs: random.pick([50, 300, 1_000]),
       ...(instance !== undefined && { instance }),
       onGained: (partitions) => {
         for (const partition of partitions) {

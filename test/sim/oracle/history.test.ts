@@ -110,7 +110,11 @@ describe('a history that is none', () => {
       { kind: 'trim', client: 'operator', partition: 'p', before: 1, op: 2 },
       { kind: 'replica', partition: 'p', node: 'n1', earliest: 0, tail: 5, records: [{ offset: 4, value: 'e' }] },
       {
-        ...{ kind: 'replica', partition: 'p', node: 'n2', earliest: 1, tail: 5 },
+        kind: 'replica',
+        partition: 'p',
+        node: 'n2',
+        earliest: 1,
+        tail: 5,
         records: values.map((value, offset) => ({ offset, value })).slice(2),
       },
     ];

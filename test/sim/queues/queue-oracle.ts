@@ -82,8 +82,12 @@ export class QueueOracle {
   /** How often each dead letter was sent back, by group and offset. */
   readonly #reopened = new Map<string, number>();
   readonly counts: Record<'done' | 'dead' | 'trimmed' | 'lost' | 'retried' | 'returned', number> = {
-    ...{ done: 0, dead: 0, trimmed: 0 },
-    ...{ lost: 0, retried: 0, returned: 0 },
+    done: 0,
+    dead: 0,
+    trimmed: 0,
+    lost: 0,
+    retried: 0,
+    returned: 0,
   };
   readonly invariant: Invariant = { queued: ({ id }, step) => this.#queued(id, step) };
 
