@@ -94,7 +94,8 @@ class Drain {
     const open = wanted.filter((topic) => !this.#isPromotedFrom(topic, inTarget.get(topic.name)));
     const done = wanted
       .filter((topic) => !open.includes(topic) && !hasPromotion(this.#state, topic.name))
-      .map((original) => ({ original, promoted: inTarget.get(original.name)! }));
+      .map((original) => ({ original, promoted: inTarget.get(original.name)! }))
+      .filter(({ promoted }) => promoted.isPromoting !== true);
     return { names: wanted.map(({ name }) => name), open, done };
   }
 

@@ -100,6 +100,15 @@ test('refuses a topic that was promoted for a drill and has missed records since
   expect(await isPromoted('orders')).toBe(false);
 });
 
+test('can be repeated after a promotion that had fenced only some of the topics', async () => {
+  await eu.admin.createTopic({ name: 'other' });
+  await eu.append('orders', 'a');
+  await using mirror = new Mirror(eu, us);
+  await mirror.round('orders', 'other');
+  await us.admin.run('promoteTopic', { topic: 'orders', fenceOnly: true });
+  expect(await run({})).toMatchObject([{ topic: 'orders' }, { topic: 'other' }]);
+});
+
 test('reports a record that the source got during the promotion', async () => {
   await using _mirror = new Mirror(eu, us);
   const target = intercepted(us.client, async (method, _, call) => {
