@@ -65,6 +65,10 @@ export class FollowedPartition {
     return this.#copy.next;
   }
 
+  get recoverable(): number | undefined {
+    return this.#copy.recoverable;
+  }
+
   get progress(): Progress {
     const { next, recordBytes } = this.#copy;
     const [partition, tail] = [this.#partition, this.#tail];
@@ -92,7 +96,9 @@ export class FollowedPartition {
       this.#polled.observe(this.#tail, atMs, this.next);
     }
     if (this.#isBusy || this.#env.clock.monotonicMs() < this.#retryAtMs) return;
-    void this.#run({ trimTo: holdsTrims ? this.releasedTrim : this.earliest, tail: Math.min(tail, limit) });
+    const trimTo = holdsTrims ? this.releasedTrim : this.earliest;
+    // An outdated tail may lie before the records that a trim relies on.
+    void this.#run({ trimTo: tail < this.#tail ? 0 : trimTo, tail: Math.min(tail, limit) });
   }
 
   /** @param tail The result of a linearizable read that was sent after `atMs`. Undefined if it failed. */

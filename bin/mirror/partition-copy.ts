@@ -12,10 +12,14 @@
  * A gap in a compacted source may have held the tombstone of a key that is already copied. Before it crosses such a
  * gap, the mirror stores that the partition is unchecked. It compares the keys of both sides before the copy catches
  * up, and a mirror that finds the mark compares them first.
+ *
+ * A trim may rely on records that were appended before it, such as an application's snapshot or a job's dead letter.
+ * So the copy is trimmed only when it has caught up, and round.ts holds the trim back until the dead letters are there.
  */
 import type { BatchAppender } from '../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
+import { hasLetters, letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';
 import type { Slots } from './slots.ts';
@@ -25,6 +29,7 @@ export interface PartitionCopyParts extends Pair {
   /** The fencing token of the lock that this mirror holds. */
   readonly epoch: number;
   readonly isCompacted: boolean;
+  readonly hasStreams: boolean;
   readonly state: MirrorState;
   /** A slot holds the records of one read until they are appended. Reads that wait for a check have their own. */
   readonly slots: { readonly reads: Slots; readonly checks: Slots };
@@ -49,6 +54,8 @@ export class PartitionCopy {
   #writer: Writer | undefined;
   #next: number | undefined;
   #earliest = 0;
+  /** The end of the last gap that stands for trimmed records. */
+  #gapEnd = 0;
   /** The copy does not reach this offset before its keys were compared with those of the source. */
   #checkAt: number | undefined;
   #isClosed = false;
@@ -64,25 +71,35 @@ export class PartitionCopy {
     return this.#next;
   }
 
+  /**
+   * A promotion keeps every job below this offset. It is lower than `next` while a gap waits for its trim, because the
+   * jobs of the gap exist only as dead letters, which a queue reads only in place of trimmed records.
+   */
+  get recoverable(): number | undefined {
+    return this.#earliest < this.#gapEnd ? this.#earliest : this.#next;
+  }
+
   /** The average size of the records that were copied. */
   get recordBytes(): number {
     return this.#records === 0 ? 0 : this.#bytes / this.#records;
   }
 
   /**
-   * Deletes the records below `trimTo`, and copies those below `tail`.
+   * Copies the records below `tail`, and deletes those below `trimTo`.
    * @throws LogError; the next call begins at the tail of the copy.
    */
   async follow({ trimTo, tail }: { readonly trimTo: number; readonly tail: number }): Promise<void> {
     const { reads, checks } = this.#parts.slots;
     try {
       this.#writer ??= await this.#open();
-      await this.#trim(trimTo);
+      // A trim lets the name of a closed stream be used again.
+      if (this.#parts.hasStreams) await this.#trim(trimTo);
       while (!this.#isClosed && this.#next! < tail) {
         let step = await reads.run(() => this.#copySome(tail, false));
         if (step === 'unchecked') step = await checks.run(() => this.#copySome(tail, true));
         if (step === 'behind') break;
       }
+      if (this.#next! >= tail) await this.#trim(trimTo);
     } catch (error) {
       this.#closeWriter();
       throw error;
@@ -110,8 +127,9 @@ export class PartitionCopy {
         details: { topic, partition },
       });
     }
-    if (isCompacted) {
+    if (isCompacted || this.#next === undefined) {
       await state.rows.refresh();
+      this.#gapEnd = state.trimOf(topic, partition)?.before ?? 0;
       if (state.isUnchecked(topic, partition)) await slots.checks.run(() => this.#checkKeys());
     }
     [this.#next, this.#earliest] = [offset, earliest];
@@ -155,17 +173,20 @@ export class PartitionCopy {
   }
 
   /**
-   * The copy is trimmed at once: its readers must get TRIMMED for the records that it lacks, and its queues must take
-   * them from the dead letters. The trim is noted first, so that a promotion right after the gap can make up for it.
+   * Leaves a gap for the records that the source has trimmed. If the target has the dead letters, the copy is trimmed
+   * at once, so that its readers get TRIMMED. Otherwise it keeps its records until a round releases the trim. The trim
+   * is noted first, so that a promotion can make the same decision.
    */
   async #skipTrimmed(earliest: number): Promise<Step> {
-    const { source, topic, partition, state } = this.#parts;
+    const { source, target, topic, partition, state } = this.#parts;
+    const letters = await letterTailsOf(source, topic);
     // The error does not say which topic of this name has answered.
     const { topicId } = await source.topic(topic).readBatches({ partition, from: 'latest' });
     this.#parts.expectSource(topicId);
-    await state.setTrim(topic, partition, earliest);
+    await state.setTrim(topic, partition, { before: earliest, letters });
+    this.#gapEnd = earliest;
     await this.#append([], earliest);
-    await this.#trim(earliest);
+    if (await hasLetters(target, letters)) await this.#trim(earliest);
     return 'copied';
   }
 

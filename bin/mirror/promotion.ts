@@ -24,6 +24,7 @@ import {
   importState,
   type StateItem,
 } from '../state/index.ts';
+import { hasLetters } from './dead-letters.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
 import { type Rows, STATE_TOPIC } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
@@ -209,16 +210,24 @@ class Promotion {
     }
   }
 
-  /** Trims the gaps that the mirror has left for trimmed records, in case it was stopped before it could. */
+  /** Trims the gaps that the mirror has left for trimmed records, unless a job could be lost by that. */
   async #finishTrims(topic: Marked): Promise<void> {
-    const { admin } = this.#parts.target;
-    for (const [partition, tail] of this.#tails.get(topic.name)!.entries()) {
-      const before = stateOf(this.#rows, topic).trimOf(topic.name, partition);
-      if (before === undefined || before > tail) continue;
+    const { target, warn } = this.#parts;
+    const { name, mirror, timelines } = topic;
+    for (const [partition, tail] of this.#tails.get(name)!.entries()) {
+      const { before = 0, letters } = stateOf(this.#rows, topic).trimOf(name, partition) ?? {};
+      if (before === 0 || before > tail || before <= (await target.topic(name).tail(partition)).earliest) continue;
+      // The gap of a copy without timelines consists of filler records, which must not become jobs.
+      if (timelines !== undefined && !(await hasLetters(target, letters))) {
+        const what = `${name}/${partition}: the source trimmed to offset ${before} before everything was copied`;
+        const why = 'The copy keeps its older records, because their dead letters may be missing.';
+        warn(`${what}. ${why} Trim them when their jobs are done, and before a redrive.`);
+        continue;
+      }
       // Below feature level 10 the mirror is not fenced yet, and the copy accepts only its epoch.
-      await admin.trim(topic.name, before, partition).catch((error: unknown) => {
+      await target.admin.trim(name, before, partition).catch((error: unknown) => {
         if (!isRefusal(error, 'FORBIDDEN')) throw error;
-        return admin.trim(topic.name, before, partition, { mirrorEpoch: topic.mirror.epoch });
+        return target.admin.trim(name, before, partition, { mirrorEpoch: mirror.epoch });
       });
     }
   }

@@ -6,9 +6,10 @@
  *   2. Read the tails of the source, and give the copies some time to reach them.
  *   3. Save the positions of groups, cut to what is copied.
  *   4. For each topic that has reached its tails, delete the items that the source no longer has.
+ *   5. Release the trims that preceded the export, in the topics whose dead letters are copied up to that time.
  */
 import { sleep } from '../../src/base/sleep.ts';
-import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { LogError, SCHEDULES_TOPIC, type TopicInfo } from '../../src/protocol/index.ts';
 import { concurrently } from '../state/concurrently.ts';
 import {
   copyCondition,
@@ -26,11 +27,11 @@ import {
 import { hashOf, nameOf } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
 import { type Checkpoint, isReached } from './topic-rounds.ts';
-import { isCopy, tailOf, topicsOf } from './topics.ts';
+import { isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
 
 export type RoundParts = Pick<
   TopicCopyParts,
-  'env' | 'intervals' | 'source' | 'target' | 'mark' | 'state' | 'log' | 'expectSameCluster'
+  'env' | 'intervals' | 'topics' | 'source' | 'target' | 'mark' | 'state' | 'log' | 'expectSameCluster'
 >;
 
 /** What a round has found out about one topic. */
@@ -53,6 +54,8 @@ export class Round {
   /** The names of all exported items. */
   readonly #seen = new Set<string>();
   #gaps: readonly Gap[] = [];
+  /** The topics of the source after the tails were read. */
+  #inSource: ReadonlyMap<string, TopicInfo> = new Map();
 
   /** The rows of the state must have been refreshed just before. */
   constructor(parts: RoundParts, copies: readonly ActiveCopy[]) {
@@ -114,11 +117,11 @@ export class Round {
         throw error;
       });
     });
-    const inSource = await topicsOf(source);
+    this.#inSource = await topicsOf(source);
     expectSameCluster();
     for (const visit of this.#visits.values()) {
       const { name, original, partitions, rounds } = visit.copy;
-      const [now, found] = [inSource.get(name), tails.get(name)!];
+      const [now, found] = [this.#inSource.get(name), tails.get(name)!];
       // The next poll deals with a topic that was deleted or replaced.
       if (now?.id !== original.id) continue;
       for (const [at, tail] of found.entries()) partitions[at]!.confirm(LogError.is(tail) ? undefined : tail, atMs);
@@ -138,10 +141,10 @@ export class Round {
   async #waitForRecords(signal: AbortSignal): Promise<void> {
     const { env, intervals } = this.#parts;
     const untilMs = env.clock.monotonicMs() + intervals.stateMs / 2;
-    const isAwaited = ({ checkpoint, copy: { partitions } }: Visit): boolean =>
+    const isAwaited = ({ checkpoint, copy }: Visit): boolean =>
       checkpoint !== undefined &&
-      !isReached(checkpoint, partitions) &&
-      partitions.every(({ error }) => error === undefined);
+      !isReached(checkpoint, endsOf(copy)) &&
+      copy.partitions.every(({ error }) => error === undefined);
     while ([...this.#visits.values()].some(isAwaited) && env.clock.monotonicMs() < untilMs && !signal.aborted) {
       await sleep(env.timers, intervals.pollMs / 4, signal);
     }
@@ -152,11 +155,11 @@ export class Round {
     const tails = new Map<string, readonly number[]>();
     const changed: { readonly item: StateItem; readonly copy: ActiveCopy; readonly version: string }[] = [];
     for (const { copy, followed, checkpoint } of visits) {
-      const ends = copy.partitions.map(({ next }) => next);
+      const ends = endsOf(copy);
       if (ends.includes(undefined)) continue;
       tails.set(copy.name, ends as number[]);
       // Positions that may have been cut are saved again when the copy has grown.
-      const cut = checkpoint !== undefined && isReached(checkpoint, copy.partitions) ? '' : ends.join();
+      const cut = checkpoint !== undefined && isReached(checkpoint, ends) ? '' : ends.join();
       for (const item of followed) {
         const version = hashOf(JSON.stringify([item.value, cut]));
         if (copy.rounds.imported.get(nameOf(item)) !== version) changed.push({ item, copy, version });
@@ -191,9 +194,16 @@ export class Round {
     }
   }
 
-  /** Nothing waits for a topic that this mirror does not copy. */
-  #syncedAtMs(topic: string): number {
-    const partitions = this.#visits.get(topic)?.copy.partitions ?? [];
-    return Math.min(...partitions.map(({ progress }) => progress.syncedAtMs ?? Number.NEGATIVE_INFINITY));
+  /** Nothing waits for a topic that this mirror is not meant to copy. One that it has not adopted yet counts. */
+  #syncedAtMs(name: string): number {
+    const topic = this.#inSource.get(name);
+    if (topic === undefined || !isWanted(topic, this.#parts.topics)) return Number.POSITIVE_INFINITY;
+    const copied = this.#visits.get(name)?.copy.partitions;
+    const times = topic.partitions.map(({ partition }) => copied?.[partition]?.progress.syncedAtMs);
+    return Math.min(...times.map((atMs) => atMs ?? Number.NEGATIVE_INFINITY));
   }
+}
+
+function endsOf({ partitions }: ActiveCopy): readonly (number | undefined)[] {
+  return partitions.map(({ next }) => next);
 }

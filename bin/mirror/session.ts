@@ -39,7 +39,6 @@ const CHECKS_MAX = 1;
 
 export class Session {
   readonly #parts: TopicCopyParts;
-  readonly #patterns: readonly string[];
   readonly #topics = new Map<string, TopicCopy>();
   readonly #works: Promise<void>[] = [];
   readonly #failed = new AbortController();
@@ -60,7 +59,6 @@ export class Session {
     setMaxListeners(0, this.#signal);
     const holder = { env: parts.env, sourceId, targetId, token: epoch, signal: this.#signal };
     const rows = stateRows(target, (kind) => kind === LEGACY_DELAYED, holder);
-    this.#patterns = parts.topics;
     this.#parts = {
       ...parts,
       log: (line) => {
@@ -179,22 +177,22 @@ export class Session {
 
   /** Starts to follow new topics, and drops the copies whose topic was replaced or promoted on either side. */
   async #findTopics(): Promise<void> {
-    const { source, target, mark, expectSameCluster } = this.#parts;
+    const { source, target, mark, topics: patterns, expectSameCluster } = this.#parts;
     const adopted = new Set(this.#active());
     const listed = [...(await topicsOf(target)).values()];
     const copies = listed.filter((topic) => isCopy(topic) && topic.mirror.clusterId === mark.clusterId);
     const ids = new Map(copies.map(({ name, id }) => [name, id]));
     this.#copies = new Set(ids.keys());
     // A copy whose topic is gone in the source is followed too, so that its report says so.
-    for (const name of ids.keys()) if (isCovered(this.#patterns, name)) this.#add(name);
+    for (const name of ids.keys()) if (isCovered(patterns, name)) this.#add(name);
     const checked = (): readonly TopicCopy[] => [...this.#topics.values()].filter(({ active }) => adopted.has(active!));
     for (const topic of checked()) if (ids.get(topic.name) !== topic.active!.info.id) topic.drop();
     const originals = await topicsOf(source);
     expectSameCluster();
     for (const topic of checked()) if (!topic.isSameSource(originals.get(topic.name))) topic.drop();
-    for (const topic of originals.values()) if (isWanted(topic, this.#patterns)) this.#add(topic.name);
+    for (const topic of originals.values()) if (isWanted(topic, patterns)) this.#add(topic.name);
     // A name may have a typo.
-    const none = `the source has no topic to copy yet: ${this.#patterns.join(', ')}`;
+    const none = `the source has no topic to copy yet: ${patterns.join(', ')}`;
     this.#logOnce('topics', this.#topics.size > 0 ? undefined : none);
   }
 

@@ -7,7 +7,7 @@
  *   CLUSTER received  TOPIC FEATURE KEY         a promotion has imported this item
  *   CLUSTER promotion TOPIC                     a promotion has begun and has not finished
  *   CLUSTER unchecked TOPIC PARTITION           the copy may lack a tombstone
- *   CLUSTER trimmed   TOPIC PARTITION           the source had trimmed to this offset, beyond the end of the copy
+ *   CLUSTER trimmed   TOPIC PARTITION           the last trim of the source that overtook the copy
  *   CLUSTER request   -                         `mirror switch` asks for a round of state
  *   CLUSTER claim     - TARGET                  the mirror that may write, as row-writer.ts describes
  *
@@ -47,6 +47,20 @@ export interface Report {
   readonly problem?: string | undefined;
   /** The topic should be copied, but cannot be adopted, or waits for an operator's decision. */
   readonly isRefused?: boolean | undefined;
+}
+
+/** The tails of a dead-letter topic in the source. */
+export interface LetterTails {
+  readonly name: string;
+  readonly id: number;
+  readonly tails: readonly number[];
+}
+
+/** A trim of the source beyond the end of the copy, which therefore has a gap up to that offset. */
+export interface OvertakingTrim {
+  readonly before: number;
+  /** The tails of the topic's dead-letter topics after the trim; undefined if they could not be read. */
+  readonly letters: readonly LetterTails[] | undefined;
 }
 
 /** The kind of the rows in which version 0.3.0 stored delayed records. */
@@ -179,13 +193,13 @@ export class MirrorState {
     await this.rows.write([[this.#padded('unchecked', topic, String(partition)), isUnchecked ? PRESENT : undefined]]);
   }
 
-  trimOf(topic: string, partition: number): number | undefined {
+  trimOf(topic: string, partition: number): OvertakingTrim | undefined {
     const row = this.rows.get(this.#padded('trimmed', topic, String(partition)));
-    return row && Number(row.value.toString());
+    return row && (JSON.parse(row.value.toString()) as OvertakingTrim);
   }
 
-  async setTrim(topic: string, partition: number, earliest: number): Promise<void> {
-    await this.rows.write([[this.#padded('trimmed', topic, String(partition)), json(earliest)]]);
+  async setTrim(topic: string, partition: number, trim: OvertakingTrim): Promise<void> {
+    await this.rows.write([[this.#padded('trimmed', topic, String(partition)), json(trim)]]);
   }
 
   /** A request is numbered by its offset, so no clocks are compared to tell that a round began after it. */

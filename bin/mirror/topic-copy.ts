@@ -20,6 +20,8 @@ import { isCopy, isTooOld } from './topics.ts';
 export interface TopicCopyParts extends AdoptionParts, Pick<PartitionCopyParts, 'slots'> {
   readonly env: MirrorEnv;
   readonly intervals: Intervals;
+  /** Names of topics. One that ends with `*` is a prefix. */
+  readonly topics: readonly string[];
   log(line: string): void;
   /** @throws LogError if the source's address now belongs to another cluster. */
   expectSameCluster(): void;
@@ -183,12 +185,14 @@ export class TopicCopy {
       if (topicId === original.id) return;
       throw new LogError('TOPIC_NOT_FOUND', `Topic "${this.name}" was deleted in the source, and created again.`);
     };
-    const isCompacted = info.compaction !== undefined;
-    const place = { source, target, topic: this.name, partition };
     const copy = new PartitionCopy({
-      ...place,
+      source,
+      target,
+      topic: this.name,
+      partition,
       epoch: mark.epoch,
-      isCompacted,
+      isCompacted: info.compaction !== undefined,
+      hasStreams: info.streams === true,
       state,
       slots,
       openWriter,

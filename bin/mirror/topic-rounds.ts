@@ -64,11 +64,12 @@ export class TopicRounds {
    */
   takeReached(latest: Checkpoint, partitions: readonly FollowedPartition[]): Checkpoint | undefined {
     const earlier = this.#checkpoint;
-    if (isReached(latest, partitions)) {
+    const ends = partitions.map(({ recoverable }) => recoverable);
+    if (isReached(latest, ends)) {
       this.#checkpoint = undefined;
       return latest;
     }
-    if (earlier !== undefined && !isReached(earlier, partitions)) return undefined;
+    if (earlier !== undefined && !isReached(earlier, ends)) return undefined;
     this.#checkpoint = latest;
     const gone = new Set(latest.vanished.map(nameOf));
     return earlier && { ...earlier, vanished: earlier.vanished.filter((item) => gone.has(nameOf(item))) };
@@ -88,6 +89,6 @@ export class TopicRounds {
   }
 }
 
-export function isReached({ tails }: Checkpoint, partitions: readonly FollowedPartition[]): boolean {
-  return tails.every((tail, at) => (partitions[at]!.next ?? -1) >= tail);
+export function isReached({ tails }: Checkpoint, ends: readonly (number | undefined)[]): boolean {
+  return tails.every((tail, at) => (ends[at] ?? -1) >= tail);
 }

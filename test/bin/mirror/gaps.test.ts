@@ -111,7 +111,11 @@ test('keeps a redriven job whose record was trimmed, if the mirror stops between
   await eu.admin.trim('orders', 1);
   const target = (client: Client): Client =>
     intercepted(client, (method, _, call) => (method === 'trim' ? Promise.reject(new LogError('TIMEOUT')) : call()));
-  await copy(eu, us, ['orders', 'orders.dead'], { target });
+  {
+    await using mirror = new Mirror(eu, us, { target });
+    await until('the gap', async () => (await us.client.topic('orders').tail()).offset === 1);
+    await mirror.round('orders.dead');
+  }
   expect(await us.client.topic('orders').tail()).toMatchObject({ earliest: 0, offset: 1 });
   await us.promote();
   expect(await us.work('orders', 'mails', 1)).toEqual(['a']);

@@ -1,8 +1,8 @@
 /** What a promotion finds in the target, whenever the mirror or the promotion itself has died. */
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
-import { copy, Death, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
+import { LogError, utf8 } from '../../../src/client/index.ts';
+import { copy, Death, HOUR_MS, intercepted, listOf, Mirror, Region, until, withoutRecords } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -11,15 +11,6 @@ beforeEach(async () => {
   [eu, us] = await Promise.all([Region.start(), Region.start()]);
 });
 afterEach(() => Promise.all([eu, us].map((region) => region[Symbol.asyncDispose]())));
-
-/** A source client that cannot read the records of a topic while `isBlocked` returns true. */
-function withoutRecords(topic: string, isBlocked: () => boolean): (client: Client) => Client {
-  return (client) =>
-    intercepted(client, (method, [name], call) => {
-      const fails = method === 'readBatches' && name === topic && isBlocked();
-      return fails ? Promise.reject(new LogError('TIMEOUT', 'The link is too slow.')) : call();
-    });
-}
 
 test('can be killed after every step, and never replaces a queue that applications have used since', async () => {
   for (let steps = 1; ; steps++) {

@@ -237,6 +237,15 @@ export function intercepted(client: Client, intercept: Interceptor): Client {
   });
 }
 
+/** A source client that cannot read the records of a topic while `isBlocked` returns true. */
+export function withoutRecords(topic: string, isBlocked: () => boolean): (client: Client) => Client {
+  return (client) =>
+    intercepted(client, (method, [name], call) => {
+      const fails = method === 'readBatches' && name === topic && isBlocked();
+      return fails ? Promise.reject(new LogError('TIMEOUT', 'The link is too slow.')) : call();
+    });
+}
+
 /** Makes a client fail like a killed process: its last change takes effect, but is never answered. */
 export class Death {
   hasHappened = false;
