@@ -100,20 +100,12 @@ export class Adoption {
     return { copy: await this.#takeOver(topic, copy), isResumed: false };
   }
 
-  /**
-   * Deletes a copy that has missed a tombstone, if the operator has agreed.
-   * @throws Undecided otherwise
-   */
+  /** Deletes a copy, so that it is copied again. The operator must have agreed. */
   async startOver(topic: TopicInfo, copy: TopicInfo): Promise<void> {
-    const { target, discarded } = this.#parts;
-    const flag = `${copy.name}/copy:${copy.id}`;
-    if (!discarded.has(flag)) {
-      const what = `Topic "${copy.name}" has keys that the source has deleted: their tombstones were gone too early.`;
-      throw new Undecided(`${what} To delete the copy and start over, add --discard-from ${flag}`);
-    }
+    const { target, mark } = this.#parts;
     // A target before 0.4.0 ignores the condition of the deletion, but refuses this call if the topic was promoted.
     await target.admin.setMirror(copy.name, this.#markOf(topic));
-    await this.#delete(copy, copyCondition(copy, this.#parts.mark.epoch));
+    await this.#delete(copy, copyCondition(copy, mark.epoch));
   }
 
   async #delete({ name }: TopicInfo, condition: string | undefined): Promise<void> {
@@ -124,9 +116,8 @@ export class Adoption {
     const { target, mark, state, receipts } = this.#parts;
     await this.#expectConsent(topic, copy);
     await state.clear(copy.name);
-    const again = !isCopy(copy);
-    if (!again) await target.admin.setMirror(copy.name, this.#markOf(topic));
-    const isFenced = !again || (await this.#tryMark(topic, historyOf(copy, receipts.clusterId), again));
+    if (isCopy(copy)) await target.admin.setMirror(copy.name, this.#markOf(topic));
+    const isFenced = isCopy(copy) || (await this.#tryMark(topic, historyOf(copy, receipts.clusterId), true));
     const conditions = new Map(isFenced ? [[copy.name, copyCondition(copy, mark.epoch)]] : []);
     const isReplaced = await this.#expectConsent(topic, copy);
     const delayed = await this.#export(copy.name, (items) => {

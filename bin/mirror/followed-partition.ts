@@ -69,6 +69,12 @@ export class FollowedPartition {
     return this.#copy.recoverable;
   }
 
+  /** The offset at which the copy begins, if the target had trimmed records that the source still has. */
+  get lateStart(): number | undefined {
+    const { start = 0 } = this.#copy;
+    return start > this.earliest ? start : undefined;
+  }
+
   get progress(): Progress {
     const { next, recordBytes } = this.#copy;
     const [partition, tail] = [this.#partition, this.#tail];

@@ -54,6 +54,7 @@ export class PartitionCopy {
   #writer: Writer | undefined;
   #next: number | undefined;
   #earliest = 0;
+  #start: number | undefined;
   /** The end of the last gap that stands for trimmed records. */
   #gapEnd = 0;
   /** The copy does not reach this offset before its keys were compared with those of the source. */
@@ -64,6 +65,11 @@ export class PartitionCopy {
 
   constructor(parts: PartitionCopyParts) {
     this.#parts = parts;
+  }
+
+  /** The first offset that the copy had when it was first opened. */
+  get start(): number | undefined {
+    return this.#start;
   }
 
   /** All records below this offset are copied. It is undefined until the copy is opened. */
@@ -133,6 +139,7 @@ export class PartitionCopy {
       if (state.isUnchecked(topic, partition)) await slots.checks.run(() => this.#checkKeys());
     }
     [this.#next, this.#earliest] = [offset, earliest];
+    this.#start ??= earliest;
     return this.#parts.openWriter(await target.topic(topic).batchAppender(partition, { mirrorEpoch }), offset);
   }
 

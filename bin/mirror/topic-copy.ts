@@ -78,7 +78,12 @@ export class TopicCopy {
     // A promotion still needs to know how far an earlier mirror has come.
     if (this.#active === undefined) return { copyId: undefined, progress: [], ...state.reportOf(this.name), ...now };
     const { info, partitions, rounds } = this.#active;
-    return { copyId: info.id, progress: partitions.map(({ progress }) => progress), ...rounds.completed, ...now };
+    const progress = partitions.map(({ progress, lateStart }) =>
+      lateStart === undefined ? progress : { ...progress, syncedAtMs: undefined },
+    );
+    // A switch must not promote a copy that lacks records.
+    const answered = lateStartError(this.#active) === undefined ? rounds.completed.answered : undefined;
+    return { copyId: info.id, progress, stateAtMs: rounds.completed.stateAtMs, answered, ...now };
   }
 
   /** Asks the source what it has, and starts to copy that. @throws LogError if the session cannot go on. */
@@ -87,7 +92,8 @@ export class TopicCopy {
     if (env.clock.monotonicMs() < this.#pollAtMs) return;
     try {
       await this.#poll();
-      this.#setError(this.#active?.partitions.find(({ error }) => error !== undefined)?.error);
+      const active = this.#active;
+      this.#setError(active && (active.partitions.find(({ error }) => error)?.error ?? lateStartError(active)));
     } catch (error) {
       if (!LogError.is(error) || error.code === 'PRODUCER_FENCED' || isTooOld(error)) throw error;
       if (isRefusal(error, 'FORBIDDEN', 'TOPIC_NOT_FOUND')) this.drop();
@@ -118,9 +124,7 @@ export class TopicCopy {
     const refusal = errors.find((error) => isRefusal(error, 'FORBIDDEN', 'TOPIC_NOT_FOUND'));
     if (refusal !== undefined) throw refusal;
     if (this.#active !== undefined && !this.isSameSource(topic)) this.drop();
-    if (this.#active !== undefined && errors.some((error) => error instanceof MissedTombstone)) {
-      await this.#startOver(topic, this.#active);
-    }
+    if (this.#active !== undefined) await this.#startOverIfNeeded(topic, this.#active);
     this.#active ??= await this.#adopt(topic);
     const active = this.#active;
     await this.#followSettings(active, topic);
@@ -154,11 +158,22 @@ export class TopicCopy {
     throw new Undecided(`Topic "${this.name}" is itself a copy in the source, of ${topic.mirror.source}.`, true);
   }
 
-  /** The copy stays stopped until the operator agrees or deletes it. */
-  async #startOver(topic: TopicInfo, { info, partitions }: ActiveCopy): Promise<void> {
+  /**
+   * Deletes a copy that cannot be repaired, if the operator has agreed.
+   * @throws Undecided if the copy has missed a tombstone, which stops it until then.
+   */
+  async #startOverIfNeeded(topic: TopicInfo, active: ActiveCopy): Promise<void> {
+    const { info, partitions } = active;
+    const hasMissedTombstone = partitions.some(({ error }) => error instanceof MissedTombstone);
+    const mayStartOver = this.#parts.discarded.has(startOverFlag(info));
+    if (!hasMissedTombstone && !(mayStartOver && lateStartError(active) !== undefined)) return;
     for (const partition of partitions) partition.close();
-    await this.#adoption.startOver(topic, info);
+    if (!mayStartOver) {
+      const what = `Topic "${info.name}" has keys that the source has deleted: their tombstones were gone too early.`;
+      throw new Undecided(`${what} To delete the copy and start over, add --discard-from ${startOverFlag(info)}`);
+    }
     this.drop();
+    await this.#adoption.startOver(topic, info);
   }
 
   async #adopt(original: TopicInfo): Promise<ActiveCopy> {
@@ -238,4 +253,20 @@ export class TopicCopy {
       this.drop();
     } else active.info = { ...(await admin.describeTopic(name)), mirror: copy.mirror };
   }
+}
+
+/** The value of --discard-from that lets the mirror delete a copy and start over. */
+function startOverFlag({ name, id }: TopicInfo): string {
+  return `${name}/copy:${id}`;
+}
+
+/** A topic that was trimmed before a failback is copied all the same, because its source may soon trim as far. */
+function lateStartError({ name, info, partitions }: ActiveCopy): LogError | undefined {
+  const places = partitions.flatMap(({ lateStart }, at) =>
+    lateStart === undefined ? [] : [`${at} below ${lateStart}`],
+  );
+  if (places.length === 0) return undefined;
+  const what = `The copy of topic "${name}" lacks old records that the source has: in partition ${places.join(', ')}.`;
+  const how = `Trim them in the source. To delete the copy and start over, add --discard-from ${startOverFlag(info)}`;
+  return new LogError('INVALID', `${what} ${how}`);
 }

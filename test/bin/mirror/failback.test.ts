@@ -1,8 +1,9 @@
 /** An existing topic becomes a copy without losing anything that its source never had. */
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { utf8 } from '../../../src/client/index.ts';
-import { copy, Death, intercepted, Mirror, Region, until } from './support.ts';
+import { switchOver } from '../../../bin/mirror/switch.ts';
+import { nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { copy, Death, intercepted, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -50,6 +51,31 @@ test('needs no flag and keeps the records if nothing lies above the fork, in bot
   expect([first!.id, first!.partitions.length, first!.timelines!.length]).toEqual([id, 2, 3]);
   expect(second!.timelines).toEqual(first!.timelines);
 });
+
+test.each(['source is trimmed', 'copy starts over'])(
+  'reports records that it had trimmed until the %s',
+  async (how) => {
+    await eu.admin.createTopic({ name: 'orders' });
+    await eu.append('orders', 'a', 'b');
+    await failOver('orders');
+    await eu.admin.trim('orders', 1);
+    await us.append('orders', 'c');
+    let discarded: readonly string[];
+    {
+      await using mirror = new Mirror(us, eu);
+      discarded = await mirror.flags();
+      const row = await until('a round', async () => (await eu.status()).find((one) => one.stateAtMs && one.problem));
+      expect(row).toMatchObject({ copied: 3, syncedAtMs: undefined, problem: expect.stringContaining('0 below 1') });
+      const parts = { env: nodePlatform, intervals: QUICK, source: us.client, target: eu.client, topics: ['*'] };
+      await expect(switchOver({ ...parts, timeoutMs: 500, log: () => {}, warn: () => {} })).rejects.toThrow(
+        'lacks old',
+      );
+    }
+    if (how === 'source is trimmed') await us.admin.trim('orders', 1);
+    await copy(us, eu, ['orders'], how === 'source is trimmed' ? {} : { discarded });
+    expect(await eu.values('orders')).toEqual(how === 'source is trimmed' ? ['b', 'c'] : ['a', 'b', 'c']);
+  },
+);
 
 test('does not undo a promotion, and a flag is void after the next one', async () => {
   await eu.admin.createTopic({ name: 'orders' });
