@@ -19,7 +19,7 @@
 import type { BatchAppender } from '../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
-import { hasLetters, letterTailsOf } from './dead-letters.ts';
+import { letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';
 import type { Slots } from './slots.ts';
@@ -33,6 +33,8 @@ export interface PartitionCopyParts extends Pair {
   readonly state: MirrorState;
   /** A slot holds the records of one read until they are appended. Reads that wait for a check have their own. */
   readonly slots: { readonly reads: Slots; readonly checks: Slots };
+  /** Whether trims wait for a round of state. */
+  holdsTrims(): boolean;
   openWriter(appender: BatchAppender, tail: number): Writer;
   /** @throws LogError if a response came from another topic than the one that is copied. */
   expectSource(topicId: number): void;
@@ -180,20 +182,19 @@ export class PartitionCopy {
   }
 
   /**
-   * Leaves a gap for the records that the source has trimmed. If the target has the dead letters, the copy is trimmed
-   * at once, so that its readers get TRIMMED. Otherwise it keeps its records until a round releases the trim. The trim
-   * is noted first, so that a promotion can make the same decision.
+   * Leaves a gap for the records that the source has trimmed. Unless its topic holds trims back, the copy is trimmed at
+   * once, so that its readers get TRIMMED. The trim is noted first, so that a promotion can make up for it.
    */
   async #skipTrimmed(earliest: number): Promise<Step> {
-    const { source, target, topic, partition, state } = this.#parts;
-    const letters = await letterTailsOf(source, topic);
+    const { source, topic, partition, state, holdsTrims } = this.#parts;
+    const letters = holdsTrims() ? await letterTailsOf(source, topic) : [];
     // The error does not say which topic of this name has answered.
     const { topicId } = await source.topic(topic).readBatches({ partition, from: 'latest' });
     this.#parts.expectSource(topicId);
     await state.setTrim(topic, partition, { before: earliest, letters });
     this.#gapEnd = earliest;
     await this.#append([], earliest);
-    if (await hasLetters(target, letters)) await this.#trim(earliest);
+    if (!holdsTrims()) await this.#trim(earliest);
     return 'copied';
   }
 

@@ -210,15 +210,19 @@ class Promotion {
     }
   }
 
+  #dependenciesOf(topic: Marked): ReadonlySet<string> {
+    return new Set([...this.#load([topic])].flatMap(dependenciesOf));
+  }
+
   /** Trims the gaps that the mirror has left for trimmed records, unless a job could be lost by that. */
   async #finishTrims(topic: Marked): Promise<void> {
     const { target, warn } = this.#parts;
     const { name, mirror, timelines } = topic;
     for (const [partition, tail] of this.#tails.get(name)!.entries()) {
-      const { before = 0, letters } = stateOf(this.#rows, topic).trimOf(name, partition) ?? {};
+      const { before = 0, letters = [] } = stateOf(this.#rows, topic).trimOf(name, partition) ?? {};
       if (before === 0 || before > tail || before <= (await target.topic(name).tail(partition)).earliest) continue;
       // The gap of a copy without timelines consists of filler records, which must not become jobs.
-      if (timelines !== undefined && !(await hasLetters(target, letters))) {
+      if (timelines !== undefined && !(await hasLetters(target, this.#dependenciesOf(topic), letters))) {
         const what = `${name}/${partition}: the source trimmed to offset ${before} before everything was copied`;
         const why = 'The copy keeps its older records, because their dead letters may be missing.';
         warn(`${what}. ${why} Trim them when their jobs are done, and before a redrive.`);
@@ -248,7 +252,7 @@ class Promotion {
       if (partitions.some(({ partition }) => state.isUnchecked(name, partition))) {
         warn(`${name}: the mirror may have missed tombstones, so the topic may have keys that were deleted.`);
       }
-      for (const needed of new Set([...this.#load([topic])].flatMap(dependenciesOf))) {
+      for (const needed of this.#dependenciesOf(topic)) {
         if (!staysCopy(needed)) continue;
         warn(`${name}: its dead letters go to ${needed}, which stays a copy. Promote that topic too.`);
       }

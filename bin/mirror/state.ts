@@ -59,8 +59,8 @@ export interface LetterTails {
 /** A trim of the source beyond the end of the copy, which therefore has a gap up to that offset. */
 export interface OvertakingTrim {
   readonly before: number;
-  /** The tails of the topic's dead-letter topics after the trim; undefined if they could not be read. */
-  readonly letters: readonly LetterTails[] | undefined;
+  /** The tails of the topic's dead-letter topics after the trim, as far as they could be read. */
+  readonly letters: readonly LetterTails[];
 }
 
 /** The kind of the rows in which version 0.3.0 stored delayed records. */

@@ -187,7 +187,7 @@ export class TopicCopy {
     return { name, original, info, partitions: [], rounds: new TopicRounds(state.itemsOf(name), known), known };
   }
 
-  #open({ original, info, known }: ActiveCopy, partition: number): FollowedPartition {
+  #open({ original, info, rounds, known }: ActiveCopy, partition: number): FollowedPartition {
     const { env, intervals, source, target, mark, state, slots, expectSameCluster } = this.#parts;
     const openWriter = (appender: BatchAppender, tail: number): Writer => {
       if (info.timelines !== undefined) return new CopyWriter(appender, tail);
@@ -210,6 +210,7 @@ export class TopicCopy {
       hasStreams: info.streams === true,
       state,
       slots,
+      holdsTrims: () => rounds.holdsTrims,
       openWriter,
       expectSource,
     });
