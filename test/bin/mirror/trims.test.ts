@@ -86,13 +86,13 @@ test('lets a promotion trim the gap if the dead letters have arrived', async () 
     intercepted(client, (method, _, call) => (method === 'trim' ? Promise.reject(new LogError('TIMEOUT')) : call()));
   {
     await using _mirror = new Mirror(eu, us, { target });
-    await until('the gap', async () => (await us.client.topic('orders').tail()).offset >= 2);
+    await until('the record after the gap', async () => (await us.values('orders')).includes('c'));
     await until('the dead letters', async () => (await us.values('orders.dead')).length === 2);
   }
   await us.promote();
   await expect(us.client.topic('orders').read({ from: { offset: 0 } })).rejects.toMatchObject({ code: 'TRIMMED' });
   expect(await us.admin.redriveQueue('orders', 'mails')).toBe(2);
-  expect(await us.work('orders', 'mails', 2)).toEqual(['a', 'b']);
+  expect([...(await us.work('orders', 'mails', 3))].sort()).toEqual(['a', 'b', 'c']);
 });
 
 test('holds a trim while the dead-letter topic is not adopted yet', async () => {
