@@ -1,6 +1,6 @@
 /**
  * The jobs that a worker takes from all partitions of a topic. The partitions that have jobs share the worker's free
- * slots. If none has any, each gets a long poll, which reserves no slot.
+ * slots. The others get a long poll, which reserves no slot, or are polled in turn if the worker is short of slots.
  *
  * A job is buffered here only briefly. If it has not started by then, it is returned, so that an idle worker gets it.
  */
@@ -56,7 +56,8 @@ const SILENT_MS = 1_000;
 /** Long polls end once the worker has been busy for this long, so that the next jobs go directly to other workers. */
 const BUSY_MS = 1_000;
 /**
- * While some partitions have jobs, each of the others is polled once per this time multiplied by the partition count.
+ * A worker that had no free slot within this time is short of slots. It polls each partition without jobs once per this
+ * time multiplied by the partition count.
  */
 const TURN_MS = 250;
 /** How long the worker waits for a deleted queue or topic to be created again. */
@@ -88,6 +89,8 @@ export class TakenJobs<V, K> {
   #openTimer: TimerHandle | undefined;
   /** The monotonic time since which no slot has been free. */
   #busySinceMs: number | undefined;
+  /** The monotonic time until which no slot was free. */
+  #busyUntilMs = Number.NEGATIVE_INFINITY;
   #failingSinceMs: number | undefined;
   #failure: LogError | undefined;
   #ending: Ending | undefined;
@@ -312,12 +315,14 @@ export class TakenJobs<V, K> {
     if (this.#hasNew) this.#handBack(this.#waiting.splice(Math.max(0, room)));
     this.#hasNew = false;
     this.#watchWaiting(nowMs);
+    if (this.#busySinceMs !== undefined) this.#busyUntilMs = nowMs;
     this.#busySinceMs = room > this.#waiting.length ? undefined : (this.#busySinceMs ?? nowMs);
     const wanted = Math.min(room, this.#sharing?.quota() ?? room);
     const able = this.#partitions.filter(({ mayAsk }) => mayAsk);
     if (able.length === 0) return;
     const reserved = this.#partitions.reduce((sum, each) => sum + each.reservedSince(nowMs - RESERVED_MS), 0);
-    let free = Math.max(0, wanted - this.#waiting.length - this.#converting - reserved);
+    const unused = wanted - this.#waiting.length - this.#converting;
+    let free = Math.max(0, unused - reserved);
     let ahead = Math.min(free, Math.max(0, wanted - freeSlots));
     const isDue = (partition: PartitionJobs): boolean => this.#isDue(partition, nowMs);
     const settling = able.filter(({ mustSend }) => mustSend);
@@ -328,6 +333,7 @@ export class TakenJobs<V, K> {
       if (free > 0) for (const each of able) void each.ask({ slots: free, ahead, waits: waits(each) });
       return;
     }
+    if (nowMs - this.#busyUntilMs >= TURN_MS) this.#pollEmpty(able, unused, Math.max(0, wanted - freeSlots));
     // Partitions that are due for a poll come first, then those that must send a request anyway.
     const rank = (each: PartitionJobs): number => (isDue(each) ? 0 : each.mustSend ? 1 : 2);
     const chosen = free === 0 ? settling : able.filter((each) => each.mustSend || each.hadJobs || isDue(each));
@@ -339,6 +345,15 @@ export class TakenJobs<V, K> {
       ahead -= early;
       if (count > 0 || partition.mustSend) void partition.ask({ slots: count, ahead: early, waits: false });
     }
+  }
+
+  /** Starts a long poll on each of these partitions that has no jobs, for its share of the unused slots. */
+  #pollEmpty(partitions: readonly PartitionJobs[], slots: number, ahead: number): void {
+    // A node does not hold a request that only prefetches.
+    if (slots <= ahead) return;
+    const { length } = this.#partitions;
+    const ask = { slots: Math.ceil(slots / length), ahead: Math.floor(ahead / length), waits: true };
+    for (const partition of partitions) if (!partition.hadJobs && !partition.mustSend) void partition.ask(ask);
   }
 
   /** Whether the partition has not been polled for a while. */
