@@ -86,6 +86,27 @@ describe('sending', () => {
     expect(partition.batches.map(({ bytes }) => readBatchHeader(bytes).recordCount)).toEqual([1, 1, 4]);
   });
 
+  test('records without a key share the next batch while one is in flight to another partition', async () => {
+    const { world, cluster, client, topic } = await scene({ partitions: 3 });
+    const producer = client.topic('orders', utf8).producer();
+    let answer: (() => void) | undefined;
+    cluster.incoming = (session, frame) => {
+      if (frame.message.kind !== 'append' || answer !== undefined) return false;
+      answer = () => cluster.handle(session, frame);
+      return true;
+    };
+    const sends = [producer.send({ value: 'first' })];
+    await world.until(() => answer !== undefined);
+    for (const value of text(5)) {
+      sends.push(producer.send({ value }));
+      await world.settle();
+    }
+    answer?.();
+    const { partition } = (await world.run(Promise.all(sends)))[0]!;
+    expect(topic.partitions[partition]!.values()).toEqual(['first']);
+    expect(topic.partitions[(partition + 1) % 3]!.values()).toEqual(text(5));
+  });
+
   test('with lingerMs a single record waits that long for others', async () => {
     const { world, client, partition } = await scene();
     const producer = client.topic('orders', utf8).producer({ lingerMs: 50 });
