@@ -1,7 +1,7 @@
 /** Names what a backup does not contain, so that nobody finds out on the day of the restore. */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { HIDDEN_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
-import { type StateItem, summaryOfItems } from '../state/index.ts';
+import { letterTopicsIn, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { BackupPlan } from './format.ts';
 import { ignoring } from './refusal.ts';
 
@@ -28,9 +28,10 @@ export async function omissionsOf(
   const known = new Map<string, TopicInfo>();
   for await (const topic of admin.listTopics()) known.set(topic.name, topic);
   for (const { name, partitions } of plan.topics) {
-    const { queues, inexactQueues } = summaryOfItems(items.get(name) ?? [], partitions.length);
-    for (const letters of new Set(queues.map(({ deadLetters }) => deadLetters))) {
-      if (letters === false || saved.has(letters)) continue;
+    const { inexactQueues } = summaryOfItems(items.get(name) ?? [], partitions.length);
+    const letterTopics = [...letterTopicsIn(items.get(name) ?? []).values()].flatMap((topics) => [...topics.keys()]);
+    for (const letters of new Set(letterTopics)) {
+      if (saved.has(letters)) continue;
       omissions.push(`the dead letters of ${name}${letters === HIDDEN_TOPIC ? '' : `, which are in topic ${letters}`}`);
     }
     const steps = stepsTopicOf(name);

@@ -19,6 +19,7 @@ import {
   LogError,
   type OffsetSpan,
   REASON_CHARS_MAX,
+  type Timeline,
   timelineAt,
 } from '../../src/protocol/index.ts';
 import { ignoring } from '../backup/refusal.ts';
@@ -36,8 +37,8 @@ export interface LinkedPartition {
 
 export interface LinkedQueue {
   readonly partitions: readonly LinkedPartition[];
-  /** How many jobs were left out because the dead-letter topic is missing. */
-  readonly unlinked: number;
+  /** How many jobs were left out because a dead-letter topic is missing, by its name. */
+  readonly unlinked: ReadonlyMap<string, number>;
 }
 
 /** The offsets of a partition of the dead-letter topic at which it has the letters of the source. */
@@ -53,9 +54,14 @@ export async function linkDeadLetters(
   removesSettled: boolean,
 ): Promise<LinkedQueue> {
   const { client } = context;
-  const shared = await sharedLetters(context, queue);
+  const { deadLetters } = queue.settings;
+  const sharedIn = new Map<string, readonly SharedRange[]>();
+  for (const [name, history] of queue.letters) {
+    const ranges = history && (await sharedLetters(context, name, history));
+    if (ranges !== undefined) sharedIn.set(name, ranges);
+  }
   let letters: Promise<readonly FoundLetter[]> | undefined;
-  let unlinked = 0;
+  const unlinked = new Map<string, number>();
   const partitions: LinkedPartition[] = [];
   for (const [partition, tail] of context.tails.get(topic.name)!.entries()) {
     const { exact, jobs: all = [] } = queue.partitions.get(partition) ?? {};
@@ -65,12 +71,15 @@ export async function linkDeadLetters(
     const jobs = new Map(all.filter(({ offset }) => offset < tail).map((job) => [job.offset, job]));
     let unscannedBelow = exact?.unscannedBelow;
     for (const { letter, ...job } of jobs.values()) {
-      if (letter === undefined || letter.offset < (shared?.[letter.partition]?.end ?? 0)) continue;
+      if (letter === undefined) continue;
+      const name = letter.topic ?? String(deadLetters);
+      const shared = sharedIn.get(name);
+      if (letter.offset < (shared?.[letter.partition]?.end ?? 0)) continue;
       const isDead = job.state === 'dead';
       if (shared === undefined && (job.offset < earliest || (isDead && removesSettled))) {
         jobs.delete(job.offset);
-        unscannedBelow = Math.max(unscannedBelow ?? 0, job.offset + 1);
-        unlinked += 1;
+        if (name === deadLetters) unscannedBelow = Math.max(unscannedBelow ?? 0, job.offset + 1);
+        unlinked.set(name, (unlinked.get(name) ?? 0) + 1);
       } else jobs.set(job.offset, isDead && shared !== undefined ? { ...job, state: 'rejected' } : job);
     }
     const isLost = (offset: number): boolean => {
@@ -79,8 +88,8 @@ export async function linkDeadLetters(
       return job === undefined ? !covers(dispatched, offset) : job.letter === undefined;
     };
     const gapStarts = [0, ...dispatched.map(({ last }) => last + 1)];
-    if (shared !== undefined && [...gapStarts, ...jobs.keys()].some(isLost)) {
-      letters ??= findLetters(client, topic, queue, shared);
+    if (sharedIn.size > 0 && [...gapStarts, ...jobs.keys()].some(isLost)) {
+      letters ??= findLetters(client, topic, queue.settings.name, sharedIn);
       const found = (await letters).filter((letter) => letter.partition === partition && isLost(letter.job.offset));
       for (const { job } of found) jobs.set(job.offset, job);
     }
@@ -92,9 +101,9 @@ export async function linkDeadLetters(
 /** @returns undefined if the dead-letter topic here is not a copy of the one in the source. */
 async function sharedLetters(
   { client, lookups }: ImportContext,
-  { settings: { deadLetters }, letters: history }: ExportedQueue,
+  deadLetters: string,
+  history: readonly Timeline[],
 ): Promise<readonly SharedRange[] | undefined> {
-  if (deadLetters === false || history === undefined) return undefined;
   const topic = await lookups.run('describeTopic', { topic: deadLetters }).catch(ignoring('TOPIC_NOT_FOUND'));
   if (topic === undefined) return undefined;
   const { clusterId = '' } = await client.admin.cluster();
@@ -129,16 +138,17 @@ interface FoundLetter {
 async function findLetters(
   client: Client,
   topic: TopicInfo,
-  { settings }: ExportedQueue,
-  shared: readonly SharedRange[],
+  queue: string,
+  sharedIn: ReadonlyMap<string, readonly SharedRange[]>,
 ): Promise<readonly FoundLetter[]> {
   const { clusterId = '' } = await client.admin.cluster();
   const history = historyOf(topic, clusterId);
   const found: FoundLetter[] = [];
-  for (const [at, range] of shared.entries()) {
-    for await (const record of recordsIn(client, settings.deadLetters as string, at, range)) {
+  const sources = [...sharedIn].flatMap(([name, ranges]) => ranges.map((range, at) => ({ name, at, range })));
+  for (const { name, at, range } of sources) {
+    for await (const record of recordsIn(client, name, at, range)) {
       const about = readDeadLetter(record);
-      if (about?.topic !== topic.name || about.queue !== settings.name || about.missing !== undefined) continue;
+      if (about?.topic !== topic.name || about.queue !== queue || about.missing !== undefined) continue;
       const [, timeline, partition, offset] = /^(\d+)-(\d{1,9})-(\d{1,16})$/.exec(String(about.origin)) ?? [];
       if (offset === undefined) continue;
       // An earlier topic of this name, or a timeline that was lost, had another job at this offset.
@@ -149,7 +159,7 @@ async function findLetters(
         timeMs: Math.max(0, record.timestampMs),
         deliveries: Number.isSafeInteger(about.deliveries) ? Math.max(0, about.deliveries!) : 0,
         losses: 0,
-        letter: { partition: at, offset: record.offset },
+        letter: { topic: name, partition: at, offset: record.offset },
         error: firstChars(String(about.reason), REASON_CHARS_MAX),
       };
       found.push({ partition: Number(partition), job });

@@ -18,6 +18,7 @@ import { DELAYED, laterState } from './later.ts';
 import { Lookups } from './lookups.ts';
 import {
   deadLetterTopicsOf,
+  type ExportedQueue,
   isExact,
   isSpan,
   QUEUES,
@@ -32,6 +33,7 @@ export type { Gap, Imported, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, dueMsOf } from './later.ts';
+export { lettersItem } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
 
 /**
@@ -197,6 +199,11 @@ export function summaryOfItems(
     queues: queues.map((queue) => savedQueue(queue, partitions)),
     inexactQueues: inexact.map(({ settings }) => settings.name),
   };
+}
+
+/** For each queue among the items of one topic, the topics that may have its dead letters, with their histories. */
+export function letterTopicsIn(items: readonly StateItem[]): ReadonlyMap<string, ExportedQueue['letters']> {
+  return new Map(queuesIn(items).map(({ settings, letters }) => [settings.name, letters]));
 }
 
 function stateOf({ feature }: Pick<ItemId, 'feature'>): FeatureState {

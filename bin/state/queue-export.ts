@@ -8,11 +8,12 @@ import {
   type OffsetSpan,
   type QueueInfo,
   type QueueSettings,
+  type Timeline,
 } from '../../src/protocol/index.ts';
 import { ignoring, isPartitionError, isRefusal } from '../backup/refusal.ts';
 import { concurrently } from './concurrently.ts';
 import type { ExportContext } from './feature-state.ts';
-import { partitionItem, settingsItem, settledItem, spanItems, spanOf } from './queue-items.ts';
+import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanOf } from './queue-items.ts';
 
 /** A summary lists no more dead jobs of a queue than this. */
 const SUMMARY_JOBS_MAX = 10_000;
@@ -38,10 +39,11 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   // This finds the partitions without a leader at once, whereas their export would be retried until it times out.
   const info = await client.admin.describeQueue(topic.name, queue, { partial: true });
   const refusals: LogError[] = [];
+  const letterTopics = new Set<string>();
   await concurrently(info.partitions, ({ partition }) =>
     attempt(topic.name, what, async () => {
       try {
-        await exportPartition(context, topic.name, queue, partition);
+        for (const name of await exportPartition(context, topic.name, queue, partition)) letterTopics.add(name);
       } catch (error) {
         // A node is too old, the caller lacks the permission `work`, or the queue was deleted.
         if (!isRefusal(error, 'UNSUPPORTED', 'FORBIDDEN', 'QUEUE_NOT_FOUND')) throw error;
@@ -52,20 +54,29 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   const deleted = refusals.find(({ code }) => code === 'QUEUE_NOT_FOUND');
   if (deleted !== undefined) throw deleted;
   if (refusals.length > 0) await attempt(topic.name, what, () => exportSummary(context, info));
-  const letters = deadLetters === false ? undefined : catalog.get(deadLetters);
-  await write([settingsItem(topic.name, { settings, letters: letters && historyOf(letters, clusterId) })]);
+  const historyIn = (name: string | false): readonly Timeline[] | undefined => {
+    const letters = name === false ? undefined : catalog.get(name);
+    return letters && historyOf(letters, clusterId);
+  };
+  const others = [...letterTopics].filter((name) => name !== deadLetters);
+  await write([
+    ...others.map((name) => lettersItem(topic.name, { queue, deadLetters: name, letters: historyIn(name) })),
+    settingsItem(topic.name, { settings, letters: historyIn(deadLetters) }),
+  ]);
   const [missing] = info.missing ?? [];
   if (missing === undefined) return;
   const error = new LogError('NO_LEADER', `What queue "${queue}" has settled is not known. ${missing.reason}`);
   await attempt(topic.name, what, () => Promise.reject(error));
 }
 
+/** @returns the topics that have dead letters of its jobs. */
 async function exportPartition(
   { client, write }: ExportContext,
   topic: string,
   queue: string,
   partition: number,
-): Promise<void> {
+): Promise<ReadonlySet<string>> {
+  const letterTopics = new Set<string>();
   const dispatched: (readonly OffsetSpan[])[] = [];
   let firstOpen = Number.POSITIVE_INFINITY;
   let held: readonly ExportedJob[] = [];
@@ -73,6 +84,7 @@ async function exportPartition(
   do {
     page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next });
     dispatched.push(page.dispatched);
+    for (const { letter } of page.jobs) if (letter?.topic !== undefined) letterTopics.add(letter.topic);
     firstOpen = Math.min(firstOpen, page.firstOpen);
     const jobs = [...held, ...page.jobs];
     // The last span may continue on the next page.
@@ -82,6 +94,7 @@ async function exportPartition(
   const { originalPartitions, unscannedBelow } = page;
   const exact = { dispatched: dispatched.flat(), originalPartitions, unscannedBelow };
   await write([partitionItem(topic, { queue, partition, firstOpen, exact })]);
+  return letterTopics;
 }
 
 async function exportSummary({ client, write }: ExportContext, info: QueueInfo): Promise<void> {

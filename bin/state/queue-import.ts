@@ -103,7 +103,7 @@ async function importJobs(
 ): Promise<void> {
   const { admin } = context.client;
   const condition = context.conditions.get(topic);
-  const { name: queue, deadLetters, paused = false, expiresAfterMs } = exported.settings;
+  const { name: queue, paused = false, expiresAfterMs } = exported.settings;
   const { partitions, unlinked } = await linkDeadLetters(context, info, exported, removesSettled);
   await concurrently(partitions, async ({ partition, jobs, dispatched, unscannedBelow }) => {
     const fields = { topic, queue, partition, ifCopy: condition };
@@ -119,10 +119,11 @@ async function importJobs(
     }
   });
   await admin.run('setQueue', { topic, queue, paused, expiresAfterMs, ifCopy: condition });
-  if (unlinked === 0) return;
-  const what = `queue ${queue} lacks ${countOf(unlinked, 'dead or redriven job')} without topic ${deadLetters}`;
-  const remedy = 'Once that topic is restored, a redrive finds all its letters, including those that were handled.';
-  context.warn(`${topic}: ${what}. ${remedy}`);
+  for (const [letters, count] of unlinked) {
+    const what = `queue ${queue} lacks ${countOf(count, 'dead or redriven job')} without topic ${letters}`;
+    const remedy = 'Once that topic is restored, a redrive finds all its letters, including those that were handled.';
+    context.warn(`${topic}: ${what}.${letters === exported.settings.deadLetters ? ` ${remedy}` : ''}`);
+  }
 }
 
 /** A queue that starts from a summary takes every dead letter for a dead job. This drops those that were handled. */

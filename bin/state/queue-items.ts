@@ -1,6 +1,7 @@
 /**
  * The items of work queues. A queue has one for its settings, one for each partition, and one for the open and dead
- * jobs in each span of offsets, so that a mirror rewrites only what has changed.
+ * jobs in each span of offsets, so that a mirror rewrites only what has changed. If its `deadLetters` was changed, it
+ * also has one for each other topic with letters of its jobs.
  *
  * A partition's item says which records were dispatched, and a dispatched record that is in no span counts as settled.
  * So the spans are written first: an old partition item with new spans repeats jobs, but never skips one.
@@ -29,6 +30,15 @@ interface SettingsValue {
   readonly letters?: readonly Timeline[] | undefined;
 }
 
+interface LettersValue {
+  readonly kind: 'letters';
+  readonly queue: string;
+  /** A topic that may have dead letters of the queue, and whose history the item of its settings lacks. */
+  readonly deadLetters: string;
+  /** The history of that topic. It is absent if the caller could not see the topic. */
+  readonly letters: readonly Timeline[] | undefined;
+}
+
 export interface PartitionValue {
   readonly kind: 'partition';
   readonly queue: string;
@@ -48,10 +58,13 @@ interface SpanValue {
   readonly jobs: readonly ExportedJob[];
 }
 
-export type QueueValue = SettingsValue | PartitionValue | SpanValue | { readonly kind: 'settled' };
+export type QueueValue = SettingsValue | LettersValue | PartitionValue | SpanValue | { readonly kind: 'settled' };
 
 /** A queue as its items describe it. */
-export interface ExportedQueue extends Omit<SettingsValue, 'kind'> {
+export interface ExportedQueue {
+  readonly settings: QueueSettings;
+  /** The history of each topic that may have dead letters of the queue, if it is known. */
+  readonly letters: ReadonlyMap<string, readonly Timeline[] | undefined>;
   /** The partitions by number. One that could not be exported is absent. */
   readonly partitions: ReadonlyMap<number, PartitionValue & { readonly jobs: readonly ExportedJob[] }>;
 }
@@ -63,6 +76,11 @@ export function settingsItem(topic: string, value: Omit<SettingsValue, 'kind'>):
     key: encodeURIComponent(value.settings.name),
     value: { kind: 'settings', ...value },
   };
+}
+
+export function lettersItem(topic: string, value: Omit<LettersValue, 'kind'>): StateItem<QueueValue> {
+  const key = `${encodeURIComponent(value.queue)}/letters/${encodeURIComponent(value.deadLetters)}`;
+  return { feature: QUEUES, topic, key, value: { kind: 'letters', ...value } };
 }
 
 export function partitionItem(topic: string, value: Omit<PartitionValue, 'kind'>): StateItem<QueueValue> {
@@ -115,14 +133,20 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
     values.filter((value) => value.kind === 'partition'),
     ({ queue }) => queue,
   );
+  const others = values.filter((value) => value.kind === 'letters');
   const queues = values.filter((value) => value.kind === 'settings');
   return queues
     .sort((a, b) => (a.settings.name < b.settings.name ? -1 : 1))
-    .map(({ settings, letters }) => {
+    .map(({ settings, letters: history }) => {
       const rows = (partitions.get(settings.name) ?? []).map((value) => {
         const jobs = (spans.get(`${value.queue} ${value.partition}`) ?? []).flatMap((span) => span.jobs);
         return [value.partition, { ...value, jobs }] as const;
       });
+      const letters = new Map(
+        others.filter(({ queue }) => queue === settings.name).map((other) => [other.deadLetters, other.letters]),
+      );
+      if (settings.deadLetters !== false)
+        letters.set(settings.deadLetters, history ?? letters.get(settings.deadLetters));
       return { settings, letters, partitions: new Map(rows) };
     });
 }
@@ -137,7 +161,8 @@ export function isSpan({ feature, value }: StateItem): boolean {
 
 export function deadLetterTopicsOf({ feature, value }: StateItem): readonly string[] {
   const given = feature === QUEUES ? (value as QueueValue) : undefined;
-  const deadLetters = given?.kind === 'settings' && given.settings.deadLetters;
+  const deadLetters =
+    given?.kind === 'letters' ? given.deadLetters : given?.kind === 'settings' && given.settings.deadLetters;
   return deadLetters === false || deadLetters === HIDDEN_TOPIC ? [] : [deadLetters];
 }
 

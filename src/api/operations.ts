@@ -187,18 +187,23 @@ function withDeadLetterTopic(fields: Pick<FieldsOf<'createQueue'>, 'topic' | 'de
 
 /**
  * Imported jobs move records: a rejected job sends its record to the dead-letter topic, and a job can name any letter
- * of that topic, which other topics may share, for its worker to get. So the caller must be allowed to read them.
+ * of any topic for its worker to get. So the caller must be allowed to read them.
  */
 function expectMayImport(fields: FieldsOf<'importJobs'>, deadLetters: string | false, caller: Permissions): void {
-  const jobs: readonly { readonly letter?: unknown }[] = fields.jobs ?? [];
+  const jobs: readonly { readonly letter?: { readonly topic?: unknown } | null }[] = fields.jobs ?? [];
   if (jobs.length > 0) caller.expect('read', namedResources(fields));
   const { rights } = caller.principal;
-  if (deadLetters === false || rights.admin === true) return;
-  // The errors name no topic, because the caller may not know it.
-  const topic = `the dead-letter topic of queue "${fields.queue}"`;
-  if (!isCovered(rights.manage, deadLetters)) throw caller.deny('manage', topic);
-  const namesLetter = jobs.some(({ letter }) => letter !== undefined && letter !== null);
-  if (namesLetter && !isCovered(rights.read, deadLetters)) throw caller.deny('read', topic);
+  if (rights.admin === true) return;
+  const expect = (permission: 'manage' | 'read', topic: unknown): void => {
+    if (typeof topic !== 'string' || isCovered(rights[permission], topic)) return;
+    // The error names no topic, because the caller may not know it.
+    throw caller.deny(permission, `the dead-letter topic of queue "${fields.queue}"`);
+  };
+  expect('manage', deadLetters);
+  for (const topic of new Set(jobs.map(({ letter }) => letter && (letter.topic ?? deadLetters)))) {
+    expect('manage', topic);
+    expect('read', topic);
+  }
 }
 
 function base64BytesIn(rows: readonly { readonly batch?: unknown }[]): number {

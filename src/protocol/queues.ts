@@ -155,13 +155,20 @@ export interface ExportedJob {
   /** If it is absent, an import takes it from the dead letter. */
   readonly keyHash?: number | undefined;
   /** The job's dead letter. A redriven job runs from it once retention has removed the record. */
-  readonly letter?: { readonly partition: number; readonly offset: number } | undefined;
+  readonly letter?: ExportedLetter | undefined;
   readonly error?: string | undefined;
   readonly worker?: string | undefined;
   /** The names of the answers that the job waits for. */
   readonly awaits?: readonly string[] | undefined;
   /** The latest failed attempts. Only the first jobs of a partition have them. */
   readonly attempts?: readonly FailedAttempt[] | undefined;
+}
+
+interface ExportedLetter {
+  /** A letter stays in its topic when the queue's `deadLetters` changes. An import defaults to that setting. */
+  readonly topic?: string | undefined;
+  readonly partition: number;
+  readonly offset: number;
 }
 
 /** One page of the state of a queue in one partition. */

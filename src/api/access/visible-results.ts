@@ -15,7 +15,7 @@ import {
   type TopicInfo,
 } from '../../protocol/index.ts';
 
-type QueueOperation = 'createQueue' | 'setQueue' | 'listQueues' | 'describeQueue' | 'getJob';
+type QueueOperation = 'createQueue' | 'setQueue' | 'listQueues' | 'describeQueue' | 'getJob' | 'exportJobs';
 
 export const VISIBLE: {
   readonly [Name in OperationsWith<'find' | 'listed' | 'inspect'> | QueueOperation]: (
@@ -41,6 +41,14 @@ export const VISIBLE: {
     if (admin === true || isCovered(read, stepsTopicOf(topic)) || !job.steps?.length) return job;
     return { ...job, steps: job.steps.map(({ result: _, isCut: _isCut, ...step }) => step), areResultsHidden: true };
   },
+  exportJobs: (page, rights, { topic }) => ({
+    ...page,
+    jobs: page.jobs.map((job) =>
+      isHidden({ topic, deadLetters: job.letter?.topic ?? false }, rights)
+        ? { ...job, letter: { ...job.letter!, topic: HIDDEN_TOPIC } }
+        : job,
+    ),
+  }),
   listPrepared: (result, rights) => ({
     ...result,
     prepared: result.prepared.filter(({ outbox }) => maySeeAll(rights) || isCovered(rights.names, outbox)),

@@ -12,6 +12,7 @@ import {
   objectOf,
   REASON_CHARS_MAX,
   TIME_MS_MAX,
+  topicNameProblem,
 } from '../../protocol/index.ts';
 import { checkedAttempts, withAttempts } from './attempts/index.ts';
 import type { PartitionExportedJob } from './calls.ts';
@@ -26,16 +27,18 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
   const { routes, host, env, ask } = context;
   const { queue, from = 0 } = fields;
   const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
-  const { deadLetters, partitions, originalPartitions = partitions } = expectQueue(topic, queue);
+  const { partitions, originalPartitions = partitions } = expectQueue(topic, queue);
   // The level is not raised, because a backup must not prevent a downgrade.
   expectRunningSupport(context, IMPORT_LEVEL);
   const { groupId } = partition;
   const call = { groupId, queue, exportFrom: from };
   const { head } = await ask(groupId, 'export-jobs', call, env.clock.monotonicMs() + REQUEST_MS);
-  const letters = (deadLetters !== false && host.catalog.topic(deadLetters)?.partitions) || [];
   const jobs = head.page.jobs.map(({ copy, ...job }) => {
-    const placed = copy && letters.find((other) => other.groupId === copy.group);
-    return { ...job, letter: placed && { partition: placed.partition, offset: copy.offset } };
+    if (copy === undefined || host.catalog.isDeleted(copy.group)) return { ...job, letter: undefined };
+    const letters = host.catalog.topicOfGroup(copy.group);
+    if (letters === undefined) throw new LogError('NOT_YET', 'The catalog of this node lacks the dead-letter topic.');
+    const placed = letters.partitions.find((other) => other.groupId === copy.group)!;
+    return { ...job, letter: { topic: letters.name, partition: placed.partition, offset: copy.offset } };
   });
   const source = { topic, queue, partition: partition.partition };
   return { ...head.page, jobs: from === 0 ? await withAttempts(context, source, jobs) : jobs, originalPartitions };
@@ -51,9 +54,13 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     throw new LogError('INVALID', what, { details: { topic: topic.name } });
   }
   const letterAt = (given: unknown): DeadLetterRef => {
-    if (deadLetters === false) throw new LogError('INVALID', `Queue "${queue}" has no dead letters.`);
-    const letter = objectOf(given, ['partition', 'offset'], 'letter');
-    const route = routes.partition({ name: deadLetters }, integerOf(letter.partition, 'letter.partition', 0));
+    const letter = objectOf(given, ['topic', 'partition', 'offset'], 'letter');
+    const name = letter.topic ?? deadLetters;
+    if (name === false) throw new LogError('INVALID', `Queue "${queue}" has no dead letters.`);
+    if (typeof name !== 'string' || topicNameProblem(name) !== undefined) {
+      throw new LogError('INVALID', 'letter.topic must be the name of a topic that is not internal.');
+    }
+    const route = routes.partition({ name }, integerOf(letter.partition, 'letter.partition', 0));
     return { group: route.partition.groupId, offset: integerOf(letter.offset, 'letter.offset', 0) };
   };
   const jobs: PartitionExportedJob[] = [];

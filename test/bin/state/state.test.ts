@@ -13,7 +13,14 @@ import {
   scheduleItem,
 } from '../../../bin/state/index.ts';
 import { type Client, Reject, utf8 } from '../../../src/client/index.ts';
-import { type ErrorCode, historyOf, LogError, type Rights, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
+import {
+  type ErrorCode,
+  HIDDEN_TOPIC,
+  historyOf,
+  LogError,
+  type Rights,
+  SCHEDULES_TOPIC,
+} from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from '../backup/support/scene.ts';
 
@@ -314,5 +321,23 @@ describe('importJobs shows no record to a caller that may not read it', () => {
     const imported = importJob({ ...JOB, state: 'open', letter: { partition: 0, offset: 0 } });
     await expect(imported).rejects.toThrow('`read` on the dead-letter topic');
     await importJob({ ...JOB, state: 'open', letter: null });
+    const importFrom = (topic: unknown) =>
+      importJob({ ...JOB, state: 'open', letter: { topic, partition: 0, offset: 0 } });
+    for (const topic of ['orders', 'orders.dead', 'unknown', '.later']) {
+      await expect(importFrom(topic)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    }
+    await expect(importFrom(['orders'])).rejects.toMatchObject({ code: 'INVALID' });
+  });
+
+  test('and exportJobs names no hidden topic', async () => {
+    await using scene = await Scene.start();
+    const { source } = scene;
+    await createJobs(source, ['a']);
+    const queue = { topic: 'orders', queue: 'mails' };
+    await source.admin.run('setQueue', { ...queue, deadLetters: 'secret' });
+    await work(source, 1, (job) => job.reject('down'));
+    const { admin } = await clientWith(scene, { work: ['orders'] });
+    const { jobs } = await admin.run('exportJobs', { ...queue, partition: 0 });
+    expect(jobs).toMatchObject([{ letter: { topic: HIDDEN_TOPIC } }]);
   });
 });
