@@ -9,7 +9,7 @@
  *                20       body
  *   state   JSON: items of bin/state, which are the groups, queues, delayed records and schedules
  *   plan    JSON: cluster, time, and for each topic its settings, its history and the offsets to save. Only state
- *           blocks precede it
+ *           blocks precede the first plan
  *   batches u32 topic (index in the plan), u32 partition, u64 first offset, u64 next offset, record batches as stored
  *           (docs/protocol.md)
  *   later   JSON: delayed records of a topic, in version 4 only
@@ -19,6 +19,7 @@
  * entirely before or after the offsets of the partition in earlier blocks. Version 3 adds topics with streams, from
  * which the records of deleted streams are missing in the same way. Version 4 adds delayed records.
  * Version 5 adds histories and state blocks, which replace the groups and queues in the plan and the later blocks.
+ * It also adds revisions: a later plan replaces the earlier one, whose topics and partitions keep their indexes.
  */
 import type { LaterInfo, QueueSettings, Timeline } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
@@ -77,14 +78,14 @@ export interface SavedTopic extends TopicState {
   /** Where the streams of each partition begin, if the topic was switched to them. */
   readonly streamsFrom?: readonly number[];
   /** The history of a topic that was copied, promoted or restored. Absent for an ordinary topic. */
-  readonly timelines?: readonly Timeline[];
+  readonly timelines?: readonly Timeline[] | undefined;
   /** Version 4 only: the topic has later blocks. */
   readonly hasLater?: true;
   /** Set if retention also removes the records that all queues have settled. */
   readonly removesSettled?: true;
   /**
-   * The offsets when the backup began. The range [earliest, tail) is saved. If `tail` is TAIL_UNKNOWN, the tail is read
-   * when the partition is saved.
+   * The offsets when the topic was planned. The range [earliest, tail) is saved. If `tail` is TAIL_UNKNOWN, the tail
+   * is read when the partition is saved.
    */
   readonly partitions: readonly { readonly earliest: number; readonly tail: number }[];
 }
@@ -101,6 +102,10 @@ export interface BackupPlan {
   readonly lacking?: readonly string[];
   /** The schedules were selected, even if there are none. */
   readonly hasSchedules?: true;
+  /** No topics were selected by name. Versions before 0.4.0 do not set this field. */
+  readonly hasAllTopics?: true;
+  /** The number of plans that precede this one in the file, if any. */
+  readonly revision?: number;
   readonly topics: readonly SavedTopic[];
 }
 
@@ -163,8 +168,8 @@ export function mayHaveGaps({ compaction, streams }: Pick<SavedTopic, 'compactio
 }
 
 /** The lowest version that can hold a plan. */
-export function versionOf({ topics }: BackupPlan): number {
-  if (topics.some(({ timelines }) => timelines !== undefined)) return STATE_VERSION;
+export function versionOf({ topics, revision }: BackupPlan): number {
+  if (revision !== undefined || topics.some(({ timelines }) => timelines !== undefined)) return STATE_VERSION;
   if (topics.some(({ streams }) => streams === true)) return 3;
   return topics.some(mayHaveGaps) ? 2 : 1;
 }

@@ -17,22 +17,14 @@ export class BatchLoader {
   async load(batch: Uint8Array): Promise<void> {
     const { baseOffset, recordCount } = readBatchHeader(batch);
     this.#pendingBytes += batch.length;
-    this.#pending.push(
-      this.#appender.append(batch, recordCount).then((offset) => {
-        if (offset === baseOffset) return;
-        throw new LogError('INTERNAL', `A batch of offset ${baseOffset} was appended at ${offset}.`);
-      }),
-    );
+    const appended = this.#appender.append(batch, recordCount).then((offset) => {
+      if (offset === baseOffset) return;
+      throw new LogError('INTERNAL', `A batch of offset ${baseOffset} was appended at ${offset}.`);
+    });
+    // settled() reports a failure. Until it is called, the rejection must not count as unhandled.
+    appended.catch(() => undefined);
+    this.#pending.push(appended);
     if (this.#pendingBytes > PENDING_BYTES_MAX) await this.settled();
-  }
-
-  /** @throws the error of the first append that failed. */
-  async finish(): Promise<void> {
-    try {
-      await this.settled();
-    } finally {
-      this.close();
-    }
   }
 
   /** Resolves once all batches are acknowledged. @throws the error of the first append that failed. */

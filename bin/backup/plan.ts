@@ -1,10 +1,11 @@
 /**
  * The first part of a backup: the state of the features, and then the plan with the tails. In this order, a job that is
- * settled or a delayed record that is delivered meanwhile is repeated after a restore, and nothing is skipped.
+ * settled or a delayed record that is delivered meanwhile is repeated after a restore, and nothing is skipped. The plan
+ * is revised when the backup has to reach beyond those tails.
  */
 import type { Env } from '../../src/base/env.ts';
 import type { Client, Tail, TailOptions, TopicInfo } from '../../src/client/index.ts';
-import { historyOf, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { historyOf, isSameTimeline, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { groupDigits } from '../cli/render.ts';
 import { concurrently } from '../state/concurrently.ts';
 import { exportState, type Gap, type StateItem } from '../state/index.ts';
@@ -23,6 +24,10 @@ export interface Saving {
   readonly writer: BackupWriter;
   readonly withoutMajority: boolean;
   readonly report: Report;
+}
+
+interface TopicToPlan extends Pick<SavedTopic, 'name' | 'id'> {
+  readonly partitions: { readonly length: number };
 }
 
 /** Time limit of a request for the tail of a partition. */
@@ -48,8 +53,7 @@ export async function writePlan(
   const isLacking = (name: string): boolean => !withoutMajority && gaps.some(({ topic = name }) => topic === name);
   const planned = new Map<string, SavedTopic | undefined>();
   await concurrently(before, async (topic) => {
-    const plan = planTopic(saving, clusterId, topic, isLacking(topic.name));
-    planned.set(topic.name, await plan.catch(ignoring('TOPIC_NOT_FOUND')));
+    planned.set(topic.name, await planTopic(saving, clusterId, topic));
   });
   const topics = before.flatMap(({ name }) => {
     if (planned.get(name) === undefined) report.warn(deletedWarning(name));
@@ -57,8 +61,42 @@ export async function writePlan(
   });
   const lacking = names.filter(isLacking);
   const state = { ...(hasSchedules && { hasSchedules }), ...(lacking.length > 0 && { lacking }) };
-  await writer.write({ kind: 'plan', plan: { clusterId, takenAtMs, ...state, topics } });
+  const scope = selected.length === 0 && { hasAllTopics: true as const };
+  await writer.write({ kind: 'plan', plan: { clusterId, takenAtMs, ...scope, ...state, topics } });
   return gaps;
+}
+
+/** Plans these topics with their present settings and tails. Those that the plan lacks are added to it. */
+export async function revisePlan(saving: Saving, wanted: readonly TopicToPlan[]): Promise<void> {
+  if (wanted.length === 0) return;
+  const { clusterId, revision = 0, ...plan } = saving.writer.plan;
+  const topics = new Map(plan.topics.map((topic) => [topic.name, topic]));
+  await concurrently(wanted, async (topic) => {
+    const before = topics.get(topic.name);
+    const now = await planTopic(saving, clusterId, before ?? topic);
+    if (before !== undefined) topics.set(topic.name, revisedTopic(before, now));
+    else if (now !== undefined) topics.set(topic.name, now);
+  });
+  const revised = { ...plan, clusterId, revision: revision + 1, topics: [...topics.values()] };
+  await saving.writer.write({ kind: 'plan', plan: revised });
+}
+
+/** @param now Undefined if the topic is gone. That is noticed when its unknown tails are read. */
+function revisedTopic(before: SavedTopic, now: SavedTopic | undefined): SavedTopic {
+  if (now === undefined) return { ...before, partitions: before.partitions.map(() => UNKNOWN) };
+  // Saved records stay although the source has trimmed them since, unless they might be in no stream.
+  const partitions = now.partitions.map((range, at) => {
+    const { earliest, tail } = before.partitions[at] ?? UNKNOWN;
+    return tail === TAIL_UNKNOWN || now.streams !== before.streams ? range : { ...range, earliest };
+  });
+  return { ...before, ...now, timelines: now.timelines, partitions };
+}
+
+/** Whether a topic has got partitions, streams or a timeline since it was planned. */
+export function isOutdated(planned: SavedTopic, now: TopicInfo, clusterId: string): boolean {
+  if (now.id !== planned.id) return false;
+  if (now.partitions.length > planned.partitions.length || (now.streams === true && !planned.streams)) return true;
+  return !isSameTimeline(historyOf(planned, clusterId).at(-1)!, historyOf(now, clusterId).at(-1)!);
 }
 
 async function describeAll(lookups: Lookups, selected: readonly string[]): Promise<readonly TopicInfo[]> {
@@ -91,25 +129,22 @@ export async function writeState(
   return gaps.filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND');
 }
 
-/**
- * @param isLacking The topic's state will be exported again, and the tails must be read after that.
- * @returns undefined if the topic was recreated.
- */
+/** @returns undefined if the topic was deleted or recreated. */
 async function planTopic(
   saving: Saving,
   clusterId: string,
-  { name, id, partitions: known }: TopicInfo,
-  isLacking: boolean,
+  { name, id, partitions: known }: TopicToPlan,
 ): Promise<SavedTopic | undefined> {
   const partitions: PlannedRange[] = [];
   let info: TopicInfo | undefined;
-  // A delayed record may have gone to a partition that was added meanwhile.
+  // If partitions were added meanwhile, all tails are read again, so that no record is saved without the earlier ones
+  // of its key.
   for (let { length } = known; partitions.length < length; length = info.partitions.length) {
-    const added = Array.from({ length: length - partitions.length }, (_, at) => partitions.length + at);
-    partitions.push(...(await Promise.all(added.map((at) => (isLacking ? UNKNOWN : rangeOf(saving, name, at))))));
+    const ranges = await Promise.all(Array.from({ length }, (_, at) => rangeOf(saving, name, at)));
+    partitions.splice(0, length, ...ranges);
     // If the topic is being switched to streams, no record before these tails closes or deletes a stream.
-    info = await saving.lookups.run('describeTopic', { topic: name });
-    if (info.id !== id) return undefined;
+    info = await saving.lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
+    if (info?.id !== id) return undefined;
   }
   const timelines = historyOf(info!, clusterId);
   const isOrdinary = timelines.length === 1 && timelines[0]!.clusterId === clusterId && timelines[0]!.number === id;
@@ -117,14 +152,15 @@ async function planTopic(
 }
 
 /** The placeholder for a range that is read only when the partition's records are saved. */
-export const UNKNOWN: PlannedRange = { earliest: 0, tail: TAIL_UNKNOWN };
+const UNKNOWN: PlannedRange = { earliest: 0, tail: TAIL_UNKNOWN };
 
 async function rangeOf(saving: Saving, topic: string, partition: number): Promise<PlannedRange> {
   try {
     const { earliest, offset: tail } = await tailOf(saving, topic, partition);
     return { earliest, tail };
   } catch (error) {
-    if (!isPartitionError(error)) throw error;
+    // The caller notices that a topic was deleted, or recreated with fewer partitions.
+    if (!isPartitionError(error) && !isRefusal(error, 'TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND')) throw error;
     return UNKNOWN;
   }
 }

@@ -16,6 +16,7 @@ import {
   FILE_HEADER_BYTES,
   fileHeaderProblem,
   mayHaveGaps,
+  type SavedTopic,
 } from './format.ts';
 
 /** The file is not a backup, is damaged, or is incomplete. */
@@ -161,24 +162,36 @@ export class BackupCheck {
       for (const topic of block.state.restarts ?? []) this.#stateStarts.set(topic, number);
       return;
     }
-    if ((block.kind === 'plan') !== (this.plan === undefined)) {
-      throw this.#error(
-        position,
-        this.plan === undefined ? 'the plan block is missing' : 'there is a second plan block',
-      );
-    }
-    if (block.kind === 'plan') this.plan = block.plan;
+    if (block.kind === 'plan') this.#setPlan(block.plan, position);
+    else if (this.plan === undefined) throw this.#error(position, 'the plan block is missing');
     else if (block.kind === 'batches') this.#addBatches(block.batches, { position, number });
     else if (block.kind === 'later') {
       const { topic, isLast } = block.later;
       const locations = [...this.laterOf(topic).locations, { position, number }];
       this.#later.set(topic, { locations, isWhole: isLast });
     } else if (block.kind === 'end') {
-      const plan = this.plan!;
+      const { plan } = this;
       const { end } = block;
       this.#checkEnd(plan, end, position);
       this.end = end;
       this.plan = { ...plan, topics: plan.topics.map((topic, at) => ({ ...topic, ...end.state?.[at] })) };
+    }
+  }
+
+  #setPlan(plan: BackupPlan, position: number): void {
+    const { revision = 0, topics = [] } = this.plan ?? { revision: -1 };
+    const isKept = ({ id, partitions }: SavedTopic, at: number): boolean =>
+      plan.topics[at]?.id === id && plan.topics[at].partitions.length >= partitions.length;
+    if ((plan.revision ?? 0) !== revision + 1 || !topics.every(isKept)) {
+      throw this.#error(position, 'there is a second plan block that is not a revision of the first');
+    }
+    this.plan = plan;
+    for (const [at, topic] of plan.topics.entries()) {
+      // The gaps of a topic that was switched to streams come from erasing, and the records before them still count.
+      for (const partition of mayHaveGaps(topic) ? topic.partitions.keys() : []) {
+        const progress = this.progressOf(at, partition);
+        if (progress !== undefined) this.#progress.set(`${at}/${partition}`, { ...progress, gapEnd: 0 });
+      }
     }
   }
 

@@ -5,9 +5,8 @@ import { crc32c } from '../../storage/index.ts';
 import { CopyWriter } from './copy-writer.ts';
 import { erasedRecords, fillGaps, tombstones } from './fill-gaps.ts';
 import { mayHaveGaps, type SavedPartition, type SavedTopic } from './format.ts';
-import { BatchLoader } from './loader.ts';
 import type { BackupFile, WholeBackup } from './reader.ts';
-import { isTrimmed, readFrom } from './save-partition.ts';
+import { isTrimmed, nextOffsetOf, readFrom } from './save-partition.ts';
 
 /** Position of the leader epoch in a batch: the only field that differs after a restore. */
 const LEADER_EPOCH_AT = 12;
@@ -57,18 +56,12 @@ export async function load(client: Client, restored: RestoredPartition): Promise
   if (firstOffset === saved.tail) return;
   const asMirror = mirrorEpoch === undefined ? {} : { mirrorEpoch };
   const appender = await client.topic(topic.name).batchAppender(partition, asMirror);
-  if (mirrorEpoch === undefined) {
-    const loader = new BatchLoader(appender);
-    for await (const batch of batches()) await loader.load(batch);
-    await loader.finish();
-  } else {
-    const writer = new CopyWriter(appender, firstOffset);
-    try {
-      for await (const batch of batches()) await writer.write(batch);
-      await writer.settled();
-    } finally {
-      writer.close();
-    }
+  const writer = new CopyWriter(appender, firstOffset);
+  try {
+    for await (const batch of batches()) await writer.write(batch);
+    await writer.settled();
+  } finally {
+    writer.close();
   }
   if (saved.earliest > firstOffset) await client.admin.trim(topic.name, saved.earliest, partition, asMirror);
 }
@@ -114,11 +107,6 @@ function withRecordsOf(compacted: Uint8Array, batch: Uint8Array): Uint8Array {
 function isSameBatch(a: Uint8Array, b: Uint8Array): boolean {
   const same = (from: number, to?: number): boolean => Buffer.compare(a.subarray(from, to), b.subarray(from, to)) === 0;
   return same(0, LEADER_EPOCH_AT) && same(LEADER_EPOCH_END);
-}
-
-function nextOffsetOf(batch: Uint8Array): number {
-  const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
-  return baseOffset + lastOffsetDelta + 1;
 }
 
 function difference({ topic, partition }: RestoredPartition, what: string): LogError {

@@ -124,10 +124,18 @@ async function createTopic(restoring: Restoring, at: number): Promise<readonly R
   const { client, backup, file, nodes } = restoring;
   const { clusterId, topics } = backup.plan;
   const topic = topics[at]!;
+  // Streams may have been enabled after a saved tail. A marker below that offset would not close or delete its stream.
+  const streamsFrom = topic.streamsFrom?.map((from, partition) =>
+    Math.min(from, backup.end.topics[at]![partition]!.tail),
+  );
   const create = async (mirrorEpoch: number | undefined): Promise<readonly RestoredPartition[]> => {
     const partitions = partitionsOf(file, backup, at, mirrorEpoch);
     const firstOffsets = partitions.map(({ firstOffset }) => firstOffset);
-    const spec = specOf(topic, firstOffsets, restoring.replicas ?? Math.min(topic.replicas, nodes));
+    const spec = specOf(
+      { ...topic, ...(streamsFrom && { streamsFrom }) },
+      firstOffsets,
+      restoring.replicas ?? Math.min(topic.replicas, nodes),
+    );
     const mirror = { source: 'a backup that is being restored', clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
     const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
     await client.admin.createTopic({ ...spec, ...copy });

@@ -13,6 +13,7 @@ import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import {
   type BatchRead,
   isTrimmed,
+  nextOffsetOf,
   type PlannedRange,
   READ_BYTES,
   readFrom,
@@ -47,7 +48,7 @@ export async function saveCompacted(
     if (hasGaps(read, from)) saveUpTo = Math.max(saveUpTo, read.tail);
     const found = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < below);
     if (found.length === 0) return undefined;
-    const [firstOffset, nextOffset] = [readBatchHeader(found[0]!).baseOffset, endOf(found.at(-1)!)];
+    const [firstOffset, nextOffset] = [readBatchHeader(found[0]!).baseOffset, nextOffsetOf(found.at(-1)!)];
     const batches = Buffer.concat(found);
     await writer.write({ kind: 'batches', batches: { topic, partition, firstOffset, nextOffset, batches } });
     return firstOffset;
@@ -70,7 +71,7 @@ export async function saveCompacted(
   }
 
   let hasNewGaps = false;
-  let offset = Math.max(tail, progress?.nextOffset ?? 0);
+  let offset = progress?.nextOffset ?? tail;
   while (offset < saveUpTo) {
     const read = await readFrom(source, partition, offset, planned.id);
     if (isTrimmed(read)) {
@@ -93,17 +94,12 @@ export async function saveCompacted(
   return { saved: { earliest, tail: end, bytes, records: earliest < end ? records : 0 }, damage, hasNewGaps };
 }
 
-function endOf(batch: Uint8Array): number {
-  const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
-  return baseOffset + lastOffsetDelta + 1;
-}
-
 function hasGaps({ batches, nextOffset }: BatchRead, from: number): boolean {
   let next = from;
   for (const { bytes } of batches) {
     const { baseOffset, recordCount, lastOffsetDelta } = readBatchHeader(bytes);
     if (baseOffset > next || recordCount <= lastOffsetDelta) return true;
-    next = endOf(bytes);
+    next = nextOffsetOf(bytes);
   }
   return next < nextOffset;
 }

@@ -29,7 +29,7 @@ export async function savePartition(
   writer: BackupWriter,
   topic: number,
   partition: number,
-  { earliest: plannedEarliest, tail }: PlannedRange,
+  { earliest: plannedEarliest, tail: plannedTail }: PlannedRange,
 ): Promise<SavedPart> {
   const planned = writer.plan.topics[topic]!;
   const source = client.topic(planned.name);
@@ -37,6 +37,8 @@ export async function savePartition(
   // Retention may have deleted records during an earlier run as well.
   let earliest = Math.max(plannedEarliest, firstOffset, gapEnd);
   let offset = nextOffset ?? plannedEarliest;
+  // A revised tail that was read from a lagging replica may be below what is already saved.
+  const tail = Math.max(plannedTail, offset);
   let damage: LogError | undefined;
   while (offset < tail) {
     const read = await readFrom(source, partition, offset, planned.id);
@@ -54,16 +56,23 @@ export async function savePartition(
     const baseOffset = first === undefined ? read.nextOffset : readBatchHeader(first.bytes).baseOffset;
     if (baseOffset > offset) {
       // A copy skips the records that the retention of its source had deleted, and trims up to there afterward.
+      // If the gap comes from an erased stream instead, the topic is planned again.
       earliest = Math.min(baseOffset, tail);
       offset = baseOffset;
       continue;
     }
-    const batches = Buffer.concat(read.batches.map((batch) => batch.bytes));
+    // A block has no gaps, so a gap within this read is left to the next one.
+    const found: Uint8Array[] = [];
+    offset = baseOffset;
+    for (const { bytes } of read.batches) {
+      if (readBatchHeader(bytes).baseOffset > offset) break;
+      found.push(bytes);
+      offset = nextOffsetOf(bytes);
+    }
     await writer.write({
       kind: 'batches',
-      batches: { topic, partition, firstOffset: baseOffset, nextOffset: read.nextOffset, batches },
+      batches: { topic, partition, firstOffset: baseOffset, nextOffset: offset, batches: Buffer.concat(found) },
     });
-    offset = read.nextOffset;
   }
   const progress = writer.check.progressOf(topic, partition);
   const bytes = progress?.bytes ?? 0;
@@ -80,6 +89,11 @@ export function savedSoFar({ check }: BackupWriter, topic: number, partition: nu
   const { firstOffset, gapEnd, nextOffset, bytes, records } = progress;
   const isSparse = mayHaveGaps(check.plan!.topics[topic]!);
   return { earliest: Math.max(firstOffset, gapEnd), tail: nextOffset, bytes, ...(isSparse && { records }) };
+}
+
+export function nextOffsetOf(batch: Uint8Array): number {
+  const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
+  return baseOffset + lastOffsetDelta + 1;
 }
 
 export type BatchRead = Awaited<ReturnType<Topic<Uint8Array>['readBatches']>>;

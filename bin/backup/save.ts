@@ -2,30 +2,24 @@
  * Copies topics of a running cluster to one file: the state of their features, and the committed records of each
  * partition up to its tail at the start of the backup. The backup is not a snapshot of one point in time.
  *
- * A job that the state calls open may die and lose its record to retention before that is saved. So the dead letters
- * of such queues are saved up to their tails at the end, and the restore finds the job among them.
+ * Afterward, a topic is planned again and saved up to its new tails if its plan is outdated, or if it may have dead
+ * letters that the restore needs (new-dead-letters.ts). Each revision of the plan is a block of the file, and a resumed
+ * backup repeats these checks, so an interruption at any point loses nothing.
  *
  * If a majority of the nodes is lost, `withoutMajority` saves what the remaining nodes know to be committed. That may
  * be less than what was acknowledged, so the offsets are reported before any record is written.
  */
-import { LogError } from '../../src/protocol/index.ts';
+import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
-import { concurrently } from '../state/concurrently.ts';
-import { type Gap, summaryOfItems } from '../state/index.ts';
+import type { Gap } from '../state/index.ts';
 import { Lookups } from '../state/lookups.ts';
 import type { Files } from './files.ts';
-import {
-  type BackupEnd,
-  mayHaveGaps,
-  type SavedPartition,
-  type SavedQueue,
-  type SavedTopic,
-  TAIL_UNKNOWN,
-} from './format.ts';
+import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
+import { prepareNewDeadLetters } from './new-dead-letters.ts';
 import { omissionsOf } from './omissions.ts';
-import { deletedWarning, levelOf, type Saving, tailOf, UNKNOWN, writePlan, writeState } from './plan.ts';
-import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
+import { deletedWarning, isOutdated, levelOf, revisePlan, type Saving, tailOf, writePlan, writeState } from './plan.ts';
+import { isPartitionError, isRefusal } from './refusal.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
 import { type BackupSummary, readSummarizedItems, summaryOf } from './summary.ts';
@@ -40,7 +34,7 @@ export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer'> {
   readonly resume: boolean;
 }
 
-type SavingToFile = Saving & Pick<SaveOptions, 'files' | 'path'>;
+type SavingToFile = Saving & SaveOptions;
 
 /** A part of the cluster that was not saved, or not to its end. */
 type Missing = Pick<Gap, 'what' | 'error'>;
@@ -55,6 +49,7 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
   const lookups = new Lookups(client, withoutMajority);
   const saving = { ...options, lookups, writer };
   try {
+    if (resume) warnOfOtherTopics(saving);
     if (writer.check.end === undefined) {
       const gaps = resume ? await completeState(saving) : await writePlan(saving, clusterId, topics);
       await writer.write({ kind: 'end', end: await saveRecords(saving, gaps) });
@@ -63,9 +58,7 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
   } catch (error) {
     await writer.abandon();
     if (!writer.isBegun) await files.remove(partialOf(path));
-    else if (!(error instanceof UsageError)) {
-      report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
-    }
+    else report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
     throw error;
   }
   const { plan, check, bytes } = writer;
@@ -95,6 +88,20 @@ async function openWriter({ files, path, resume }: SaveOptions, clusterId: strin
   throw new UsageError(`${partial} belongs to cluster ${writer.plan.clusterId}, but the nodes belong to ${clusterId}`);
 }
 
+/** The topics of a backup are those of its first attempt, as in every release. */
+function warnOfOtherTopics({ topics, writer: { plan }, report }: SavingToFile): void {
+  if (topics.length === 0) return;
+  const planned = new Set(plan.topics.map(({ name }) => name));
+  if (plan.hasSchedules === true) planned.add(SCHEDULES_TOPIC);
+  const lacking = [...new Set(topics)].filter((name) => !planned.delete(name));
+  const differences = [
+    ...(lacking.length > 0 ? [`lacks ${lacking.join(', ')}`] : []),
+    ...(planned.size > 0 ? [`also contains ${[...planned].join(', ')}`] : []),
+  ];
+  if (differences.length === 0) return;
+  report.warn(`--resume keeps the topics of the first attempt, so the backup ${differences.join(' and ')}`);
+}
+
 /** Exports the state again that an earlier run could not read completely. */
 async function completeState(saving: Saving): Promise<readonly Gap[]> {
   const { writer, withoutMajority, report } = saving;
@@ -110,18 +117,9 @@ async function completeState(saving: Saving): Promise<readonly Gap[]> {
   }
   await writer.write({ kind: 'state', state: { restarts: lacking, items: [] } });
   const gaps = await writeState(saving, lacking);
-  for (const topic of plan.topics) if (lacking.includes(topic.name)) await expectPlannedPartitions(saving, topic);
+  // The new state may depend on records after the planned tails of any topic: dead letters, or the results of jobs.
+  await revisePlan(saving, plan.topics);
   return gaps;
-}
-
-/** A delayed record or dead letter that went to an added partition would be missing from the backup. */
-async function expectPlannedPartitions(saving: Saving, { name, id, partitions }: SavedTopic): Promise<void> {
-  const now = await saving.lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
-  if (now?.id !== id) return;
-  for (const { partition } of now.partitions.slice(partitions.length)) {
-    if ((await tailOf(saving, name, partition)).offset === 0) continue;
-    throw outdatedPlan(`topic ${name} has records in partitions that were added since the backup began`);
-  }
 }
 
 /** @throws LogError when a part could not be reached, after all others were saved. */
@@ -132,10 +130,8 @@ async function saveRecords(saving: SavingToFile, gaps: readonly Gap[]): Promise<
   for (const { what, error } of withoutMajority ? distinct : []) {
     report.warn(`${what} are not saved completely: ${error.message}`);
   }
+  const saved = await saveTopics(saving, missing);
   const planned = writer.plan.topics;
-  const saved: (SavedPartition[] | undefined)[] = [];
-  for (const [at, { partitions }] of planned.entries()) saved[at] = await saveTopic(saving, at, partitions, missing);
-  if (!withoutMajority && missing.length === 0) await saveNewDeadLetters(saving, saved, missing);
   const deleted = [...planned.keys()].filter((at) => saved[at] === undefined);
   for (const at of deleted) report.warn(deletedWarning(planned[at]!.name));
   const topics = planned.map(
@@ -149,64 +145,48 @@ async function saveRecords(saving: SavingToFile, gaps: readonly Gap[]): Promise<
   throw new LogError(code, `${text} ${message}`, { outcome: 'none', cause: first.error });
 }
 
-/** Saves the new dead letters of queues whose open jobs were trimmed, and updates `saved`. */
-async function saveNewDeadLetters(
+/** Saves topics and revises the plan until nothing is left to add. @returns the result of saveTopic() for each one. */
+async function saveTopics(
   saving: SavingToFile,
-  saved: (SavedPartition[] | undefined)[],
   missing: Missing[],
-): Promise<void> {
-  if (!saved.some((partitions) => partitions?.some(({ earliest }) => earliest > 0))) return;
-  const { files, path, writer } = saving;
-  const { plan, check, bytes } = writer;
-  // The queues come from the file, because the source may have deleted them since.
-  const items = await readSummarizedItems(partialOf(path), { plan, check, bytes, end: { topics: [] } }, files);
-  const neededBy = async (at: number): Promise<readonly (string | false)[]> => {
-    const [{ name }, partitions] = [plan.topics[at]!, saved[at] ?? []];
-    const queues = summaryOfItems(items.get(name) ?? [], partitions.length).queues.filter(({ firstOffsets }) =>
-      partitions.some(({ earliest }, partition) => earliest > firstOffsets[partition]!),
-    );
-    if (queues.length > 0) await expectSameDeadLetters(saving, name, queues);
-    return queues.map(({ deadLetters }) => deadLetters);
-  };
-  // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
-  let changed = [...plan.topics.keys()];
-  for (let round = 0; changed.length > 0 && round < plan.topics.length; round++) {
-    const names = new Set<string | false>();
-    await concurrently(changed, async (at) => {
-      for (const name of await neededBy(at)) names.add(name);
-    });
-    changed = [];
-    for (const [at, topic] of plan.topics.entries()) {
-      const before = saved[at];
-      if (!names.has(topic.name) || before === undefined) continue;
-      await expectPlannedPartitions(saving, topic);
-      const ranges = before.map(() => UNKNOWN);
-      saved[at] = await saveTopic(saving, at, ranges, missing);
-      if (saved[at]?.some(({ earliest }, partition) => earliest > before[partition]!.earliest)) changed.push(at);
+): Promise<readonly (SavedPartition[] | undefined)[]> {
+  const { lookups, writer, withoutMajority } = saving;
+  const saved: (SavedPartition[] | undefined)[] = [];
+  let pending = new Set(writer.plan.topics.map(({ name }) => name));
+  for (let round = 0; pending.size > 0; round++) {
+    const { clusterId, topics } = writer.plan;
+    const trimmed = new Map<string, readonly SavedPartition[]>();
+    for (const [at, { name }] of topics.entries()) {
+      if (!pending.has(name)) continue;
+      const [before, now] = [saved[at], await saveTopic(saving, at, missing)];
+      if (now?.some(({ earliest }, partition) => earliest > (before?.[partition]?.earliest ?? 0)))
+        trimmed.set(name, now);
+      saved[at] = now;
     }
+    if (missing.length > 0) break;
+    const catalog = new Map((await lookups.run('listTopics', {})).topics.map((topic) => [topic.name, topic]));
+    // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
+    const hasLetters = !withoutMajority && round < topics.length;
+    pending = new Set(hasLetters ? await prepareNewDeadLetters(saving, trimmed, catalog) : []);
+    for (const [at, topic] of topics.entries()) {
+      const now = catalog.get(topic.name);
+      if (saved[at] === undefined || now === undefined) pending.delete(topic.name);
+      else if (isOutdated(topic, now, clusterId)) pending.add(topic.name);
+    }
+    await revisePlan(
+      saving,
+      [...pending].map((name) => catalog.get(name)!),
+    );
   }
-}
-
-/** A restore looks for a trimmed job only in the dead-letter topic that its queue had when it was saved. */
-async function expectSameDeadLetters(saving: Saving, topic: string, queues: readonly SavedQueue[]): Promise<void> {
-  const listed = await saving.lookups.run('listQueues', { topic }).catch(ignoring('TOPIC_NOT_FOUND', 'UNSUPPORTED'));
-  for (const { name, deadLetters } of listed?.queues ?? []) {
-    if (deadLetters === false || !queues.some((old) => old.name === name && old.deadLetters !== deadLetters)) continue;
-    throw outdatedPlan(`queue ${name} of topic ${topic} got another dead-letter topic since the backup began`);
-  }
+  return saved;
 }
 
 /** @returns undefined if the topic was deleted. Partitions that cannot be reached are added to `missing`. */
-async function saveTopic(
-  saving: Saving,
-  at: number,
-  ranges: readonly PlannedRange[],
-  missing: Missing[],
-): Promise<SavedPartition[] | undefined> {
+async function saveTopic(saving: Saving, at: number, missing: Missing[]): Promise<SavedPartition[] | undefined> {
   const { client, writer, withoutMajority, report } = saving;
-  const { name, id } = writer.plan.topics[at]!;
+  const { name, id, partitions } = writer.plan.topics[at]!;
   const saved: SavedPartition[] = [];
-  for (const [partition, range] of ranges.entries()) {
+  for (const [partition, range] of partitions.entries()) {
     const what = `${name}/${partition}`;
     try {
       // A topic that was created again under this name has other records.
@@ -238,14 +218,9 @@ async function saveOne(saving: Saving, topic: number, partition: number, wanted:
   let range = wanted;
   if (range.tail === TAIL_UNKNOWN) {
     const { earliest, offset: tail } = await tailOf(saving, name, partition);
-    // If a topic with gaps was partly saved, the end of that part is the tail of the earlier run.
-    range = { earliest, tail: mayHaveGaps(planned) ? (progress?.nextOffset ?? tail) : tail };
+    range = { earliest, tail };
   }
-  if (!mayHaveGaps(planned)) {
-    const part = await savePartition(client, writer, topic, partition, range);
-    if (part.saved.earliest > range.earliest) await expectTrimmed(saving, planned, partition, part.saved.earliest);
-    return part;
-  }
+  if (!mayHaveGaps(planned)) return await savePartition(client, writer, topic, partition, range);
   const beganMs = progress !== undefined ? writer.plan.takenAtMs : env.clock.nowMs();
   const tailNow = async (): Promise<number> => (await client.topic(name).tail(partition, levelOf(saving))).offset;
   const found = await saveCompacted(client, writer, topic, partition, range, tailNow);
@@ -256,17 +231,6 @@ async function saveOne(saving: Saving, topic: number, partition: number, wanted:
     );
   }
   return found;
-}
-
-/** A topic that was switched to streams has gaps where streams were erased. Such a gap must not pass for a trim. */
-async function expectTrimmed(saving: Saving, { name }: SavedTopic, partition: number, offset: number): Promise<void> {
-  if ((await saving.lookups.run('describeTopic', { topic: name })).streams !== true) return;
-  if ((await tailOf(saving, name, partition)).earliest >= offset) return;
-  throw outdatedPlan(`streams of topic ${name} were enabled and erased since the backup began`);
-}
-
-function outdatedPlan(why: string): UsageError {
-  return new UsageError(`${why}: remove the partial file and start the backup again`);
 }
 
 function damageWarning(partition: string, { saved, damage }: SavedPart): string {

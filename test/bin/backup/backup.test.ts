@@ -231,6 +231,17 @@ describe('an interrupted backup', () => {
     expect(existsSync(partialOf(path))).toBe(false);
   });
 
+  test('takes a second plan only as a revision that keeps every partition', async () => {
+    const path = newPath();
+    const writer = await begun(path);
+    for (const plan of [PLAN, { ...PLAN, revision: 2 }, { ...PLAN, revision: 1, topics: [] }]) {
+      await expect(writer.write({ kind: 'plan', plan })).rejects.toThrow('not a revision');
+    }
+    await writer.write({ kind: 'plan', plan: { ...PLAN, revision: 1 } });
+    await writer.abandon();
+    expect(readFileSync(partialOf(path)).readUInt32LE(8)).toBe(5);
+  });
+
   test('cannot be resumed if its plan is damaged', async () => {
     const path = newPath();
     await (await begun(path)).abandon();

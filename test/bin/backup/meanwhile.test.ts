@@ -18,6 +18,23 @@ function beforeRead(client: Client, change: () => Promise<unknown>, name = 'orde
   });
 }
 
+/** Leaves a partial file that lacks the jobs of `orders`. */
+async function interrupt(scene: Scene, topics: readonly string[] = []): Promise<void> {
+  const client = intercepted(scene.eu.client(), (_, [operation], call) =>
+    operation === 'exportJobs' ? Promise.reject(new LogError('NO_LEADER')) : call(),
+  );
+  await expect(scene.save('backup', { client, topics })).rejects.toThrow('The backup is not complete');
+}
+
+async function valuesIn(client: Client, partition = 0): Promise<string[]> {
+  return (await client.topic('orders', utf8).read({ partition })).records.map(({ value }) => value);
+}
+
+async function redriven(client: Client, count: number): Promise<string[]> {
+  await client.admin.redriveQueue('orders', 'mails');
+  return (await work(client, count)).sort();
+}
+
 test('a topic that is recreated while its records are read is left out', async () => {
   await using scene = await Scene.start();
   const { source } = scene;
@@ -64,44 +81,130 @@ test('a dead letter of an earlier topic with the same name does not become a job
   expect(await listOf(target.admin.listJobs('orders', 'mails', { state: 'dead' }))).toEqual([]);
 });
 
-test('a backup is not resumed if a delayed record may have gone to a partition that its plan lacks', async () => {
+test('a resumed backup has the delayed records that went to an added partition', async () => {
   await using scene = await Scene.start();
-  const { source } = scene;
-  await createJobs(source, ['a']);
+  const { source, target } = scene;
+  await createJobs(source, ['first']);
   const records = [...'abcdefgh'].map((key) => ({ key, value: key }));
   await source.topic('orders', utf8).appendLater(records, { afterMs: DAY_MS });
-  const client = intercepted(scene.eu.client(), (_, [operation], call) =>
-    operation === 'exportJobs' ? Promise.reject(new LogError('NO_LEADER')) : call(),
-  );
-  await expect(scene.save('backup', { client })).rejects.toThrow('The backup is not complete');
+  await interrupt(scene);
   await source.admin.setPartitions('orders', 2);
   await scene.eu.advance(DAY_MS + 60_000);
-  await eventually(async () => (await source.topic('orders').tail(1)).offset > 0, { what: 'the delayed records' });
-  await expect(scene.save('backup', { resume: true })).rejects.toThrow('partitions that were added');
-  expect(scene.lines.filter((line) => line.includes('--resume'))).toHaveLength(1);
+  const isDelivered = async (): Promise<boolean> => (await listOf(source.admin.listLater('orders'))).length === 0;
+  await eventually(isDelivered, { what: 'the delayed records' });
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await valuesIn(target, 1)).not.toEqual([]);
+  for (const partition of [0, 1]) expect(await valuesIn(target, partition)).toEqual(await valuesIn(source, partition));
+  expect((await work(target, 9)).sort().join(' ')).toBe('a b c d e f first g h');
 });
 
-test('the gap of a stream that is erased meanwhile is not taken for a trim of the records before it', async () => {
+test.each(['orders.dead', 'new'])(
+  'a job that dies and is trimmed before --resume is kept in %s',
+  async (deadLetters) => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['a']);
+    await interrupt(scene);
+    await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters });
+    await source.topic('orders', utf8).append({ value: 'b' });
+    await work(source, 2, (job) => job.reject('down'));
+    await source.admin.trim('orders', 2);
+    await scene.save('backup', { resume: true });
+    await scene.restore();
+    expect(await redriven(target, 2)).toEqual(['a', 'b']);
+  },
+);
+
+test('a job that is done before --resume is not saved without the record that it appended', async () => {
   await using scene = await Scene.start();
-  const { source } = scene;
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.createTopic({ name: 'sent' });
+  await interrupt(scene);
+  await work(source, 1, ({ value }) => source.topic('sent', utf8).append({ value }));
+  await source.admin.trim('orders', 1);
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await jobsIn(target)).toEqual([]);
+  expect((await target.topic('sent', utf8).read()).records).toMatchObject([{ value: 'a' }]);
+  // The first attempt had saved the record that was trimmed since.
+  expect(await valuesIn(target)).toEqual(['a']);
+});
+
+test('a topic that is recreated before --resume is left out with its state', async () => {
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'orders', partitions: 2 });
+  await scene.source.admin.ensureQueue({ topic: 'orders', name: 'mails' });
+  await interrupt(scene);
+  await scene.source.admin.deleteTopic('orders');
+  await createJobs(scene.source, ['new']);
+  expect(await scene.save('backup', { resume: true })).toMatchObject({ topics: [{ name: 'orders.dead' }] });
+  expect(await scene.restore()).toMatchObject({ topics: [{ name: 'orders.dead' }] });
+});
+
+test.each([
+  [[], undefined],
+  [['orders.dead', 'orders'], undefined],
+  [['orders', 'other', '.schedules'], 'lacks other, .schedules and also contains orders.dead'],
+])('--resume with the topics %j keeps those of the first attempt', async (topics, difference) => {
+  await using scene = await Scene.start();
+  await createJobs(scene.source, ['a']);
+  await scene.source.admin.createTopic({ name: 'other' });
+  await interrupt(scene, ['orders', 'orders.dead']);
+  const summary = await scene.save('backup', { resume: true, topics });
+  expect(summary.topics.map(({ name }) => name)).toEqual(['orders', 'orders.dead']);
+  const warning = `--resume keeps the topics of the first attempt, so the backup ${difference}`;
+  expect(scene.lines.filter((line) => line.startsWith('--resume'))).toEqual(difference === undefined ? [] : [warning]);
+});
+
+test.each([1, 1_000_000])(
+  'a stream that is erased meanwhile takes no other records along, in reads of %i bytes',
+  async (maxBytes) => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await source.admin.createTopic({ name: 'orders' });
+    const orders = source.topic('orders', utf8);
+    for (const key of ['first', 'erased', 'last']) await orders.append({ key, value: key });
+    const reader = scene.eu.client();
+    const small = intercepted(reader, (method, [, options], call) =>
+      method === 'readBatches' ? reader.topic('orders').readBatches({ ...(options as object), maxBytes }) : call(),
+    );
+    const client = beforeRead(small, async () => {
+      await source.admin.run('enableStreams', { topic: 'orders' });
+      await orders.stream('erased').delete();
+      const isErased = async (): Promise<boolean> => {
+        await scene.eu.advance(DAY_MS / 8);
+        return (await orders.stream('erased').info()).erased === true;
+      };
+      await eventually(isErased, { what: 'the erasure', timeoutMs: 40_000 });
+    });
+    await scene.save('backup', { client });
+    await scene.restore();
+    expect(await valuesIn(target)).toEqual(['first', 'last']);
+    expect(await target.topic('orders').stream('erased').info()).toMatchObject({ isDeleted: true });
+  },
+);
+
+test('streams that are enabled just after the tails were read can be closed after a restore', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
   await source.admin.createTopic({ name: 'orders' });
   const orders = source.topic('orders', utf8);
-  for (const key of ['first', 'erased', 'last']) await orders.append({ key, value: key });
-  // Each read returns one batch, as if the batches were large.
-  const reader = scene.eu.client();
-  const small = intercepted(reader, (method, [, options], call) =>
-    method === 'readBatches' ? reader.topic('orders').readBatches({ ...(options as object), maxBytes: 1 }) : call(),
-  );
-  const client = beforeRead(small, async () => {
-    await source.admin.run('enableStreams', { topic: 'orders' });
-    await orders.stream('erased').delete();
-    const isErased = async (): Promise<boolean> => {
-      await scene.eu.advance(DAY_MS / 8);
-      return (await orders.stream('erased').info()).erased === true;
-    };
-    await eventually(isErased, { what: 'the erasure', timeoutMs: 40_000 });
+  await orders.append({ key: 'ann', value: 'saved' });
+  let changed: Promise<unknown> | undefined;
+  const client = intercepted(scene.eu.client(), async (method, _, call) => {
+    const result = await call();
+    if (method !== 'tail') return result;
+    changed ??= orders.append({ key: 'ann', value: 'lost' }).then(() => source.admin.enableStreams('orders'));
+    await changed;
+    return result;
   });
-  await expect(scene.save('backup', { client })).rejects.toThrow('were enabled and erased');
+  await scene.save('backup', { client });
+  await scene.restore();
+  const stream = target.topic('orders', utf8).stream('ann');
+  await stream.close();
+  await expect(stream.append('late')).rejects.toMatchObject({ code: 'CLOSED_STREAM' });
 });
 
 test('a job that dies and is trimmed meanwhile is kept although its queue is deleted', async () => {
@@ -118,7 +221,7 @@ test('a job that dies and is trimmed meanwhile is kept although its queue is del
   expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'dead' }]);
 });
 
-test.each([true, false])('a letter in an added partition fails a backup only if it is needed: %s', async (isNeeded) => {
+test.each([true, false])('a job whose letter goes to an added partition is kept, trimmed: %s', async (isTrimmed) => {
   await using scene = await Scene.start();
   const { source, target } = scene;
   await source.admin.createTopic({ name: 'orders', partitions: 2 });
@@ -130,13 +233,12 @@ test.each([true, false])('a letter in an added partition fails a backup only if 
   const client = beforeRead(scene.eu.client(), async () => {
     await source.admin.setPartitions('orders.dead', 2);
     await work(source, 1, (job) => job.reject('down'));
-    if (isNeeded) await source.admin.trim('orders', 2, 1);
+    if (isTrimmed) await source.admin.trim('orders', 2, 1);
   });
-  const saved = scene.save('backup', { client });
-  if (isNeeded) return await expect(saved).rejects.toThrow('partitions that were added');
-  await saved;
+  await scene.save('backup', { client });
   await scene.restore();
-  expect(await work(target, 1)).toEqual(['a']);
+  expect(await jobsIn(target)).toMatchObject([{ offset: 1, state: isTrimmed ? 'dead' : 'waiting' }]);
+  expect(await redriven(target, 1)).toEqual(['a']);
 });
 
 test('a job of a dead-letter topic that dies and is trimmed after its record was saved is kept', async () => {
@@ -150,23 +252,71 @@ test('a job of a dead-letter topic that dies and is trimmed after its record was
   await source.admin.ensureQueue({ topic: 'payments', name: 'charges', deadLetters: 'orders' });
   await source.topic('payments', utf8).append({ value: 'b' });
   const change = async (): Promise<void> => {
-    await work(source, 1, (job) => job.reject('down'));
-    for (const topic of ['orders', 'payments']) await source.admin.trim(topic, 1);
+    await source.topic('orders', utf8).append({ value: 'unsaved' });
+    await work(source, 2, (job) => job.reject('down'));
+    await source.admin.trim('orders', 2);
+    await source.admin.trim('payments', 1);
   };
   await scene.save('backup', { client: beforeRead(scene.eu.client(), change, 'payments') });
   await scene.restore();
-  expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'dead' }]);
+  expect(await jobsIn(target)).toMatchObject([0, 1].map((offset) => ({ offset, state: 'dead' })));
 });
 
-test('a backup fails if a trimmed job may have gone to another dead-letter topic than the saved one', async () => {
+test.each([
+  { exists: true, topics: [], jobs: ['a', 'b'] },
+  { exists: false, topics: [], jobs: ['a', 'b'] },
+  { exists: true, topics: ['orders', 'orders.dead'], jobs: ['a'] },
+])('a trimmed job in a changed dead-letter topic is kept or named: %j', async ({ exists, topics, jobs }) => {
   await using scene = await Scene.start();
-  const { source } = scene;
+  const { source, target } = scene;
   await createJobs(source, ['a']);
-  await source.admin.createTopic({ name: 'failed' });
+  await work(source, 1, (job) => job.reject('down'));
+  await source.topic('orders', utf8).append({ value: 'b' });
+  if (exists) await source.admin.createTopic({ name: 'failed' });
   const client = beforeRead(scene.eu.client(), async () => {
+    await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: 'failed' });
+    await work(source, 1, (job) => job.reject('down'));
+    await source.admin.trim('orders', 2);
+  });
+  await scene.save('backup', { client, topics });
+  const omission = 'not in this backup: the dead letters of orders, which are in topic failed';
+  expect(scene.lines.includes(omission)).toBe(topics.length > 0);
+  await scene.restore();
+  expect(await redriven(target, jobs.length)).toEqual(jobs);
+});
+
+test('a backup is incomplete while the letter of a trimmed job cannot be read, and --resume adds it', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  const failing = intercepted(scene.eu.client(), (method, [topic], call) =>
+    method === 'readBatches' && topic === 'failed' ? Promise.reject(new LogError('NO_LEADER')) : call(),
+  );
+  const client = beforeRead(failing, async () => {
     await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: 'failed' });
     await work(source, 1, (job) => job.reject('down'));
     await source.admin.trim('orders', 1);
   });
-  await expect(scene.save('backup', { client })).rejects.toThrow('another dead-letter topic');
+  await expect(scene.save('backup', { client })).rejects.toThrow('could not be saved, first failed/0');
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await redriven(target, 1)).toEqual(['a']);
+});
+
+test('trimmed jobs that died before the dead-letter topic was changed are kept, or counted', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: 'failed' });
+  await source.topic('orders', utf8).append({ value: 'b' });
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.trim('orders', 2);
+  await scene.save();
+  expect(await redriven(source, 2)).toEqual(['a', 'b']);
+  await scene.restore('backup', { topics: ['orders', 'failed'] });
+  expect(scene.lines).toContain('orders: queue mails lacks 1 dead or redriven job without topic orders.dead.');
+  for (const topic of ['orders', 'failed']) await target.admin.deleteTopic(topic);
+  await scene.restore();
+  expect(await redriven(target, 2)).toEqual(['a', 'b']);
 });
