@@ -178,7 +178,11 @@ export class Partition implements Replica {
       },
     });
     this.reads = new Reads({
-      ...{ log, state, cache, repair: (index) => this.damage.repair(index) },
+      log,
+      state,
+      cache,
+      timers,
+      repair: (index) => this.damage.repair(index),
       get streams() {
         return streams.whole;
       },

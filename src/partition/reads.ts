@@ -13,6 +13,7 @@ import {
   StorageError,
   type Term,
 } from '../../storage/index.ts';
+import type { Timers } from '../base/env.ts';
 import {
   type DecodedRecord,
   decodeRecords,
@@ -25,10 +26,10 @@ import {
 import { IndexedBatch } from './indexed-batch.ts';
 import { CommitFeed, type FeedWaiter, type WakeReason } from './state/commit-feed.ts';
 import type { PartitionState } from './state/partition-state.ts';
-import type { ReadBatch } from './state/read-cache.ts';
 import type { TailCache } from './state/tail-cache.ts';
+import { DiskBatches } from './streams/disk-batches.ts';
 import { type IndexEntry, MARKS, type Mark } from './streams/index-range.ts';
-import { LargeBatches } from './streams/large-batches.ts';
+import type { ReadBatch } from './streams/large-batches.ts';
 import type { KnownStream, StreamIndex } from './streams/stream-index.ts';
 import { markOf } from './streams/stream-records.ts';
 import type { StreamRow } from './streams/stream-table.ts';
@@ -86,6 +87,7 @@ export interface ReadsParts {
   readonly state: Pick<PartitionState, 'logStart' | 'highWatermark' | 'appliedIndex' | 'compactedByAll'> &
     Partial<Pick<PartitionState, 'streamsFrom'>>;
   readonly cache: TailCache;
+  readonly timers: Pick<Timers, 'after'>;
   /** The stream index. It is undefined if the topic has no streams, or the index is not ready. */
   readonly streams?: StreamIndex | undefined;
   /** Repairs a damaged entry from a peer. False: no peer could supply it. */
@@ -156,6 +158,8 @@ const CLOSED = { kind: 'closed' } as const;
 /** Indexes of batches, kept while the batch is in memory, because many readers take one record each. */
 const INDEXED = new WeakMap<Uint8Array, IndexedBatch>();
 const INDEXED_RECORDS_MIN = 16;
+/** A batch is not indexed if it has records at less than this fraction of its offsets. */
+const INDEXED_DENSITY_MIN = 0.25;
 
 /** Readers see nothing above `tail` and `appliedIndex` until the entry at `until` is applied. */
 interface ReadBarrier {
@@ -169,13 +173,13 @@ export class Reads {
   /** Readers that wait for the high watermark, and for the applied index. */
   readonly #offsets = new CommitFeed();
   readonly #indexes = new CommitFeed();
-  readonly #largeBatches: LargeBatches;
+  readonly #diskBatches: DiskBatches;
   #barrier: ReadBarrier | undefined;
   #isClosed = false;
 
   constructor(parts: ReadsParts) {
     this.#parts = parts;
-    this.#largeBatches = new LargeBatches(parts.log);
+    this.#diskBatches = new DiskBatches(parts);
   }
 
   /** The first readable offset: the log start, but never above the tail. */
@@ -356,21 +360,16 @@ export class Reads {
   #readEntries(offsets: readonly Offset[], isAll: boolean): Promise<ReadOutcome> {
     const offset = offsets[0]!;
     if (this.isInMemory(offset)) return this.#readAt(offset, 1);
-    const { cache } = this.#parts;
-    const known = cache.readBefore(offset);
-    if (known !== undefined) return Promise.resolve(outcomeOf(known));
+    const cached = this.#diskBatches.cached(offset);
+    if (cached !== undefined) return Promise.resolve(outcomeOf(cached));
     return this.#fromDisk(async () => {
-      const part = await this.#largeBatches.read(offsets);
-      if (part !== undefined && (isAll || part.nextOffset <= offsets.at(-1)!)) return outcomeOf(part);
-      const { rewrites } = cache;
-      const outcome = await this.#readAt(offset, 1);
-      if (outcome.kind !== 'batches') return outcome;
-      const { batches, appendTimes, nextOffset } = outcome;
-      for (const [at, batch] of batches.entries()) await this.#largeBatches.learn(batch, appendTimes[at]!);
-      if (batches.length === 1) {
-        cache.wasRead(offset, { batch: batches[0]!, appendTimeMs: appendTimes[0]!, nextOffset }, rewrites);
+      try {
+        const read = await this.#diskBatches.read(offsets, isAll);
+        return read === undefined ? { kind: 'at-tail' } : outcomeOf(read);
+      } catch (error) {
+        if (error instanceof StorageError && error.code === 'TRIMMED') return { kind: 'trimmed' };
+        throw error;
       }
-      return outcome;
     });
   }
 
@@ -509,7 +508,7 @@ export class Reads {
     const row = this.streamRow(name);
     if (row === undefined || row.last < offset) return true;
     const first = Math.max(offset, row.first);
-    return this.isInMemory(first) || this.#parts.cache.readBefore(first) !== undefined;
+    return this.isInMemory(first) || this.#diskBatches.cached(first) !== undefined;
   }
 
   async #readAt(offset: Offset, bytesMax: number): Promise<ReadOutcome> {
@@ -596,6 +595,7 @@ export class Reads {
 }
 
 function outcomeOf({ batch, appendTimeMs, nextOffset }: ReadBatch): ReadOutcome {
+  if (batch.length === 0) return { kind: 'batches', batches: [], appendTimes: [], nextOffset, isCompacted: true };
   return { kind: 'batches', batches: [batch], appendTimes: [appendTimeMs], nextOffset, isCompacted: true };
 }
 
@@ -652,7 +652,9 @@ function hasIndexEntry(mark: Mark, mayBeMarker: boolean): boolean {
 function recordsAt(batch: Uint8Array, offsets: readonly Offset[], isAll: boolean): Uint8Array {
   const { baseOffset, lastOffsetDelta, recordCount } = readBatchHeader(batch);
   const last = baseOffset + lastOffsetDelta;
-  if (recordCount < INDEXED_RECORDS_MIN || (!isAll && last >= offsets.at(-1)!)) return batch;
+  // A few parts of a batch are read for one caller, so indexing them does not pay.
+  const isFew = recordCount < Math.max(INDEXED_RECORDS_MIN, lastOffsetDelta * INDEXED_DENSITY_MIN);
+  if (isFew || (!isAll && last >= offsets.at(-1)!)) return batch;
   const indexed = INDEXED.get(batch) ?? new IndexedBatch(batch);
   INDEXED.set(batch, indexed);
   const inside = offsets.filter((offset) => baseOffset <= offset && offset <= last && indexed.has(offset));

@@ -9,7 +9,7 @@ import assert from 'node:assert/strict';
 import { isStorageError, StorageError } from '../disk/errors.ts';
 import type { ByteCount, ChainSum, EntryHeader, LogEntry, LogIndex, Ms, Offset } from '../types.ts';
 import type { DamageList } from './damage.ts';
-import { entryBytes, payloadStart } from './format.ts';
+import { entryBytes } from './format.ts';
 import type { GroupCommit } from './group-commit.ts';
 import type { LogPoint } from './log-point.ts';
 import type { LogEvent } from './options.ts';
@@ -61,6 +61,7 @@ export class LogReader {
 
   layoutChanged(): void {
     this.#generation++;
+    this.#parts.files.layoutChanged();
   }
 
   /** Entries from `from` on: at least one, and no more than bytesMax allows. May return fewer. */
@@ -77,8 +78,11 @@ export class LogReader {
     }
   }
 
-  /** Like read(), but starts at the entry that contains `offset`. */
-  async readFrom(offset: Offset, bytesMax: ByteCount): Promise<LogEntry[]> {
+  /**
+   * Like read(), but starts at the entry that contains `offset`.
+   * @param locations Receives the payload location of each entry that comes from a file, for readUnchecked().
+   */
+  async readFrom(offset: Offset, bytesMax: ByteCount, locations?: Map<LogEntry, PayloadLocation>): Promise<LogEntry[]> {
     for (;;) {
       this.#assertStored(offset);
       const { files, commit, damage } = this.#parts;
@@ -86,7 +90,10 @@ export class LogReader {
       if (fault !== undefined) this.#assertIntact(fault.before.index + 1);
       const segment = this.#segmentWith(offset);
       if (segment !== undefined) {
-        const wanted = { from: holding(offset), upTo: commit.flushed.index, bytesMax };
+        const onEntry = (entry: LogEntry, position: ByteCount): void => {
+          locations?.set(entry, { path: segment.path, position });
+        };
+        const wanted = { from: holding(offset), upTo: commit.flushed.index, bytesMax, onEntry };
         const entries = await this.#attempt(segment, segment.before.index + 1, () => files.read(segment, wanted));
         if (entries === CHANGED) continue;
         if (entries.length > 0) return entries;
@@ -105,17 +112,6 @@ export class LogReader {
       if (found === undefined) assert.fail(`no entry holds offset ${offset}, below ${this.#state.last().nextOffset}`);
       if (found !== CHANGED) return found.index;
     }
-  }
-
-  /** Locates the payload of the entry with `offset`. Undefined when it is in no file yet, or the log is changing. */
-  async locatePayload(offset: Offset): Promise<PayloadLocation | undefined> {
-    this.#state.assertOpen();
-    const segment = this.#segmentWith(offset);
-    if (segment === undefined || offset < this.#state.base().nextOffset) return undefined;
-    const find = () => this.#parts.files.find(segment, holding(offset));
-    const found = await this.#attempt(segment, segment.before.index + 1, find);
-    if (found === CHANGED || found.header.index > this.#parts.commit.flushed.index) return undefined;
-    return { path: segment.path, position: found.position + payloadStart(found.header) };
   }
 
   /**

@@ -282,8 +282,8 @@ export class Log {
   }
 
   /** See LogReader. */
-  async readFrom(offset: Offset, bytesMax: ByteCount): Promise<LogEntry[]> {
-    return this.#noted(await this.#reader.readFrom(offset, bytesMax));
+  async readFrom(offset: Offset, bytesMax: ByteCount, locations?: Map<LogEntry, PayloadLocation>): Promise<LogEntry[]> {
+    return this.#noted(await this.#reader.readFrom(offset, bytesMax, locations));
   }
 
   /** Entries that damage had hidden when the log was opened are known now, so the log may be cut after them. That
@@ -295,11 +295,6 @@ export class Log {
 
   indexOfOffset(offset: Offset): Promise<LogIndex> {
     return this.#reader.indexOfOffset(offset);
-  }
-
-  /** See LogReader. */
-  locatePayload(offset: Offset): Promise<PayloadLocation | undefined> {
-    return this.#reader.locatePayload(offset);
   }
 
   /** See LogReader. */

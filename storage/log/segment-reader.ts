@@ -18,6 +18,7 @@ import {
   fieldAt,
   isChained,
   parseEntryHeader,
+  payloadStart,
   storedBytes,
   storedBytesAt,
   whyNotNext,
@@ -31,6 +32,7 @@ import { SEGMENT_HEADER_BYTES } from './segment-header.ts';
 import { cutFault, type Fault, type ScanResult, scanProven } from './segment-scan.ts';
 import type { CutPosition } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
+import { type SkimmedEntry, WAYPOINT_EVERY_BYTES, type Waypoint, Waypoints } from './waypoints.ts';
 
 /** Sparse indexes of sealed segments kept in memory per log: some 32 KiB each at full size. */
 const INDEXES_MAX = 32;
@@ -39,6 +41,8 @@ const CURSORS_MAX = 64;
 /** Extra bytes to read for the header after the last wanted entry, which gives the next entry's size. */
 const SLACK_BYTES: ByteCount = ENTRY_PROBE_BYTES + FRAME_HEADER_BYTES;
 const WALK_BYTES: ByteCount = MARK_EVERY_BYTES + SLACK_BYTES;
+/** The next waypoint is the first entry after 4 KiB, so this leaves room for the small entry that crosses them. */
+const NEAR_BYTES: ByteCount = WAYPOINT_EVERY_BYTES + 1024 + SLACK_BYTES;
 /**
  * Reusable buffers for lookups, which keep nothing that they read. Allocating 64 KiB per lookup would keep the garbage
  * collector busy.
@@ -76,6 +80,8 @@ interface Wanted {
   readonly from: Sought;
   readonly upTo: LogIndex;
   readonly bytesMax: ByteCount;
+  /** Is told where the payload of each entry begins in the file. */
+  readonly onEntry?: (entry: LogEntry, payloadPosition: ByteCount) => void;
 }
 
 export class SegmentReader {
@@ -85,10 +91,16 @@ export class SegmentReader {
   readonly #indexes = new Map<number, Promise<IndexTable>>();
   /** Where reads ended, the newest last. Only hints: after a cut, other entries may be there. */
   #cursors: readonly Cursor[] = [];
+  #waypoints = new Waypoints();
 
   constructor(context: LogContext, onRebuilt: (segment: StoredSegment, marks: readonly Mark[]) => void) {
     this.#context = context;
     this.#onRebuilt = onRebuilt;
+  }
+
+  /** Entries were cut, moved or replaced. */
+  layoutChanged(): void {
+    this.#waypoints = new Waypoints();
   }
 
   /** Entries from `from` on, none after `upTo`: at least one if there is any, and no more than bytesMax allows.
@@ -105,8 +117,9 @@ export class SegmentReader {
     }
   }
 
-  async #readAt(segment: StoredSegment, { from, upTo, bytesMax }: Wanted, cursor?: Cursor): Promise<LogEntry[]> {
-    const found = cursor === undefined ? await this.find(segment, from) : undefined;
+  async #readAt(segment: StoredSegment, wanted: Wanted, cursor?: Cursor): Promise<LogEntry[]> {
+    const { from, upTo, bytesMax, onEntry } = wanted;
+    const found = cursor === undefined ? await this.#findFirst(segment, from) : undefined;
     return this.#context.handles.use(segment.path, async (file) => {
       const windowBytes = Math.max(bytesMax, found === undefined ? 0 : sizeOf(found)) + SLACK_BYTES;
       const walk = new Walk(segment, this.#context, file, found ?? cursor!, { windowBytes });
@@ -122,6 +135,7 @@ export class SegmentReader {
         const entry = await this.#stopAtFault(walk.take(next, entries.at(-1), chain), entries.length > 0);
         if (entry === undefined) break;
         entries.push(entry);
+        onEntry?.(entry, peeked.position + payloadStart(entry.header));
         bytes += entryBytes(entry);
         chain = entry.header.chain;
       }
@@ -138,12 +152,39 @@ export class SegmentReader {
   /** The header of the entry that is sought, which the segment has. */
   async find(segment: StoredSegment, sought: Sought): Promise<Found> {
     const mark = await this.#markBefore(segment, sought);
+    return this.#walkFrom(segment, mark, WALK_BYTES, (walk) => walk.seek(mark, sought));
+  }
+
+  /** Like find(), but a lookup by offset uses and leaves waypoints. The result has no valid `frame`. */
+  async #findFirst(segment: StoredSegment, from: Sought): Promise<Found> {
+    if (from.field !== 'nextOffset') return this.find(segment, from);
+    const waypoints = this.#waypoints;
+    const mark = await this.#markBefore(segment, from);
+    const near = waypoints.before(mark, from.least);
+    try {
+      const found = near && (await this.#walkFrom(segment, near, NEAR_BYTES, (walk) => walk.seek(near, from)));
+      // The waypoint's own entry was checked and is not the one sought, so none was passed by mistake.
+      if (found !== undefined && (near === mark || found.header.index > near!.index)) return found;
+    } catch (error) {
+      if (!isStorageError(error, 'CORRUPT')) throw error;
+    }
+    return this.#walkFrom(segment, mark, WALK_BYTES, async (walk) => {
+      waypoints.remember(mark, await walk.entriesAhead(mark.index));
+      return walk.seek(mark, from);
+    });
+  }
+
+  async #walkFrom(
+    segment: StoredSegment,
+    start: Waypoint | Mark,
+    windowBytes: ByteCount,
+    lookUp: (walk: Walk) => Promise<Found>,
+  ): Promise<Found> {
     const scratch = SCRATCH.pop() ?? new Uint8Array(WALK_BYTES);
     try {
-      return await this.#context.handles.use(segment.path, (file) => {
-        const walk = new Walk(segment, this.#context, file, mark, { windowBytes: WALK_BYTES, scratch });
-        return walk.seek(mark, sought);
-      });
+      return await this.#context.handles.use(segment.path, (file) =>
+        lookUp(new Walk(segment, this.#context, file, start, { windowBytes, scratch })),
+      );
     } finally {
       if (SCRATCH.length < SCRATCH_MAX) SCRATCH.push(scratch);
     }
@@ -330,7 +371,8 @@ class Walk {
   }
 
   /** Moves to the first entry from the mark on that is not before the one sought. */
-  async seek(mark: Mark, sought: Sought): Promise<Found> {
+  async seek(mark: Waypoint, sought: Sought): Promise<Found> {
+    const frame = this.#frame;
     await this.#window.load(mark.position, ENTRY_PROBE_BYTES);
     const near = this.#skim(mark.index, sought);
     if (near > mark.index) {
@@ -341,9 +383,28 @@ class Walk {
       } catch (error) {
         if (!isStorageError(error, 'CORRUPT')) throw error;
       }
-      [this.position, this.#frame] = [mark.position, mark.frame];
+      [this.position, this.#frame] = [mark.position, frame];
     }
     return this.pass(mark.index, sought);
+  }
+
+  /** Lists the entries from `from`, which is the next one, as far as one read reaches. Nothing is checked. */
+  async entriesAhead(from: LogIndex): Promise<SkimmedEntry[]> {
+    await this.#window.load(this.position, ENTRY_PROBE_BYTES);
+    const { bytes, view } = this.#window;
+    const start = this.#window.at(this.position);
+    const entries: SkimmedEntry[] = [];
+    for (let at = start; at + SKIMMED_BYTES <= bytes.length; ) {
+      if (view.getUint32(at + 4, true) === FRAME_MAGIC) {
+        at += FRAME_HEADER_BYTES;
+        continue;
+      }
+      const nextOffset = fieldAt(view, at, 'nextOffset');
+      if (nextOffset === undefined) break;
+      entries.push({ index: from + entries.length, position: this.position + at - start, nextOffset });
+      at += storedBytesAt(view, at);
+    }
+    return entries;
   }
 
   async pass(from: LogIndex, sought: Sought): Promise<Found> {

@@ -9,6 +9,7 @@ import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { CacheBudget, TailCache } from '../../src/partition/state/tail-cache.ts';
 import type { CompactionOutcome } from '../../src/partition/thinning.ts';
 import { crc32cPortable, decodeRecords, encodeRecordBatch, patchBatch, verifyBatch } from '../../src/protocol/index.ts';
+import { NodeTimers } from '../../src/server/node-env.ts';
 import { type Log, type LogEntry, MemoryDisk, StorageError } from '../../storage/index.ts';
 import { amount } from '../support/amount.ts';
 import { type EntryFields, entriesAfter, follow } from './support/entries.ts';
@@ -113,7 +114,7 @@ class Bench {
   async readAll(bytesMax = 5_000): Promise<Seen[]> {
     const { log, state } = this;
     const cache = new TailCache(new CacheBudget(1));
-    const reads = new Reads({ log, state, cache, repair: async () => false });
+    const reads = new Reads({ log, state, cache, timers: new NodeTimers(), repair: async () => false });
     const seen: Seen[] = [];
     for (let offset = 0; ; ) {
       const outcome = await reads.read(offset, bytesMax);

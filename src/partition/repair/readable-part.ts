@@ -5,7 +5,7 @@
  */
 import { type Log, type LogIndex, type Offset, StorageError, type Term } from '../../../storage/index.ts';
 import type { RaftStatus } from '../../raft/index.ts';
-import { Reads } from '../reads.ts';
+import { Reads, type ReadsParts } from '../reads.ts';
 import { decodeControl } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import { CacheBudget, TailCache } from '../state/tail-cache.ts';
@@ -24,13 +24,19 @@ const READ_BYTES = 1024 * 1024;
 export async function readablePart(
   log: Log,
   state: PartitionState,
-  repair: (index: LogIndex) => Promise<boolean>,
+  { repair, timers }: Pick<ReadsParts, 'repair' | 'timers'>,
 ): Promise<Replica> {
   const appliedIndex = Math.max(state.appliedIndex, log.commitHint);
   const { compactedByAll } = state;
   const { logStart, highWatermark } = await rangeOf(log, state, appliedIndex);
   const cache = new TailCache(new CacheBudget(0));
-  const reads = new Reads({ log, cache, repair, state: { logStart, highWatermark, appliedIndex, compactedByAll } });
+  const reads = new Reads({
+    log,
+    cache,
+    repair,
+    timers,
+    state: { logStart, highWatermark, appliedIndex, compactedByAll },
+  });
   return { reads, term: log.hardState.term, leader: undefined, role: 'follower' };
 }
 

@@ -58,10 +58,10 @@ export class RecoveringLog {
   }
 
   async #serve(): Promise<void> {
-    const { log, state, events, repair } = this.#parts;
+    const { log, state, events, repair, timers } = this.#parts;
     if (this.#intactPart !== undefined) return;
     try {
-      const intactPart = await readablePart(log, state, repair);
+      const intactPart = await readablePart(log, state, { repair, timers });
       if (!this.#isClosed) this.#intactPart ??= intactPart;
     } catch (error) {
       if (!this.#isClosed) events.onError('the undamaged part of a log cannot be read', error);

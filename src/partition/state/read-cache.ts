@@ -1,59 +1,104 @@
 /**
- * Small batches that were read from disk, for all logs of a node: the first record of a stream and its newest one are
- * read again and again. There are two generations. When the younger one has used half of the memory it becomes the
- * older one, and what was not read again since then is dropped.
+ * A cache of batches that were read from disk, or of facts about them, for all logs of a node. An item is found by any
+ * offset of its batch. When the memory is used up, the oldest items are evicted, but one that was used since its last
+ * turn gets a second chance.
  */
 import type { Offset } from '../../../storage/index.ts';
+import { Fifo } from '../../base/fifo.ts';
 
-export interface ReadBatch {
-  readonly batch: Uint8Array;
-  readonly appendTimeMs: number;
+/** The offsets of a stored batch. */
+export interface BatchRange {
+  readonly baseOffset: Offset;
   /** Where the next batch begins. */
   readonly nextOffset: Offset;
 }
 
-interface Kept {
-  readonly read: ReadBatch;
-  /** The log's count of rewrites before the read (see TailCache.rewrites). */
+/** The log that items belong to. */
+export interface CachedLog {
+  /** See TailCache. Items from before a rewrite are never returned. */
   readonly rewrites: number;
 }
 
-const BATCH_BYTES_MAX = 4 * 1024;
-/** Memory of a batch besides its bytes. */
+interface Slot<T> {
+  readonly item: T;
+  readonly bytes: number;
+  /** The slots of the same log and count of rewrites, including this one, sorted by offset. */
+  readonly siblings: Slot<T>[];
+  isUsed: boolean;
+}
+
+/** Memory of an item besides its bytes. */
 const OVERHEAD_BYTES = 512;
 
-export class ReadCache {
+export class ReadCache<T extends BatchRange> {
   readonly #bytesMax: number;
-  /** The younger generation, keyed by any object that stands for the log, and by an offset in the batch. */
-  #young = new WeakMap<object, Map<Offset, Kept>>();
-  #old = this.#young;
+  readonly #logs = new WeakMap<CachedLog, { readonly rewrites: number; readonly slots: Slot<T>[] }>();
+  /** The slots of all logs, in the order of eviction. */
+  readonly #order = new Fifo<Slot<T>>();
   #bytes = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** Returns a batch unless the log was rewritten since. @param rewrites The log's current count of rewrites. */
-  get(log: object, offset: Offset, rewrites: number): ReadBatch | undefined {
-    const young = this.#young.get(log)?.get(offset);
-    const kept = young ?? this.#old.get(log)?.get(offset);
-    if (kept?.rewrites !== rewrites) return undefined;
-    if (young === undefined) this.#keep(log, offset, kept);
-    return kept.read;
+  get(log: CachedLog, offset: Offset): T | undefined {
+    const slots = this.#slotsOf(log);
+    const slot = slots[countBelow(slots, offset + 1) - 1];
+    if (slot === undefined || offset >= slot.item.nextOffset) return undefined;
+    slot.isUsed = true;
+    return slot.item;
   }
 
-  /** Caches a batch if it is small. @param rewrites The log's count of rewrites before the read. */
-  add(log: object, offset: Offset, read: ReadBatch, rewrites: number): void {
-    if (read.batch.length <= BATCH_BYTES_MAX) this.#keep(log, offset, { read, rewrites });
+  /** Adds an item unless its batch has one. An item that is larger than the cache stays until the next one is added. */
+  add(log: CachedLog, item: T, itemBytes: number): void {
+    const siblings = this.#slotsOf(log);
+    if (siblings[countBelow(siblings, item.baseOffset)]?.item.baseOffset === item.baseOffset) return;
+    const slot = { item, bytes: itemBytes + OVERHEAD_BYTES, siblings, isUsed: false };
+    this.#bytes += slot.bytes;
+    while (this.#bytes > this.#bytesMax && this.#order.length > 0) this.#evictOldest();
+    siblings.splice(countBelow(siblings, item.baseOffset), 0, slot);
+    this.#order.push(slot);
   }
 
-  #keep(log: object, offset: Offset, kept: Kept): void {
-    const bytes = kept.read.batch.length + OVERHEAD_BYTES;
-    if (this.#bytes + bytes > this.#bytesMax / 2) {
-      [this.#old, this.#young, this.#bytes] = [this.#young, new WeakMap(), 0];
+  /** Removes an item that turned out to be outdated. Its memory counts until its turn to be evicted. */
+  remove(log: CachedLog, item: T): void {
+    unlist(this.#slotsOf(log), item);
+  }
+
+  #evictOldest(): void {
+    const slot = this.#order.shift()!;
+    if (slot.isUsed) {
+      slot.isUsed = false;
+      this.#order.push(slot);
+      return;
     }
-    const ofLog = this.#young.get(log) ?? new Map<Offset, Kept>();
-    this.#young.set(log, ofLog.set(offset, kept));
-    this.#bytes += bytes;
+    this.#bytes -= slot.bytes;
+    unlist(slot.siblings, slot.item);
   }
+
+  #slotsOf(log: CachedLog): Slot<T>[] {
+    const { rewrites } = log;
+    const known = this.#logs.get(log);
+    if (known?.rewrites === rewrites) return known.slots;
+    const slots: Slot<T>[] = [];
+    this.#logs.set(log, { rewrites, slots });
+    return slots;
+  }
+}
+
+function unlist<T extends BatchRange>(slots: Slot<T>[], item: T): void {
+  const at = countBelow(slots, item.baseOffset);
+  if (slots[at]?.item === item) slots.splice(at, 1);
+}
+
+/** Returns how many of the batches begin below an offset. */
+function countBelow(slots: readonly Slot<BatchRange>[], offset: Offset): number {
+  let low = 0;
+  let high = slots.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (slots[middle]!.item.baseOffset < offset) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }

@@ -6,10 +6,14 @@
  * oldest entries first, so that idle partitions do not take the memory of busy ones.
  */
 import { entryBytes, type LogEntry, type LogIndex, type Offset } from '../../../storage/index.ts';
-import { type ReadBatch, ReadCache } from './read-cache.ts';
+import type { PartTable, ReadBatch } from '../streams/large-batches.ts';
+import { ReadCache } from './read-cache.ts';
 
 /** Memory of an entry besides its bytes: the entry, its header, two views and their buffers take 0.7 to 1.8 KB. */
 const ENTRY_OVERHEAD_BYTES = 1024;
+
+/** A batch of this size is cached after a read from disk, however small the budget is. */
+const SMALL_BATCH_BYTES = 4 * 1024;
 
 /** The bytes of an entry in the budget. */
 export function cachedBytes(entry: LogEntry): number {
@@ -18,8 +22,12 @@ export function cachedBytes(entry: LogEntry): number {
 
 /** Limits the bytes of all tail caches of a node. */
 export class CacheBudget {
-  /** The cache of batches read from disk. It has its own budget, a quarter of that of the tail caches. */
-  readonly fromDisk: ReadCache;
+  /** Batches that were read from disk. They have their own budget, a quarter of that of the tail caches. */
+  readonly batches: ReadCache<ReadBatch>;
+  /** The size of the largest batch in `batches`. A larger one would evict most others. */
+  readonly batchBytesMax: number;
+  /** The tables of batches that are read in parts. Their budget is half of that of the tail caches. */
+  readonly partTables: ReadCache<PartTable>;
   readonly #bytesMax: number;
   #bytes = 0;
   /** The tail caches, least recently appended first. */
@@ -29,7 +37,9 @@ export class CacheBudget {
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
-    this.fromDisk = new ReadCache(bytesMax / 4);
+    this.batches = new ReadCache(bytesMax / 4);
+    this.batchBytesMax = Math.max(bytesMax / 8, SMALL_BATCH_BYTES);
+    this.partTables = new ReadCache(bytesMax / 2);
   }
 
   get bytes(): number {
@@ -65,14 +75,14 @@ export class CacheBudget {
 }
 
 export class TailCache {
-  readonly #budget: CacheBudget;
+  readonly budget: CacheBudget;
   /** Contiguous entries. Those before #head were dropped. */
   #entries: (LogEntry | undefined)[] = [];
   #head = 0;
   #rewrites = 0;
 
   constructor(budget: CacheBudget) {
-    this.#budget = budget;
+    this.budget = budget;
   }
 
   get firstIndex(): LogIndex | undefined {
@@ -86,7 +96,7 @@ export class TailCache {
       this.#entries.push(entry);
       bytes += cachedBytes(entry);
     }
-    this.#budget.grew(this, bytes);
+    this.budget.grew(this, bytes);
   }
 
   get(index: LogIndex): LogEntry | undefined {
@@ -134,7 +144,7 @@ export class TailCache {
       last = this.#entries.at(-1)
     ) {
       this.#entries.pop();
-      this.#budget.shrank(cachedBytes(last));
+      this.budget.shrank(cachedBytes(last));
     }
     if (this.#entries.length <= this.#head) this.#reset();
   }
@@ -144,16 +154,6 @@ export class TailCache {
     return this.#rewrites;
   }
 
-  /** Returns a batch that was recently read from disk. */
-  readBefore(offset: Offset): ReadBatch | undefined {
-    return this.#budget.fromDisk.get(this, offset, this.#rewrites);
-  }
-
-  /** Caches a batch that was read from disk. @param rewrites The value of `rewrites` before the read. */
-  wasRead(offset: Offset, read: ReadBatch, rewrites: number): void {
-    this.#budget.fromDisk.add(this, offset, read, rewrites);
-  }
-
   /** Drops the entries up to `index`, from which records were removed. */
   dropUpTo(index: LogIndex): void {
     this.#rewrites += 1;
@@ -161,8 +161,9 @@ export class TailCache {
   }
 
   clear(): void {
+    this.#rewrites += 1;
     while (this.dropOldest());
-    this.#budget.forget(this);
+    this.budget.forget(this);
   }
 
   /** Drops the oldest entry; false: there is none. Called by the budget. */
@@ -171,7 +172,7 @@ export class TailCache {
     if (entry === undefined) return false;
     this.#entries[this.#head] = undefined;
     this.#head += 1;
-    this.#budget.shrank(cachedBytes(entry));
+    this.budget.shrank(cachedBytes(entry));
     if (this.#head === this.#entries.length) this.#reset();
     else if (this.#head >= 1024 && this.#head * 2 >= this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head);

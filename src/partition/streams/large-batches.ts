@@ -1,6 +1,6 @@
 /**
- * Producers put the records of thousands of streams into one large batch. To check and search all of it for each of
- * them would take milliseconds. So a batch that was read once is remembered in parts, with a checksum for each, and
+ * Producers put the records of many streams into one batch, and reading and checking all of it for each of them would
+ * be wasteful. So a batch that was read once is described by a table of its parts, with a checksum for each, and
  * further reads fetch only the parts with their records.
  */
 import {
@@ -15,120 +15,99 @@ import {
   BATCH_OVERHEAD_BYTES,
   correctBatchHeader,
   hasPlainRecords,
+  LogError,
   partsOf,
   readBatchHeader,
 } from '../../protocol/index.ts';
-import type { ReadBatch } from '../state/read-cache.ts';
+import type { BatchRange } from '../state/read-cache.ts';
 
-/** Smaller batches are read as a whole. */
-const BATCH_BYTES_MIN = 64 * 1024;
-const PART_BYTES = 16 * 1024;
-/** The limit on remembered batches. Each takes at most about 2 KB. */
-const BATCHES_MAX = 2_048;
-/** Words for each part: its first offset, where it begins and ends, its records, and its checksum. */
-const WORDS = 5;
+/** A batch from disk. It has no bytes if all its records were erased. */
+export interface ReadBatch extends BatchRange {
+  readonly batch: Uint8Array;
+  readonly appendTimeMs: number;
+}
 
-interface LargeBatch {
-  readonly first: Offset;
-  readonly nextOffset: Offset;
+export interface PartTable extends BatchRange {
   readonly appendTimeMs: number;
   readonly location: PayloadLocation;
+  /** The first BATCH_OVERHEAD_BYTES of the batch. */
   readonly head: Uint8Array;
+  /** Has WORDS words for each part. */
   readonly parts: Uint32Array;
 }
 
-export class LargeBatches {
-  readonly #log: Pick<Log, 'locatePayload' | 'readUnchecked'>;
-  /** The remembered batches, sorted by offset. */
-  #batches: LargeBatch[] = [];
+/** The least size of a part, and of a batch that gets a table. The words of a part take less than 1 % of it. */
+const PART_BYTES_MIN = 2 * 1024;
+/** Very large batches have larger parts, so that a table takes at most 2 KiB. */
+const PARTS_MAX = 128;
+/** The words of a part: the offset delta after it, the position after it, its number of records, and its checksum. */
+const [NEXT_DELTA, END, RECORDS, CHECKSUM, WORDS] = [0, 1, 2, 3, 4];
 
-  constructor(log: Pick<Log, 'locatePayload' | 'readUnchecked'>) {
-    this.#log = log;
-  }
-
-  /** Remembers a batch that was read and checked. */
-  async learn(batch: Uint8Array, appendTimeMs: number): Promise<void> {
-    if (batch.length < BATCH_BYTES_MIN || !hasPlainRecords(batch)) return;
-    const { baseOffset: first, lastOffsetDelta } = readBatchHeader(batch);
-    const location = await this.#log.locatePayload(first);
-    if (location === undefined || this.#find(first) !== undefined) return;
-    const parts = partsOf(batch, PART_BYTES).flatMap(({ offset, start, end, recordCount }) => {
-      return [offset - first, start, end, recordCount, crc32c(batch.subarray(start, end))];
-    });
-    const head = batch.slice(0, BATCH_OVERHEAD_BYTES);
-    const known = { first, nextOffset: first + lastOffsetDelta + 1, appendTimeMs, location, head };
-    if (this.#batches.length >= BATCHES_MAX) this.#batches = [];
-    this.#batches.splice(this.#below(first), 0, { ...known, parts: Uint32Array.from(parts) });
-  }
-
-  /**
-   * Reads those parts of the batch with the first offset that contain any of the offsets. Returns undefined if the
-   * batch is not known, or has changed.
-   */
-  async read(offsets: readonly Offset[]): Promise<ReadBatch | undefined> {
-    const known = this.#find(offsets[0]!);
-    if (known === undefined) return undefined;
-    const { first, nextOffset, appendTimeMs, location, head, parts } = known;
-    const found: Uint8Array[] = [];
-    let [recordCount, next] = [0, 0];
-    for (let at = 0; at < parts.length && next < offsets.length; at += WORDS) {
-      const end = first + (parts[at + WORDS] ?? nextOffset - first);
-      if (offsets[next]! >= end) continue;
-      while (next < offsets.length && offsets[next]! < end) next += 1;
-      const part = new Uint8Array(parts[at + 2]! - parts[at + 1]!);
-      if (!(await this.#fill(location, parts[at + 1]!, part)) || crc32c(part) !== parts[at + 4]) {
-        // Erasing rewrites files, and damage is found and repaired where whole batches are read.
-        this.#batches = this.#batches.filter((other) => other !== known);
-        return undefined;
-      }
-      found.push(part);
-      recordCount += parts[at + 3]!;
+/** Describes a batch that was read and checked. Returns undefined if it is small, compressed or malformed. */
+export function partTableOf(read: ReadBatch, location: PayloadLocation): PartTable | undefined {
+  const { batch, baseOffset, nextOffset, appendTimeMs } = read;
+  if (batch.length < PART_BYTES_MIN) return undefined;
+  try {
+    if (!hasPlainRecords(batch)) return undefined;
+    const found = partsOf(batch, Math.max(PART_BYTES_MIN, batch.length / PARTS_MAX));
+    const parts = new Uint32Array(found.length * WORDS);
+    for (const [at, { start, end, recordCount }] of found.entries()) {
+      const nextDelta = (found[at + 1]?.offset ?? nextOffset) - baseOffset;
+      parts.set([nextDelta, end, recordCount, crc32c(batch.subarray(start, end))], at * WORDS);
     }
-    return { batch: batchOfParts(head, found, recordCount), appendTimeMs, nextOffset };
-  }
-
-  async #fill(location: PayloadLocation, start: number, into: Uint8Array): Promise<boolean> {
-    try {
-      await this.#log.readUnchecked(location, start, into);
-      return true;
-    } catch (error) {
-      if (!(error instanceof StorageError) || isStorageError(error, 'CLOSED')) throw error;
-      return false;
-    }
-  }
-
-  #find(offset: Offset): LargeBatch | undefined {
-    const batch = this.#batches[this.#below(offset + 1) - 1];
-    return batch !== undefined && offset < batch.nextOffset ? batch : undefined;
-  }
-
-  /** Returns how many of the batches begin below an offset. */
-  #below(offset: Offset): number {
-    let [low, high] = [0, this.#batches.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#batches[middle]!.first < offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    const head = new Uint8Array(batch.subarray(0, BATCH_OVERHEAD_BYTES));
+    return { baseOffset, nextOffset, appendTimeMs, location, head, parts };
+  } catch (error) {
+    if (LogError.is(error)) return undefined;
+    throw error;
   }
 }
 
 /**
- * Builds a batch from some parts of another one, whose other records look as if compaction had removed them.
- * @param head The first BATCH_OVERHEAD_BYTES of the other batch.
+ * Reads the parts that contain any of the offsets, as a batch whose other records look as if compaction had removed
+ * them. Returns undefined if the stored bytes have changed or cannot be read.
+ * @param offsets Are sorted, and the first one is in the batch.
  */
-function batchOfParts(head: Uint8Array, parts: readonly Uint8Array[], recordCount: number): Uint8Array {
-  const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-  const batch = new Uint8Array(BATCH_OVERHEAD_BYTES + bytes);
+export async function readParts(
+  log: Pick<Log, 'readUnchecked'>,
+  table: PartTable,
+  offsets: readonly Offset[],
+): Promise<ReadBatch | undefined> {
+  const { baseOffset, nextOffset, appendTimeMs, location, head, parts } = table;
+  const startOf = (part: number): number => (part === 0 ? BATCH_OVERHEAD_BYTES : parts[part - WORDS + END]!);
+  const runs = runsWith(table, offsets);
+  const batch = new Uint8Array(runs.reduce((sum, { from, to }) => sum + startOf(to) - startOf(from), head.length));
   batch.set(head);
-  let at = BATCH_OVERHEAD_BYTES;
-  for (const part of parts) {
-    batch.set(part, at);
-    at += part.length;
+  let [at, recordCount] = [head.length, 0];
+  for (const { from, to } of runs) {
+    try {
+      await log.readUnchecked(location, startOf(from), batch.subarray(at, at + startOf(to) - startOf(from)));
+    } catch (error) {
+      if (!(error instanceof StorageError) || isStorageError(error, 'CLOSED')) throw error;
+      return undefined;
+    }
+    for (let part = from; part < to; part += WORDS) {
+      const end = at + parts[part + END]! - startOf(part);
+      if (crc32c(batch.subarray(at, end)) !== parts[part + CHECKSUM]) return undefined;
+      recordCount += parts[part + RECORDS]!;
+      at = end;
+    }
   }
   // The whole batch's latest timestamp is an upper bound for the parts.
-  const { maxTimestampMs } = readBatchHeader(head);
-  correctBatchHeader(batch, { recordCount, maxTimestampMs }, crc32c);
-  return batch;
+  correctBatchHeader(batch, { recordCount, maxTimestampMs: readBatchHeader(head).maxTimestampMs }, crc32c);
+  return { batch, baseOffset, nextOffset, appendTimeMs };
+}
+
+/** Returns the runs of adjacent parts that contain any of the offsets, as ranges of words in the table. */
+function runsWith({ baseOffset, parts }: PartTable, offsets: readonly Offset[]): { from: number; to: number }[] {
+  const runs: { from: number; to: number }[] = [];
+  for (let part = 0, next = 0; part < parts.length && next < offsets.length; part += WORDS) {
+    const end = baseOffset + parts[part + NEXT_DELTA]!;
+    if (offsets[next]! >= end) continue;
+    while (next < offsets.length && offsets[next]! < end) next += 1;
+    const last = runs.at(-1);
+    if (last?.to === part) last.to += WORDS;
+    else runs.push({ from: part, to: part + WORDS });
+  }
+  return runs;
 }

@@ -1,7 +1,14 @@
 /** Packed segments in a log that is in use. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { diffLogs, inspectDirectory, inspectMarks, type Log, type LogEntry } from '../../../storage/index.ts';
+import {
+  diffLogs,
+  inspectDirectory,
+  inspectMarks,
+  type Log,
+  type LogEntry,
+  type PayloadLocation,
+} from '../../../storage/index.ts';
 import { BlockCache } from '../../../storage/log/block-cache.ts';
 import { openSegment } from '../../../storage/log/open-segment.ts';
 import { type Call, ModelDisk } from '../../support/model-disk.ts';
@@ -44,11 +51,13 @@ describe('a packed segment', () => {
       expect(opened.segments()[0]).toMatchObject({ bytes: plain.length, packedBytes: packed!.diskBytes });
       expect([opened.bytes, opened.diskBytes]).toEqual([bytes, bytes - plain.length + packed!.diskBytes]);
       for (const { header, payload } of entries) {
-        expect((await opened.readFrom(header.baseOffset + 1, 1))[0]!.header).toEqual(header);
+        const locations = new Map<LogEntry, PayloadLocation>();
+        const [read] = await opened.readFrom(header.baseOffset + 1, 1, locations);
+        expect(read!.header).toEqual(header);
         expect(await opened.offsetOfTime(header.appendTimeMs)).toBe(header.baseOffset);
         expect(await opened.chainBefore(header.index + 1)).toEqual(header.chain);
         const part = new Uint8Array(payload.length - 10);
-        await opened.readUnchecked((await opened.locatePayload(header.baseOffset))!, 10, part);
+        await opened.readUnchecked(locations.get(read!)!, 10, part);
         expect(isSameBytes(part, payload.subarray(10))).toBe(true);
       }
       expect(await opened.scrub(UNTHROTTLED)).toBe(0);
