@@ -8,8 +8,12 @@
  *
  * An append needs several ticks: for its request, the disk, the followers and its response. Pending appends may finish
  * before the next slice starts, or each of these ticks would include a slice.
+ *
+ * Readers that keep up with a stream have a lane of their own without pauses. Their work grows with the appends, so
+ * giving way to appends would only make them fall behind, out of the cache.
  */
 import type { Env } from '../base/env.ts';
+import { Fifo } from '../base/fifo.ts';
 
 /** The length of the time slice for reads in one tick. */
 const SLICE_MS = 4;
@@ -19,6 +23,8 @@ const PAUSE_FACTOR = 4;
 const PAUSE_MS_MAX = 50;
 /** How many queued reads may resume in one tick. About this many small reads fit into one slice. */
 const READS_MAX = 64;
+/** How many reads of readers that keep up may begin in one tick. They take about 10 ms. */
+const LIVE_READS_MAX = 256;
 
 export class ReadScheduler {
   readonly #env: Pick<Env, 'clock' | 'timers'>;
@@ -35,6 +41,9 @@ export class ReadScheduler {
   /** The queued reads by client, in round-robin order. */
   readonly #waiting = new Map<unknown, (() => void)[]>();
   #isServing = false;
+  /** The number of live reads that began in this tick. */
+  #liveReads = 0;
+  readonly #waitingLive = new Fifo<() => void>();
 
   constructor(env: Pick<Env, 'clock' | 'timers'>) {
     this.#env = env;
@@ -48,6 +57,26 @@ export class ReadScheduler {
   async run<T>(client: unknown, work: () => T): Promise<Awaited<T>> {
     if (this.#waiting.size > 0 || !this.#hasTime()) await this.#wait(client ?? {});
     return await work();
+  }
+
+  /** Like run(), for a reader that has read its stream up to a recent tail. These reads begin in order of arrival. */
+  async runLive<T>(work: () => T): Promise<Awaited<T>> {
+    if (this.#liveReads === 0) void this.#serveLive();
+    if (this.#liveReads < LIVE_READS_MAX) this.#liveReads += 1;
+    else await new Promise<void>((resolve) => this.#waitingLive.push(resolve));
+    return await work();
+  }
+
+  async #serveLive(): Promise<void> {
+    do {
+      await this.#nextTick();
+      this.#liveReads = Math.min(this.#waitingLive.length, LIVE_READS_MAX);
+      for (let left = this.#liveReads; left > 0; left--) this.#waitingLive.shift()!();
+    } while (this.#liveReads > 0);
+  }
+
+  #nextTick(): Promise<void> {
+    return new Promise((resolve) => this.#env.timers.soon(resolve));
   }
 
   /** Reports an accepted connection. More may be in the backlog. */
@@ -77,16 +106,15 @@ export class ReadScheduler {
   }
 
   async #endSlice(startMs: number): Promise<void> {
-    const { clock, timers } = this.#env;
-    const nextTick = (): Promise<void> => new Promise((resolve) => timers.soon(resolve));
-    await nextTick();
+    const { clock } = this.#env;
+    await this.#nextTick();
     this.#sliceStartMs = undefined;
     this.#isPaused = true;
     const tookMs = clock.monotonicMs() - startMs;
     const endMs = startMs + tookMs + Math.min(tookMs * PAUSE_FACTOR, PAUSE_MS_MAX);
     while (this.#accepted !== this.#acceptedBefore && clock.monotonicMs() < endMs) {
       this.#acceptedBefore = this.#accepted;
-      await nextTick();
+      await this.#nextTick();
     }
     // A busy machine also makes a tick long, which must not lengthen this pause.
     const limitMs = Math.min(endMs - clock.monotonicMs(), PAUSE_FACTOR * SLICE_MS);

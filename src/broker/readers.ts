@@ -48,6 +48,8 @@ export class LocalReader implements Reader {
   #hasRead = false;
   /** The last read reached the tail. */
   #isAtTail = false;
+  /** The last read of a stream reached the tail as it was when that read began. */
+  #isLive = false;
   #wake: (() => void) | undefined;
   /** Ends the wait for a record of its stream. */
   #resume: (() => void) | undefined;
@@ -114,11 +116,16 @@ export class LocalReader implements Reader {
         this.#isAtTail = false;
         continue;
       }
-      const result = await this.#fetch.scheduler.run(this.#caller, () => {
+      let tailBefore = 0;
+      const read = (): Promise<ReadResult> => {
         this.#source = this.#fetch.refresh(this.#source);
+        tailBefore = this.tail;
         const view = { isContinued: this.#hasRead };
         return this.#fetch.readHere(this.#source, this.#position, bytesMax, 'any', this.#stream, view);
-      });
+      };
+      const { scheduler } = this.#fetch;
+      const result = await (this.#isLive ? scheduler.runLive(read) : scheduler.run(this.#caller, read));
+      this.#isLive = this.#stream !== undefined && result.nextOffset >= tailBefore;
       this.#hasRead = true;
       this.#isAtTail = result.nextOffset >= result.tail;
       if (result.batches.length > 0) {

@@ -112,6 +112,23 @@ describe('reads of one turn', () => {
     expect(served).toHaveLength(1);
   });
 
+  test('of readers that keep up do not wait for appends, and are limited in each tick', async () => {
+    const ticks: (() => void)[] = [];
+    const timers = { after: () => ({ cancel: () => undefined }), soon: (fn: () => void) => ticks.push(fn) };
+    const live = new ReadScheduler({ clock: env.clock, timers: timers as unknown as Env['timers'] });
+    live.onAppend();
+    const begun: number[] = [];
+    for (let n = 0; n < 600; n++) void live.runLive(() => begun.push(n));
+    const counts = [begun.length];
+    while (ticks.length > 0) {
+      ticks.shift()!();
+      await time.advance(1);
+      counts.push(begun.length);
+    }
+    expect(counts).toEqual([256, 512, 600, 600]);
+    expect(begun).toEqual(begun.toSorted((a, b) => a - b));
+  });
+
   test('may fail, and the next one goes on', async () => {
     const fail = (): never => {
       time.nowMs += 3 * WORK_MS;

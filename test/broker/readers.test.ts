@@ -42,3 +42,21 @@ describe.each([
     expect([waits, reader.position]).toEqual([1, 6]);
   });
 });
+
+test('a reader of a stream takes the live lane after a read that reached the tail, and only then', async () => {
+  const lanes: string[] = [];
+  const lane = (name: string, read: () => unknown): unknown => lanes.push(name) && read();
+  const scheduler = {
+    run: (_client: unknown, read: () => unknown) => lane('shared', read),
+    runLive: (read: () => unknown) => lane('live', read),
+  };
+  const reads = { tail: 5, watchStream: (_name: unknown, _offset: number, wake: () => void) => queueMicrotask(wake) };
+  const source = { partition: { reads } } as unknown as ReadSource;
+  const ends = [3, 5, 4, 5].values();
+  const readHere = async (): Promise<ReadResult> => result(ends.next().value!, [new Uint8Array(1)]);
+  const local = { scheduler, readHere, refresh: () => source } as unknown as LocalReads;
+  const caller = { name: 'c', address: '', protocol: 'in-process', inflightBytes: 0 } as const;
+  const reader = new LocalReader(local, source, 2, 'any', caller, 'room');
+  for (let count = 0; count < 4; count += 1) await reader.next(100);
+  expect(lanes).toEqual(['shared', 'shared', 'live', 'shared']);
+});
