@@ -4,6 +4,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { repositoryRoot } from './machine.ts';
 import { type ProcessSample, sampleProcess } from './process-use.ts';
 import { type Scrape, scrape } from './scrape.ts';
@@ -124,6 +125,13 @@ export class BenchNode {
     clearTimeout(timer);
     if (trouble === undefined) return;
     throw new Error(`${this.id} could not be started on ${this.address}: ${trouble}. It wrote: ${this.#log.trim()}`);
+  }
+
+  /** Freezes the process for a while, as a suspended virtual machine would. */
+  async pause(ms: number): Promise<void> {
+    this.#child?.kill('SIGSTOP');
+    await delay(ms);
+    this.#child?.kill('SIGCONT');
   }
 
   async kill(): Promise<void> {

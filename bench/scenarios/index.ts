@@ -10,6 +10,7 @@ import { durableStreams } from './durable-streams.ts';
 import { failover } from './failover.ts';
 import { failures } from './failures.ts';
 import { fanout } from './fanout.ts';
+import { followers } from './followers.ts';
 import { groups } from './groups.ts';
 import { grow } from './grow.ts';
 import { growth } from './growth.ts';
@@ -60,6 +61,7 @@ export const SCENARIOS: readonly Scenario[] = [
   topics,
   groups,
   streams,
+  followers,
   work,
   turns,
   job,
