@@ -107,7 +107,7 @@ const MODULES: readonly Module[] = [
   {
     name: 'partition',
     at: 'src/partition/',
-    modules: ['machines', 'raft', 'storage', 'protocol', 'env', 'metrics', 'chunks', 'byte-fields'],
+    modules: ['machines', 'raft', 'storage', 'protocol', 'env', 'metrics', 'chunks', 'byte-fields', 'fifo'],
     packages: ['node:assert'],
   },
   {

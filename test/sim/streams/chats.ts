@@ -104,6 +104,8 @@ class Writer {
   async #append(call: StreamCall, stream: Stream<string>, ifVersion: Version | undefined): Promise<void> {
     const { random, name } = this.client;
     const values = Array.from({ length: random.pick([1, 1, 1, 3]) }, () => `${name}.${this.#made++}`);
+    // A long first value makes the batch large enough to be read from disk in two parts.
+    if (values.length > 1) values[0] = values[0]!.padEnd(2_100, '.');
     const close = random.chance(0.03);
     this.#oracle.appending(values, ifVersion);
     try {

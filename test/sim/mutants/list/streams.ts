@@ -17,6 +17,28 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'stream-part-missed',
+    mistake: 'A read of a batch in parts skips a part that follows another one.',
+    edits: [
+      {
+        file: 'src/partition/streams/large-batches.ts',
+        from: 'if (last?.to === part) last.to += WORDS;',
+        to: 'if (last?.to === part) continue;',
+      },
+    ],
+  },
+  {
+    id: 'cached-batch-overreaches',
+    mistake: 'A cached batch is also returned for the offset after it.',
+    edits: [
+      {
+        file: 'src/partition/state/read-cache.ts',
+        from: 'offset >= slot.item.nextOffset',
+        to: 'offset > slot.item.nextOffset',
+      },
+    ],
+  },
+  {
     id: 'refused-by-uncommitted',
     mistake: 'A leader refuses an append because of a record that is not committed and may vanish.',
     edits: [
