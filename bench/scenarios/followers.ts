@@ -31,7 +31,9 @@ export const followers: Scenario = defineScenario({
     const nameOf = (stream: number): string => `room-${stream}`;
     const producer = client.topic(TOPIC).producer();
     const value = new Uint8Array(size);
-    await Promise.all(Array.from({ length: subscribers }, (_, n) => producer.send({ key: Buffer.from(nameOf(n)), value })));
+    await Promise.all(
+      Array.from({ length: subscribers }, (_, n) => producer.send({ key: Buffer.from(nameOf(n)), value })),
+    );
     await producer.close();
     const load = { topic: TOPIC, subscribers, size, perSecond: rate, nameOf };
     const readers = await Followers.start(context, cluster, client, load);

@@ -47,5 +47,8 @@ test('a damaged header at a waypoint fails only the lookup of its own entry', as
     return changed;
   });
   await expectFound(log, entries);
-  await expect(log.readFrom(damaged!.header.baseOffset, 1)).rejects.toMatchObject({ code: 'CORRUPT', index: waypoint + 1 });
+  await expect(log.readFrom(damaged!.header.baseOffset, 1)).rejects.toMatchObject({
+    code: 'CORRUPT',
+    index: waypoint + 1,
+  });
 });
