@@ -136,7 +136,7 @@ function addBytes(json: Record<string, unknown>, text: string, base64: string, b
   return json;
 }
 
-function jsonOfHeaders(headers: readonly RecordHeader[]): unknown {
+export function jsonOfHeaders(headers: readonly RecordHeader[]): unknown {
   // fromEntries defines own properties, so a header called __proto__ is treated like any other.
   const texts = Object.fromEntries(headers.map(({ key, value }) => [key, Buffer.from(value).toString('utf8')]));
   // In an object, a repeated key appears once, and a key like "7" moves before the others.

@@ -19,6 +19,7 @@ import {
   readBatchHeader,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
+import { RecordJson } from './record-json.ts';
 import { levelOf, numberOf, STARTS, startOf, timeParameter } from './values.ts';
 
 export interface ReadDependencies {
@@ -31,7 +32,7 @@ export interface ReadDependencies {
 
 export interface ReadAnswer {
   readonly headers: Readonly<Record<string, string>>;
-  readonly body: string;
+  readonly body: Uint8Array;
 }
 
 export async function readRecords(
@@ -79,8 +80,10 @@ export function appendedBefore(timeMs: number, result: ReadResult): ReadResult {
   return { ...result, batches: batches.slice(0, end), nextOffset: Math.max(fromOffset, baseOffset) };
 }
 
-function answerOf(result: ReadResult, partition: number, limit: number, isNdjson: boolean): ReadAnswer {
-  const { records, nextOffset, token } = recordsOf(result, partition, limit);
+export function answerOf(result: ReadResult, partition: number, limit: number, isNdjson: boolean): ReadAnswer {
+  const page = new RecordJson(isNdjson);
+  if (!isNdjson) page.addText('{"records":[');
+  const { nextOffset, token } = addRecords(page, result, partition, limit);
   const { compacted, earliest, tail, level, node, appliedOffset, term } = result;
   const facts = {
     nextOffset,
@@ -94,11 +97,11 @@ function answerOf(result: ReadResult, partition: number, limit: number, isNdjson
     ...(token !== undefined && { token }),
   };
   if (isNdjson) {
-    const body = records.map((text) => `${text}\n`).join('');
+    const body = page.finish();
     return { headers: { 'content-type': 'application/x-ndjson; charset=utf-8', ...headersOf(facts) }, body };
   }
-  const body = `{"records":[${records.join()}],${JSON.stringify(facts).slice(1)}`;
-  return { headers: { 'content-type': 'application/json; charset=utf-8' }, body };
+  page.addText(`],${JSON.stringify(facts).slice(1)}`);
+  return { headers: { 'content-type': 'application/json; charset=utf-8' }, body: page.finish() };
 }
 
 export interface ShownRecord {
@@ -114,38 +117,32 @@ export function shownRecord(record: DecodedRecord, appendTime: number | undefine
   return withContent(appendTime === undefined ? { offset, timestamp } : { offset, timestamp, appendTime }, record);
 }
 
-/**
- * The records at or after the position asked for, at most `limit`, the offset after the last of them and its token.
- * Each is JSON at once: a thousand objects that live until the end cost the garbage collector more than their strings.
- */
-function recordsOf(
+/** Adds at most `limit` records from the requested position on. Returns where to continue, and the last one's token. */
+function addRecords(
+  page: RecordJson,
   result: ReadResult,
   partition: number,
   limit: number,
-): { records: string[]; nextOffset: number; token: string | undefined } {
-  const records: string[] = [];
+): { nextOffset: number; token: string | undefined } {
   let term = 0;
-  let offset: number | undefined;
-  const tokenOfLast = (): string | undefined => {
-    return offset === undefined ? undefined : formatReadToken({ topicId: result.topicId, partition, offset, term });
-  };
+  let nextOffset: number | undefined;
   for (const [at, batch] of result.batches.entries()) {
-    const header = readBatchHeader(batch);
-    // One record beyond the limit shows where to continue. The first batch may begin before the requested offset.
-    const found = recordsOrFault(batch, result.fromOffset, limit - records.length + 1);
-    if (LogError.is(found)) {
+    const { baseOffset, leaderEpoch } = readBatchHeader(batch);
+    const countBefore = page.count;
+    try {
+      nextOffset = page.addBatch(batch, result.fromOffset, limit, result.appendTimes?.[at]);
+    } catch (cause) {
+      if (page.count === 0) throw unreadableBatch(batch, cause);
       // The records before the unreadable batch are returned, and the next read begins at that batch.
-      if (records.length > 0) return { records, nextOffset: header.baseOffset, token: tokenOfLast() };
-      throw found;
+      nextOffset = baseOffset;
     }
-    for (const record of found) {
-      if (records.length === limit) return { records, nextOffset: record.offset, token: tokenOfLast() };
-      records.push(JSON.stringify(shownRecord(record, result.appendTimes?.[at])));
-      offset = record.offset;
-      term = header.leaderEpoch;
-    }
+    if (page.count > countBefore) term = leaderEpoch;
+    if (nextOffset !== undefined) break;
   }
-  return { records, nextOffset: result.nextOffset, token: tokenOfLast() };
+  const { lastOffset: offset } = page;
+  const token =
+    offset === undefined ? undefined : formatReadToken({ topicId: result.topicId, partition, offset, term });
+  return { nextOffset: nextOffset ?? result.nextOffset, token };
 }
 
 /** No node looks into a batch that is appended: a producer may have put anything there. */
