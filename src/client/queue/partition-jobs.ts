@@ -86,6 +86,7 @@ export class PartitionJobs implements JobHolder {
   #holdMs = HOLD_MS_MIN;
   /** Whether the last response had jobs. That is assumed before the first one. */
   #hadJobs = true;
+  #lastCount = 0;
   #askedMs = Number.NEGATIVE_INFINITY;
   /** The monotonic time of the first failure since the last response. */
   #silentSinceMs: number | undefined;
@@ -123,6 +124,11 @@ export class PartitionJobs implements JobHolder {
 
   get hadJobs(): boolean {
     return this.#hadJobs;
+  }
+
+  /** How many jobs the last request for jobs has brought. */
+  get lastCount(): number {
+    return this.#lastCount;
   }
 
   /** Makes `hadJobs` true until the next response, because the last one is outdated. */
@@ -228,7 +234,10 @@ export class PartitionJobs implements JobHolder {
       const held = this.#heldRanges(pending);
       const answer = await this.#take({ held, settle, recordsMax: slots, ahead, waitMs, isLeaving: false });
       const isInTime = this.#answered(sentMs, answer.holdMs);
-      if (slots > 0 && request === this.#lastRequest) this.#hadJobs = answer.jobs.length > 0;
+      if (slots > 0 && request === this.#lastRequest) {
+        this.#lastCount = answer.jobs.length;
+        this.#hadJobs = answer.jobs.length > 0;
+      }
       this.#settled(pending, answer.notHeld);
       // The jobs in a late response may belong to another worker by now. Those that are still leased here are resent.
       if (isInTime) this.#received(answer.jobs);

@@ -339,8 +339,10 @@ export class TakenJobs<V, K> {
     const chosen = free === 0 ? settling : able.filter((each) => each.mustSend || each.hadJobs || isDue(each));
     chosen.sort((a, b) => rank(a) - rank(b) || a.askedMs - b.askedMs);
     for (const [at, partition] of chosen.entries()) {
-      const count = Math.ceil(free / (chosen.length - at));
-      const early = Math.floor(ahead / (chosen.length - at));
+      // Slots that a partition reserves and does not fill are missing in the requests to the others.
+      const needed = Math.max(Math.ceil(wanted / this.#partitions.length), 2 * partition.lastCount);
+      const count = Math.min(Math.ceil(free / (chosen.length - at)), needed);
+      const early = count === 0 ? 0 : Math.floor((ahead * count) / free);
       free -= count;
       ahead -= early;
       if (count > 0 || partition.mustSend) void partition.ask({ slots: count, ahead: early, waits: false });

@@ -66,3 +66,19 @@ test('a worker that is short of slots starts no long polls', async () => {
   await world.settle();
   expect([requestTo(1), requestTo(2)]).toEqual([undefined, undefined]);
 });
+
+test('a partition with few jobs leaves slots for the others, and one with many gets more', async () => {
+  const { world, jobs, answer, requestTo } = await workerWith({ freeSlots: () => 30, ahead: () => 0 });
+  const finish = async (partition: number, count: number): Promise<void> => {
+    answer(partition, count);
+    await jobs.until(() => jobs.hasBuffered);
+    while (jobs.hasBuffered) void jobs.beginNext()?.ack();
+    await world.settle();
+  };
+  for (const partition of PARTITIONS) answer(partition, 0);
+  await world.settle();
+  await finish(0, 1);
+  expect(requestTo(0)?.recordsMax).toBe(10);
+  await finish(1, 8);
+  expect(requestTo(1)?.recordsMax).toBe(16);
+});
