@@ -125,6 +125,8 @@ describe('a time in the future', () => {
   test('excludes records appended then or later, also in a busy topic', { tags: 'slow' }, async () => {
     await client.admin.createTopic({ name: 'busy' });
     const topic = client.topic('busy', utf8);
+    // The topic has records on both sides of the time, even if the process stalls.
+    await topic.append({ value: 'first' });
     const timestamp = Date.now() + 500;
     const accept = 'text/event-stream';
     const streaming = fetch(recordsUrl('busy', `until=${timestamp}`), { headers: { accept } }).then((all) =>
@@ -135,6 +137,7 @@ describe('a time in the future', () => {
       for await (const { appendTime } of topic.subscribe({ to: { timestamp } })) seen.push(appendTime);
     })();
     while (Date.now() < timestamp + 200) await topic.append({ value: 'x' });
+    await topic.append({ value: 'last' });
     await reading;
     const all = await topic.read();
     const before = all.records.filter(({ appendTime }) => appendTime! < timestamp);
