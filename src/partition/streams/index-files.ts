@@ -39,15 +39,21 @@ export interface IndexFilesParts {
   /**
    * Calls `visit` for each batch of the log with offsets in [from, to), and waits for its result. A damaged file is
    * rebuilt from them.
+   * @param mustBeComplete The read fails instead of skipping a damaged entry that may be repaired later.
    */
-  read(from: Offset, to: Offset, visit: (batch: Uint8Array) => Promise<void> | undefined): Promise<void>;
+  read(from: Offset, to: Offset, visit: BatchVisitor, mustBeComplete?: boolean): Promise<void>;
 }
+
+export type BatchVisitor = (batch: Uint8Array) => Promise<void> | undefined;
 
 interface WantedFiles {
   /** Files with a different secret are removed. By default the first file decides. */
   readonly secret?: HashSecret | undefined;
-  /** Files that reach past this offset are removed. They exist only if the disk has lost flushed entries. */
-  readonly logEnd?: Offset;
+  /**
+   * The end of the records that the log is known to hold as committed. Files that reach past it are removed: a file
+   * does not wait for the flush of its entries, so after a crash the log may lack them, or hold those they replaced.
+   */
+  readonly committed?: Offset;
 }
 
 /** Like visitStreams(), but skips records that only look like markers. They are part of no stream. */
@@ -81,7 +87,7 @@ export class IndexFiles {
    * and their contents are read from the log again.
    */
   static async open(parts: IndexFilesParts, logStart: Offset, wanted: WantedFiles): Promise<IndexFiles> {
-    const { secret, logEnd = Number.POSITIVE_INFINITY } = wanted;
+    const { secret, committed = Number.POSITIVE_INFINITY } = wanted;
     const { disk, directory, span } = parts;
     const names = (await disk.list(directory)).map(({ name }) => name);
     const ranges = names.flatMap((name) => {
@@ -97,10 +103,10 @@ export class IndexFiles {
       const next = files.at(-1)?.to ?? Math.floor(logStart / span) * span;
       // A range without records of streams has no file, for example inside a gap of a copy.
       isFileLost ||= from > next && (await hasEntries(parts, Math.max(next, logStart), from));
-      const isWanted = !isFileLost && to > logStart && to <= logEnd && (files.length === 0 || from >= next);
+      const isWanted = !isFileLost && to > logStart && to <= committed && (files.length === 0 || from >= next);
       const file = isWanted ? await openOrSkip(disk, `${directory}/${name}`) : undefined;
       const [a, b] = secret ?? files[0]?.secret ?? file?.secret ?? [];
-      if (file === undefined || file.secret[0] !== a || file.secret[1] !== b) {
+      if (file?.from !== from || file.to !== to || file.secret[0] !== a || file.secret[1] !== b) {
         await file?.close();
         useless.push(name);
       } else {
@@ -302,23 +308,33 @@ export class IndexFiles {
     const damaged = this.#files.find((file) => file.path === path);
     // The file was replaced meanwhile.
     if (damaged === undefined) return;
-    const { secret } = damaged;
     const made: IndexFile[] = [];
-    const hash = { a: 0, b: 0 };
-    for (let { from } = damaged; from < damaged.to; from += this.span) {
-      const range = new IndexRange(from, this.span);
-      await this.#parts.read(from, range.to, (batch) => {
-        visitEntries(batch, this.#parts, (offset, key, mark, record) => {
-          if (offset < range.from || offset >= range.to) return;
-          hashKey(secret, key, hash);
-          if (mark >= MARKS.trim) range.addTrim({ ...hash, offset, first: trimmedBefore(record) });
-          if (mark !== MARKS.trim) range.add(offset, hash, undefined, mark);
-        });
-        return undefined;
-      });
-      made.push(await this.#store(range, secret));
+    try {
+      for (let { from } = damaged; from < damaged.to; from += this.span) {
+        made.push(await this.#store(await this.#readRange(from, damaged.secret), damaged.secret));
+      }
+    } catch (error) {
+      for (const file of made) await file.close();
+      throw error;
     }
     await this.#replace([damaged], made);
+  }
+
+  /** Reads all index entries of one range from the log. */
+  async #readRange(from: Offset, secret: HashSecret): Promise<IndexRange> {
+    const range = new IndexRange(from, this.span);
+    const hash = { a: 0, b: 0 };
+    const visit: BatchVisitor = (batch) => {
+      visitEntries(batch, this.#parts, (offset, key, mark, record) => {
+        if (offset < range.from || offset >= range.to) return;
+        hashKey(secret, key, hash);
+        if (mark >= MARKS.trim) range.addTrim({ ...hash, offset, first: trimmedBefore(record) });
+        if (mark !== MARKS.trim) range.add(offset, hash, undefined, mark);
+      });
+      return undefined;
+    };
+    await this.#parts.read(from, range.to, visit, true);
+    return range;
   }
 
   #serialized(change: () => Promise<void>): Promise<void> {

@@ -7,7 +7,8 @@
  * elected or started. The older records are read meanwhile. Once they are there, the index serves readers.
  *
  * An entry that is damaged at a start, and that a peer may still supply, leaves a gap. Then the index is completed in
- * the same way, once the entry is back.
+ * the same way, once the entry is back. If no replica has the entry, the index serves readers without it, and is built
+ * again if it is repaired after all. No index file is written while an entry is missing.
  */
 import { isStorageError, type Log, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
@@ -16,7 +17,7 @@ import type { PartitionState } from '../state/partition-state.ts';
 import type { PendingEntries, PendingEntry } from '../state/pending-entries.ts';
 import { IndexFiles, type IndexFilesParts } from './index-files.ts';
 import type { HashSecret } from './key-hash.ts';
-import { indexOf, type LogReadParts, readLog } from './opening.ts';
+import { damageAt, indexOf, type LogReadParts, readLog } from './opening.ts';
 import { StreamIndex, type StreamIndexSize } from './stream-index.ts';
 import { KEY_CHECK_MS } from './stream-placement.ts';
 
@@ -50,6 +51,8 @@ export class LogStreams {
   #begunAt: LogIndex | undefined;
   /** A damaged entry that the index lacks. */
   #gap: LogIndex | undefined;
+  /** Damaged entries that the index lacks although it counts as complete, because no replica had them. */
+  #skipped: LogIndex[] = [];
   /**
    * The node had no memory for all streams of the log. The index only tracks which ones are closed, until the next
    * start.
@@ -85,7 +88,12 @@ export class LogStreams {
 
   /** The complete index. It is undefined if the log has no streams, or the index is not complete yet. */
   get whole(): StreamIndex | undefined {
-    return this.#isWhole ? this.#index : undefined;
+    return this.#isWhole && !this.#isOutdated ? this.#index : undefined;
+  }
+
+  /** Whether an entry that the index has skipped is no longer damaged. */
+  get #isOutdated(): boolean {
+    return this.#skipped.some((index) => damageAt(this.#parts.log, index) === undefined);
   }
 
   get size(): StreamIndexSize | undefined {
@@ -104,12 +112,12 @@ export class LogStreams {
       this.#gap ??= index;
     };
     const parts = this.#filesParts(from, onGap);
-    const files = await IndexFiles.open(parts, state.logStart, { logEnd: log.nextOffset });
+    const committed = state.highWatermark;
+    const files = await IndexFiles.open(parts, state.logStart, { committed });
     const { secret = this.#newSecret(), to = 0 } = files;
     await files.close();
     // The files have the older records, or the log has none any more.
     if (createdFrom !== undefined || from < Math.max(to, log.firstOffset)) {
-      const committed = state.highWatermark;
       const onGrown = (index: StreamIndex): Promise<void> | undefined => this.#stored(index);
       this.#index = await indexOf(parts, state.logStart, () => secret, { committed, onGrown });
       this.#isWhole = this.#gap === undefined;
@@ -124,9 +132,17 @@ export class LogStreams {
     this.#index = index;
   }
 
+  /** @param onGap Called for a damaged entry that a peer may still supply. Without it, such an entry fails the read. */
   #filesParts(markersFrom: Offset, onGap?: (index: LogIndex) => void): IndexFilesParts {
-    const { log, env, span } = this.#parts;
-    const read: IndexFilesParts['read'] = (from, to, visit) => readLog(this.#parts, from, to, visit, onGap);
+    const { log, env, span, entryRepair } = this.#parts;
+    const skip = (index: LogIndex): boolean => {
+      if (!entryRepair.mayReturn(index)) this.#skipped.push(index);
+      else if (onGap === undefined) return false;
+      else onGap(index);
+      return true;
+    };
+    const read: IndexFilesParts['read'] = (from, to, visit, mustBeComplete) =>
+      readLog(this.#parts, from, to, visit, (index) => mustBeComplete !== true && skip(index));
     return { ...log.home, timers: env.timers, span, markersFrom, read };
   }
 
@@ -205,6 +221,7 @@ export class LogStreams {
     const from = createdFrom ?? state.streamsFrom;
     this.#begunAt = undefined;
     this.#gap = undefined;
+    this.#skipped = [];
     this.#isTooLarge = false;
     if (this.#isWhole) {
       this.#index!.clear();
@@ -225,8 +242,10 @@ export class LogStreams {
   keep(): void {
     const index = this.#index;
     if (index === undefined || this.#work !== undefined || this.#pause !== undefined) return;
+    if (this.#isOutdated) this.#isWhole = false;
     if (this.#isWhole) {
-      if (index.isStoreDue) this.#run(() => index.store());
+      if (this.#skipped.length > 0) this.#rest();
+      else if (index.isStoreDue) this.#run(() => index.store());
       return;
     }
     if (this.#isTooLarge) {
@@ -279,7 +298,8 @@ export class LogStreams {
   /** Moves index entries into files while an index is built. Otherwise a long log would fill the memory. */
   #stored(index: StreamIndex): Promise<void> | undefined {
     // A file must have all records of its range.
-    if (!index.isStoreDue || this.#gap !== undefined || this.#pause !== undefined) return undefined;
+    const isComplete = this.#gap === undefined && this.#skipped.length === 0;
+    if (!index.isStoreDue || !isComplete || this.#pause !== undefined) return undefined;
     return index.store().catch((error: unknown) => this.#failed(error));
   }
 
@@ -296,6 +316,7 @@ export class LogStreams {
       return this.#stored(index);
     };
     this.#gap = undefined;
+    this.#skipped = [];
     let next = state.highWatermark;
     const options = { secret, to: next, committed: next, onGrown };
     let made: StreamIndex | undefined;
@@ -314,6 +335,7 @@ export class LogStreams {
       made.committed(state.highWatermark);
       this.#index = made;
       this.#isWhole = true;
+      if (this.#skipped.length > 0) this.#rest();
     } finally {
       this.#made = undefined;
       await (this.#index === made ? followed : made)?.close();

@@ -1,8 +1,15 @@
 /** Builds the stream index of a log, first from its index files, then from the records after them. */
-import { isStorageError, type Log, type LogEntry, type LogIndex, type Offset } from '../../../storage/index.ts';
+import {
+  type Damage,
+  isStorageError,
+  type Log,
+  type LogEntry,
+  type LogIndex,
+  type Offset,
+} from '../../../storage/index.ts';
 import { readBatchHeader } from '../../protocol/index.ts';
 import type { EntryRepair } from '../repair/entry-repair.ts';
-import { IndexFiles, type IndexFilesParts } from './index-files.ts';
+import { type BatchVisitor, IndexFiles, type IndexFilesParts } from './index-files.ts';
 import type { HashSecret } from './key-hash.ts';
 import { StreamIndex } from './stream-index.ts';
 
@@ -61,7 +68,8 @@ async function loaded(
       return { index, from: files.to ?? 0 };
     } catch (error) {
       await index.close();
-      if (!isStorageError(error, 'CORRUPT') || error.file === undefined) throw error;
+      // Loading also reads some entries of the log, and an error about one of those names its segment.
+      if (!isStorageError(error, 'CORRUPT') || error.file?.endsWith('.streams') !== true) throw error;
       // The contents of the damaged file are read from the log instead.
       await parts.disk.remove(error.file);
     }
@@ -70,20 +78,19 @@ async function loaded(
 
 export interface LogReadParts {
   readonly log: Log;
-  readonly entryRepair: Pick<EntryRepair, 'repair' | 'mayReturn'>;
+  readonly entryRepair: Pick<EntryRepair, 'repair' | 'mayReturn' | 'whyBeyondRepair'>;
 }
 
 /**
  * Calls `visit` for each batch with offsets in [from, to), and waits for its result.
- * @param onGap Called for an entry that is damaged, and that a peer may still supply; then the read continues after it.
- *   Absent: the read fails.
+ * @param maySkip Called for a damaged entry that may be repaired later. Unless it returns true, the read fails.
  */
 export async function readLog(
   { log, entryRepair }: LogReadParts,
   from: Offset,
   to: Offset,
-  visit: (batch: Uint8Array) => Promise<void> | undefined,
-  onGap?: (index: LogIndex) => void,
+  visit: BatchVisitor,
+  maySkip: (index: LogIndex) => boolean,
 ): Promise<void> {
   for (let next = await firstIndexFrom(log, from); next <= log.lastIndex; ) {
     let entries: readonly LogEntry[] = [];
@@ -94,12 +101,9 @@ export async function readLog(
       if (isStorageError(error, 'TRIMMED')) next = log.firstIndex;
       else if (!isStorageError(error, 'CORRUPT') || error.index === undefined) throw error;
       else if (!(await entryRepair.repair(error.index))) {
-        if (entryRepair.mayReturn(error.index)) {
-          if (onGap === undefined) throw error;
-          onGap(error.index);
-        }
+        if (entryRepair.whyBeyondRepair(error.index) === undefined && !maySkip(error.index)) throw error;
         // No replica supplied the entry. Its records cannot be read, so the index skips them.
-        next = indexAfterDamage(log, error.index);
+        next = (damageAt(log, error.index)?.lastIndex ?? error.index) + 1;
       }
       continue;
     }
@@ -124,7 +128,7 @@ async function firstIndexFrom(log: Log, offset: Offset): Promise<LogIndex> {
   }
 }
 
-function indexAfterDamage(log: Log, index: LogIndex): LogIndex {
-  const damage = log.damage.find(({ firstIndex, lastIndex }) => firstIndex <= index && index <= lastIndex);
-  return (damage?.lastIndex ?? index) + 1;
+/** Returns the damaged region that contains an entry, or undefined if the entry is not known to be damaged. */
+export function damageAt(log: Log, index: LogIndex): Damage | undefined {
+  return log.damage.find(({ firstIndex, lastIndex }) => firstIndex <= index && index <= lastIndex);
 }

@@ -536,7 +536,7 @@ export class StreamIndex {
     for (let at = this.#ranges.length - 1; row.last >= end; ) {
       const { last } = row;
       while (at >= 0 && this.#ranges[at]!.from > last) at -= 1;
-      // Files have only what is committed, even while a node that has just started does not know that.
+      // Files have only what is committed.
       if (at < 0) return true;
       if (!this.#before.has(last)) {
         const before = this.#ranges[at]!.before(last);

@@ -1,6 +1,6 @@
 /** The streams of one replica: how its index comes to be whole, whatever happens to the log meanwhile. */
 import { describe, expect, test } from 'vitest';
-import type { StreamPlacement } from '../../../src/partition/index.ts';
+import type { StreamPlacement, Supply } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
 import {
@@ -50,6 +50,10 @@ function offsetsOf({ partition }: Replica, stream: string): Promise<number[] | u
   return places?.then((found) => found.map(({ offset }) => offset));
 }
 
+function indexFilesOf(disk: ModelDisk): string[] {
+  return disk.files().filter((path) => path.endsWith('.streams'));
+}
+
 test('an entry that is repaired after the start is in its streams', async () => {
   const disk = new ModelDisk();
   let supplied: LogEntry | undefined;
@@ -70,7 +74,7 @@ test('an entry that is repaired after the start is in its streams', async () => 
   expect(await replica.wait(replica.partition.snapshots.take())).toMatchObject({ kind: 'taken' });
   await replica.close();
   // The files of the index are lost, and so is an entry.
-  for (const path of disk.files().filter((path) => path.endsWith('.streams'))) await disk.remove(path);
+  for (const path of indexFilesOf(disk)) await disk.remove(path);
   const at = Buffer.from(disk.peek(SEGMENT)).indexOf('a2');
   disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
   await replica.open();
@@ -99,7 +103,7 @@ test('an index file is not used if the disk has lost the end of the log that it 
   replica.feed(entries.slice(3), { commit: 6, previous: entries[2]! });
   await replica.settle(10);
   await replica.close();
-  expect(disk.files().filter((path) => path.endsWith('.streams'))).toHaveLength(1);
+  expect(indexFilesOf(disk)).toHaveLength(1);
   disk.damage(SEGMENT, () => shorter);
 
   await replica.open();
@@ -108,6 +112,92 @@ test('an index file is not used if the disk has lost the end of the log that it 
   replica.feed(entries.slice(3), { commit: 6, previous: entries[2]! });
   await replica.settle(50);
   expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 2, 3, 4, 5]);
+  await replica.close();
+});
+
+test('an index file is not used while the log still holds the entries that its records replaced', async () => {
+  const disk = new ModelDisk();
+  const replica = await Replica.open({ disk, streamSpan: 4, streamsFrom: 0 });
+  const first = entryOf(undefined, [['a', 'a0']]);
+  const rows = (stream: string): Row[] => Array<Row>(4).fill([stream, 'x']);
+  const [replaced, committed] = [entryOf(first, rows('a')), entryOf(first, rows('b'), 2)];
+  replica.feed([first, replaced], { commit: 1 });
+  await replica.settle(50);
+
+  // The truncation waits for the disk, whereas the index file is written.
+  const open = disk.open.bind(disk);
+  disk.open = (path, ...rest) => (path.includes('.streams') ? open(path, ...rest) : new Promise(() => undefined));
+  replica.feed([committed], { from: 'n3', commit: 2, previous: first });
+  await replica.settle(50);
+  expect(indexFilesOf(disk)).toHaveLength(1);
+
+  const restarted = await Replica.open({ disk: disk.afterKill(), streamSpan: 4, streamsFrom: 0 });
+  expect(restarted.partition.status.lastIndex).toBe(2);
+  expect(restarted.partition.streams?.row(Buffer.from('b'), 0)).toBeUndefined();
+  restarted.feed([committed], { from: 'n3', commit: 2, previous: first });
+  await restarted.settle(50);
+  expect(await offsetsOf(restarted, 'a')).toEqual([0]);
+  expect(await offsetsOf(restarted, 'b')).toEqual([1, 2, 3, 4]);
+  await restarted.close();
+});
+
+describe('a log with a damaged entry', () => {
+  const ALL = [0, 1, 2, 3, 4, 5];
+
+  /** Six records of one stream, of which the third is damaged and the first four are in an index file. */
+  async function damaged(unreachable: readonly string[]) {
+    const disk = new ModelDisk();
+    let supply: Supply = { entry: undefined, unreachable, isTrimmed: false };
+    const fetchEntry = async (): Promise<Supply> => supply;
+    const replica = await Replica.open({ disk, fetchEntry, streamSpan: 4, streamsFrom: 0, cacheBytesMax: 0 });
+    const entries: LogEntry[] = [];
+    for (const at of ALL) entries.push(entryOf(entries.at(-1), [['a', `value ${at}`]]));
+    replica.feed(entries, { commit: 6 });
+    await replica.settle(10);
+    await replica.wait(replica.partition.snapshots.take());
+    const at = Buffer.from(disk.peek(SEGMENT)).indexOf('value 2');
+    disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+    const expectAllAfterRepair = async (): Promise<void> => {
+      supply = { entry: entries[2]!, isCommitted: true };
+      await replica.wait(replica.partition.damage.repairAll());
+      await replica.settle(15_000);
+      expect(await replica.wait(offsetsOf(replica, 'a')!)).toEqual(ALL);
+      await replica.close();
+      await replica.wait(replica.open());
+      expect(await offsetsOf(replica, 'a')).toEqual(ALL);
+      await replica.close();
+    };
+    return { disk, replica, expectAllAfterRepair };
+  }
+
+  test('indexes it after its repair, although no replica had it at the start', async () => {
+    const { disk, replica, expectAllAfterRepair } = await damaged([]);
+    await replica.close();
+    await disk.remove(indexFilesOf(disk)[0]!);
+    await replica.wait(replica.open());
+    await replica.settle(50);
+    expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 3, 4, 5]);
+    await expectAllAfterRepair();
+  });
+
+  test.each([[['n2']], [[]]])('rebuilds no index file without it (unreachable: %j)', async (unreachable) => {
+    const { disk, replica, expectAllAfterRepair } = await damaged(unreachable);
+    disk.damage(indexFilesOf(disk)[0]!, (bytes) => bytes.with(5_000, bytes[5_000]! ^ 4));
+    await expect(replica.wait(offsetsOf(replica, 'a')!)).rejects.toMatchObject({ code: 'CORRUPT', index: 3 });
+    await expectAllAfterRepair();
+  });
+});
+
+test('an index file is not used under the name of another range', async () => {
+  const disk = new ModelDisk();
+  const replica = await Replica.open({ disk, streamSpan: 2, streamsFrom: 0 });
+  replica.feed([entryOf(undefined, Array<Row>(4).fill(['a', 'x']))], { commit: 1 });
+  await replica.settle(50);
+  await replica.close();
+  const [first, second] = indexFilesOf(disk);
+  disk.damage(first!, () => disk.peek(second!));
+  await replica.wait(replica.open());
+  expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 2, 3]);
   await replica.close();
 });
 
