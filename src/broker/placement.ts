@@ -8,6 +8,9 @@
  *
  * These drains are marked as temporary. If a leader fails before it ends one, the next leader does. A drain that an
  * operator requested has no mark, and stays.
+ *
+ * A placement depends on the commands before it, so it waits until they are applied. Creations of topics that wait
+ * together are proposed together, and share one round of replication.
  */
 
 import { SerialQueue } from '../base/serial-queue.ts';
@@ -30,10 +33,23 @@ export interface PlacementParts {
   isWilling(node: string): boolean;
 }
 
+/** Creations of topics that follow each other in the queue. */
+interface Creations {
+  readonly log: Log;
+  readonly commands: CatalogCommand[];
+  /** Resolves with the outcome of each command, once all are known. */
+  readonly outcomes: Promise<readonly Promise<AppendOutcome>[]>;
+}
+
+/** The load that nodes will have once the proposed commands are applied. A node without an entry keeps its load. */
+type Planned = Map<string, ReturnType<Catalog['loadOf']>>;
+
 export class Placement {
   readonly #parts: PlacementParts;
   /** Serializes the commands that drain nodes or depend on which nodes are drained. */
   readonly #queue = new SerialQueue();
+  /** The last task in the queue, if it creates topics and has not started. */
+  #creations: Creations | undefined;
   #isEnding = false;
 
   constructor(parts: PlacementParts) {
@@ -42,10 +58,11 @@ export class Placement {
 
   /** Proposes a command on the catalog's leader. */
   propose(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
+    if (command.kind === 'create-topic') return this.#create(log, command);
     const { places, makesRoom } = COMMAND_TRAITS[command.kind];
-    if (places !== undefined) return this.#queue.run(() => this.#place(log, command));
+    if (places !== undefined) return this.#enqueue(() => this.#place(log, command, new Map()));
     const propose = (): Promise<AppendOutcome> => log.proposeCommand(command, makesRoom);
-    return command.kind === 'drain-node' ? this.#queue.run(propose) : propose();
+    return command.kind === 'drain-node' ? this.#enqueue(propose) : propose();
   }
 
   /** Ends the temporary drains of a previous leader. */
@@ -53,16 +70,38 @@ export class Placement {
     if (log?.isReadyLeader !== true || this.#isEnding || this.#parts.host.catalog.passingDrains.length === 0) return;
     this.#isEnding = true;
     const end = (): Promise<unknown> => Promise.all(endDrains(log, this.#parts.host.catalog.passingDrains));
-    void this.#queue.run(end).finally(() => {
+    void this.#enqueue(end).finally(() => {
       this.#isEnding = false;
     });
   }
 
+  #enqueue<T>(task: () => Promise<T>): Promise<T> {
+    this.#creations = undefined;
+    return this.#queue.run(task);
+  }
+
+  async #create(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
+    if (this.#creations?.log !== log) {
+      const commands: CatalogCommand[] = [];
+      const outcomes = this.#enqueue(async () => {
+        if (this.#creations?.commands === commands) this.#creations = undefined;
+        const planned: Planned = new Map();
+        const placed = commands.map((each) => this.#place(log, each, planned));
+        await Promise.allSettled(placed);
+        return placed;
+      });
+      this.#creations = { log, commands, outcomes };
+    }
+    const { commands, outcomes } = this.#creations;
+    const at = commands.push(command) - 1;
+    return (await outcomes)[at]!;
+  }
+
   /** Proposes all entries at once, so that they are flushed and replicated together. */
-  async #place(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
+  async #place(log: Log, command: CatalogCommand, planned: Planned): Promise<AppendOutcome> {
     const { makesRoom } = COMMAND_TRAITS[command.kind];
     if (this.#parts.host.catalog.level >= BALANCING_LEVEL)
-      return log.proposeCommand(this.#withNodes(command), makesRoom);
+      return log.proposeCommand(this.#withNodes(command, planned), makesRoom);
     const nodes = this.#unfit(command);
     const drain = (id: string): CatalogCommand => ({ kind: 'drain-node', id, isDrained: true, isPassing: true });
     const drains = nodes.map((id) => log.proposeCommand(drain(id), makesRoom));
@@ -71,21 +110,30 @@ export class Placement {
     return placed;
   }
 
-  /** Adds the chosen nodes to a command, unless the catalog will refuse it anyway. */
-  #withNodes(command: CatalogCommand): CatalogCommand {
+  /** Adds the chosen nodes to a command, unless the catalog will refuse it anyway, and counts them in `planned`. */
+  #withNodes(command: CatalogCommand, planned: Planned): CatalogCommand {
     if (!('partitions' in command)) return command;
     const { host, isUp, isWilling } = this.#parts;
     const { catalog } = host;
+    const loadOf = (id: string): ReturnType<Catalog['loadOf']> => planned.get(id) ?? catalog.loadOf(id);
     const candidates = catalog.nodes
       .filter(({ state }) => state === 'member')
       .map(({ id, zone, machine, isDrained, isEmptied }) => {
         const reluctance = isEmptied ? 4 : isDrained ? 3 : !isUp(id) ? 2 : isWilling(id) ? 0 : 1;
-        return { id, zone, machine, reluctance, ...catalog.loadOf(id) };
+        return { id, zone, machine, reluctance, ...loadOf(id) };
       });
     const present = command.kind === 'set-partitions' ? (catalog.topic(command.name)?.partitions.length ?? 0) : 0;
     const { partitions, replicas } = command;
     const isPossible = partitions <= PARTITIONS_PER_TOPIC_MAX && replicas >= 1 && replicas <= candidates.length;
-    return isPossible ? { ...command, nodes: chooseReplicas(candidates, partitions - present, replicas) } : command;
+    if (!isPossible) return command;
+    const nodes = chooseReplicas(candidates, partitions - present, replicas);
+    for (const chosen of nodes) {
+      for (const id of chosen) {
+        const load = loadOf(id);
+        planned.set(id, { replicas: load.replicas + 1, leaders: load.leaders + (id === chosen[0] ? 1 : 0) });
+      }
+    }
+    return { ...command, nodes };
   }
 
   /** Returns the nodes to skip. It leaves enough nodes for all replicas, or the catalog would ignore the drains. */

@@ -3,6 +3,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { Placement } from '../../src/broker/placement.ts';
 import { Catalog, type CatalogCommand } from '../../src/machines/catalog/catalog.ts';
+import { BALANCING_LEVEL } from '../../src/machines/index.ts';
 import { encodeMachine } from '../machines/support/machine-bytes.ts';
 import { started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
@@ -117,5 +118,73 @@ describe('a leader that fails while it creates a topic', () => {
     void marked.proposeCommand({ kind: 'drain-node', id: 'n3', isDrained: true, isPassing: true });
     void plain.proposeCommand({ kind: 'drain-node', id: 'n3', isDrained: true });
     expect(encodeMachine(marked.catalog)).toEqual(encodeMachine(plain.catalog));
+  });
+});
+
+/** The log of a catalog that applies the proposed commands only when the test commits them. */
+class HeldLog {
+  readonly catalog = new Catalog();
+  readonly isReadyLeader = true;
+  #index = 0;
+  #proposed: (() => void)[] = [];
+
+  constructor(level: number) {
+    this.#apply({ kind: 'birth', clusterId: 'c', nodes: THREE.map((id) => ({ id, diskUuid: `disk of ${id}` })) });
+    this.#apply({ kind: 'raise-level', level });
+  }
+
+  proposeCommand(command: unknown): Promise<ReturnType<typeof appended>> {
+    return new Promise((resolve) => this.#proposed.push(() => resolve(this.#apply(command))));
+  }
+
+  /** Commits until nothing more is proposed. @returns the number of rounds. */
+  async commitAll(): Promise<number> {
+    for (let rounds = 0; ; rounds++) {
+      await new Promise(setImmediate);
+      if (this.#proposed.length === 0) return rounds;
+      for (const commit of this.#proposed.splice(0)) commit();
+    }
+  }
+
+  #apply(command: unknown): ReturnType<typeof appended> {
+    const index = ++this.#index;
+    return appended(index, this.catalog.apply(JSON.parse(JSON.stringify(command)), { index, appendTimeMs: 1 }));
+  }
+}
+
+describe.each([0, BALANCING_LEVEL])('topics that are requested together at feature level %i', (level) => {
+  const create = (name: string, replicas = 1): CatalogCommand => {
+    return { kind: 'create-topic', name, partitions: 1, replicas, retention: KEEP_ALL };
+  };
+  const open = (down?: string): { log: HeldLog; placement: Placement } => {
+    const log = new HeldLog(level);
+    return { log, placement: new Placement({ host: log, isUp: (node) => node !== down, isWilling: () => true }) };
+  };
+
+  test('share one round of replication, and spread their replicas and leaders evenly', async () => {
+    const { log, placement } = open();
+    for (let n = 0; n < 30; n++) void placement.propose(log, create(`t${n}`, 2));
+    expect(await log.commitAll()).toBe(1);
+    expect(THREE.map((id) => log.catalog.loadOf(id))).toEqual(THREE.map(() => ({ replicas: 20, leaders: 10 })));
+  });
+
+  test('each get their own outcome, and avoid a node that is down unless they need it', async () => {
+    const { log, placement } = open('n3');
+    const commands = [create('a', 2), create('a'), create('b', 3), create('c', 4), create('d', 2)];
+    const outcomes = Promise.all(commands.map((command) => placement.propose(log, command)));
+    await log.commitAll();
+    expect(await outcomes).toMatchObject(['done', 'exists', 'done', 'invalid', 'done'].map((result) => ({ result })));
+    expect(log.catalog.loadOf('n3').replicas).toBe(1);
+    expect(log.catalog.nodes.filter(({ isDrained }) => isDrained)).toEqual([]);
+  });
+
+  test('do not overtake a drain that was requested before them', async () => {
+    const { log, placement } = open();
+    void placement.propose(log, create('before'));
+    void placement.propose(log, { kind: 'drain-node', id: 'n3', isDrained: true });
+    for (let n = 0; n < 6; n++) void placement.propose(log, create(`after${n}`));
+    expect(await log.commitAll()).toBe(3);
+    expect(log.catalog.topics()).toHaveLength(7);
+    expect(log.catalog.loadOf('n3').replicas).toBe(0);
   });
 });
