@@ -21,6 +21,8 @@ const PEER_COLUMNS: Readonly<Record<Exclude<RatioName, typeof FAILOVER>, string>
   singles: '200 connections',
   'HTTP POST': 'HTTP',
   work: 'Jobs',
+  '100 partitions': '100 partitions',
+  '1,000 partitions': '1,000',
 };
 
 /** The commit and the machine in words. Results may share a page only if this text is the same for all of them. */
@@ -77,16 +79,18 @@ function ownTable(measured: readonly Measured<OwnStep>[]): string {
   return table(['Command', 'Measurement', 'Result'], rows);
 }
 
+/** Several steps may measure the same system and client. They share a row. */
 function ratioTable(measured: readonly Measured<PeerStep>[]): string {
-  const rows = measured.flatMap(({ step, result: { ratios = [] } }) =>
-    [...new Set(ratios.map(({ client }) => client))].map((client) => [
-      `${step.peer}: ${client}`,
-      ...Object.keys(PEER_COLUMNS).map((work) => {
-        const ratio = ratios.find((each) => each.client === client && each.work === work);
-        return ratio === undefined ? '' : speedup(ratio);
-      }),
-    ]),
+  const all = measured.flatMap(({ step, result: { ratios = [] } }) =>
+    ratios.map((ratio) => ({ label: `${step.peer}: ${ratio.client}`, ratio })),
   );
+  const rows = [...new Set(all.map(({ label }) => label))].map((label) => [
+    label,
+    ...Object.keys(PEER_COLUMNS).map((work) => {
+      const found = all.find((each) => each.label === label && each.ratio.work === work);
+      return found === undefined ? '' : speedup(found.ratio);
+    }),
+  ]);
   return table(['System: client', ...Object.values(PEER_COLUMNS)], rows);
 }
 

@@ -1,6 +1,6 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about 17 minutes on two cores without the long `failures` steps at its end.
+ * that the plan takes about 22 minutes on two cores without the long `failures` steps at its end.
  */
 
 /** The marked sections of the page that hold figures of logdrive alone. */
@@ -65,6 +65,9 @@ export const PLAN: readonly Step[] = [
   peer('Kafka', 230, 'peers --only kafka --seconds 1 --kills 1'),
   peer('Redis', 60, 'peers --only redis --seconds 0.5'),
   peer('etcd', 45, 'peers --only etcd --seconds 1 --kills 1'),
+  peer('NATS, flushed', 110, 'peers --only nats-always --partitions 1000 --seconds 2 --repeats 2'),
+  peer('NATS', 90, 'peers --only nats --partitions 1000 --seconds 2 --repeats 2'),
+  peer('Kafka', 110, 'peers --only kafka --partitions 1000 --seconds 2 --repeats 2'),
   own(
     'operations',
     35,
@@ -89,6 +92,7 @@ export const PLAN: readonly Step[] = [
     'topics --seconds 2 --warm 2',
     ['100; 1,000 topics: batched appends', '100 topics, acknowledged', '1,000 topics, acknowledged'],
     ['One append in flight per topic', '100 topics, one in flight on each', '1,000 topics, one in flight on each'],
+    ['Creating topics together, per topic', '1,000 topics, creating one'],
   ),
   own('operations', 25, 'memory', [
     'Node memory, idle; while appending 2 GB',

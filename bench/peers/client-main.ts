@@ -6,7 +6,18 @@
 import { openDriver } from './drivers.ts';
 import type { Driver, DriverName, GroupMembership, Offer } from './peer.ts';
 import { PeersDir } from './peers-dir.ts';
-import { Beat, type BeatOptions, consume, http, produce, SteadyLoad, singles, work } from './works.ts';
+import {
+  Beat,
+  type BeatOptions,
+  consume,
+  createPartitions,
+  http,
+  produce,
+  SteadyLoad,
+  singles,
+  spread,
+  work,
+} from './works.ts';
 
 /** The requests of the bench with their results. */
 export interface ClientCalls {
@@ -19,6 +30,8 @@ export interface ClientCalls {
   singles: OnOpened<typeof singles>;
   http: OnOpened<typeof http>;
   work: OnOpened<typeof work>;
+  createPartitions: OnOpened<typeof createPartitions>;
+  spread: OnOpened<typeof spread>;
   startLoad(args: { topic: string; size: number; loops: number }): Promise<void>;
   gap(args: { watchMs: number; timeoutMs: number }): Promise<number>;
   stopLoad(args: Record<string, never>): Promise<void>;
@@ -56,7 +69,16 @@ function driver(): Driver {
 const CALLS: ClientCalls = {
   async open({ driver: name, settings, peersDir }) {
     opened = await openDriver(name, settings, new PeersDir(peersDir));
-    const names = ['sender', 'produce', 'consume', 'httpRequest', 'leader', 'singlesOverHttp', 'work'] as const;
+    const names = [
+      'sender',
+      'produce',
+      'consume',
+      'httpRequest',
+      'leader',
+      'singlesOverHttp',
+      'work',
+      'spread',
+    ] as const;
     const offered = names.filter((each) => opened?.[each] !== undefined);
     return Object.fromEntries(offered.map((each) => [each, true]));
   },
@@ -71,6 +93,8 @@ const CALLS: ClientCalls = {
   singles: (args) => singles(driver(), args),
   http: (args) => http(driver(), args),
   work: (args) => work(driver(), args),
+  createPartitions: (args) => createPartitions(driver(), args),
+  spread: (args) => spread(driver(), args),
   async startLoad(args) {
     load = await SteadyLoad.start(driver(), args);
   },

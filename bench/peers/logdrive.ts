@@ -2,11 +2,12 @@
 import { type Client, connect } from '../../src/client/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import type { BenchContext } from '../scenario.ts';
-import { closeAll, Settled, timed, untilTimeIsUp } from './pace.ts';
+import { closeAll, forEachBelow, inLanes, Settled, timed, untilTimeIsUp } from './pace.ts';
 import type { ClientSpec, Driver, ProduceLoad, RunningPeer, Sender, Throughput } from './peer.ts';
 
 const NODES = 3;
 const CREATE_MS_MAX = 30_000;
+const CREATED_AT_ONCE = 100;
 const WORKERS = 10;
 const HANDLERS = 45;
 
@@ -69,6 +70,11 @@ export async function openLogdrive(settings: LogdriveSettings): Promise<Driver> 
     produce: (topic, load) => produceAll(client, topic, load),
     consume: (topic, records) => readAll(client, topic, records),
     work: (topic, load) => workAll(client, topic, load),
+    createPartitions: (name, partitions) =>
+      forEachBelow(partitions, CREATED_AT_ONCE, (n) =>
+        client.admin.createTopic({ name: `${name}-${n}`, replicas: servers.length }),
+      ),
+    spread: (name, partitions, load) => spreadAll(client, name, partitions, load),
     async httpRequest(topic, value) {
       const at = await leader(topic);
       return {
@@ -110,6 +116,22 @@ async function produceAll(client: Client, topic: string, { values, seconds }: Pr
     return sent;
   });
   await producer.close();
+  return result;
+}
+
+async function spreadAll(
+  client: Client,
+  name: string,
+  partitions: number,
+  { values, seconds }: ProduceLoad,
+): Promise<Throughput> {
+  const producers = Array.from({ length: partitions }, (_, n) => client.topic(`${name}-${n}`).producer());
+  await Promise.all(producers.map((producer) => producer.send({ value: values[0]! })));
+  const result = await inLanes(partitions, seconds, async (n, partition) => {
+    await producers[partition]!.send({ value: values[n % values.length]! });
+    return 1;
+  });
+  await Promise.all(producers.map((producer) => producer.close()));
   return result;
 }
 

@@ -1,6 +1,6 @@
 /** NATS JetStream with its JavaScript client: single publishes or batched publishing (fast ingest). */
 import type { NatsSettings } from './nats.ts';
-import { inLanes, Settled, timed, untilTimeIsUp } from './pace.ts';
+import { forEachBelow, inLanes, Settled, timed, untilTimeIsUp } from './pace.ts';
 import type { Driver, ProduceLoad, Throughput } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
 
@@ -14,6 +14,9 @@ const FAST = { ackInterval: 2_000, maxOutstandingAcks: 3 };
 const FAST_A_TURN = 500;
 const READ_AHEAD = 10_000;
 const REQUEST_MS_MAX = 5_000;
+/** The time limit of a request beside a thousand busy streams. */
+const BUSY_REQUEST_MS_MAX = 30_000;
+const CREATED_AT_ONCE = 10;
 
 // The types of the libraries that are used here.
 interface Connection {
@@ -65,13 +68,7 @@ export async function openNats(settings: NatsSettings, tools: PeersDir): Promise
   const js = library.jetstream(own, { timeout: REQUEST_MS_MAX });
   const driver: Driver = {
     async createTopic(topic) {
-      await manager.streams.add({
-        name: topic,
-        subjects: [topic],
-        storage: 'file',
-        num_replicas: servers.length,
-        allow_batched: true,
-      });
+      await manager.streams.add(streamConfig(topic, servers.length));
     },
     async deleteTopic(topic) {
       await manager.streams.delete(topic);
@@ -93,6 +90,16 @@ export async function openNats(settings: NatsSettings, tools: PeersDir): Promise
       const stream = library.jetstream(connection, { timeout: REQUEST_MS_MAX });
       return { send: (value) => stream.publish(topic, value), close: () => connection.close() };
     },
+    // JetStream has no partitions. Each stream is one Raft group, as a partition of logdrive is.
+    async createPartitions(name, partitions) {
+      const { streams } = await library.jetstreamManager(own, { timeout: BUSY_REQUEST_MS_MAX });
+      await forEachBelow(partitions, CREATED_AT_ONCE, (n) => streams.add(streamConfig(`${name}-${n}`, servers.length)));
+    },
+    spread: (name, partitions, { values, seconds }) =>
+      inLanes(partitions, seconds, async (n, partition) => {
+        await js.publish(`${name}-${partition}`, values[n % values.length]!, { timeout: BUSY_REQUEST_MS_MAX });
+        return 1;
+      }),
     ...(isReadToo && { work: (topic: string, load: ProduceLoad) => workAll(js, manager, topic, load) }),
     ...(isReadToo && { consume: (topic: string, records: number) => readAll(js, topic, records) }),
     async leader(topic) {
@@ -101,6 +108,10 @@ export async function openNats(settings: NatsSettings, tools: PeersDir): Promise
       return at < 0 ? undefined : at;
     },
   };
+}
+
+function streamConfig(name: string, replicas: number): object {
+  return { name, subjects: [name], storage: 'file', num_replicas: replicas, allow_batched: true };
 }
 
 function publishSingly(js: JetStream, topic: string, { values, seconds }: ProduceLoad): Promise<Throughput> {

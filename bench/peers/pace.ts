@@ -27,22 +27,31 @@ export async function timed(work: () => Promise<number>): Promise<Throughput> {
 export async function inLanes(
   loops: number,
   seconds: number,
-  send: (n: number) => Promise<number>,
+  send: (n: number, lane: number) => Promise<number>,
 ): Promise<Throughput> {
   return timed(async () => {
     const isTimeLeft = untilTimeIsUp(seconds, 1);
     let begun = 0;
     let acked = 0;
-    const loop = async (): Promise<void> => {
+    const loop = async (lane: number): Promise<void> => {
       while (isTimeLeft()) {
-        const records = await send(begun++);
+        const records = await send(begun++, lane);
         // The addition must come after the await, because other loops change the counter.
         acked += records;
       }
     };
-    await Promise.all(Array.from({ length: loops }, loop));
+    await Promise.all(Array.from({ length: loops }, (_, lane) => loop(lane)));
     return acked;
   });
+}
+
+/** Calls `act` once with each number below `count`, in `loops` parallel loops. */
+export async function forEachBelow(count: number, loops: number, act: (n: number) => Promise<unknown>): Promise<void> {
+  let next = 0;
+  const loop = async (): Promise<void> => {
+    while (next < count) await act(next++);
+  };
+  await Promise.all(Array.from({ length: loops }, loop));
 }
 
 /** Counts what workers have settled. */

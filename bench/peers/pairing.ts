@@ -10,23 +10,26 @@ import { ClientProcess } from './client-process.ts';
 import type { ClientSpec, NamedSample, RatioName, RunningPeer } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
 import { ratioOf } from './ratios.ts';
-import { type Contestant, type Numbers, SPECS, WORKS, type Work } from './rounds.ts';
+import { type Contestant, type Numbers, specOf, spreadOver, WORKS, type Work } from './rounds.ts';
 
 const FAILOVER = { loops: 16, size: 100, settleMs: 500, watchMs: 2_000, timeoutMs: 60_000 };
 const LEADER_MS_MAX = 30_000;
 const POLL_MS = 100;
+const FEW_PARTITIONS = 100;
 
 export interface PairingOptions {
   readonly seconds: number;
   readonly repeats: number;
   readonly connections: number;
   readonly kills: number;
+  /** Above 0, only the load on many partitions is measured. */
+  readonly partitions: number;
 }
 
 export class Pairing {
   /** Failures, as sentences. */
   readonly failures: string[] = [];
-  /** Resources of servers and clients on both sides during the counted repeats. */
+  /** Resources of servers and clients on both sides during the counted repeats of the last rounds. */
   processes: readonly ProcessUse[] = [];
   readonly #context: BenchContext;
   readonly #ours: Contestant;
@@ -52,24 +55,15 @@ export class Pairing {
     return new Pairing(context, us, them);
   }
 
-  async run({ seconds, repeats, connections, kills }: PairingOptions): Promise<void> {
-    // The first round is a warm-up, which takes some seconds for Java.
-    let before: readonly NamedSample[] = [];
-    for (let repeat = 0; repeat <= repeats; repeat++) {
-      if (repeat === 1) before = await this.#look();
-      const round = { repeat, seconds, connections };
-      for (const work of WORKS) {
-        const opponents = this.#theirs.filter((each) => work.offers(each.offer) && !each.failed.has(work.name));
-        if (opponents.length === 0) continue;
-        const order = repeat % 2 === 0 ? [this.#ours, ...opponents] : [...opponents, this.#ours];
-        for (const contestant of order) {
-          const numbers = await this.#attempt(contestant, work, () => work.measure(contestant, round));
-          if (repeat > 0) keep(contestant, numbers);
-        }
-      }
+  async run(options: PairingOptions): Promise<void> {
+    const { partitions, kills } = options;
+    if (partitions > 0) {
+      // The larger set is created after the smaller one was measured, because idle partitions cost CPU time too.
+      if (partitions > FEW_PARTITIONS) await this.#rounds([spreadOver(FEW_PARTITIONS)], options);
+      await this.#rounds([spreadOver(partitions)], options);
+      return;
     }
-    const after = await this.#look();
-    this.processes = after.map(({ name, sample }, at) => useOf(name, before[at]!.sample, sample));
+    await this.#rounds(WORKS, options);
     const opponent = this.#theirs.find(canFailOver);
     if (opponent === undefined) return;
     for (const contestant of [this.#ours, opponent]) {
@@ -84,7 +78,7 @@ export class Pairing {
   figures(): Figure[] {
     return [this.#ours, ...this.#theirs].flatMap(({ system, spec, samples }) =>
       [...samples].map(([name, values]) =>
-        figureOf({ name: `${name}: ${system.label}; ${spec.label}${this.#beside(system)}`, ...SPECS[name] }, values),
+        figureOf({ name: `${name}: ${system.label}; ${spec.label}${this.#beside(system)}`, ...specOf(name) }, values),
       ),
     );
   }
@@ -96,10 +90,30 @@ export class Pairing {
         // If a repeat failed on one side, the pair is removed.
         if (logdrive?.length !== theirs.length) return [];
         const target = spec.targets?.[name];
-        const figure = { name, ...SPECS[name], ...(target !== undefined && { target }) };
+        const figure = { name, ...specOf(name), ...(target !== undefined && { target }) };
         return [ratioOf({ spec: figure, peer: system.label, client: spec.label, logdrive, theirs })];
       }),
     );
+  }
+
+  async #rounds(works: readonly Work[], { seconds, repeats, connections }: PairingOptions): Promise<void> {
+    // The first round is a warm-up, which takes some seconds for Java.
+    let before: readonly NamedSample[] = [];
+    for (let repeat = 0; repeat <= repeats; repeat++) {
+      if (repeat === 1) before = await this.#look();
+      const round = { repeat, seconds, connections };
+      for (const work of works) {
+        const opponents = this.#theirs.filter((each) => work.offers(each.offer) && !each.failed.has(work.name));
+        if (opponents.length === 0) continue;
+        const order = repeat % 2 === 0 ? [this.#ours, ...opponents] : [...opponents, this.#ours];
+        for (const contestant of order) {
+          const numbers = await this.#attempt(contestant, work, () => work.measure(contestant, round));
+          if (repeat > 0) keep(contestant, numbers);
+        }
+      }
+    }
+    const after = await this.#look();
+    this.processes = after.map(({ name, sample }, at) => useOf(name, before[at]!.sample, sample));
   }
 
   async #look(): Promise<readonly NamedSample[]> {
@@ -118,7 +132,7 @@ export class Pairing {
     const label = `${contestant.system.label}; ${contestant.spec.label}`;
     try {
       const numbers = await measure();
-      const shown = Object.entries(numbers).map(([name, value]) => `${name} ${value.toFixed(value < 100 ? 2 : 0)}`);
+      const shown = entriesOf(numbers).map(([name, value]) => `${name} ${value.toFixed(value < 100 ? 2 : 0)}`);
       if (shown.length > 0) this.#context.log(`${label}: ${shown.join(', ')}`);
       return numbers;
     } catch (error) {
@@ -159,8 +173,12 @@ function canFailOver({ system, offer }: Contestant): boolean {
   return system.killNode !== undefined && system.restartNode !== undefined && !!offer.leader && !!offer.sender;
 }
 
+function entriesOf(numbers: Numbers): [RatioName, number][] {
+  return Object.entries(numbers) as [RatioName, number][];
+}
+
 function keep({ samples }: Contestant, numbers: Numbers): void {
-  for (const [name, value] of Object.entries(numbers) as [RatioName, number][]) {
+  for (const [name, value] of entriesOf(numbers)) {
     samples.set(name, [...(samples.get(name) ?? []), value]);
   }
 }

@@ -47,6 +47,10 @@ export interface Driver {
   leader?(topic: string): Promise<number | undefined>;
   /** Appends for the given time, while workers of the same process settle each record. Resolves with the last one. */
   work?(topic: string, load: ProduceLoad): Promise<Throughput>;
+  /** Creates partitions for spread(), as many topics or streams as the system needs for them. */
+  createPartitions?(name: string, partitions: number): Promise<void>;
+  /** Keeps one record in flight on each of these partitions for the given time. */
+  spread?(name: string, partitions: number, load: ProduceLoad): Promise<Throughput>;
   /** Appends a small record to each partition. */
   appendToEach?(topic: string, partitions: number): Promise<unknown>;
   /** Reads as a consumer in a group until the process ends. Resolves when the library has joined. */
@@ -72,7 +76,7 @@ export interface Throughput {
 
 /** The methods of an opened driver. */
 export type Offer = Partial<
-  Record<'sender' | 'produce' | 'consume' | 'httpRequest' | 'leader' | 'singlesOverHttp' | 'work', true>
+  Record<'sender' | 'produce' | 'consume' | 'httpRequest' | 'leader' | 'singlesOverHttp' | 'work' | 'spread', true>
 >;
 
 /** Name of the driver, for the client process. */
@@ -106,7 +110,11 @@ export type RatioName =
   | 'singles'
   | 'HTTP POST'
   | 'work'
-  | 'failover gap';
+  | 'failover gap'
+  | PartitionsName;
+
+/** The name of the ratio for a number of busy partitions, such as '1,000 partitions'. */
+export type PartitionsName = `${string} partitions`;
 
 export interface NamedSample {
   readonly name: string;

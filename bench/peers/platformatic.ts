@@ -15,7 +15,10 @@ interface Closable {
   close(force?: boolean): Promise<void>;
 }
 interface Producer extends Closable {
-  send(request: { acks: number; messages: readonly { topic: string; value: Buffer }[] }): Promise<unknown>;
+  send(request: {
+    acks: number;
+    messages: readonly { topic: string; value: Buffer; partition?: number }[];
+  }): Promise<unknown>;
 }
 interface Consumer extends Closable {
   consume(request: object): Promise<AsyncIterable<{ readonly partition: number }> & Closable>;
@@ -49,20 +52,22 @@ export async function openPlatformatic(settings: PlatformaticSettings, tools: Pe
   const admin = new Admin(common);
   let groups = 0;
   const acks = -1;
-  return {
-    async createTopic(topic, partitions = 1) {
-      const configs = [{ name: 'min.insync.replicas', value: String(IN_SYNC_MIN) }];
-      for (let attempt = 1; ; attempt++) {
-        try {
-          await admin.createTopics({ topics: [topic], partitions, replicas: REPLICAS, configs });
-          return;
-        } catch (error) {
-          // Topics with three replicas are rejected until all brokers have registered.
-          if (attempt === CREATE_TRIES) throw error;
-          await delay(CREATE_RETRY_MS);
-        }
+  const createTopic = async (topic: string, partitions = 1): Promise<void> => {
+    const configs = [{ name: 'min.insync.replicas', value: String(IN_SYNC_MIN) }];
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await admin.createTopics({ topics: [topic], partitions, replicas: REPLICAS, configs });
+        return;
+      } catch (error) {
+        // Topics with three replicas are rejected until all brokers have registered.
+        if (attempt === CREATE_TRIES) throw error;
+        await delay(CREATE_RETRY_MS);
       }
-    },
+    }
+  };
+  return {
+    createTopic,
+    createPartitions: createTopic,
     async deleteTopic(topic) {
       await admin.deleteTopics({ topics: [topic] });
     },
@@ -83,6 +88,26 @@ export async function openPlatformatic(settings: PlatformaticSettings, tools: Pe
         return batch.length;
       });
       await producer.close(true);
+      return result;
+    },
+    // A broker serves the requests of a connection one at a time. So the records of many partitions share a request, as
+    // they do in the Java producer.
+    async spread(topic, partitions, { values, seconds }) {
+      const all = Array.from({ length: partitions }, (_, partition) => {
+        return { topic, partition, value: Buffer.from(values[partition % values.length]!) };
+      });
+      const lanes = Array.from({ length: Math.min(BATCHES_IN_FLIGHT, partitions) }, (_, lane) => ({
+        producer: new Producer(common),
+        messages: all.filter(({ partition }) => partition % BATCHES_IN_FLIGHT === lane),
+      }));
+      const send = async (lane: number): Promise<number> => {
+        const { producer, messages } = lanes[lane]!;
+        await producer.send({ acks, messages });
+        return messages.length;
+      };
+      await Promise.all(lanes.map((_, lane) => send(lane)));
+      const result = await inLanes(lanes.length, seconds, (_, lane) => send(lane));
+      await Promise.all(lanes.map(({ producer }) => producer.close(true)));
       return result;
     },
     async consume(topic, records) {

@@ -1,13 +1,19 @@
 /** Runs each kind of work with one client after the other, and converts the samples to figures. */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { FigureSpec } from '../result.ts';
 import type { ClientProcess } from './client-process.ts';
-import type { ClientSpec, Offer, RatioName, RunningPeer } from './peer.ts';
+import type { ClientSpec, Offer, PartitionsName, RatioName, RunningPeer } from './peer.ts';
 
 const SMALL_BYTES = 100;
 const LARGE_BYTES = 1_024;
 const HTTP_CONNECTIONS = 100;
+const CREATE_PARTITIONS_MS_MAX = 300_000;
+/** A pause after a load on many partitions, so that the delayed writes of one system do not slow the next. */
+const SETTLE_MS = 700;
 
-export const SPECS: Readonly<Record<RatioName, Pick<FigureSpec, 'unit' | 'better'>>> = {
+type Spec = Pick<FigureSpec, 'unit' | 'better'>;
+
+const SPECS: Readonly<Record<RatioName, Spec>> = {
   'produce 100 B': { unit: 'records/s', better: 'higher' },
   'consume 100 B': { unit: 'records/s', better: 'higher' },
   'produce 1 KiB': { unit: 'MB/s', better: 'higher' },
@@ -18,6 +24,10 @@ export const SPECS: Readonly<Record<RatioName, Pick<FigureSpec, 'unit' | 'better
   work: { unit: 'records/s', better: 'higher' },
   'failover gap': { unit: 'ms', better: 'lower' },
 };
+
+export function specOf(name: RatioName): Spec {
+  return SPECS[name] ?? { unit: 'records/s', better: 'higher' };
+}
 
 /** An open client of one side. */
 export interface Contestant {
@@ -120,3 +130,24 @@ export const WORKS: readonly Work[] = [
     },
   },
 ];
+
+/** One append in flight on each of many partitions. The warm-up creates them, and all repeats use them. */
+export function spreadOver(partitions: number): Work {
+  const name: PartitionsName = `${partitions.toLocaleString('en')} partitions`;
+  return {
+    name,
+    offers: ({ spread }) => spread === true,
+    async measure({ process, id }, { repeat, seconds }) {
+      const topic = `spread-${id}-${partitions}`;
+      if (repeat === 0) await process.call('createPartitions', { topic, partitions }, CREATE_PARTITIONS_MS_MAX);
+      const { records, seconds: took } = await process.call('spread', {
+        topic,
+        partitions,
+        size: SMALL_BYTES,
+        seconds,
+      });
+      await delay(SETTLE_MS);
+      return { [name]: records / took };
+    },
+  };
+}

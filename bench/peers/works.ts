@@ -27,6 +27,20 @@ export async function work(driver: Driver, { topic, size, seconds }: TopicLoad):
   return need(driver.work, 'work').call(driver, topic, { values: makeValues(VALUES, size), seconds });
 }
 
+export async function spread(
+  driver: Driver,
+  { topic, partitions, size, seconds }: TopicLoad & { readonly partitions: number },
+): Promise<Throughput> {
+  return need(driver.spread, 'spread').call(driver, topic, partitions, { values: makeValues(VALUES, size), seconds });
+}
+
+export async function createPartitions(
+  driver: Driver,
+  { topic, partitions }: { readonly topic: string; readonly partitions: number },
+): Promise<void> {
+  await need(driver.createPartitions, 'createPartitions').call(driver, topic, partitions);
+}
+
 export interface BeatOptions {
   readonly topic: string;
   readonly partitions: number;

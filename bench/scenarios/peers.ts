@@ -28,6 +28,11 @@ export const peers: Scenario = defineScenario({
     repeats: { default: 3, least: 1, description: 'pairs of measurements, after one that is not counted' },
     connections: { default: 200, least: 1, description: 'number of connections with one record in flight each' },
     kills: { default: 2, least: 0, description: 'number of killed leaders on each side' },
+    partitions: {
+      default: 0,
+      least: 0,
+      description: 'measure only one append in flight on each of 100 partitions, then on each of this many',
+    },
   },
   texts: PEER_TEXTS,
   async run(context, options, texts) {

@@ -7,6 +7,7 @@ import type { Client, Producer } from '../../src/client/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { connectTo, VALUES } from '../load.ts';
 import { makeValues } from '../payload.ts';
+import { forEachBelow } from '../peers/pace.ts';
 import { type Figure, figureOf } from '../result.ts';
 import { type BenchContext, defineScenario, type OptionValues, type Scenario } from '../scenario.ts';
 import { Schedule } from '../schedule.ts';
@@ -15,7 +16,6 @@ import { distributionOf } from '../statistics.ts';
 const COUNTS = [1, 100, 1_000];
 const TARGET_THROUGHPUT_SHARE = 0.5;
 const TARGET_P99_RATIO = 5;
-const CREATED_AT_ONCE = 8;
 /** Maximum length of the queue in seconds of work. Appends that wait longer would time out. */
 const QUEUE_SECONDS_MAX = 15;
 /** If a load at a fixed rate ends later than planned by this factor, the cluster is saturated. */
@@ -30,6 +30,7 @@ const OPTIONS = {
   rate: { default: 10, least: 1, description: 'appends per second and topic, for the latency' },
   seconds: { default: 5, least: 1, description: 'duration of each load with single appends in seconds' },
   warm: { default: 3, least: 0, description: 'warm-up before each of these loads in seconds' },
+  together: { default: 250, least: 1, description: 'requests to create a topic that are in flight at once' },
   nodes: { default: 3, least: 1, description: 'nodes of the cluster' },
 } as const;
 
@@ -87,10 +88,10 @@ async function measure(
   context: Pick<BenchContext, 'log'>,
   all: Topics,
   count: number,
-  { records, rate, seconds, warm }: OptionValues<typeof OPTIONS>,
+  { records, rate, seconds, warm, together }: OptionValues<typeof OPTIONS>,
 ): Promise<Found> {
   const label = labelOf(count);
-  const createMs = await create(all, count);
+  const createMs = await create(all, count, together);
   await busy(all, Math.ceil(records / 10));
   const perSecond = await busy(all, records);
   context.log(`${label}: ${Math.round(perSecond)} records/s`);
@@ -149,18 +150,18 @@ async function rateHeld(
 }
 
 /** @returns ms per created topic; undefined if all existed already. */
-async function create({ cluster, names }: Topics, count: number): Promise<number | undefined> {
-  const missing = count - names.length;
+async function create(
+  { cluster, client, names }: Topics,
+  count: number,
+  together: number,
+): Promise<number | undefined> {
+  const missing = Array.from({ length: count - names.length }, (_, at) => `topic-${names.length + at}`);
+  if (missing.length === 0) return undefined;
+  const replicas = cluster.nodes.length;
   const begunMs = performance.now();
-  while (names.length < count) {
-    const made = Array.from(
-      { length: Math.min(CREATED_AT_ONCE, count - names.length) },
-      (_, at) => `topic-${names.length + at}`,
-    );
-    await Promise.all(made.map((name) => cluster.createTopic(name)));
-    names.push(...made);
-  }
-  return missing === 0 ? undefined : (performance.now() - begunMs) / missing;
+  await forEachBelow(missing.length, together, (at) => client.admin.createTopic({ name: missing[at]!, replicas }));
+  names.push(...missing);
+  return (performance.now() - begunMs) / missing.length;
 }
 
 /** Creates a producer for each topic, and waits until it has found its leader. Closes them after `work`. */

@@ -8,7 +8,7 @@ import { describeMachine } from '../../bench/machine.ts';
 import { chosenPeers, PEERS } from '../../bench/peers/index.ts';
 import { install } from '../../bench/peers/install.ts';
 import { parseConsumerPerformance, parseProducerPerformance } from '../../bench/peers/kafka-java.ts';
-import { inLanes, untilTimeIsUp } from '../../bench/peers/pace.ts';
+import { forEachBelow, inLanes, untilTimeIsUp } from '../../bench/peers/pace.ts';
 import type { Peer } from '../../bench/peers/peer.ts';
 import { onPath, PeersDir } from '../../bench/peers/peers-dir.ts';
 import { ratioOf } from '../../bench/peers/ratios.ts';
@@ -44,7 +44,7 @@ describe('a system that is not installed', () => {
   test('is skipped with a message that explains how to install it', async () => {
     const lines: string[] = [];
     const context = await contextOf(new Cleanup(), lines);
-    const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0 };
+    const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0, partitions: 0 };
     const measured = await peers.run(context, numbers, { 'peers-dir': join(dir, 'none'), only: 'nats,etcd' });
     expect(lines).toEqual([
       expect.stringMatching(/^nats is skipped.*none\/bin\/nats-server.*@nats-io\/jetstream.*peers-install/),
@@ -69,7 +69,7 @@ describe('a system that is not installed', () => {
 });
 
 describe('a system that fails', () => {
-  const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0 };
+  const numbers = { seconds: 1, repeats: 1, connections: 1, kills: 0, partitions: 0 };
   /** Installed, as far as one can see; but nothing that is a server. */
   async function brokenTools(): Promise<string> {
     const tools = new PeersDir(join(dir, 'peers'));
@@ -222,6 +222,18 @@ describe('kinds of work', () => {
     });
     expect(records).toBe(sent);
     expect(seconds).toBeGreaterThanOrEqual(0.05);
+  });
+
+  test('create each partition once, with a limited number in flight', async () => {
+    const created: number[] = [];
+    let [inFlight, inFlightMax] = [0, 0];
+    await forEachBelow(7, 3, async (n) => {
+      inFlightMax = Math.max(inFlightMax, ++inFlight);
+      await new Promise(setImmediate);
+      inFlight -= 1;
+      created.push(n);
+    });
+    expect([created, inFlightMax]).toEqual([[0, 1, 2, 3, 4, 5, 6], 3]);
   });
 
   test('read the clock only once for many records', () => {
