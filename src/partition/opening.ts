@@ -46,6 +46,8 @@ export async function openReplayed(
   const { groupId, segmentBytes, firstOffset, clusterId, createMachine } = options;
   const { timers } = dependencies.env;
   let listener: LogListener | undefined;
+  // Opening does not change the marker. It is read first, because a new log has no standing to read yet.
+  const marker = await dependencies.directory.marker(groupId);
   const log = await dependencies.directory.openLog(groupId, {
     segmentBytes,
     ...(firstOffset !== undefined && { firstOffset }),
@@ -64,7 +66,6 @@ export async function openReplayed(
     },
   });
   try {
-    const marker = await dependencies.directory.marker(groupId);
     const state = new PartitionState(createMachine?.(), log.firstOffset);
     const snapshot = log.latestSnapshot;
     if (snapshot !== undefined) state.adopt(snapshot, await runInChunks(state.decode(snapshot.state), timers));

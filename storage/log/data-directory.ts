@@ -19,6 +19,7 @@ import { type Disk, type DiskLock, joinPath, parentPath } from '../disk/disk.ts'
 import { isStorageError, StorageError } from '../disk/errors.ts';
 import { toHex } from '../disk/fields.ts';
 import type { HandleCache } from '../disk/handle-cache.ts';
+import { Semaphore } from '../disk/semaphore.ts';
 import { isTemporary, replaceFile } from '../disk/small-file.ts';
 import { RESERVE_BYTES_MIN, SpaceReserve } from '../disk/space-reserve.ts';
 import type { GroupId, Offset } from '../types.ts';
@@ -27,9 +28,10 @@ import { FlushScheduler } from './flush-scheduler.ts';
 import { type Identity, loadIdentity, storeIdentity } from './identity.ts';
 import { Log } from './log.ts';
 import type { LogContext } from './log-context.ts';
+import { createLogFiles, openNewLog } from './new-log.ts';
 import { segmentHandles } from './open-segment.ts';
 import { type LogOptions, limitsOf } from './options.ts';
-import { createLogFiles, recover } from './recovery.ts';
+import { type Recovered, recover } from './recovery.ts';
 import { loadStanding, type Marker, type Standing, storeStanding } from './standing.ts';
 
 export interface DataDirectoryOptions {
@@ -55,6 +57,11 @@ export interface DataDirectoryOptions {
 
 const FLUSHES_IN_FLIGHT_MAX = 3;
 const OPEN_FILES_MAX = 128;
+/**
+ * How many logs are created at once. They share their directory flushes. Without a limit, a thousand would fill the queue
+ * of the thread pool, where votes and appends wait too, and none would be ready before nearly all are.
+ */
+const CREATIONS_MAX = 32;
 const LOGS_NAME = 'logs';
 const NEW_SUFFIX = '.new';
 const REMOVED_SUFFIX = '.removed';
@@ -102,6 +109,7 @@ export class DataDirectory {
   readonly #logs = new Map<GroupId, Promise<Log>>();
   readonly #logsSync: DirectorySync;
   readonly #standingsSync: DirectorySync;
+  readonly #creations = new Semaphore(CREATIONS_MAX);
   #identity: Identity;
   #isClosed = false;
 
@@ -233,20 +241,28 @@ export class DataDirectory {
     const context = this.#contextOf(groupId, options.clusterId);
     const standing = await this.#standing(groupId);
     await this.#logsSync.retryFailed();
-    let isJustMade = false;
-    if ((await this.#disk.stat(context.directory)) === undefined) {
-      if (standing !== undefined && standing.marker === undefined) {
-        throw new StorageError('CORRUPT', 'the directory of a log that took part is missing', {
-          file: context.directory,
-        });
-      }
-      await this.#createLog(context, options.firstOffset);
-      isJustMade = true;
+    if ((await this.#disk.stat(context.directory)) !== undefined) {
+      return this.#start(context, await recover(context), options, standing);
     }
-    const recovered = await recover(context, isJustMade);
+    if (standing !== undefined && standing.marker === undefined) {
+      throw new StorageError('CORRUPT', 'the directory of a log that took part is missing', {
+        file: context.directory,
+      });
+    }
+    return this.#creations.run(async () => {
+      return this.#start(context, await this.#createLog(context, options.firstOffset), options, standing);
+    });
+  }
+
+  async #start(
+    context: LogContext,
+    recovered: Recovered,
+    options: LogOptions,
+    standing: Standing | undefined,
+  ): Promise<Log> {
     const log = new Log(context, recovered, options, {
       onFatal: (error) => this.#options.onFatal(error),
-      onClosed: () => this.#logs.delete(groupId),
+      onClosed: () => this.#logs.delete(context.own.groupId),
     });
     try {
       if (standing === undefined) await this.#addFirstStanding(log);
@@ -395,7 +411,7 @@ export class DataDirectory {
     };
   }
 
-  async #createLog(context: LogContext, firstOffset?: Offset): Promise<void> {
+  async #createLog(context: LogContext, firstOffset?: Offset): Promise<Recovered> {
     const { directory } = context;
     const temporary = directory + NEW_SUFFIX;
     // Leftovers of a removed log would make the next start remove the standing of this one.
@@ -403,10 +419,11 @@ export class DataDirectory {
       if ((await this.#disk.stat(leftover)) !== undefined) await removeTree(this.#disk, leftover);
     }
     await this.#disk.makeDirectory(temporary);
-    await createLogFiles({ ...context, directory: temporary }, firstOffset);
+    const manifest = await createLogFiles({ ...context, directory: temporary }, firstOffset);
     // Everything in the directory is durable. The rename makes it count as a log.
     await this.#disk.rename(temporary, directory);
     await this.#logsSync.sync();
+    return openNewLog(context, manifest);
   }
 
   #assertOpen(): void {

@@ -31,6 +31,14 @@ interface Slot {
   readonly state: HardState;
 }
 
+const FIRST_SLOT: Slot = { sequence: 1, state: FIRST_HARD_STATE };
+
+/** The content of the file of a new log. */
+export function encodeFirstHardState(owner: Owner): Uint8Array[] {
+  const block = encodeHardStateSlot(FIRST_SLOT, owner);
+  return SLOTS.map(() => block);
+}
+
 export function encodeHardStateSlot(slot: Slot, owner: Owner): Uint8Array {
   const body = new FieldWriter().bytes(fromHex(owner.diskUuid, 16)).u32(owner.groupId).u64(slot.sequence);
   body.u64(slot.state.term).u8(slot.state.votedFor === undefined ? 0 : 1);
@@ -71,16 +79,10 @@ export class HardStateFile {
     this.#state = slot.state;
   }
 
-  /** Creates the file of a new log. Durable except for its directory entry, which the caller flushes. */
-  static async create(disk: Disk, directory: string, owner: Owner): Promise<void> {
-    const file = await disk.open(joinPath(directory, HARD_STATE_NAME), 'create');
-    const first = encodeHardStateSlot({ sequence: 1, state: FIRST_HARD_STATE }, owner);
-    try {
-      await file.write(0, [first, first]);
-      await file.flush();
-    } finally {
-      await file.close();
-    }
+  /** Opens a file that this process has just created with encodeFirstHardState(), without reading it. */
+  static async openNew(disk: Disk, directory: string, owner: Owner): Promise<HardStateFile> {
+    const file = await disk.open(joinPath(directory, HARD_STATE_NAME), 'write', 'durable-writes');
+    return new HardStateFile(file, owner, SLOTS, FIRST_SLOT);
   }
 
   /** Reads both slots. Writes nothing: rewriteSlots() repairs a damaged one, once the whole log has been checked. */

@@ -12,7 +12,7 @@
 import { type File, joinPath } from '../disk/disk.ts';
 import { StorageError } from '../disk/errors.ts';
 import { isTemporary } from '../disk/small-file.ts';
-import type { ByteCount, LogIndex, Offset, Snapshot, Term } from '../types.ts';
+import type { ByteCount, LogIndex, Snapshot, Term } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
 import { DamageList } from './damage.ts';
 import type { SegmentSummary } from './footer.ts';
@@ -20,15 +20,15 @@ import { HardStateFile } from './hard-state.ts';
 import { INCOMING_NAME, readIncomingKey } from './incoming-snapshot.ts';
 import { IndexTable } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
-import { type LogPoint, pointAfter, START_POINT, samePoint } from './log-point.ts';
-import { createManifest, loadManifest, type Manifest, storeManifest } from './manifest.ts';
+import { type LogPoint, pointAfter, samePoint } from './log-point.ts';
+import { loadManifest, type Manifest, storeManifest } from './manifest.ts';
 import { openWithFirstPage, withSegment } from './open-segment.ts';
 import type { LogEvent } from './options.ts';
 import { PackedFile } from './packed-file.ts';
 import { repairFrameHeaders } from './repair.ts';
 import { hasOwnHeader, isOwnHeader, type KnownHeader, SEGMENT_HEADER_BYTES, writeHeader } from './segment-header.ts';
 import { type Fault, type ScanResult, scanProven, scanSegment } from './segment-scan.ts';
-import { makeSegment, type SealedFile, Segments } from './segments.ts';
+import { type SealedFile, Segments } from './segments.ts';
 import { listSnapshots, loadSnapshot, pointOfSnapshot, snapshotName } from './snapshot.ts';
 import { segmentIdOf, segmentPath } from './stored-segment.ts';
 import { TailPoints } from './tail-points.ts';
@@ -65,31 +65,10 @@ export function eventsOf({ torn, repaired, missing, damage }: Recovered): LogEve
   ];
 }
 
-/** Creates the files of an empty log in a directory that is not in use yet: each file is flushed, then the directory
- *  once. */
-export async function createLogFiles(context: LogContext, firstOffset: Offset = 0): Promise<void> {
-  const { disk, directory, own } = context;
-  const before: LogPoint = { ...START_POINT, nextOffset: firstOffset };
-  await HardStateFile.create(disk, directory, own);
-  const active = await makeSegment(context, 1, before);
-  await active.file.close();
-  const first: Manifest = {
-    ...own,
-    generation: 1,
-    nextSegmentId: 2,
-    commitHint: 0,
-    sealed: [],
-    active: { segmentId: 1, before },
-  };
-  await createManifest(disk, directory, first);
-  await disk.syncDirectory(directory);
-}
-
-/** @param isJustMade This process has just created the log and flushed all of it. */
-export async function recover(context: LogContext, isJustMade = false): Promise<Recovered> {
-  const first = await attempt(context, isJustMade);
+export async function recover(context: LogContext): Promise<Recovered> {
+  const first = await attempt(context);
   if (!('repairedFile' in first)) return first;
-  const second = await attempt(context, isJustMade);
+  const second = await attempt(context);
   if ('repairedFile' in second) {
     throw new StorageError('FLUSH_FAILED', 'a repaired frame header reads back with other bytes', {
       file: second.repairedFile,
@@ -100,10 +79,7 @@ export async function recover(context: LogContext, isJustMade = false): Promise<
 
 /** One attempt. When it had to repair frame headers, it returns that file instead of a log, and everything is checked
  *  again. */
-async function attempt(
-  context: LogContext,
-  isJustMade: boolean,
-): Promise<Recovered | { readonly repairedFile: string }> {
+async function attempt(context: LogContext): Promise<Recovered | { readonly repairedFile: string }> {
   const { disk, directory, own } = context;
   const { manifest, isWhole: isManifestWhole } = await loadManifest(disk, directory, own);
   const { file: hardState, isWhole: isHardStateWhole } = await HardStateFile.open(disk, directory, own);
@@ -147,13 +123,13 @@ async function attempt(
     // The copies may be equal only in the page cache, if the process was killed during a save. Without a flush, a power
     // failure could leave one of them with an older term.
     if (!isHardStateWhole) await hardState.rewriteSlots();
-    else if (!isJustMade) await hardState.flush();
+    else await hardState.flush();
     const { scan } = active;
     if (scan.tornBytes > 0) await active.file.setBytes(scan.dataEnd);
-    if (!isJustMade) await flushEnd(context, active);
+    await flushEnd(context, active);
     // The same holds for the name of the manifest. Until it is durable, a power failure may bring back the old one,
     // which lists files that are removed here.
-    if (!isJustMade) await disk.syncDirectory(directory);
+    await disk.syncDirectory(directory);
     const leftovers = [...residue, ...snapshots.residue];
     for (const name of leftovers) {
       const path = joinPath(directory, name);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { DataDirectory, MemoryDisk, NodeDisk } from '../../storage/index.ts';
-import { type Call, ModelDisk } from '../support/model-disk.ts';
+import { type Call, type CallOutcome, ModelDisk } from '../support/model-disk.ts';
 import { bytesOf, CLUSTER_ID, ManualTimers, nextEntries, openLog, readAll } from '../support/storage-fixture.ts';
 import { holdCalls } from './support/hold-calls.ts';
 
@@ -133,7 +133,22 @@ describe('logs', () => {
     }
     // Each log needs its own flushes: the directory once, and hard state, segment, manifest and standing.
     expect(calls.filter((call) => call.startsWith('syncDirectory /d/logs/'))).toHaveLength(100);
-    expect(calls.filter((call) => call.startsWith('flush '))).toHaveLength(400);
+    expect(calls.filter((call) => /^(flush|writeDurable) /.test(call))).toHaveLength(400);
+    expect(calls.filter((call) => call.startsWith('read '))).toEqual([]);
+    await directory.close();
+  });
+
+  test('created together become ready in order, a few at a time, also when some fail', async () => {
+    let [begun, ended, atOnceMax] = [0, 0, 0];
+    const onCall = ({ kind, path }: Call): CallOutcome => {
+      if (kind === 'makeDirectory' && path.endsWith('.new')) atOnceMax = Math.max(atOnceMax, ++begun - ended);
+      const isLastStep = kind === 'rename' && path.startsWith('/d/standing/');
+      return isLastStep && ++ended <= 40 ? 'ENOSPC' : undefined;
+    };
+    const directory = await DataDirectory.open(new ModelDisk({ onCall }), '/d', options);
+    const opened = await Promise.allSettled(Array.from({ length: 100 }, (_, at) => directory.openLog(at, logOptions)));
+    expect(opened.map(({ status }) => status)).toEqual(opened.map((_, at) => (at < 40 ? 'rejected' : 'fulfilled')));
+    expect(atOnceMax).toBe(32);
     await directory.close();
   });
 
