@@ -181,14 +181,14 @@ export class NodeDisk implements Disk {
     }
   }
 
-  async stat(path: string): Promise<{ kind: 'file' | 'directory'; bytes: number } | undefined> {
-    try {
-      const stat = await fs.promises.lstat(path);
-      return { kind: stat.isDirectory() ? 'directory' : 'file', bytes: stat.size };
-    } catch (error) {
-      if (hasCode(error, 'ENOENT')) return undefined;
-      throw diskError(error, 'stat', path);
-    }
+  /** A missing path is a usual answer. The promise API would build a stack trace for it. */
+  stat(path: string): Promise<{ kind: 'file' | 'directory'; bytes: number } | undefined> {
+    return call('stat', path, (done) =>
+      fs.lstat(path, (error, stat) => {
+        if (error) done(hasCode(error, 'ENOENT') ? null : error, undefined);
+        else done(null, { kind: stat.isDirectory() ? 'directory' : 'file', bytes: stat.size });
+      }),
+    );
   }
 
   async list(path: string): Promise<DirectoryItem[]> {
