@@ -193,6 +193,8 @@ export class NodeServer {
       randomBytes: (count) => this.#env.random.bytes(count),
       flushGuard: this.#flushGuard(disk instanceof NodeDisk && this.#config.wal.inlineFlush),
       flushesInFlightMax: flushesAtOnce(),
+      // The queue must stay well below half an election timeout, at which a flush counts as slow (slow-disk.ts).
+      flushQueueMs: this.#config.raft.electionMsMax / 5,
       ...(disk instanceof NodeDisk && { reserveBytes: RESERVE_BYTES }),
       onFatal: (error) => this.#die(error),
     });

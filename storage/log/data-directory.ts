@@ -43,6 +43,8 @@ export interface DataDirectoryOptions {
   readonly flushesInFlightMax?: number;
   /** Measures flushes, and runs some of them on the main thread. Without it, the thread pool does all. */
   readonly flushGuard?: FlushGuard;
+  /** While the guard's average is at most this, flushes beyond `flushesInFlightMax` are queued in the thread pool. */
+  readonly flushQueueMs?: number;
   /** Maximum number of files open for reading, for all logs. */
   readonly openFilesMax?: number;
   /** Space that is kept for a full disk, at most 1 % of the disk. It should hold what all logs accept before they find
@@ -56,6 +58,7 @@ export interface DataDirectoryOptions {
 }
 
 const FLUSHES_IN_FLIGHT_MAX = 3;
+const FLUSH_QUEUE_MS = 80;
 const OPEN_FILES_MAX = 128;
 /**
  * How many logs are created at once. They share their directory flushes. Without a limit, a thousand would fill the queue
@@ -119,7 +122,9 @@ export class DataDirectory {
     this.#options = options;
     this.#lock = lock;
     this.#identity = identity;
-    this.#scheduler = new FlushScheduler(options.flushesInFlightMax ?? FLUSHES_IN_FLIGHT_MAX);
+    const { flushesInFlightMax = FLUSHES_IN_FLIGHT_MAX, flushGuard, flushQueueMs = FLUSH_QUEUE_MS } = options;
+    const isFast = (): boolean => flushGuard !== undefined && flushGuard.averageMs <= flushQueueMs;
+    this.#scheduler = new FlushScheduler(flushesInFlightMax, isFast);
     this.#handles = segmentHandles(disk, options.openFilesMax ?? OPEN_FILES_MAX);
     this.#reserve = new SpaceReserve(disk, path, options.reserveBytes);
     this.#logsSync = new DirectorySync(disk, logsPath(path));

@@ -2,6 +2,12 @@
  * Decides which flush of a data directory starts next, and limits how many run at once. A flush occupies a thread of
  * the pool until the disk is done. With a limit below the size of the pool, some threads stay free for reads.
  *
+ * With many busy logs that limit is costly: the threads sleep until the event loop hands them the next flushes, and each
+ * of its ticks completes only a few. So while flushes wait and are fast, extra ones are queued in the pool. Reads and
+ * votes then wait behind them. The extra slots grow gradually and are withdrawn when flushes are not fast, so that this
+ * wait stays near the time that counts as fast. They also go when nothing waits, since flushes that hang would otherwise
+ * occupy every thread of a calm node.
+ *
  * Hard states go first: elections wait for them, and they are tiny. One hard state may always run, even if flushes that
  * hang occupy all other slots, so that this node can vote if the disk allows it. The rest is first come, first served.
  * Each log has at most one flush of entries waiting here, so no log can starve another.
@@ -23,8 +29,17 @@ interface Waiting {
   readonly start: () => void;
 }
 
+const EXTRA_SLOTS_MAX = 120;
+/**
+ * How the number of extra slots changes with each flush that ends. It grows by a quarter of the limit in the time of one
+ * flush, and falls slowly when nothing waits, because a follower receives its entries in bursts.
+ */
+const EXTRA_SLOTS_STEP = { waiting: 1 / 4, calm: -1 / 16, slow: -1 };
+
 export class FlushScheduler {
   readonly #inFlightMax: number;
+  readonly #isFast: () => boolean;
+  #extraSlots = 0;
   /** Running flushes, oldest first. A list, not a Map: V8 allocates the tables of a long-lived Map in its old space,
    *  and one that changes with each flush fills that with garbage. */
   readonly #running: Running[] = [];
@@ -34,9 +49,11 @@ export class FlushScheduler {
   readonly #waitingHardStates: Waiting[] = [];
   readonly #waiting: Waiting[] = [];
 
-  constructor(inFlightMax: number) {
+  /** @param isFast Whether recent flushes were fast, including their wait in the pool. */
+  constructor(inFlightMax: number, isFast: () => boolean = () => false) {
     assert(Number.isInteger(inFlightMax) && inFlightMax >= 1, `flushes in flight: ${inFlightMax}`);
     this.#inFlightMax = inFlightMax;
+    this.#isFast = isFast;
   }
 
   get inFlight(): number {
@@ -62,6 +79,7 @@ export class FlushScheduler {
     } finally {
       this.#running.splice(this.#running.indexOf(running), 1);
       if (kind === 'hard-state') this.#hardStates -= 1;
+      this.#adjustExtraSlots();
       this.#startNext();
     }
   }
@@ -83,7 +101,14 @@ export class FlushScheduler {
   }
 
   #mayStart(kind: FlushKind): boolean {
-    return this.#running.length < this.#inFlightMax || (kind === 'hard-state' && this.#hardStates === 0);
+    const limit = this.#inFlightMax + Math.floor(this.#extraSlots);
+    return this.#running.length < limit || (kind === 'hard-state' && this.#hardStates === 0);
+  }
+
+  #adjustExtraSlots(): void {
+    const hasWaiting = this.#waiting.length + this.#waitingHardStates.length > 0;
+    const step = EXTRA_SLOTS_STEP[!this.#isFast() ? 'slow' : hasWaiting ? 'waiting' : 'calm'];
+    this.#extraSlots = Math.min(Math.max(this.#extraSlots + step, 0), EXTRA_SLOTS_MAX);
   }
 
   /** Free slots go to waiting flushes before new ones can take them, since a flush counts as soon as it starts. */

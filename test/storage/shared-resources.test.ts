@@ -71,6 +71,69 @@ describe('the flush scheduler', () => {
   });
 });
 
+describe('the flush scheduler with a thousand busy logs', () => {
+  /** A disk that does one flush at a time. Each log flushes again at once, and flushes of up to 80 ms count as fast. */
+  class BusyDisk {
+    flushMs = 0.1;
+    /** The longest time from the start of a flush to its end. */
+    longestMs = 0;
+    isBusy = true;
+    readonly scheduler = new FlushScheduler(8, () => this.#averageMs <= 80);
+    #averageMs = 0;
+    #nowMs = 0;
+    readonly #queue: { readonly startMs: number; readonly end: () => void }[] = [];
+
+    constructor() {
+      for (let log = 0; log < 1_000; log++) void this.flushWhile(() => this.isBusy);
+    }
+
+    async flushWhile(isBusy: () => boolean): Promise<void> {
+      const flush = (): Promise<void> => new Promise((end) => this.#queue.push({ startMs: this.#nowMs, end }));
+      while (isBusy()) await this.scheduler.run('entries', flush);
+    }
+
+    async complete(flushes: number): Promise<void> {
+      for (let count = 0; count < flushes; count++) {
+        while (this.#queue.length === 0) await Promise.resolve();
+        const { startMs, end } = this.#queue.shift()!;
+        this.#nowMs += this.flushMs;
+        this.#averageMs += (this.#nowMs - startMs - this.#averageMs) / 8;
+        this.longestMs = Math.max(this.longestMs, this.#nowMs - startMs);
+        end();
+        for (let turn = 0; turn < 10; turn++) await Promise.resolve();
+      }
+    }
+  }
+
+  test('queues up to 128 flushes on a fast disk, and returns to its limit when the disk becomes slow', async () => {
+    const disk = new BusyDisk();
+    await disk.complete(600);
+    expect(disk.scheduler.inFlight).toBe(128);
+    disk.flushMs = 20;
+    await disk.complete(200);
+    expect(disk.scheduler.inFlight).toBe(8);
+  });
+
+  // The node would call its disk slow, and move its leaderships, after flushes of 200 ms.
+  test.each([1, 3, 9])('does not make a disk with flushes of %i ms look slow', async (flushMs) => {
+    const disk = new BusyDisk();
+    disk.flushMs = flushMs;
+    await disk.complete(1_000);
+    expect(disk.longestMs).toBeGreaterThan(80);
+    expect(disk.longestMs).toBeLessThan(130);
+  });
+
+  test('returns to its limit after the load, so that flushes that hang leave threads for reads', async () => {
+    const disk = new BusyDisk();
+    await disk.complete(600);
+    disk.isBusy = false;
+    void disk.flushWhile(() => true);
+    await disk.complete(3_000);
+    for (let log = 0; log < 20; log++) void disk.flushWhile(() => true);
+    expect(disk.scheduler.inFlight).toBe(8);
+  });
+});
+
 describe('open files', () => {
   async function diskWith(names: readonly string[]): Promise<{ disk: ModelDisk; open: () => number }> {
     const disk = new ModelDisk();
