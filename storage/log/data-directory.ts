@@ -61,8 +61,8 @@ const FLUSHES_IN_FLIGHT_MAX = 3;
 const FLUSH_QUEUE_MS = 80;
 const OPEN_FILES_MAX = 128;
 /**
- * How many logs are created at once. They share their directory flushes. Without a limit, a thousand would fill the queue
- * of the thread pool, where votes and appends wait too, and none would be ready before nearly all are.
+ * How many logs are created at once. They share their directory flushes. Without a limit, a thousand would fill the
+ * queue of the thread pool, where votes and appends wait too, and none would be ready before nearly all are.
  */
 const CREATIONS_MAX = 32;
 const LOGS_NAME = 'logs';

@@ -2,11 +2,11 @@
  * Decides which flush of a data directory starts next, and limits how many run at once. A flush occupies a thread of
  * the pool until the disk is done. With a limit below the size of the pool, some threads stay free for reads.
  *
- * With many busy logs that limit is costly: the threads sleep until the event loop hands them the next flushes, and each
- * of its ticks completes only a few. So while flushes wait and are fast, extra ones are queued in the pool. Reads and
- * votes then wait behind them. The extra slots grow gradually and are withdrawn when flushes are not fast, so that this
- * wait stays near the time that counts as fast. They also go when nothing waits, since flushes that hang would otherwise
- * occupy every thread of a calm node.
+ * With many busy logs that limit is costly: the threads sleep until the event loop hands them the next flushes, and
+ * each of its ticks completes only a few. So while flushes wait and are fast, extra ones are queued in the pool. Reads
+ * and votes then wait behind them. The extra slots grow gradually and are withdrawn when flushes are not fast, so that
+ * this wait stays near the time that counts as fast. They also go when nothing waits, since flushes that hang would
+ * otherwise occupy every thread of a calm node.
  *
  * Hard states go first: elections wait for them, and they are tiny. One hard state may always run, even if flushes that
  * hang occupy all other slots, so that this node can vote if the disk allows it. The rest is first come, first served.
@@ -31,8 +31,8 @@ interface Waiting {
 
 const EXTRA_SLOTS_MAX = 120;
 /**
- * How the number of extra slots changes with each flush that ends. It grows by a quarter of the limit in the time of one
- * flush, and falls slowly when nothing waits, because a follower receives its entries in bursts.
+ * How the number of extra slots changes with each flush that ends. It grows by a quarter of the limit in the time of
+ * one flush, and falls slowly when nothing waits, because a follower receives its entries in bursts.
  */
 const EXTRA_SLOTS_STEP = { waiting: 1 / 4, calm: -1 / 16, slow: -1 };
 

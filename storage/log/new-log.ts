@@ -2,9 +2,9 @@
  * Creates the files of an empty log, and opens them without recovery.
  *
  * Crash safety: the files are written in a directory that the next start removes. Each gets one durable write, which
- * covers its bytes and its size, and one flush of the directory covers the three names. Only then does the caller rename
- * the directory. So a log directory that survives a crash is complete, and the content of a log that this process has
- * just created is known without reading it.
+ * covers its bytes and its size, and one flush of the directory covers the three names. Only then does the caller
+ * rename the directory. So a log directory that survives a crash is complete, and the content of a log that this
+ * process has just created is known without reading it.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import type { Offset } from '../types.ts';
