@@ -15,8 +15,9 @@
  *
  * A trim may rely on records that were appended before it, such as an application's snapshot or a job's dead letter.
  * So the copy is trimmed only when it has caught up, and round.ts holds the trim back until the dead letters are there.
+ * A trim that overtakes the copy cannot wait that long, but the first records after it are read before it is applied.
  */
-import type { BatchAppender } from '../../src/client/index.ts';
+import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
 import { letterTailsOf } from './dead-letters.ts';
@@ -154,17 +155,9 @@ export class PartitionCopy {
   }
 
   async #copySome(tail: number, mayCheck: boolean): Promise<Step> {
-    const { source, topic, partition } = this.#parts;
-    const from = this.#next!;
-    const read = await source
-      .topic(topic)
-      .readBatches({ partition, from: { offset: from }, maxBytes: READ_BYTES })
-      .catch((error: unknown) => {
-        if (LogError.is(error) && isTrimmed(error)) return error;
-        throw error;
-      });
-    if (LogError.is(read)) return await this.#skipTrimmed(read.details.earliest);
+    const { from, read } = await this.#read(this.#next!);
     this.#parts.expectSource(read.topicId);
+    if (from > this.#next!) await this.#skipTrimmed(from);
     // Batches from the tail on may have been written under other settings of the topic.
     const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < tail);
     const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, tail);
@@ -181,21 +174,29 @@ export class PartitionCopy {
     return 'copied';
   }
 
+  /** Reads from an offset, or from the first record of the source if that offset was trimmed. */
+  async #read(from: number): Promise<{ readonly from: number; readonly read: BatchReadResult }> {
+    const { source, topic, partition } = this.#parts;
+    try {
+      const read = await source.topic(topic).readBatches({ partition, from: { offset: from }, maxBytes: READ_BYTES });
+      return { from, read };
+    } catch (error) {
+      if (!LogError.is(error) || !isTrimmed(error)) throw error;
+      return await this.#read(error.details.earliest);
+    }
+  }
+
   /**
    * Leaves a gap for the records that the source has trimmed. Unless its topic holds trims back, the copy is trimmed at
    * once, so that its readers get TRIMMED. The trim is noted first, so that a promotion can make up for it.
    */
-  async #skipTrimmed(earliest: number): Promise<Step> {
+  async #skipTrimmed(earliest: number): Promise<void> {
     const { source, topic, partition, state, holdsTrims } = this.#parts;
     const letters = holdsTrims() ? await letterTailsOf(source, topic) : [];
-    // The error does not say which topic of this name has answered.
-    const { topicId } = await source.topic(topic).readBatches({ partition, from: 'latest' });
-    this.#parts.expectSource(topicId);
     await state.setTrim(topic, partition, { before: earliest, letters });
     this.#gapEnd = earliest;
     await this.#append([], earliest);
     if (!holdsTrims()) await this.#trim(earliest);
-    return 'copied';
   }
 
   async #append(batches: readonly Uint8Array[], end: number): Promise<void> {

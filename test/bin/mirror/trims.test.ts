@@ -127,3 +127,20 @@ test('follows a trim only when it has the records that were appended before it',
   isBlocked = false;
   await until('the trim', async () => (await us.values('orders')).join() === 'snapshot');
 });
+
+test('reads the records after a gap before it trims, so that losing the source does not leave it empty', async () => {
+  await copy(eu, us, ['orders']);
+  await eu.append('orders', 'b', 'snapshot');
+  await eu.admin.trim('orders', 2);
+  const source = (client: Client): Client =>
+    intercepted(client, async (method, _, call) => {
+      const isLost = method === 'readBatches' && (await us.client.topic('orders').tail()).earliest > 0;
+      return isLost ? Promise.reject(new LogError('TIMEOUT', 'The source is lost.')) : call();
+    });
+  await using mirror = new Mirror(eu, us, { source });
+  await until('the trim', async () => (await us.client.topic('orders').tail()).earliest === 2);
+  await eu.append('orders', 'lost');
+  await mirror.logged('is lost');
+  await us.promote();
+  expect(await us.values('orders')).toEqual(['snapshot']);
+});
