@@ -5,6 +5,7 @@
  *   2. Request a round of state from the running mirror, and wait until a complete round has begun after the request.
  *      The mirror reports a round only when the records up to its end are copied too.
  *   3. Read the tails again. If they have moved, the round did not begin after the last append: start over.
+ *   4. Start over too if a copy lacks a trim that preceded the switch. A trim may follow the round that releases it.
  */
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client, TopicInfo } from '../../src/client/index.ts';
@@ -14,7 +15,7 @@ import { hasPromotion, lastReport } from './legacy-state.ts';
 import { type Promoted, type PromotionParts, promote } from './promotion.ts';
 import { MirrorState, stateRows } from './state.ts';
 import type { Intervals } from './timing.ts';
-import { clusterIdOf, isCopy, isWanted, tailsOf, topicsOf } from './topics.ts';
+import { clusterIdOf, isCopy, isWanted, startsOf, tailsOf, topicsOf } from './topics.ts';
 
 export interface SwitchParts extends PromotionParts {
   readonly intervals: Intervals;
@@ -69,11 +70,14 @@ class Drain {
   async run(): Promise<readonly string[]> {
     const { source } = this.#parts;
     await this.#state.rows.refresh();
+    let starts: ReadonlyMap<string, readonly number[]> | undefined;
     for (;;) {
       const { names, open, done } = await this.#select();
       if (open.length === 0) return names;
       await this.#expectNothingLeft(done);
       const before = await tailsOf(source, open);
+      // The first offsets are read only once, because retention keeps trimming the source.
+      starts ??= await startsOf(source, open);
       const request = await this.#state.requestRound();
       for (let reason = await this.#lack(open, request); reason !== undefined; ) {
         await this.#wait(reason);
@@ -81,8 +85,12 @@ class Drain {
       }
       const after = await tailsOf(source, (await this.#select()).open);
       const [busy] = [...after].find(([name, tails]) => tails.join() !== before.get(name)?.join()) ?? [];
-      if (busy === undefined) return names;
-      await this.#wait(`Topic "${busy}" is still being appended to in the source.`);
+      const reason =
+        busy === undefined
+          ? await this.#missingTrim(open, starts)
+          : `Topic "${busy}" is still being appended to in the source.`;
+      if (reason === undefined) return names;
+      await this.#wait(reason);
     }
   }
 
@@ -128,6 +136,18 @@ class Drain {
       if (isOwn && copy.mirror.topicId === id && (report?.answered ?? -1) >= request) continue;
       const why = report?.problem ?? 'A mirror of version 0.4.0 or later must be running for it.';
       return `Topic "${name}" ${isOwn ? 'is not completely copied yet' : 'has no copy in the target'}. ${why}`;
+    }
+    return undefined;
+  }
+
+  /** Names a copy that begins before the offsets at which its source began, if there is one. */
+  async #missingTrim(
+    open: readonly TopicInfo[],
+    starts: ReadonlyMap<string, readonly number[]>,
+  ): Promise<string | undefined> {
+    for (const [name, copied] of await startsOf(this.#parts.target, open)) {
+      const isBehind = starts.get(name)?.some((start, at) => start > copied[at]!);
+      if (isBehind) return `Topic "${name}" is not trimmed as far as its source yet.`;
     }
     return undefined;
   }

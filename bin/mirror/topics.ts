@@ -58,11 +58,24 @@ export async function tailOf(client: Client, topic: string, partition: number): 
 }
 
 /** The tails of all partitions of the topics, by topic. */
-export async function tailsOf(client: Client, topics: readonly TopicInfo[]): Promise<ReadonlyMap<string, number[]>> {
-  const tails = new Map(topics.map(({ name, partitions }) => [name, partitions.map(() => 0)]));
+export function tailsOf(client: Client, topics: readonly TopicInfo[]): Promise<ReadonlyMap<string, number[]>> {
+  return offsetsOf(client, topics, 'offset');
+}
+
+/** The first offsets of all partitions of the topics, by topic. */
+export function startsOf(client: Client, topics: readonly TopicInfo[]): Promise<ReadonlyMap<string, number[]>> {
+  return offsetsOf(client, topics, 'earliest');
+}
+
+async function offsetsOf(
+  client: Client,
+  topics: readonly TopicInfo[],
+  field: 'offset' | 'earliest',
+): Promise<ReadonlyMap<string, number[]>> {
+  const offsets = new Map(topics.map(({ name, partitions }) => [name, partitions.map(() => 0)]));
   const places = topics.flatMap(({ name, partitions }) => partitions.map(({ partition }) => ({ name, partition })));
   await concurrently(places, async ({ name, partition }) => {
-    tails.get(name)![partition] = await tailOf(client, name, partition);
+    offsets.get(name)![partition] = (await client.topic(name).tail(partition))[field];
   });
-  return tails;
+  return offsets;
 }

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type SwitchParts, switchOver } from '../../../bin/mirror/switch.ts';
-import { nodePlatform } from '../../../src/client/index.ts';
+import { type Client, nodePlatform } from '../../../src/client/index.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
 import { copy, intercepted, Mirror, QUICK, Region } from './support.ts';
 
@@ -60,7 +60,7 @@ test('starts over if a record is appended while it waits', async () => {
   await using _mirror = new Mirror(eu, us);
   let reads = 0;
   const source = intercepted(eu.client, async (method, _, call) => {
-    if (method === 'tail' && ++reads === 2) {
+    if (method === 'tail' && ++reads === 3) {
       await eu.append('orders', 'late');
       await eu.appendLater('orders', 'late');
     }
@@ -69,12 +69,31 @@ test('starts over if a record is appended while it waits', async () => {
   expect(await run({ source })).toMatchObject([{ waiting: 1, partitions: [{ copied: 1, sourceTail: 1 }] }]);
 });
 
+test('waits for the trims of the source, so that deleted records do not come back', async () => {
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
+  await eu.append('orders', 'withdrawn', 'wanted');
+  await copy(eu, us, ['orders', 'orders.dead']);
+  await eu.admin.trim('orders', 1);
+  let resume = (): void => {};
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve;
+  });
+  const target = (client: Client): Client =>
+    intercepted(client, (method, _, call) => (method === 'trim' ? resumed.then(call) : call()));
+  await using _mirror = new Mirror(eu, us, { target });
+  const log = (line: string): void => {
+    if (line.includes('not trimmed')) resume();
+  };
+  await run({ intervals: { ...QUICK, stateMs: 0 }, log }).finally(resume);
+  expect(await us.values('orders')).toEqual(['wanted']);
+});
+
 test('promotes nothing while producers go on', async () => {
   await using _mirror = new Mirror(eu, us);
   let [reads, aheadMs] = [0, 0];
   const source = intercepted(eu.client, async (method, _, call) => {
     if (method === 'tail') await eu.append('orders', 'more');
-    if (method === 'tail' && ++reads === 4) aheadMs = 60_000;
+    if (method === 'tail' && ++reads === 5) aheadMs = 60_000;
     return await call();
   });
   const clock = { ...nodePlatform.clock, monotonicMs: () => nodePlatform.clock.monotonicMs() + aheadMs };
