@@ -86,6 +86,13 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     ],
   },
   {
+    // A seed would have to lose the source after a trim is copied and before the dead letter of its job is.
+    id: 'trim-before-dead-letter',
+    mistake: 'A mirror follows a trim before it has copied the dead letters of the trimmed jobs.',
+    test: 'test/bin/mirror/trims.test.ts',
+    edits: [{ file: 'bin/mirror/topic-rounds.ts', from: 'return this.#holdsTrims;', to: 'return false;' }],
+  },
+  {
     // Only one seed in thousands changes the catalog while its snapshot is written, and restarts from that snapshot.
     id: 'catalog-frozen-without-copy',
     mistake: 'A snapshot of the catalog includes topics that were created after its index.',
