@@ -46,6 +46,7 @@ export const latency: Scenario = defineScenario({
       }
     }
     await cluster.checkTail(TOPIC, acked);
+    const after = await cluster.look();
     return {
       durability: durabilityOf(nodes, context.machine.fileSystem),
       figures: ways.flatMap(({ name, p50s, p99s }) => [
@@ -53,11 +54,18 @@ export const latency: Scenario = defineScenario({
         figureOf({ name: `${name} p99`, unit: 'ms', better: 'lower' }, p99s),
       ]),
       distributions: ways.map(({ name, all }) => ({ name, unit: 'ms', ...distributionOf(all) })),
-      processes: cluster.useBetween(before!, await cluster.look()),
-      notes: ['There is one append at a time, so no append waits for another.'],
+      processes: cluster.useBetween(before!, after),
+      notes: ['There is one append at a time, so no append waits for another.', inlineNote(before!, after)],
     };
   },
 });
+
+function inlineNote(before: Look, after: Look): string {
+  const total = ({ nodes }: Look, name: string): number =>
+    nodes.reduce((sum, { scrape }) => sum + (scrape.get(name) ?? 0), 0);
+  const grown = (name: string): number => total(after, name) - total(before, name);
+  return `${grown('logdrive_wal_inline_flushes_total')} of ${grown('logdrive_wal_flushes_total')} flushes ran inline.`;
+}
 
 export async function oneAfterTheOther(send: (n: number) => Promise<unknown>, seconds: number): Promise<number[]> {
   const samples: number[] = [];
