@@ -72,10 +72,10 @@ export class Load {
   }
 
   /** Runs `work` while the clients write slowly. */
-  async withSlowWriters(work: () => Promise<unknown>): Promise<void> {
+  async withSlowWriters<T>(work: () => Promise<T>): Promise<T> {
     this.#isSlowedDown = true;
     try {
-      await work();
+      return await work();
     } finally {
       this.#isSlowedDown = false;
     }

@@ -5,6 +5,7 @@ import { CORRUPTIONS } from './faults/corruption.ts';
 import type { Fault, FaultGroup } from './faults/fault.ts';
 import { FLUSH_ERRORS, whyNoInjection } from './faults/flush-error.ts';
 import { FULL_DISKS } from './faults/full-disk.ts';
+import { HANGING_FLUSHES } from './faults/hanging-flush.ts';
 import { KILLS } from './faults/kill.ts';
 import { LYING_DISKS, whyNoLies } from './faults/lying-disk.ts';
 import { NAMESPACES } from './faults/namespace.ts';
@@ -28,6 +29,7 @@ export const FAULTS: readonly Fault[] = [
   ...OLD_COPIES,
   ...FULL_DISKS,
   ...FLUSH_ERRORS,
+  ...HANGING_FLUSHES,
   ...LYING_DISKS,
 ];
 

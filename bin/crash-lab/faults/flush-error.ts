@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import type { Fault } from './fault.ts';
 
 /** System calls that a node uses for durable writes on Linux. */
-const CALLS = 'pwrite64,pwritev,pwritev2,fsync,fdatasync';
+export const DURABLE_CALLS = 'pwrite64,pwritev,pwritev2,fsync,fdatasync';
 const ENDED_WITHIN_MS = 20_000;
 
 /** @returns why system calls cannot be injected on this machine; undefined if they can. */
@@ -23,7 +23,7 @@ export const FLUSH_ERRORS: readonly Fault[] = (['leader', 'follower'] as const).
     const { node } = await lab.pick(role);
     const logFrom = node.log.length;
     const args = ['-f', '-qq', '-o', '/dev/null', '-p', String(node.pid)];
-    const inject = [`-e`, `trace=${CALLS}`, '-e', `inject=${CALLS}:error=EIO:when=1`];
+    const inject = [`-e`, `trace=${DURABLE_CALLS}`, '-e', `inject=${DURABLE_CALLS}:error=EIO:when=1`];
     const strace = spawn('strace', [...args, ...inject], { stdio: 'ignore' });
     const straceEnded = once(strace, 'close');
     try {

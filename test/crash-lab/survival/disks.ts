@@ -96,12 +96,16 @@ export const DISKS: readonly SurvivalRow[] = [
     cells: {
       'one of three': {
         kept: 'kept; another leads',
-        tests: held(
-          SLOW_DISK,
-          'flushes of %i ms on the leader move it to a fast node within 10 s',
-          'a slow follower has no visible effect',
-          'takes leadership from its node within two election timeouts, and is reported',
-        ),
+        tests: [
+          ...held(
+            SLOW_DISK,
+            'flushes of %i ms on the leader move it to a fast node within 10 s',
+            'a slow follower has no visible effect',
+            'takes leadership from its node within two election timeouts, and is reported',
+          ),
+          ...held('test/processes/inline-flush.test.ts', 'pauses its node once: the others go on, and nothing is lost'),
+        ],
+        lab: ['hanging inline flush of the leader', 'hanging inline flush of the follower'],
         sim: ['slow-disk', 'hanging-disk', 'writing-leader-cut-off'],
       },
       'a majority': {
