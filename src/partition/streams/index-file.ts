@@ -8,6 +8,8 @@
  *   entries   4 bytes each: distance to the first offset of the file, with the mark in the two highest bits
  *   fences    the first word of the hash of each block of streams; they stay in memory
  *   trims     24 bytes each (trims.ts)
+ *   checksums the CRC of each block before them, which exposes a misdirected write; they stay in memory. Releases up to
+ *             0.3.0 neither write nor read them.
  *
  * A file is derived from the log. It is never changed, and one that fails a check is rebuilt.
  */
@@ -66,19 +68,27 @@ interface Layout extends FileRange {
   readonly trims: number;
 }
 
+/** An open file whose blocks are read. */
+interface Source {
+  readonly file: File;
+  readonly path: string;
+  /** The expected checksum of each block, if the file lists them. */
+  readonly checksums?: Uint32Array | undefined;
+}
+
 export class IndexFile implements FileRange {
   readonly path: string;
   readonly bytes: number;
-  readonly #file: File;
+  readonly #source: Source;
   readonly #layout: Layout;
   readonly #fences: Uint32Array;
   /** Caches #markersByBlock() for long streams, keyed by the number of the stream's first entry. */
   readonly #markersBefore = new Map<number, Uint32Array>();
 
-  private constructor(path: string, file: File, bytes: number, layout: Layout, fences: Uint32Array) {
-    this.path = path;
+  private constructor(source: Source, bytes: number, layout: Layout, fences: Uint32Array) {
+    this.path = source.path;
     this.bytes = bytes;
-    this.#file = file;
+    this.#source = source;
     this.#layout = layout;
     this.#fences = fences;
   }
@@ -87,7 +97,7 @@ export class IndexFile implements FileRange {
   static async open(disk: Disk, path: string): Promise<IndexFile> {
     const file = await disk.open(path, 'read');
     try {
-      const header = await readBlocks(file, path, 0, 1);
+      const header = await readBlocks({ file, path }, 0, 1);
       const view = viewOf(header);
       if (view.getUint32(0, true) !== MAGIC)
         throw new StorageError('CORRUPT', 'not a stream index file', { file: path });
@@ -97,9 +107,12 @@ export class IndexFile implements FileRange {
         ...{ from: u53(12), to: u53(20), streams: u53(28), entries: u53(36), entriesAt: u53(44), fencesAt: u53(52) },
         ...{ trimsAt: u53(60), trims: u53(68) },
       };
-      const blocks = Math.ceil(layout.streams / STREAMS_PER_BLOCK);
-      const fences = await readWords(file, path, layout.fencesAt, blocks);
-      return new IndexFile(path, file, await file.bytes(), layout, fences);
+      const checksumsAt = u53(76);
+      const checksums = checksumsAt === 0 ? undefined : await readWords({ file, path }, checksumsAt, checksumsAt);
+      if (checksums !== undefined && checksums[0] !== crc32c(header)) throw damagedBlock(path, 0);
+      const source = { file, path, checksums };
+      const fences = await readWords(source, layout.fencesAt, Math.ceil(layout.streams / STREAMS_PER_BLOCK));
+      return new IndexFile(source, await file.bytes(), layout, fences);
     } catch (error) {
       await file.close();
       throw error;
@@ -123,7 +136,7 @@ export class IndexFile implements FileRange {
   }
 
   close(): Promise<void> {
-    return this.#file.close();
+    return this.#source.file.close();
   }
 
   /** Returns the first `max` index entries of a stream after an offset. */
@@ -221,7 +234,7 @@ export class IndexFile implements FileRange {
 
   /** All streams, in the order of their hashes. */
   runs(): Runs {
-    return new Runs(this.#file, this.path, this.#layout);
+    return new Runs(this.#source, this.#layout);
   }
 
   /** Yields the trims as wordsOfTrims() encodes them, in bounded chunks. */
@@ -229,7 +242,7 @@ export class IndexFile implements FileRange {
     const { trims, trimsAt } = this.#layout;
     for (let first = 0; first < trims; first += TRIMS_PER_CHUNK) {
       const count = Math.min(TRIMS_PER_CHUNK, trims - first) * TRIM_WORDS;
-      yield await readWords(this.#file, this.path, trimsAt + (first / TRIMS_PER_CHUNK) * CHUNK_BLOCKS, count);
+      yield await readWords(this.#source, trimsAt + (first / TRIMS_PER_CHUNK) * CHUNK_BLOCKS, count);
     }
   }
 
@@ -267,7 +280,7 @@ export class IndexFile implements FileRange {
       else high = middle;
     }
     for (let block = Math.max(0, low - 1); block < fences.length && fences[block]! <= a; block += 1) {
-      const view = viewOf(await readBlocks(this.#file, this.path, 1 + block, 1));
+      const view = viewOf(await readBlocks(this.#source, 1 + block, 1));
       const rows = Math.min(STREAMS_PER_BLOCK, this.#layout.streams - block * STREAMS_PER_BLOCK);
       for (let row = 0; row < rows; row += 1) {
         const at = row * STREAM_BYTES;
@@ -284,7 +297,7 @@ export class IndexFile implements FileRange {
   async #words(start: number, count: number): Promise<Uint32Array> {
     const skipped = start % WORDS_PER_BLOCK;
     const block = this.#layout.entriesAt + Math.floor(start / WORDS_PER_BLOCK);
-    return (await readWords(this.#file, this.path, block, skipped + count)).subarray(skipped);
+    return (await readWords(this.#source, block, skipped + count)).subarray(skipped);
   }
 }
 
@@ -308,8 +321,7 @@ export class Runs implements FileRange {
   words: Uint32Array = new Uint32Array(0);
   start = 0;
   end = 0;
-  readonly #file: File;
-  readonly #path: string;
+  readonly #source: Source;
   readonly #layout: Layout;
   /** Rows that were read, and the number of the first and of the next one. */
   #rows: DataView = new DataView(new ArrayBuffer(0));
@@ -321,11 +333,10 @@ export class Runs implements FileRange {
   /** The number of this stream's entries after the run. */
   #left = 0;
 
-  constructor(file: File, path: string, layout: Layout) {
+  constructor(source: Source, layout: Layout) {
     this.from = layout.from;
     this.to = layout.to;
-    this.#file = file;
-    this.#path = path;
+    this.#source = source;
     this.#layout = layout;
   }
 
@@ -351,7 +362,7 @@ export class Runs implements FileRange {
 
   async #readRows(): Promise<boolean> {
     const blocks = Math.min(CHUNK_BLOCKS, Math.ceil((this.#layout.streams - this.#row) / STREAMS_PER_BLOCK));
-    this.#rows = viewOf(await readBlocks(this.#file, this.#path, 1 + this.#row / STREAMS_PER_BLOCK, blocks));
+    this.#rows = viewOf(await readBlocks(this.#source, 1 + this.#row / STREAMS_PER_BLOCK, blocks));
     this.#rowsFrom = this.#row;
     return this.next();
   }
@@ -362,9 +373,9 @@ export class Runs implements FileRange {
     // A row that claims more entries than there are would cause an endless loop.
     if (count <= 0)
       throw new StorageError('CORRUPT', 'a stream index file has fewer entries than its streams claim', {
-        file: this.#path,
+        file: this.#source.path,
       });
-    this.words = await readWords(this.#file, this.#path, entriesAt + this.#entry / WORDS_PER_BLOCK, count);
+    this.words = await readWords(this.#source, entriesAt + this.#entry / WORDS_PER_BLOCK, count);
     this.#wordsFrom = this.#entry;
     return this.next();
   }
@@ -385,6 +396,8 @@ export class IndexFileWriter {
   readonly #entries: BlockWriter;
   readonly #entriesAt: number;
   readonly #fences: number[] = [];
+  /** The checksum of each written block, by its number. */
+  readonly #checksums: number[] = [];
   #streamCount = 0;
   #entryCount = 0;
   /** The hash of the last entry's stream, and the number of its entries. */
@@ -398,8 +411,8 @@ export class IndexFileWriter {
     this.#range = range;
     this.#secret = secret;
     this.#entriesAt = 1 + Math.ceil(streamsMax / STREAMS_PER_BLOCK);
-    this.#streams = new BlockWriter(file, 1);
-    this.#entries = new BlockWriter(file, this.#entriesAt);
+    this.#streams = new BlockWriter(file, 1, this.#checksums);
+    this.#entries = new BlockWriter(file, this.#entriesAt, this.#checksums);
   }
 
   /** Adds an entry. @param word The result of wordOf(), relative to the first offset of this file. */
@@ -435,17 +448,17 @@ export class IndexFileWriter {
     this.#endStream();
     await this.#streams.end();
     const fencesAt = await this.#entries.end();
-    const fences = new BlockWriter(this.#file, fencesAt);
+    const fences = new BlockWriter(this.#file, fencesAt, this.#checksums);
     for (const fence of this.#fences) fences.word(fence);
     const trimsAt = await fences.end();
-    const rest = new BlockWriter(this.#file, trimsAt);
+    const rest = new BlockWriter(this.#file, trimsAt, this.#checksums);
     let trimWords = 0;
     for await (const words of trims) {
       for (const word of words) rest.word(word);
       trimWords += words.length;
       await rest.write();
     }
-    await rest.end();
+    const checksumsAt = await rest.end();
     const header = new Uint8Array(BLOCK_BYTES);
     const view = new DataView(header.buffer, CRC_BYTES);
     view.setUint32(0, MAGIC, true);
@@ -453,9 +466,11 @@ export class IndexFileWriter {
     view.setInt32(8, this.#secret[1], true);
     const { from, to } = this.#range;
     const counts = [this.#streamCount, this.#entryCount, this.#entriesAt, fencesAt, trimsAt, trimWords / TRIM_WORDS];
-    const numbers = [from, to, ...counts];
+    const numbers = [from, to, ...counts, checksumsAt];
     for (const [at, number] of numbers.entries()) view.setBigUint64(12 + 8 * at, BigInt(number), true);
-    seal(header);
+    this.#checksums[0] = seal(header);
+    for (let block = 0; block < checksumsAt; block += 1) rest.word(this.#checksums[block] ?? 0);
+    await rest.end();
     await this.#file.write(0, [header]);
     await this.#file.flush();
   }
@@ -464,13 +479,16 @@ export class IndexFileWriter {
 /** Writes words into consecutive blocks, each with a checksum. */
 class BlockWriter {
   readonly #file: File;
+  readonly #checksums: number[];
   #block: number;
   #bytes = new Uint8Array(CHUNK_BLOCKS * BLOCK_BYTES);
   #view = new DataView(this.#bytes.buffer);
   #at = CRC_BYTES;
 
-  constructor(file: File, block: number) {
+  /** @param checksums Receives the checksum of each written block, by its number. */
+  constructor(file: File, block: number, checksums: number[]) {
     this.#file = file;
+    this.#checksums = checksums;
     this.#block = block;
   }
 
@@ -490,7 +508,9 @@ class BlockWriter {
     const whole = Math.floor(this.#at / BLOCK_BYTES) * BLOCK_BYTES;
     if (whole === 0) return;
     const bytes = this.#bytes.subarray(0, whole);
-    for (let at = 0; at < whole; at += BLOCK_BYTES) seal(bytes.subarray(at, at + BLOCK_BYTES));
+    for (let at = 0; at < whole; at += BLOCK_BYTES) {
+      this.#checksums[this.#block + at / BLOCK_BYTES] = seal(bytes.subarray(at, at + BLOCK_BYTES));
+    }
     const rest = this.#bytes.slice(whole, Math.min(this.#at, this.#bytes.length));
     const position = this.#block * BLOCK_BYTES;
     this.#block += whole / BLOCK_BYTES;
@@ -517,8 +537,16 @@ class BlockWriter {
   }
 }
 
-function seal(block: Uint8Array): void {
-  new DataView(block.buffer, block.byteOffset).setUint32(0, crc32c(block.subarray(CRC_BYTES)), true);
+/** Stores the checksum of a block in it, and returns the checksum. */
+function seal(block: Uint8Array): number {
+  const checksum = crc32c(block.subarray(CRC_BYTES));
+  viewOf(block).setUint32(0, checksum, true);
+  return checksum;
+}
+
+function damagedBlock(path: string, block: number): StorageError {
+  const position = block * BLOCK_BYTES;
+  return new StorageError('CORRUPT', 'a block of a stream index file fails its checksum', { file: path, position });
 }
 
 function viewOf(bytes: Uint8Array): DataView {
@@ -526,28 +554,26 @@ function viewOf(bytes: Uint8Array): DataView {
 }
 
 /** Reads blocks, and concatenates their contents. @throws StorageError CORRUPT */
-async function readBlocks(file: File, path: string, first: number, count: number): Promise<Uint8Array> {
+async function readBlocks({ file, path, checksums }: Source, first: number, count: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(count * BLOCK_BYTES);
   const read = await file.read(first * BLOCK_BYTES, bytes);
   const body = new Uint8Array(count * (BLOCK_BYTES - CRC_BYTES));
   for (let block = 0; block < count; block += 1) {
     const start = block * BLOCK_BYTES;
     const content = bytes.subarray(start + CRC_BYTES, start + BLOCK_BYTES);
-    if (read < start + BLOCK_BYTES || viewOf(bytes).getUint32(start, true) !== crc32c(content)) {
-      const position = (first + block) * BLOCK_BYTES;
-      throw new StorageError('CORRUPT', 'a block of a stream index file fails its checksum', { file: path, position });
-    }
+    const expected = checksums?.[first + block] ?? viewOf(bytes).getUint32(start, true);
+    if (read < start + BLOCK_BYTES || crc32c(content) !== expected) throw damagedBlock(path, first + block);
     body.set(content, block * (BLOCK_BYTES - CRC_BYTES));
   }
   return body;
 }
 
 /** Reads `count` words, starting at the first word of a block. */
-async function readWords(file: File, path: string, block: number, count: number): Promise<Uint32Array> {
+async function readWords(source: Source, block: number, count: number): Promise<Uint32Array> {
   const words = new Uint32Array(count);
   for (let first = 0; first < count; first += CHUNK_BLOCKS * WORDS_PER_BLOCK) {
     const blocks = Math.min(CHUNK_BLOCKS, Math.ceil((count - first) / WORDS_PER_BLOCK));
-    const view = viewOf(await readBlocks(file, path, block + first / WORDS_PER_BLOCK, blocks));
+    const view = viewOf(await readBlocks(source, block + first / WORDS_PER_BLOCK, blocks));
     const last = Math.min(count, first + blocks * WORDS_PER_BLOCK);
     for (let at = first; at < last; at += 1) words[at] = view.getUint32((at - first) * 4, true);
   }
