@@ -90,12 +90,6 @@ export class EntryRepair {
     return repairing;
   }
 
-  /** Whether a damaged entry may still be intact on a replica that did not respond. */
-  mayReturn(index: LogIndex): boolean {
-    const first = this.#covering(index)?.firstIndex;
-    return first !== undefined && (this.#lost.get(first)?.unreachable.length ?? 0) > 0;
-  }
-
   /** Why the damaged region that contains `index` can never be repaired, if that is so: the log has to be replaced. */
   whyBeyondRepair(index: LogIndex): string | undefined {
     const first = this.#covering(index)?.firstIndex;

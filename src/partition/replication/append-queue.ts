@@ -56,7 +56,7 @@ export interface AppendQueueParts {
   readonly state: PartitionState;
   readonly pending: PendingEntries;
   readonly drive: Drive;
-  readonly streams: Pick<LogStreams, 'followed' | 'whole'>;
+  readonly streams: Pick<LogStreams, 'followed' | 'whole' | 'mayLackMarkers'>;
   readonly clock: Clock;
   readonly timers: Timers;
   /** Returns undefined if the topic has no streams, and 'unknown' if this node's catalog does not show them yet. */
@@ -241,7 +241,7 @@ export class AppendQueue {
       append.settle(misplaced);
       return undefined;
     }
-    if (append.ifVersion !== undefined && streams.whole === undefined) {
+    if (streams.mayLackMarkers || (append.ifVersion !== undefined && streams.whole === undefined)) {
       append.settle({ kind: 'not-indexed' });
       return undefined;
     }

@@ -6,9 +6,8 @@
  * the new records at once. So every leader can check an append against all streams that may be closed, whenever it was
  * elected or started. The older records are read meanwhile. Once they are there, the index serves readers.
  *
- * An entry that is damaged at a start, and that a peer may still supply, leaves a gap. Then the index is completed in
- * the same way, once the entry is back. If no replica has the entry, the index serves readers without it, and is built
- * again if it is repaired after all. No index file is written while an entry is missing.
+ * An entry that is damaged at a start leaves a gap. It may hold a record or a marker of any stream, so the index serves
+ * no readers and writes no files. It is completed in the same way, once the entry is repaired.
  */
 import { isStorageError, type Log, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
@@ -17,7 +16,7 @@ import type { PartitionState } from '../state/partition-state.ts';
 import type { PendingEntries, PendingEntry } from '../state/pending-entries.ts';
 import { IndexFiles, type IndexFilesParts } from './index-files.ts';
 import type { HashSecret } from './key-hash.ts';
-import { damageAt, indexOf, type LogReadParts, readLog } from './opening.ts';
+import { awaitsRepair, indexOf, type LogReadParts, readLog } from './opening.ts';
 import { StreamIndex, type StreamIndexSize } from './stream-index.ts';
 import { KEY_CHECK_MS } from './stream-placement.ts';
 
@@ -37,8 +36,10 @@ export interface LogStreamsParts extends LogReadParts {
 
 /** The number of records copied between indexes before yielding to the event loop. They take about 2 ms. */
 const COPIED_PER_CHUNK = 10_000;
-/** The delay before a retry after a failure, such as a full disk, and while an entry is missing. */
+/** The delay before a retry after a failure, such as a full disk. */
 const PAUSE_MS = 10_000;
+/** The interval at which a missing entry is checked for its repair. */
+const REPAIR_POLL_MS = 500;
 
 export class LogStreams {
   readonly #parts: LogStreamsParts;
@@ -49,10 +50,10 @@ export class LogStreams {
   #made: StreamIndex | undefined;
   /** The entry that began the streams, if it came since this replica was opened: it may be truncated. */
   #begunAt: LogIndex | undefined;
-  /** A damaged entry that the index lacks. */
+  /** A damaged entry that must be repaired before the index can be completed. */
   #gap: LogIndex | undefined;
-  /** Damaged entries that the index lacks although it counts as complete, because no replica had them. */
-  #skipped: LogIndex[] = [];
+  /** Whether #index skipped a damaged entry at the start. A repair of the entry does not change that. */
+  #hasSkipped = false;
   /**
    * The node had no memory for all streams of the log. The index only tracks which ones are closed, until the next
    * start.
@@ -88,12 +89,12 @@ export class LogStreams {
 
   /** The complete index. It is undefined if the log has no streams, or the index is not complete yet. */
   get whole(): StreamIndex | undefined {
-    return this.#isWhole && !this.#isOutdated ? this.#index : undefined;
+    return this.#isWhole ? this.#index : undefined;
   }
 
-  /** Whether an entry that the index has skipped is no longer damaged. */
-  get #isOutdated(): boolean {
-    return this.#skipped.some((index) => damageAt(this.#parts.log, index) === undefined);
+  /** Whether appends must wait for the complete index, because `followed` may lack a marker that closed a stream. */
+  get mayLackMarkers(): boolean {
+    return this.#hasSkipped && !this.#isWhole && !this.#isTooLarge;
   }
 
   get size(): StreamIndexSize | undefined {
@@ -110,6 +111,7 @@ export class LogStreams {
     this.#begunAt = begin?.header.index;
     const onGap = (index: LogIndex): void => {
       this.#gap ??= index;
+      this.#hasSkipped = true;
     };
     const parts = this.#filesParts(from, onGap);
     const committed = state.highWatermark;
@@ -132,17 +134,11 @@ export class LogStreams {
     this.#index = index;
   }
 
-  /** @param onGap Called for a damaged entry that a peer may still supply. Without it, such an entry fails the read. */
+  /** @param onGap Called for a damaged entry that is not repaired yet. Without it, such an entry fails the read. */
   #filesParts(markersFrom: Offset, onGap?: (index: LogIndex) => void): IndexFilesParts {
-    const { log, env, span, entryRepair } = this.#parts;
-    const skip = (index: LogIndex): boolean => {
-      if (!entryRepair.mayReturn(index)) this.#skipped.push(index);
-      else if (onGap === undefined) return false;
-      else onGap(index);
-      return true;
-    };
+    const { log, env, span } = this.#parts;
     const read: IndexFilesParts['read'] = (from, to, visit, mustBeComplete) =>
-      readLog(this.#parts, from, to, visit, (index) => mustBeComplete !== true && skip(index));
+      readLog(this.#parts, from, to, visit, mustBeComplete === true ? undefined : onGap);
     return { ...log.home, timers: env.timers, span, markersFrom, read };
   }
 
@@ -206,6 +202,7 @@ export class LogStreams {
       return;
     }
     this.#begunAt = undefined;
+    this.#hasSkipped = false;
     this.#index = undefined;
   }
 
@@ -221,7 +218,7 @@ export class LogStreams {
     const from = createdFrom ?? state.streamsFrom;
     this.#begunAt = undefined;
     this.#gap = undefined;
-    this.#skipped = [];
+    this.#hasSkipped = false;
     this.#isTooLarge = false;
     if (this.#isWhole) {
       this.#index!.clear();
@@ -242,21 +239,19 @@ export class LogStreams {
   keep(): void {
     const index = this.#index;
     if (index === undefined || this.#work !== undefined || this.#pause !== undefined) return;
-    if (this.#isOutdated) this.#isWhole = false;
     if (this.#isWhole) {
-      if (this.#skipped.length > 0) this.#rest();
-      else if (index.isStoreDue) this.#run(() => index.store());
+      if (index.isStoreDue) this.#run(() => index.store());
       return;
     }
     if (this.#isTooLarge) {
       if (index.isStoreDue) this.#run(() => index.forget());
       return;
     }
-    const { createdFrom, state, entryRepair } = this.#parts;
+    const { createdFrom, state } = this.#parts;
     const from = createdFrom ?? state.streamsFrom;
     // The entry that begins the streams may still be truncated.
     if (from === undefined) return;
-    if (this.#gap !== undefined && entryRepair.mayReturn(this.#gap)) this.#rest();
+    if (this.#gap !== undefined && awaitsRepair(this.#parts, this.#gap)) this.#rest(REPAIR_POLL_MS);
     else this.#run(() => this.#complete(index, from));
   }
 
@@ -280,7 +275,7 @@ export class LogStreams {
       this.#parts.onError('the topic has too many streams', error);
       return;
     }
-    this.#rest();
+    this.#rest(PAUSE_MS);
     // A missing entry was reported when its repair failed.
     if (!this.#isWhole && isStorageError(error, 'CORRUPT')) this.#gap = error.index;
     if (this.#gap !== undefined) return;
@@ -288,8 +283,8 @@ export class LogStreams {
   }
 
   /** Delays the next attempt. Otherwise each committed entry would cause one. */
-  #rest(): void {
-    this.#pause ??= this.#parts.env.timers.after(PAUSE_MS, () => {
+  #rest(delayMs: number): void {
+    this.#pause ??= this.#parts.env.timers.after(delayMs, () => {
       this.#pause = undefined;
       this.keep();
     });
@@ -298,8 +293,7 @@ export class LogStreams {
   /** Moves index entries into files while an index is built. Otherwise a long log would fill the memory. */
   #stored(index: StreamIndex): Promise<void> | undefined {
     // A file must have all records of its range.
-    const isComplete = this.#gap === undefined && this.#skipped.length === 0;
-    if (!index.isStoreDue || !isComplete || this.#pause !== undefined) return undefined;
+    if (!index.isStoreDue || this.#gap !== undefined || this.#pause !== undefined) return undefined;
     return index.store().catch((error: unknown) => this.#failed(error));
   }
 
@@ -316,7 +310,6 @@ export class LogStreams {
       return this.#stored(index);
     };
     this.#gap = undefined;
-    this.#skipped = [];
     let next = state.highWatermark;
     const options = { secret, to: next, committed: next, onGrown };
     let made: StreamIndex | undefined;
@@ -335,7 +328,6 @@ export class LogStreams {
       made.committed(state.highWatermark);
       this.#index = made;
       this.#isWhole = true;
-      if (this.#skipped.length > 0) this.#rest();
     } finally {
       this.#made = undefined;
       await (this.#index === made ? followed : made)?.close();

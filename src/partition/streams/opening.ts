@@ -78,19 +78,19 @@ async function loaded(
 
 export interface LogReadParts {
   readonly log: Log;
-  readonly entryRepair: Pick<EntryRepair, 'repair' | 'mayReturn' | 'whyBeyondRepair'>;
+  readonly entryRepair: Pick<EntryRepair, 'repair' | 'whyBeyondRepair'>;
 }
 
 /**
  * Calls `visit` for each batch with offsets in [from, to), and waits for its result.
- * @param maySkip Called for a damaged entry that may be repaired later. Unless it returns true, the read fails.
+ * @param onGap Called for a skipped entry that may be repaired later. Without it, such an entry fails the read.
  */
 export async function readLog(
   { log, entryRepair }: LogReadParts,
   from: Offset,
   to: Offset,
   visit: BatchVisitor,
-  maySkip: (index: LogIndex) => boolean,
+  onGap: ((index: LogIndex) => void) | undefined,
 ): Promise<void> {
   for (let next = await firstIndexFrom(log, from); next <= log.lastIndex; ) {
     let entries: readonly LogEntry[] = [];
@@ -101,7 +101,10 @@ export async function readLog(
       if (isStorageError(error, 'TRIMMED')) next = log.firstIndex;
       else if (!isStorageError(error, 'CORRUPT') || error.index === undefined) throw error;
       else if (!(await entryRepair.repair(error.index))) {
-        if (entryRepair.whyBeyondRepair(error.index) === undefined && !maySkip(error.index)) throw error;
+        if (entryRepair.whyBeyondRepair(error.index) === undefined) {
+          if (onGap === undefined) throw error;
+          onGap(error.index);
+        }
         // No replica supplied the entry. Its records cannot be read, so the index skips them.
         next = (damageAt(log, error.index)?.lastIndex ?? error.index) + 1;
       }
@@ -128,7 +131,12 @@ async function firstIndexFrom(log: Log, offset: Offset): Promise<LogIndex> {
   }
 }
 
+/** Whether an entry is still damaged, and may be repaired. */
+export function awaitsRepair({ log, entryRepair }: LogReadParts, index: LogIndex): boolean {
+  return damageAt(log, index) !== undefined && entryRepair.whyBeyondRepair(index) === undefined;
+}
+
 /** Returns the damaged region that contains an entry, or undefined if the entry is not known to be damaged. */
-export function damageAt(log: Log, index: LogIndex): Damage | undefined {
+function damageAt(log: Log, index: LogIndex): Damage | undefined {
   return log.damage.find(({ firstIndex, lastIndex }) => firstIndex <= index && index <= lastIndex);
 }

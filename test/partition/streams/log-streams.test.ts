@@ -1,5 +1,5 @@
 /** The streams of one replica: how its index comes to be whole, whatever happens to the log meanwhile. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { StreamPlacement, Supply } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
@@ -170,13 +170,14 @@ describe('a log with a damaged entry', () => {
     return { disk, replica, expectAllAfterRepair };
   }
 
-  test('indexes it after its repair, although no replica had it at the start', async () => {
+  test('serves no stream until its repair, although no replica had it at the start', async () => {
     const { disk, replica, expectAllAfterRepair } = await damaged([]);
     await replica.close();
     await disk.remove(indexFilesOf(disk)[0]!);
     await replica.wait(replica.open());
     await replica.settle(50);
-    expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 3, 4, 5]);
+    expect(await replica.wait(replica.partition.reads.read(2, 1))).toMatchObject({ kind: 'damaged' });
+    expect(await replica.wait(replica.partition.reads.readStream(Buffer.from('a'), 0, 1_000))).toBeUndefined();
     await expectAllAfterRepair();
   });
 
@@ -186,6 +187,61 @@ describe('a log with a damaged entry', () => {
     await expect(replica.wait(offsetsOf(replica, 'a')!)).rejects.toMatchObject({ code: 'CORRUPT', index: 3 });
     await expectAllAfterRepair();
   });
+});
+
+test('a new leader accepts no record for a stream whose close was repaired, and is not indexed yet', async () => {
+  const disk = new ModelDisk();
+  let supply: Supply | undefined;
+  const replica = await Replica.open({ disk, fetchEntry: async () => supply, streamsFrom: 0, cacheBytesMax: 0 });
+  const first = entryOf(undefined, [['a', 'a0']]);
+  const close = entryOf(first, [['a', CLOSE]]);
+  replica.feed([first, close, entryOf(close, [['b', 'b0']])], { commit: 3 });
+  await replica.settle(10);
+  await replica.wait(replica.partition.snapshots.take());
+  await replica.close();
+  const at = Buffer.from(disk.peek(SEGMENT)).indexOf(MARKER_HEADER);
+  disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+  await replica.wait(replica.open());
+  supply = { entry: close, isCommitted: true };
+  await replica.wait(replica.partition.damage.repairAll());
+  await replica.lead();
+  const outcome = append(replica, [['a', 'a1']]);
+  await replica.settle(5);
+  replica.ack('n2');
+  expect(await replica.wait(outcome)).toEqual({ kind: 'not-indexed' });
+
+  await replica.settle(1_000);
+  expect(replica.partition.reads.streamRow(Buffer.from('a'))).toMatchObject({ last: 1, isClosed: true });
+  const other = append(replica, [['b', 'b1']]);
+  await replica.settle(5);
+  replica.ack('n2');
+  expect(await replica.wait(other)).toMatchObject({ kind: 'appended', baseOffset: 3 });
+  await replica.close();
+});
+
+test('a restart keeps the index files, also after a kill', async () => {
+  const disk = new ModelDisk();
+  const replica = await Replica.open({ disk, streamSpan: 2, streamsFrom: 0 });
+  let last: LogEntry | undefined;
+  for (let at = 0; at < 20; at += 1) {
+    const previous = last;
+    last = entryOf(previous, [['a', 'x']]);
+    // As usual, a follower learns that an entry is committed from the message with the next one.
+    replica.feed([last], { commit: at, ...(previous && { previous }) });
+    await replica.settle(50);
+  }
+  const files = indexFilesOf(disk);
+  expect(files.map((path) => path.split('/').at(-1)).sort()).toEqual(['0-16.streams', '16-18.streams']);
+  const killed = disk.afterKill();
+  await replica.close();
+  for (const each of [killed, disk]) {
+    const opened = vi.spyOn(each, 'open');
+    const restarted = await Replica.open({ disk: each, streamSpan: 2, streamsFrom: 0 });
+    await restarted.settle(50);
+    expect(opened.mock.calls.filter(([path]) => path.endsWith('.streams.tmp'))).toEqual([]);
+    expect(indexFilesOf(each)).toEqual(files);
+    await restarted.close();
+  }
 });
 
 test('an index file is not used under the name of another range', async () => {
