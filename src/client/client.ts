@@ -44,9 +44,9 @@ import {
   type ScheduleInfo,
   type ScheduleOptions,
 } from './schedule/schedule.ts';
+import { TimeSlicer } from './time-slicer.ts';
 import { ClientTopic, type Topic, type TopicHost } from './topic.ts';
 import type { TopicOrName } from './topic-record.ts';
-import { Turns } from './turns.ts';
 
 export type ClientState = 'connecting' | 'ready' | 'reconnecting' | 'draining' | 'closed';
 
@@ -190,7 +190,7 @@ class PooledClient implements Client {
       leaderless,
       breaker,
       hub,
-      turns: new Turns(platform),
+      slicer: new TimeSlicer(platform),
       oneShots,
       laterAppends: new OneShotAppends(sending),
       checkOpen: () => this.#checkOpen(),

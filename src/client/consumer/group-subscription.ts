@@ -155,7 +155,7 @@ export class ConsumerSubscription<V, K>
   #end: Promise<void> | undefined;
 
   constructor(host: SubscriptionHost, topicName: string, codec: Decoder<V, K>, options: GroupSubscribeOptions) {
-    super(host.turns, topicName, codec);
+    super(host.slicer, topicName, codec);
     checkOptions('subscribe()', options, GROUP_SUBSCRIBE_OPTIONS);
     const defaults = { ...SUBSCRIBE_DEFAULTS, ...GROUP_SUBSCRIBE_DEFAULTS };
     const { group, instance, from = defaults.from, signal, onTrimmed, expiresAfterMs } = options;

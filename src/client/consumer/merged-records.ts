@@ -12,7 +12,7 @@ import { closedError } from '../connection/operation.ts';
 import type { Decoder } from '../records/codec.ts';
 import { decodeBatch, type RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
-import type { Turns } from '../turns.ts';
+import type { TimeSlicer } from '../time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
 import { batchIterator, isDiscarded, RecordIterator, type RecordSource, type Taken } from './record-iterator.ts';
 import type { Position } from './subscription.ts';
@@ -20,7 +20,7 @@ import type { Position } from './subscription.ts';
 export abstract class MergedRecords<V, K> implements RecordSource {
   protected readonly topicName: string;
   protected readonly codec: Decoder<V, K>;
-  readonly turns: Turns;
+  readonly slicer: TimeSlicer;
   protected readers: PartitionReader[] = [];
   protected isClosed = false;
   /** The error that the iteration throws. */
@@ -31,8 +31,8 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   #isPaused = false;
   #readable: ReadableStream<LogRecord<V, K>> | undefined;
 
-  constructor(turns: Turns, topicName: string, codec: Decoder<V, K>) {
-    this.turns = turns;
+  constructor(slicer: TimeSlicer, topicName: string, codec: Decoder<V, K>) {
+    this.slicer = slicer;
     this.topicName = topicName;
     this.codec = codec;
   }

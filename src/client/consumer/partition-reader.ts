@@ -28,7 +28,7 @@ import { asLogError, type Requests } from '../connection/requests.ts';
 import { startBefore, wireStartAt } from '../connection/start-at.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
-import type { Turns } from '../turns.ts';
+import type { TimeSlicer } from '../time-slicer.ts';
 
 /** Where reading ends. */
 export type EndAt =
@@ -65,7 +65,7 @@ export function endOffsetIn(
 export interface ReaderHost extends SenderHost {
   readonly requests: Requests;
   readonly hub: EventHub;
-  readonly turns: Turns;
+  readonly slicer: TimeSlicer;
 }
 
 export interface ReaderOptions {

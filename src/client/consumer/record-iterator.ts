@@ -10,7 +10,7 @@ import type { Decoder } from '../records/codec.ts';
 import { decodeRecord, NewRecords, type RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import { isPromise } from '../records/schema.ts';
-import type { Turns } from '../turns.ts';
+import type { TimeSlicer } from '../time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
 
 /** A batch taken for the application, and the reader to which its progress is reported. */
@@ -23,7 +23,7 @@ export interface Taken {
 
 /** The subscription as its iterators use it. */
 export interface RecordSource {
-  readonly turns: Turns;
+  readonly slicer: TimeSlicer;
   readonly isPaused: boolean;
   /** Whether its records may be delivered now. */
   isCurrent(taken: Taken): boolean;
@@ -136,7 +136,7 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
 
   async #nextLater(): Promise<IteratorResult<LogRecord<V, K>>> {
     const subscription = this.#subscription;
-    this.#pause ??= subscription.turns.next();
+    this.#pause ??= subscription.slicer.next();
     if (this.#pause !== undefined) await this.#pause;
     this.#pause = undefined;
     for (;;) {
@@ -144,7 +144,7 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
       const taken = this.#taken;
       const hasMore = taken !== undefined && this.#at < this.#records.length && !isDiscarded(taken);
       if (hasMore && subscription.isCurrent(taken)) {
-        this.#end = Math.min(this.#records.length, this.#at + subscription.turns.steps);
+        this.#end = Math.min(this.#records.length, this.#at + subscription.slicer.steps);
         return await this.#deliver(taken);
       }
       if (!hasMore) {
@@ -195,7 +195,7 @@ export function batchIterator<V, K>(
 ): AsyncIterator<RecordBatch<V, K>> {
   return {
     async next() {
-      await subscription.turns.next();
+      await subscription.slicer.next();
       for (;;) {
         const taken = subscription.takeNow();
         if (taken !== undefined) {

@@ -70,7 +70,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     options: SubscribeOptions,
     stream?: string,
   ) {
-    super(host.turns, topicName, codec);
+    super(host.slicer, topicName, codec);
     checkOptions('subscribe()', options, SUBSCRIBE_OPTIONS);
     this.#stream = stream;
     this.#host = host;

@@ -2,7 +2,7 @@
 
 import type { AckMessage, LogError } from '../../protocol/index.ts';
 import type { Ack, NewRecord } from '../records/record.ts';
-import type { Turns } from '../turns.ts';
+import type { TimeSlicer } from '../time-slicer.ts';
 import { ackOf } from './open-batch.ts';
 
 /** The methods of the producer that the sink uses. */
@@ -14,10 +14,10 @@ export interface SinkProducer<V, K> {
 }
 
 /** A sink with the back-pressure of the producer. */
-export function recordSink<V, K>(producer: SinkProducer<V, K>, turns: Turns): WritableStream<NewRecord<V, K>> {
+export function recordSink<V, K>(producer: SinkProducer<V, K>, slicer: TimeSlicer): WritableStream<NewRecord<V, K>> {
   return new WritableStream<NewRecord<V, K>>({
     async write(record) {
-      await turns.next();
+      await slicer.next();
       producer.accept(record);
       await producer.drained();
     },
@@ -51,7 +51,7 @@ export class AckFeed {
   /** The error at the end of the stream, after all acks; undefined: none. */
   #failure: LogError | undefined;
 
-  constructor(release: (bytes: number) => void, turns: Turns) {
+  constructor(release: (bytes: number) => void, slicer: TimeSlicer) {
     this.#release = release;
     this.readable = new ReadableStream<Ack>(
       {
@@ -59,7 +59,7 @@ export class AckFeed {
           this.#controller = controller;
         },
         pull: async () => {
-          await turns.next();
+          await slicer.next();
           this.#isWanted = true;
           this.#deliver();
         },

@@ -39,7 +39,7 @@ import {
   type RecordScratch,
 } from '../records/record.ts';
 import { warnIfSlow } from '../slow-callback.ts';
-import type { Turns } from '../turns.ts';
+import type { TimeSlicer } from '../time-slicer.ts';
 import type { BatchBuffers } from './batch-buffers.ts';
 import { ackOf, OpenBatch, type Waiter } from './open-batch.ts';
 import { PartitionSender, type SenderHost } from './partition-sender.ts';
@@ -59,7 +59,7 @@ export interface OpenProducer {
 }
 
 export interface ProducerHost extends SenderHost {
-  readonly turns: Turns;
+  readonly slicer: TimeSlicer;
   /** Shared by all producers of the client. */
   readonly buffers: BatchBuffers;
   onProducerOpened(producer: OpenProducer): void;
@@ -175,13 +175,13 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
       drained: () => this.drained(),
       flush: () => this.flush(),
     };
-    this.#writable ??= recordSink(sink, this.#host.turns);
+    this.#writable ??= recordSink(sink, this.#host.slicer);
     return this.#writable;
   }
 
   get acks(): ReadableStream<Ack> {
     if (this.#acks === undefined) {
-      this.#acks = new AckFeed((bytes) => this.#release(bytes), this.#host.turns);
+      this.#acks = new AckFeed((bytes) => this.#release(bytes), this.#host.slicer);
       if (this.#isClosed) this.#acks.close(undefined);
     }
     return this.#acks.readable;

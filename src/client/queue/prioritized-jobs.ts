@@ -57,7 +57,7 @@ export class PrioritizedJobs<V, K> {
   async next(): Promise<ClientJob<V, K> | undefined> {
     for (;;) {
       if (this.#ready === undefined) await this.#changes.until(() => this.#ready !== undefined);
-      const pause = this.#host.turns.next();
+      const pause = this.#host.slicer.next();
       if (pause !== undefined) await pause;
       const lane = this.#ready;
       if (lane === undefined) continue;

@@ -147,7 +147,7 @@ export class TakenJobs<V, K> {
       if (!isReady()) await this.#changes.until(isReady);
       if (this.#failure !== undefined) throw this.#failure;
       if (this.#isOver) return undefined;
-      const pause = this.#host.turns.next();
+      const pause = this.#host.slicer.next();
       if (pause !== undefined) {
         await pause;
         continue;

@@ -272,7 +272,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     signal?: AbortSignal,
     onMarker?: (marker: string, record: DecodedRecord) => void,
   ): AsyncGenerator<LogRecord<V, string>> {
-    const { requests, directory, settings, platform, turns } = this.#host;
+    const { requests, directory, settings, platform, slicer } = this.#host;
     let target: PartitionRef | undefined;
     let steps = 0;
     for (let offset = from; ; ) {
@@ -297,8 +297,8 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
             continue;
           }
           if (steps === 0) {
-            await turns.next();
-            ({ steps } = turns);
+            await slicer.next();
+            ({ steps } = slicer);
           }
           steps -= 1;
           yield decodeRecord(record, batch, this.#topic, target!.partition, this.#decoder);

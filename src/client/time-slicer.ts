@@ -7,14 +7,14 @@
 import type { Platform } from './connection/platform.ts';
 
 /** The length of a time slice: about one frame of a page. */
-const TURN_MS = 16;
+const SLICE_MS = 16;
 /** While its steps take less than this time, a loop takes more of them between clock reads, up to STEPS_MAX. */
 const UNSEEN_MS = 0.1;
 const STEPS_MAX = 16;
 /** The maximum number of loops that resume in one tick. */
 const LOOPS_MAX = 64;
 
-export class Turns {
+export class TimeSlicer {
   /** How many steps a loop may take before it calls next() again. */
   steps = 1;
   readonly #platform: Pick<Platform, 'clock' | 'timers'>;
@@ -36,7 +36,7 @@ export class Turns {
     if (!this.#isEnding) this.#endLater();
     this.steps = nowMs - this.#calledMs < UNSEEN_MS ? Math.min(2 * this.steps, STEPS_MAX) : 1;
     this.#calledMs = nowMs;
-    if (nowMs - this.#beganMs < TURN_MS) return undefined;
+    if (nowMs - this.#beganMs < SLICE_MS) return undefined;
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
@@ -57,7 +57,7 @@ export class Turns {
     if (this.#waiting.length === 0) return;
     const nowMs = this.#platform.clock.monotonicMs();
     this.#beganMs ??= nowMs;
-    if (nowMs - this.#beganMs < TURN_MS) this.#waiting.shift()!();
+    if (nowMs - this.#beganMs < SLICE_MS) this.#waiting.shift()!();
     if (!this.#isEnding) this.#endLater();
   }
 }

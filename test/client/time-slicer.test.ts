@@ -1,11 +1,11 @@
 /** How loops of an application share the event loop with everything else. */
 import { expect, test } from 'vitest';
-import { Turns } from '../../src/client/turns.ts';
+import { TimeSlicer } from '../../src/client/time-slicer.ts';
 import { SimTime } from '../../src/testing/sim-time.ts';
 
 const TICK_MS = 1;
 
-function world(): { readonly time: SimTime; readonly turns: Turns; longestMs(): number } {
+function world(): { readonly time: SimTime; readonly slicer: TimeSlicer; longestMs(): number } {
   const time = new SimTime();
   const timers = {
     after: (delayMs: number, fn: () => void) => time.add(delayMs, undefined, fn),
@@ -18,17 +18,17 @@ function world(): { readonly time: SimTime; readonly turns: Turns; longestMs(): 
     lastMs = time.nowMs;
   });
   const clock = { nowMs: () => time.nowMs, monotonicMs: () => time.nowMs };
-  return { time, turns: new Turns({ clock, timers }), longestMs: () => longestMs };
+  return { time, slicer: new TimeSlicer({ clock, timers }), longestMs: () => longestMs };
 }
 
 test.each([0.01, 0.2, 3])('a timer fires between steps of %d ms, and all steps are gone', async (stepMs) => {
-  const { time, turns, longestMs } = world();
+  const { time, slicer, longestMs } = world();
   let [gone, left] = [0, 0];
   const loop = async (): Promise<void> => {
     for (; gone < 2_000; gone += 1, left -= 1) {
       if (left === 0) {
-        await turns.next();
-        left = turns.steps;
+        await slicer.next();
+        left = slicer.steps;
       }
       time.nowMs += stepMs;
     }
@@ -40,12 +40,12 @@ test.each([0.01, 0.2, 3])('a timer fires between steps of %d ms, and all steps a
   expect(longestMs()).toBeLessThan(50);
 });
 
-test('several loops have their turn one after the other', async () => {
-  const { time, turns, longestMs } = world();
+test('several loops run one after the other', async () => {
+  const { time, slicer, longestMs } = world();
   const gone = [0, 0, 0];
   const loop = async (at: number): Promise<void> => {
     for (; gone[at]! < 100; gone[at]! += 1) {
-      await turns.next();
+      await slicer.next();
       time.nowMs += 2;
       expect(Math.max(...gone) - Math.min(...gone)).toBeLessThan(20);
     }
@@ -56,17 +56,17 @@ test('several loops have their turn one after the other', async () => {
   expect(longestMs()).toBeLessThan(50);
 });
 
-test('hundreds of loops with short steps do not wait for a turn each', async () => {
-  let [nowMs, gone, turnsTaken] = [0, 0, 0];
+test('hundreds of loops with short steps do not wait for a tick each', async () => {
+  let [nowMs, gone, ticks] = [0, 0, 0];
   let soon: (() => void)[] = [];
   const never = (): never => expect.unreachable();
   const timers = { after: never, every: never, soon: (fn: () => void) => void soon.push(fn) };
-  const turns = new Turns({ clock: { nowMs: () => nowMs, monotonicMs: () => nowMs }, timers });
-  turns.next();
+  const slicer = new TimeSlicer({ clock: { nowMs: () => nowMs, monotonicMs: () => nowMs }, timers });
+  slicer.next();
   nowMs = 1_000;
-  for (let loop = 0; loop < 200; loop += 1) void turns.next()?.then(() => (gone += 1));
-  // As Node.js does it: what was scheduled before is called in one turn.
-  for (; gone < 200; turnsTaken += 1) {
+  for (let loop = 0; loop < 200; loop += 1) void slicer.next()?.then(() => (gone += 1));
+  // As Node.js does it: what was scheduled before is called in one tick.
+  for (; gone < 200; ticks += 1) {
     const now = soon;
     soon = [];
     for (const fn of now) {
@@ -74,5 +74,5 @@ test('hundreds of loops with short steps do not wait for a turn each', async () 
       await new Promise((resolve) => setImmediate(resolve));
     }
   }
-  expect(turnsTaken).toBeLessThan(10);
+  expect(ticks).toBeLessThan(10);
 });
