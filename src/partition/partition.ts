@@ -160,14 +160,27 @@ export class Partition implements Replica {
       nowMs: () => clock.nowMs(),
     });
     this.membership = new PartitionMembership({
-      ...{ raft, log, state, clock, drive: this.#drive, isClosed },
+      raft,
+      log,
+      state,
+      clock,
+      drive: this.#drive,
+      isClosed,
       initial: options.membership,
     });
     const mayTake = (isFreeing: boolean): boolean => eligibility.mayTake(isFreeing);
     const isLeading = async (): Promise<boolean> => (await this.#readIndex.ask(true)).kind === 'confirmed';
     this.#queue = new AppendQueue({
-      ...{ raft, log, state, pending, drive: this.#drive, streams, clock, timers },
-      ...{ mayTake, isLeading },
+      raft,
+      log,
+      state,
+      pending,
+      drive: this.#drive,
+      streams,
+      clock,
+      timers,
+      mayTake,
+      isLeading,
       isMajorityFull: () => eligibility.isMajorityFull,
       streamPlacement: () => {
         if (options.streamPlacement === undefined) return undefined;
@@ -193,7 +206,9 @@ export class Partition implements Replica {
     this.#eraser = new Eraser({ log, state, streams, cache, segmentBytes, seal });
     this.snapshots = new Snapshots({
       log,
-      ...{ state, timers, createMachine: options.createMachine },
+      state,
+      timers,
+      createMachine: options.createMachine,
       onTrimmed: () => this.#trimmed(),
       onFailure: (error) => events.onError('a snapshot or trim failed; retrying at the next one', error),
     });
@@ -211,7 +226,15 @@ export class Partition implements Replica {
       onDivergence: (what) => this.rejoining.discardLog(what),
     });
     this.#installing = new Installing({
-      ...{ raft, log, state, timers, pending, cache, eligibility, snapshots: this.snapshots, onError },
+      raft,
+      log,
+      state,
+      timers,
+      pending,
+      cache,
+      eligibility,
+      snapshots: this.snapshots,
+      onError,
       drive: this.#drive,
       isClosed,
       onInstalled: () => {

@@ -436,7 +436,9 @@ export class Reads {
     const first = records === 0 ? undefined : await firstRecord(streams, name, before, end);
     const deletion = await streams.lastDeletion(name);
     return {
-      ...{ version: row.version, isClosed: row.isClosed, records },
+      version: row.version,
+      isClosed: row.isClosed,
+      records,
       earliest: first ?? row.version + 1,
       ...(row.isDeleted && { isDeleted: true }),
       ...(deletion !== undefined && { erased: deletion < state.compactedByAll }),

@@ -80,7 +80,9 @@ export class Log {
     this.#segments = recovered.segments;
     this.#damage = recovered.damage;
     this.#hardStateSaver = new HardStateSaver({
-      ...{ file: recovered.hardState, scheduler: context.scheduler, timers: options.timers },
+      file: recovered.hardState,
+      scheduler: context.scheduler,
+      timers: options.timers,
       onFull: (cause) => this.#becameFull('hard-state', cause),
       onSpace: () => this.#foundSpace('hard-state'),
     });

@@ -432,8 +432,13 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
         this.#onProgress(partition),
       );
       const empty = {
-        ...{ partition, sender, bytes: 0, open: undefined, linger: undefined },
-        ...{ isSealDue: false, fillsBatches: false },
+        partition,
+        sender,
+        bytes: 0,
+        open: undefined,
+        linger: undefined,
+        isSealDue: false,
+        fillsBatches: false,
       };
       this.#partitions.push({ ...empty, isFree: false });
       this.#free.push({ ...empty, isFree: true });

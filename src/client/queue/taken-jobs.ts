@@ -398,8 +398,13 @@ export class TakenJobs<V, K> {
       // Another attempt would fail in the same way. If the settlement fails, the next worker repeats it.
       partition.settle(held, rejectionOf(error)).catch(() => undefined);
       this.#host.failures.report({
-        ...{ kind: 'job-failed', topic: this.#ref.topic, queue: this.#ref.queue, partition: number },
-        ...{ offset: held.record.offset, deliveries: held.deliveries, error: error as Error },
+        kind: 'job-failed',
+        topic: this.#ref.topic,
+        queue: this.#ref.queue,
+        partition: number,
+        offset: held.record.offset,
+        deliveries: held.deliveries,
+        error: error as Error,
         job: jobIdOf(held.record, held.source),
       });
     }
