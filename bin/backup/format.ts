@@ -100,6 +100,8 @@ export interface BackupPlan {
   readonly lacksState?: true;
   /** The topics whose state could not be read completely. A resumed backup exports it again. */
   readonly lacking?: readonly string[];
+  /** Those of `lacking` that had delayed records, or whose delayed records could not be read. */
+  readonly mayHaveDelayed?: readonly string[];
   /** The schedules were selected, even if there are none. */
   readonly hasSchedules?: true;
   /** No topics were selected by name. Versions before 0.4.0 do not set this field. */
@@ -148,7 +150,9 @@ export interface LaterBlock {
 }
 
 export interface StateBlock {
-  /** The topics whose state is exported again from this block on, which makes their earlier state void. */
+  /** In a repeated export, the number of its first block. Its items count only for the topics that it restarts. */
+  readonly exportedAt?: number | undefined;
+  /** The topics whose repeated export is complete, which makes their earlier state void. */
   readonly restarts?: readonly string[];
   readonly items: readonly StateItem[];
 }

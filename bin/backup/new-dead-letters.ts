@@ -6,11 +6,11 @@
 import type { TopicInfo } from '../../src/client/index.ts';
 import { HIDDEN_TOPIC, historyOf } from '../../src/protocol/index.ts';
 import { concurrently } from '../state/concurrently.ts';
-import { lettersItem, letterTopicsIn, type StateItem, summaryOfItems } from '../state/index.ts';
+import { lettersItem, letterTopicsIn, readLetterTopics, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { Files } from './files.ts';
 import type { SavedPartition } from './format.ts';
 import type { Saving } from './plan.ts';
-import { ignoring } from './refusal.ts';
+import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import { readSummarizedItems } from './summary.ts';
 import { partialOf } from './writer.ts';
 
@@ -21,10 +21,11 @@ import { partialOf } from './writer.ts';
  * @returns the topics to save again or to add. They are all in `catalog`.
  */
 export async function prepareNewDeadLetters(
-  { files, path, lookups, writer }: Saving & { readonly files: Files; readonly path: string },
+  saving: Saving & { readonly files: Files; readonly path: string },
   trimmed: ReadonlyMap<string, readonly SavedPartition[]>,
   catalog: ReadonlyMap<string, TopicInfo>,
 ): Promise<readonly string[]> {
+  const { files, path, writer } = saving;
   const { plan, check, bytes } = writer;
   const planned = new Set(plan.topics.map(({ name }) => name));
   const isNew = (name: string): boolean => plan.hasAllTopics === true && catalog.has(name) && !planned.has(name);
@@ -34,7 +35,7 @@ export async function prepareNewDeadLetters(
   const needed = new Set<string>();
   const added: StateItem[] = [];
   await concurrently(saved, async ([topic, items]) => {
-    const overtaken = await overtakenQueues(lookups, topic, items, trimmed.get(topic) ?? []);
+    const overtaken = await overtakenQueues(saving, topic, items, trimmed.get(topic) ?? []);
     for (const [queue, known] of letterTopicsIn(items)) {
       const present = overtaken.get(queue);
       const wanted = present === undefined ? [...known.keys()].filter(isNew) : [...known.keys(), ...present];
@@ -50,18 +51,35 @@ export async function prepareNewDeadLetters(
   return [...needed];
 }
 
-/** The queues whose open jobs lack their records, each with the dead-letter topic that it has now, if any. */
+/** The queues whose jobs may lack their records, each with the dead-letter topics that it uses now. */
 async function overtakenQueues(
-  lookups: Saving['lookups'],
+  { client, lookups, writer, report }: Saving,
   topic: string,
   items: readonly StateItem[],
   saved: readonly SavedPartition[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  const queues = summaryOfItems(items, saved.length).queues.filter(({ firstOffsets }) =>
-    saved.some(({ earliest }, partition) => earliest > firstOffsets[partition]!),
-  );
-  if (queues.length === 0) return new Map();
+  // State that was exported again does not tell which jobs were open when the backup began.
+  const isRestarted = writer.check.stateStartOf(topic) !== undefined;
+  const overtaken = new Map<string, string[]>();
+  for (const { name: queue, firstOffsets } of summaryOfItems(items, saved.length).queues) {
+    for (const [partition, { earliest }] of saved.entries()) {
+      if (earliest <= (isRestarted ? 0 : firstOffsets[partition]!)) continue;
+      const names = overtaken.get(queue) ?? [];
+      overtaken.set(queue, names);
+      try {
+        // The jobs know the topic of their letters, even if the setting of the queue was changed back.
+        names.push(...(await readLetterTopics(client, { topic, queue, partition })));
+      } catch (error) {
+        if (isRefusal(error, 'TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'QUEUE_NOT_FOUND', 'UNSUPPORTED', 'FORBIDDEN'))
+          continue;
+        if (!isPartitionError(error)) throw error;
+        report.warn(`${topic}/${partition}: only the known dead-letter topics of ${queue} are saved. ${error.message}`);
+      }
+    }
+  }
+  if (overtaken.size === 0) return overtaken;
   const listed = await lookups.run('listQueues', { topic }).catch(ignoring('TOPIC_NOT_FOUND', 'UNSUPPORTED'));
-  const present = new Map(listed?.queues.map(({ name, deadLetters }) => [name, deadLetters ? [deadLetters] : []]));
-  return new Map(queues.map(({ name }) => [name, present.get(name) ?? []]));
+  for (const { name, deadLetters } of listed?.queues ?? [])
+    if (deadLetters !== false) overtaken.get(name)?.push(deadLetters);
+  return overtaken;
 }

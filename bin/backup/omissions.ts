@@ -1,8 +1,9 @@
 /** Names what a backup does not contain, so that nobody finds out on the day of the restore. */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { HIDDEN_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
+import { groupDigits } from '../cli/render.ts';
 import { letterTopicsIn, type StateItem, summaryOfItems } from '../state/index.ts';
-import type { BackupPlan } from './format.ts';
+import type { WholeBackup } from './reader.ts';
 import { ignoring } from './refusal.ts';
 
 const NEVER_SAVED =
@@ -14,7 +15,7 @@ const NEVER_SAVED =
  */
 export async function omissionsOf(
   { admin }: Client,
-  plan: BackupPlan,
+  { plan, end }: WholeBackup,
   items: ReadonlyMap<string, readonly StateItem[]>,
 ): Promise<readonly string[]> {
   const omissions = [NEVER_SAVED];
@@ -27,8 +28,15 @@ export async function omissionsOf(
   const saved = new Set(plan.topics.map(({ name }) => name));
   const known = new Map<string, TopicInfo>();
   for await (const topic of admin.listTopics()) known.set(topic.name, topic);
-  for (const { name, partitions } of plan.topics) {
-    const { inexactQueues } = summaryOfItems(items.get(name) ?? [], partitions.length);
+  for (const [at, { name, partitions }] of plan.topics.entries()) {
+    const { queues, inexactQueues } = summaryOfItems(items.get(name) ?? [], partitions.length);
+    for (const { name: queue, firstOffsets } of queues) {
+      for (const [partition, { earliest }] of end.topics[at]!.entries()) {
+        if (earliest <= firstOffsets[partition]!) continue;
+        const records = `the trimmed records of ${name}/${partition} below offset ${groupDigits(earliest)}`;
+        omissions.push(`${records}, where queue ${queue} had open jobs. Only those with a dead letter are restored`);
+      }
+    }
     const letterTopics = [...letterTopicsIn(items.get(name) ?? []).values()].flatMap((topics) => [...topics.keys()]);
     for (const letters of new Set(letterTopics)) {
       if (saved.has(letters)) continue;

@@ -8,7 +8,7 @@ import type { Client, Tail, TailOptions, TopicInfo } from '../../src/client/inde
 import { historyOf, isSameTimeline, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { groupDigits } from '../cli/render.ts';
 import { concurrently } from '../state/concurrently.ts';
-import { exportState, type Gap, type StateItem } from '../state/index.ts';
+import { DELAYED, exportState, type Gap, type StateItem } from '../state/index.ts';
 import type { Lookups } from '../state/lookups.ts';
 import { type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
@@ -49,8 +49,7 @@ export async function writePlan(
   const hasSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
   const before = await describeAll(lookups, selected);
   const names = [...before.map(({ name }) => name), ...(hasSchedules ? [SCHEDULES_TOPIC] : [])];
-  const gaps = await writeState(saving, names);
-  const isLacking = (name: string): boolean => !withoutMajority && gaps.some(({ topic = name }) => topic === name);
+  const { gaps, withDelayed } = await writeState(saving, names);
   const planned = new Map<string, SavedTopic | undefined>();
   await concurrently(before, async (topic) => {
     planned.set(topic.name, await planTopic(saving, clusterId, topic));
@@ -59,26 +58,82 @@ export async function writePlan(
     if (planned.get(name) === undefined) report.warn(deletedWarning(name));
     return planned.get(name) ?? [];
   });
-  const lacking = names.filter(isLacking);
-  const state = { ...(hasSchedules && { hasSchedules }), ...(lacking.length > 0 && { lacking }) };
+  const lacking = withoutMajority ? [] : names.filter((name) => isAffected(name, gaps));
+  const mayHaveDelayed = lacking.filter((name) => withDelayed.has(name));
+  const state = { ...(hasSchedules && { hasSchedules }), ...(lacking.length > 0 && { lacking, mayHaveDelayed }) };
   const scope = selected.length === 0 && { hasAllTopics: true as const };
   await writer.write({ kind: 'plan', plan: { clusterId, takenAtMs, ...scope, ...state, topics } });
   return gaps;
 }
 
-/** Plans these topics with their present settings and tails. Those that the plan lacks are added to it. */
-export async function revisePlan(saving: Saving, wanted: readonly TopicToPlan[]): Promise<void> {
+/**
+ * Exports the state again that earlier attempts could not read completely. A topic keeps its earlier state until the
+ * new one is complete and the tails after it are planned, so an attempt that fails or is killed takes nothing away.
+ * @returns the state that still could not be read.
+ */
+export async function completeState(saving: Saving): Promise<readonly Gap[]> {
+  const { writer, withoutMajority, report } = saving;
+  const { plan, check, blocks: exportedAt } = writer;
+  const lacksInVersion4 = ({ hasLater }: SavedTopic, at: number): boolean =>
+    plan.lacksState === true || (hasLater === true && !check.laterOf(at).isWhole);
+  const lackedAtFirst = plan.lacking ?? plan.topics.filter(lacksInVersion4).map(({ name }) => name);
+  const lacking = lackedAtFirst.filter((name) => check.stateStartOf(name) === undefined);
+  if (lacking.length === 0) return [];
+  if (withoutMajority) {
+    // A new export would find less than the first one.
+    report.warn(`${lacking.join(', ')}: groups, delayed records or work queues are not saved completely`);
+    return [];
+  }
+  const { gaps } = await writeState(saving, lacking, exportedAt);
+  const restarts = lacking.filter((name) => !isAffected(name, gaps));
+  if (restarts.length === 0) return gaps;
+  // Jobs that are done by now may have appended to any topic. Delayed records that were delivered since the first
+  // attempt exist only after the planned tails, so their topics cannot do without new ones.
+  const delivered = new Set(
+    plan.mayHaveDelayed ?? plan.topics.filter(({ hasLater }) => hasLater).map(({ name }) => name),
+  );
+  await revisePlan(saving, plan.topics, (name) => !(delivered.has(name) && restarts.includes(name)));
+  await writer.write({ kind: 'state', state: { exportedAt, restarts, items: [] } });
+  return gaps;
+}
+
+function isAffected(name: string, gaps: readonly Gap[]): boolean {
+  return gaps.some(({ topic = name }) => topic === name);
+}
+
+/**
+ * Plans these topics with their present settings and tails. Those that the plan lacks are added to it.
+ * @param mayKeepTails Whether the unreachable partitions of a topic may end at the tails that were planned before.
+ */
+export async function revisePlan(
+  saving: Saving,
+  wanted: readonly TopicToPlan[],
+  mayKeepTails: (topic: string) => boolean = () => false,
+): Promise<void> {
   if (wanted.length === 0) return;
   const { clusterId, revision = 0, ...plan } = saving.writer.plan;
   const topics = new Map(plan.topics.map((topic) => [topic.name, topic]));
   await concurrently(wanted, async (topic) => {
     const before = topics.get(topic.name);
-    const now = await planTopic(saving, clusterId, before ?? topic);
+    let now = await planTopic(saving, clusterId, before ?? topic);
+    if (before !== undefined && now !== undefined && mayKeepTails(topic.name)) now = withKeptTails(saving, before, now);
     if (before !== undefined) topics.set(topic.name, revisedTopic(before, now));
     else if (now !== undefined) topics.set(topic.name, now);
   });
   const revised = { ...plan, clusterId, revision: revision + 1, topics: [...topics.values()] };
   await saving.writer.write({ kind: 'plan', plan: revised });
+}
+
+function withKeptTails({ report }: Saving, before: SavedTopic, now: SavedTopic): SavedTopic {
+  // Added partitions and streams rely on the earlier records of every key.
+  if (now.partitions.length > before.partitions.length || now.streams !== before.streams) return now;
+  const partitions = now.partitions.map((range, at) => {
+    const kept = before.partitions[at]!;
+    if (range.tail !== TAIL_UNKNOWN || kept.tail === TAIL_UNKNOWN) return range;
+    report.warn(`${now.name}/${at} has no leader, so the backup lacks its records since the last attempt`);
+    return kept;
+  });
+  return { ...now, partitions };
 }
 
 /** @param now Undefined if the topic is gone. That is noticed when its unknown tails are read. */
@@ -107,26 +162,37 @@ async function describeAll(lookups: Lookups, selected: readonly string[]): Promi
   return topics.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Exports the state of these topics into the backup. @returns what could not be read, except for deleted topics. */
-export async function writeState(
+interface WrittenState {
+  /** What could not be read, except for deleted topics. */
+  readonly gaps: readonly Gap[];
+  /** The topics that have delayed records, or whose delayed records could not be read. */
+  readonly withDelayed: ReadonlySet<string | undefined>;
+}
+
+/** Exports the state of these topics into the backup. @param exportedAt See StateBlock. */
+async function writeState(
   { client, writer, withoutMajority }: Saving,
   topics: readonly string[],
-): Promise<readonly Gap[]> {
+  exportedAt?: number,
+): Promise<WrittenState> {
+  const withDelayed = new Set<string | undefined>();
   const pending: StateItem[] = [];
   let chars = 0;
   const flush = async (): Promise<void> => {
     chars = 0;
-    if (pending.length > 0) await writer.write({ kind: 'state', state: { items: pending.splice(0) } });
+    if (pending.length > 0) await writer.write({ kind: 'state', state: { exportedAt, items: pending.splice(0) } });
   };
   const gaps = await exportState({ client, topics, withoutMajority }, async (items) => {
     for (const item of items) {
       pending.push(item);
+      if (item.feature === DELAYED) withDelayed.add(item.topic);
       chars += JSON.stringify(item).length;
       if (chars >= BLOCK_CHARS) await flush();
     }
   });
   await flush();
-  return gaps.filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND');
+  for (const { feature, topic } of gaps) if (feature === DELAYED) withDelayed.add(topic);
+  return { gaps: gaps.filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND'), withDelayed };
 }
 
 /** @returns undefined if the topic was deleted or recreated. */

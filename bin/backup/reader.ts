@@ -149,7 +149,7 @@ export class BackupCheck {
     return this.#later.get(topic) ?? { locations: [], isWhole: false };
   }
 
-  /** The number of the block from which the state of a topic counts. Undefined if it was exported only once. */
+  /** The number of the block from which the state of a topic counts. Undefined if its first export still counts. */
   stateStartOf(topic: string): number | undefined {
     return this.#stateStarts.get(topic);
   }
@@ -159,7 +159,7 @@ export class BackupCheck {
     if (this.end !== undefined) throw this.#error(position, 'there is a block after the end block');
     if (block.kind === 'state') {
       this.stateLocations.push({ position, number });
-      for (const topic of block.state.restarts ?? []) this.#stateStarts.set(topic, number);
+      for (const topic of block.state.restarts ?? []) this.#stateStarts.set(topic, block.state.exportedAt ?? number);
       return;
     }
     if (block.kind === 'plan') this.#setPlan(block.plan, position);

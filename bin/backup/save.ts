@@ -15,10 +15,19 @@ import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
 import type { Gap } from '../state/index.ts';
 import { Lookups } from '../state/lookups.ts';
 import type { Files } from './files.ts';
-import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
+import { type BackupEnd, mayHaveGaps, type SavedPartition, TAIL_UNKNOWN } from './format.ts';
 import { prepareNewDeadLetters } from './new-dead-letters.ts';
 import { omissionsOf } from './omissions.ts';
-import { deletedWarning, isOutdated, levelOf, revisePlan, type Saving, tailOf, writePlan, writeState } from './plan.ts';
+import {
+  completeState,
+  deletedWarning,
+  isOutdated,
+  levelOf,
+  revisePlan,
+  type Saving,
+  tailOf,
+  writePlan,
+} from './plan.ts';
 import { isPartitionError, isRefusal } from './refusal.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
@@ -65,7 +74,7 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
   const backup = { plan, end: check.end!, bytes, check };
   const items = await readSummarizedItems(path, backup, files);
   try {
-    const omissions = await omissionsOf(client, plan, items);
+    const omissions = await omissionsOf(client, backup, items);
     for (const omission of omissions) report.info(`not in this backup: ${omission}`);
   } catch (error) {
     if (!LogError.is(error)) throw error;
@@ -100,26 +109,6 @@ function warnOfOtherTopics({ topics, writer: { plan }, report }: SavingToFile): 
   ];
   if (differences.length === 0) return;
   report.warn(`--resume keeps the topics of the first attempt, so the backup ${differences.join(' and ')}`);
-}
-
-/** Exports the state again that an earlier run could not read completely. */
-async function completeState(saving: Saving): Promise<readonly Gap[]> {
-  const { writer, withoutMajority, report } = saving;
-  const { plan, check } = writer;
-  const lacksInVersion4 = ({ hasLater }: SavedTopic, at: number): boolean =>
-    plan.lacksState === true || (hasLater === true && !check.laterOf(at).isWhole);
-  const lacking = plan.lacking ?? plan.topics.filter(lacksInVersion4).map(({ name }) => name);
-  if (lacking.length === 0) return [];
-  if (withoutMajority) {
-    // A new export would find less than the first one.
-    report.warn(`${lacking.join(', ')}: groups, delayed records or work queues are not saved completely`);
-    return [];
-  }
-  await writer.write({ kind: 'state', state: { restarts: lacking, items: [] } });
-  const gaps = await writeState(saving, lacking);
-  // The new state may depend on records after the planned tails of any topic: dead letters, or the results of jobs.
-  await revisePlan(saving, plan.topics);
-  return gaps;
 }
 
 /** @throws LogError when a part could not be reached, after all others were saved. */

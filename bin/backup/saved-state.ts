@@ -20,6 +20,10 @@ export async function* savedItems(file: BackupFile, { plan, end, check }: WholeB
   for (const location of check.stateLocations) {
     const { block } = await file.read(location);
     if (block.kind !== 'state') continue;
-    yield* block.state.items.filter(({ topic }) => location.number >= (check.stateStartOf(topic) ?? 0));
+    const { items, exportedAt } = block.state;
+    yield* items.filter(({ topic }) => {
+      const start = check.stateStartOf(topic);
+      return exportedAt === undefined ? location.number >= (start ?? 0) : exportedAt === start;
+    });
   }
 }

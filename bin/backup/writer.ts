@@ -72,6 +72,11 @@ export class BackupWriter {
     return this.#check;
   }
 
+  /** The number of the next block. */
+  get blocks(): number {
+    return this.#blocks;
+  }
+
   get bytes(): number {
     return this.#position;
   }

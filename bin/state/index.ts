@@ -33,6 +33,7 @@ export type { Gap, Imported, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, dueMsOf } from './later.ts';
+export { readLetterTopics } from './queue-export.ts';
 export { lettersItem } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
 

@@ -69,9 +69,17 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   await attempt(topic.name, what, () => Promise.reject(error));
 }
 
+/** The topics that have dead letters of the jobs in one partition of a queue. */
+export function readLetterTopics(
+  client: Client,
+  { topic, queue, partition }: { readonly topic: string; readonly queue: string; readonly partition: number },
+): Promise<ReadonlySet<string>> {
+  return exportPartition({ client, write: () => Promise.resolve() }, topic, queue, partition);
+}
+
 /** @returns the topics that have dead letters of its jobs. */
 async function exportPartition(
-  { client, write }: ExportContext,
+  { client, write }: Pick<ExportContext, 'client' | 'write'>,
   topic: string,
   queue: string,
   partition: number,

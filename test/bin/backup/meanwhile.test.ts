@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
-import { createJobs, DAY_MS, jobsIn, listOf, Scene, work } from './support/scene.ts';
+import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from './support/scene.ts';
 
 /** A client that runs `change` just before its first read of the records of a topic. */
 function beforeRead(client: Client, change: () => Promise<unknown>, name = 'orders'): Client {
@@ -319,4 +319,108 @@ test('trimmed jobs that died before the dead-letter topic was changed are kept, 
   for (const topic of ['orders', 'failed']) await target.admin.deleteTopic(topic);
   await scene.restore();
   expect(await redriven(target, 2)).toEqual(['a', 'b']);
+});
+
+/** A client for which no partition of a topic has a leader. */
+function withoutLeaders(client: Client, name: string): Client {
+  return intercepted(client, (method, [topic], call) =>
+    ['tail', 'readBatches'].includes(method) && topic === name ? Promise.reject(new LogError('NO_LEADER')) : call(),
+  );
+}
+
+test.each(['listTopics', 'listLater'])(
+  'a --resume whose %s fails keeps the state of the first attempt',
+  async (name) => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['a']);
+    const { id } = await source.topic('orders', utf8).appendLater({ value: 'b' }, { afterMs: DAY_MS });
+    await interrupt(scene);
+    const client = intercepted(scene.eu.client(), (_, [operation], call) =>
+      operation === name ? Promise.reject(new LogError('NO_LEADER')) : call(),
+    );
+    await expect(scene.save('backup', { client, resume: true })).rejects.toMatchObject({ code: 'NO_LEADER' });
+    await scene.save('backup', { resume: true, withoutMajority: true });
+    expect(await scene.restore()).toMatchObject({ topics: [{ queues: [{ name: 'mails' }] }, {}] });
+    expect(await listOf(target.admin.listLater('orders'))).toMatchObject([{ id }]);
+  },
+);
+
+test.each(['other', 'orders.dead'])('--resume does not need a leader of %s, which was saved before', async (name) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.createTopic({ name: 'other' });
+  await source.topic('other', utf8).append({ value: 'saved' });
+  await interrupt(scene);
+  await work(source, 1, (job) => job.reject('down'));
+  await scene.save('backup', { client: withoutLeaders(scene.eu.client(), name), resume: true });
+  expect(scene.lines).toContain(`${name}/0 has no leader, so the backup lacks its records since the last attempt`);
+  await scene.restore();
+  expect((await target.topic('other', utf8).read()).records).toMatchObject([{ value: 'saved' }]);
+  await lettersWritten(target);
+  expect(await redriven(target, 1)).toEqual(['a']);
+});
+
+test('--resume needs the dead letters of jobs whose records were trimmed before they were saved', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  const unreadable = intercepted(scene.eu.client(), (method, [operation], call) =>
+    method === 'readBatches' || operation === 'exportJobs' ? Promise.reject(new LogError('NO_LEADER')) : call(),
+  );
+  await expect(scene.save('backup', { client: unreadable })).rejects.toThrow('The backup is not complete');
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.trim('orders', 1);
+  const client = withoutLeaders(scene.eu.client(), 'orders.dead');
+  await expect(scene.save('backup', { client, resume: true })).rejects.toThrow('first orders.dead/0');
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await redriven(target, 1)).toEqual(['a']);
+});
+
+test('--resume needs a partition that may have received delayed records since the first attempt', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.topic('orders', utf8).appendLater({ value: 'b' }, { afterMs: DAY_MS });
+  await interrupt(scene);
+  await scene.eu.advance(DAY_MS + 60_000);
+  await eventually(async () => (await valuesIn(source)).length === 2, { what: 'the delayed record' });
+  const client = withoutLeaders(scene.eu.client(), 'orders');
+  await expect(scene.save('backup', { client, resume: true })).rejects.toThrow('first orders/0');
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await valuesIn(target)).toEqual(['a', 'b']);
+});
+
+test('a trimmed job is kept although the dead-letter topic was changed back after it died', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  const client = beforeRead(scene.eu.client(), async () => {
+    await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: 'failed' });
+    await work(source, 1, (job) => job.reject('down'));
+    await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: 'orders.dead' });
+    await source.admin.trim('orders', 1);
+  });
+  await scene.save('backup', { client });
+  await scene.restore();
+  expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'dead' }]);
+  expect(await redriven(target, 1)).toEqual(['a']);
+});
+
+test.each([true, false])('a backup names the open jobs whose records it lacks, open: %s', async (isOpen) => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await createJobs(source, ['a']);
+  if (!isOpen) await work(source, 1);
+  const client = beforeRead(scene.eu.client(), async () => {
+    if (isOpen) await work(source, 1);
+    await source.admin.trim('orders', 1);
+  });
+  await scene.save('backup', { client });
+  const omission =
+    'not in this backup: the trimmed records of orders/0 below offset 1, where queue mails had open jobs';
+  expect(scene.lines.some((line) => line.startsWith(omission))).toBe(isOpen);
 });
