@@ -46,6 +46,30 @@ describe('a broker in this process', () => {
     expect(await embedded.metrics()).toContain('logdrive_append_records_total{face="embedded"} 100');
   });
 
+  test.each([undefined, true])('blocks the application with flushes only on request: %s', async (inlineFlush) => {
+    // Writes end in the page cache, so that the disk is fast enough for inline flushes.
+    const { open, writevSync } = fs;
+    const openCached = (path: string, flags: number | string, mode: number, done: () => void): void =>
+      open(path, typeof flags === 'number' ? flags & ~fs.constants.O_DSYNC : flags, mode, done);
+    const writeAtOnce = (fd: number, chunks: Uint8Array[], at: number, done: (e: null, n: number) => void): void =>
+      done(null, writevSync(fd, chunks, at));
+    vi.spyOn(fs, 'open').mockImplementation(openCached as typeof fs.open);
+    vi.spyOn(fs, 'writev').mockImplementation(writeAtOnce as typeof fs.writev);
+    const inline = vi.spyOn(fs, 'writevSync');
+    const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-'));
+    closers.push(async () => {
+      vi.restoreAllMocks();
+      await rm(dataDir, { recursive: true });
+    });
+    const embedded = await broker({ storage: 'disk', dataDir, wal: inlineFlush ? { inlineFlush } : {} });
+    const client = embedded.client();
+    await client.admin.createTopic({ name: 't' });
+    const append = () => client.topic('t', utf8).append({ value: 'v' });
+    if (inlineFlush) while (inline.mock.calls.length === 0) await append();
+    else for (let count = 0; count < 50; count++) await append();
+    expect(inline.mock.calls.length > 0).toBe(inlineFlush === true);
+  });
+
   test('copies what it is given, as a socket would', async () => {
     const embedded = await broker();
     const client = embedded.client();
