@@ -86,7 +86,7 @@ describe('sending', () => {
     expect(partition.batches.map(({ bytes }) => readBatchHeader(bytes).recordCount)).toEqual([1, 1, 4]);
   });
 
-  test('records without a key share the next batch while one is in flight to another partition', async () => {
+  test('records without a key go to other partitions while one does not respond', async () => {
     const { world, cluster, client, topic } = await scene({ partitions: 3 });
     const producer = client.topic('orders', utf8).producer();
     let answer: (() => void) | undefined;
@@ -97,14 +97,13 @@ describe('sending', () => {
     };
     const sends = [producer.send({ value: 'first' })];
     await world.until(() => answer !== undefined);
-    for (const value of text(5)) {
+    for (const value of ['second', 'third']) {
       sends.push(producer.send({ value }));
       await world.settle();
     }
+    expect(topic.partitions.flatMap((partition) => partition.values()).sort()).toEqual(['second', 'third']);
     answer?.();
-    const { partition } = (await world.run(Promise.all(sends)))[0]!;
-    expect(topic.partitions[partition]!.values()).toEqual(['first']);
-    expect(topic.partitions[(partition + 1) % 3]!.values()).toEqual(text(5));
+    await world.run(Promise.all(sends));
   });
 
   test('with lingerMs a single record waits that long for others', async () => {

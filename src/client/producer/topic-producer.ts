@@ -5,7 +5,6 @@
  * same size, so that they do not hold up the others.
  *
  * Records that may go to any partition have batches of their own, which move to another one if theirs has no leader.
- * They change partition with each batch, but wait for each other like the batches of one partition.
  *
  * An open batch is sealed when it is full or after lingerMs. Without lingerMs it is sealed at the end of the event-loop
  * tick if nothing of its partition is in flight, else when the batches before it are answered. So batches grow under
@@ -114,8 +113,6 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** A second state per partition, with the same sender, for records that may go to any partition. */
   readonly #free: PartitionState[] = [];
   #stopWatching: (() => void) | undefined;
-  /** The last batch of records that may go to any partition. */
-  #lastFree: Pick<SentBatch, 'batch' | 'state'> | undefined;
   #sticky: StickyPartition | undefined;
   readonly #waiting = new Fifo<WaitingRecord>();
   #waitingBytes = 0;
@@ -543,19 +540,9 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     state.isSealDue = true;
     timers.soon(() => {
       state.isSealDue = false;
-      const isIdle = state.sender.pendingCount === 0 || (state.isFree && this.#isLeaderless(state));
-      if (isIdle && !this.#followsFreeBatch(state)) this.#seal(state);
+      const isIdle = state.sender.pendingCount === 0;
+      if (isIdle || (state.isFree && this.#isLeaderless(state))) this.#seal(state);
     });
-  }
-
-  /**
-   * Whether the open batch waits for the last batch without keys, which went to another partition. Otherwise every such
-   * record would find an idle partition, and cost a replication round of its own.
-   */
-  #followsFreeBatch(state: PartitionState): boolean {
-    const last = this.#lastFree;
-    if (last === undefined || state !== this.#free[this.#sticky!.current]) return false;
-    return this.#unanswered.has(last.batch) && !this.#isLeaderless(last.state);
   }
 
   #seal(state: PartitionState): void {
@@ -567,7 +554,6 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     if (state.isFree) this.#sticky?.onBatchClosed(state.partition, this.#partitions.length);
     const batch = this.#nextBatch++;
     this.#unanswered.add(batch);
-    if (state.isFree) this.#lastFree = { batch, state };
     const bytes = open.build(this.#host.platform.crc32c);
     state.fillsBatches = bytes.length * 2 > Math.min(this.#settings.maxBatchBytes, this.#limitBytes());
     const candidates = state.isFree
@@ -630,7 +616,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   #onProgress(partition: number): void {
     const halt = this.#halt();
     if (halt !== undefined) this.#dropWaiting(notSent(halt));
-    for (const state of [this.#partitions[partition]!, this.#free[partition]!, this.#free[this.#sticky!.current]!]) {
+    for (const state of [this.#partitions[partition]!, this.#free[partition]!]) {
       // Records for this partition cannot be sent before the outcome is known; those of other partitions can.
       if (state.sender.halt !== undefined) this.#seal(state);
       else if (state.open !== undefined && state.linger === undefined) this.#planSeal(state);
