@@ -327,10 +327,11 @@ export class TakenJobs<V, K> {
     const isDue = (partition: PartitionJobs): boolean => this.#isDue(partition, nowMs);
     const settling = able.filter(({ mustSend }) => mustSend);
     const busy = able.filter((each) => each.hadJobs && !each.mustSend);
-    if (settling.length === 0 && busy.length <= 1 && reserved === 0) {
+    // A node answers a request that only prefetches at once, so such a long poll would be repeated in a tight loop.
+    if (free > ahead && settling.length === 0 && busy.length <= 1 && reserved === 0) {
       // Other queues wait to learn whether this one is empty, which a long poll would not tell.
       const waits = ({ hadJobs }: PartitionJobs): boolean => this.#sharing === undefined || !hadJobs;
-      if (free > 0) for (const each of able) void each.ask({ slots: free, ahead, waits: waits(each) });
+      for (const each of able) void each.ask({ slots: free, ahead, waits: waits(each) });
       return;
     }
     if (nowMs - this.#busyUntilMs >= TURN_MS) this.#pollEmpty(able, unused, Math.max(0, wanted - freeSlots));

@@ -82,3 +82,16 @@ test('a partition with few jobs leaves slots for the others, and one with many g
   await finish(1, 8);
   expect(requestTo(1)?.recordsMax).toBe(16);
 });
+
+test('a worker that could only prefetch leaves empty partitions alone until a slot is free', async () => {
+  let freeSlots = 3;
+  const { world, jobs, answer, requestTo } = await workerWith({ freeSlots: () => freeSlots, ahead: () => 2 });
+  freeSlots = 0;
+  for (const partition of PARTITIONS) answer(partition, 0);
+  await world.settle();
+  expect(PARTITIONS.map(requestTo)).toEqual([undefined, undefined, undefined]);
+  freeSlots = 1;
+  jobs.changed();
+  await world.settle();
+  for (const partition of PARTITIONS) expect(requestTo(partition)?.waitMs).toBeGreaterThan(0);
+});
