@@ -25,6 +25,7 @@ import type { AppendOutcome, Partition } from '../partition/index.ts';
 import { PARTITIONS_PER_TOPIC_MAX } from '../protocol/index.ts';
 
 type Log = Pick<Partition, 'proposeCommand' | 'isReadyLeader'>;
+type CreateTopic = Extract<CatalogCommand, { kind: 'create-topic' }>;
 
 export interface PlacementParts {
   readonly host: { readonly catalog: Catalog };
@@ -36,7 +37,7 @@ export interface PlacementParts {
 /** Creations of topics that follow each other in the queue. */
 interface Creations {
   readonly log: Log;
-  readonly commands: CatalogCommand[];
+  readonly commands: CreateTopic[];
   /** Resolves with the outcome of each command, once all are known. */
   readonly outcomes: Promise<readonly Promise<AppendOutcome>[]>;
 }
@@ -80,13 +81,12 @@ export class Placement {
     return this.#queue.run(task);
   }
 
-  async #create(log: Log, command: CatalogCommand): Promise<AppendOutcome> {
+  async #create(log: Log, command: CreateTopic): Promise<AppendOutcome> {
     if (this.#creations?.log !== log) {
-      const commands: CatalogCommand[] = [];
+      const commands: CreateTopic[] = [];
       const outcomes = this.#enqueue(async () => {
         if (this.#creations?.commands === commands) this.#creations = undefined;
-        const planned: Planned = new Map();
-        const placed = commands.map((each) => this.#place(log, each, planned));
+        const placed = this.#placeTopics(log, commands);
         await Promise.allSettled(placed);
         return placed;
       });
@@ -95,6 +95,17 @@ export class Placement {
     const { commands, outcomes } = this.#creations;
     const at = commands.push(command) - 1;
     return (await outcomes)[at]!;
+  }
+
+  #placeTopics(log: Log, commands: readonly CreateTopic[]): Promise<AppendOutcome>[] {
+    const planned: Planned = new Map();
+    const names = new Set<string>();
+    return commands.map((command) => {
+      const exists = names.has(command.name) || this.#parts.host.catalog.topic(command.name) !== undefined;
+      names.add(command.name);
+      // The catalog will refuse a name that exists, so its replicas must not count for the topics after it.
+      return this.#place(log, command, exists ? new Map(planned) : planned);
+    });
   }
 
   /** Proposes all entries at once, so that they are flushed and replicated together. */

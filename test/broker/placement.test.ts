@@ -168,6 +168,20 @@ describe.each([0, BALANCING_LEVEL])('topics that are requested together at featu
     expect(THREE.map((id) => log.catalog.loadOf(id))).toEqual(THREE.map(() => ({ replicas: 20, leaders: 10 })));
   });
 
+  test.each(['in the same round', 'in the catalog'])('spread evenly beside names that exist %s', async (where) => {
+    const { log, placement } = open();
+    if (where === 'in the catalog') void placement.propose(log, create('old', 3));
+    await log.commitAll();
+    for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {
+      const repeated = where === 'in the catalog' ? 'old' : name;
+      for (const each of [name, repeated, repeated]) void placement.propose(log, create(each));
+    }
+    await log.commitAll();
+    const topics = log.catalog.topics().filter(({ name }) => name !== 'old');
+    const nodes = topics.flatMap(({ partitions }) => partitions[0]!.replicas);
+    expect(nodes.sort()).toEqual(['n1', 'n1', 'n2', 'n2', 'n3', 'n3']);
+  });
+
   test('each get their own outcome, and avoid a node that is down unless they need it', async () => {
     const { log, placement } = open('n3');
     const commands = [create('a', 2), create('a'), create('b', 3), create('c', 4), create('d', 2)];
