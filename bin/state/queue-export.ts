@@ -88,18 +88,21 @@ async function exportPartition(
   const dispatched: (readonly OffsetSpan[])[] = [];
   let firstOpen = Number.POSITIVE_INFINITY;
   let held: readonly ExportedJob[] = [];
+  let unscannedBelow: number | undefined;
   let page: JobExport | undefined;
   do {
     page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next });
     dispatched.push(page.dispatched);
     for (const { letter } of page.jobs) if (letter?.topic !== undefined) letterTopics.add(letter.topic);
     firstOpen = Math.min(firstOpen, page.firstOpen);
+    // A scan that ends between two pages has not added its jobs to the earlier ones.
+    unscannedBelow = page.unscannedBelow ?? unscannedBelow;
     const jobs = [...held, ...page.jobs];
     // The last span may continue on the next page.
     held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
     await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }));
   } while (page.next !== undefined);
-  const { originalPartitions, unscannedBelow } = page;
+  const { originalPartitions } = page;
   const exact = { dispatched: dispatched.flat(), originalPartitions, unscannedBelow };
   await write([partitionItem(topic, { queue, partition, firstOpen, exact })]);
   return letterTopics;

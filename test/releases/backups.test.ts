@@ -5,7 +5,8 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
-import { DAY_MS, delayInEachPartition, listOf, Scene } from '../bin/backup/support/scene.ts';
+import { createBroker } from '../../src/index.ts';
+import { DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from '../bin/backup/support/scene.ts';
 import { hasReleased, Released, VERSIONS, type Version } from '../support/released.ts';
 
 async function startNode(version: Version): Promise<{ readonly client: Client; readonly address: string }> {
@@ -123,4 +124,33 @@ test.runIf(hasReleased)('a node of 0.3.0 gets a delayed batch whose keys belong 
   const rows = await listOf(client.admin.listLater('orders'));
   expect(rows.map(({ partition }) => partition).sort()).toEqual([0, 1]);
   expect(rows[0]!.records + rows[1]!.records).toBe(records.length);
+});
+
+test.runIf(hasReleased)('the dead letters of an upgraded queue of 0.2.0 can be redriven after a restore', async () => {
+  await using scene = await Scene.start();
+  const config = { dataDir: scene.pathOf('data'), listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
+  const released = await (await (await Released.build('0.2.0')).module('logdrive')).createBroker(config);
+  try {
+    await released.ready();
+    const { admin } = released.client();
+    await admin.createTopic({ name: 'orders' });
+    await admin.ensureQueue({ topic: 'orders', name: 'mails' });
+  } finally {
+    await released.stop();
+  }
+  const upgraded = await createBroker(config);
+  try {
+    await upgraded.ready();
+    const client = upgraded.client();
+    await client.topic('orders', utf8).appendBatch([{ value: 'dead' }, { value: 'done' }]);
+    await work(client, 2, (job) => (job.value === 'dead' ? job.reject('down') : undefined));
+    await scene.save('backup', { client });
+    expect((await client.admin.cluster()).featureLevel).toBeLessThan(7);
+  } finally {
+    await upgraded.stop();
+  }
+  await scene.restore();
+  await scene.target.admin.redriveQueue('orders', 'mails');
+  expect(await jobsIn(scene.target)).toMatchObject([{ offset: 0 }]);
+  expect(await work(scene.target, 1)).toEqual(['dead']);
 });

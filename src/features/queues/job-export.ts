@@ -39,9 +39,11 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
     jobs.push(job);
     chars += `${job.error}${job.worker}${job.awaits}`.length;
   }
-  const dispatched = within([{ first: 0, last: queue.next - 1 }, ...queue.ahead.runs], from, next);
-  const unscannedBelow = archive?.hasAdopted === false ? archive.next : undefined;
-  return { firstOpen: queue.firstUnsettled, dispatched, jobs, unscannedBelow, next };
+  const runs = [{ first: 0, last: queue.next - 1 }, ...queue.ahead.runs];
+  const unarchivedBelow = archive?.hasAdopted === false ? archive.next : undefined;
+  // Below feature level 7 a queue does not know its dead jobs, so any dispatched record may have a dead letter.
+  const unscannedBelow = queue.hasAdopted ? unarchivedBelow : runs.at(-1)!.last + 1;
+  return { firstOpen: queue.firstUnsettled, dispatched: within(runs, from, next), jobs, unscannedBelow, next };
 }
 
 function jobAt(queue: Queue, offset: number): PartitionExportedJob | undefined {
