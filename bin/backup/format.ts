@@ -136,6 +136,8 @@ export interface BackupEnd {
   readonly topics: readonly (readonly SavedPartition[])[];
   /** The plan indexes of the topics that were deleted during the backup, if any. They are not restored. */
   readonly deleted?: readonly number[];
+  /** The backup was finished without a majority, so partitions may end before their planned tails. */
+  readonly withoutMajority?: true;
   /** The state of each topic, which overrides that in the plan. It is absent if the plan is complete. */
   readonly state?: readonly TopicState[];
 }

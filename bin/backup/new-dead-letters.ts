@@ -6,9 +6,17 @@
 import type { TopicInfo } from '../../src/client/index.ts';
 import { HIDDEN_TOPIC, historyOf } from '../../src/protocol/index.ts';
 import { concurrently } from '../state/concurrently.ts';
-import { lettersItem, letterTopicsIn, readLetterTopics, type StateItem, summaryOfItems } from '../state/index.ts';
+import {
+  isSpan,
+  lettersItem,
+  letterTopicsIn,
+  queuesLackingLetters,
+  readLetterTopics,
+  type StateItem,
+  summaryOfItems,
+} from '../state/index.ts';
 import type { Files } from './files.ts';
-import type { SavedPartition } from './format.ts';
+import type { BackupPlan, SavedPartition, SavedTopic } from './format.ts';
 import type { Saving } from './plan.ts';
 import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import { readSummarizedItems } from './summary.ts';
@@ -31,7 +39,9 @@ export async function prepareNewDeadLetters(
   const isNew = (name: string): boolean => plan.hasAllTopics === true && catalog.has(name) && !planned.has(name);
   if (trimmed.size === 0 && ![...catalog.keys()].some(isNew)) return [];
   // The queues come from the file, because the source may have deleted them since.
-  const saved = await readSummarizedItems(partialOf(path), { plan, check, bytes, end: { topics: [] } }, files);
+  const backup = { plan, check, bytes, end: { topics: [] } };
+  const isRestartedSpan = (item: StateItem): boolean => isSpan(item) && check.stateStartOf(item.topic) !== undefined;
+  const saved = await readSummarizedItems(partialOf(path), backup, files, isRestartedSpan);
   const needed = new Set<string>();
   const added: StateItem[] = [];
   await concurrently(saved, async ([topic, items]) => {
@@ -58,12 +68,12 @@ async function overtakenQueues(
   items: readonly StateItem[],
   saved: readonly SavedPartition[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  // State that was exported again does not tell which jobs were open when the backup began.
-  const isRestarted = writer.check.stateStartOf(topic) !== undefined;
+  const lacking =
+    writer.check.stateStartOf(topic) === undefined ? [] : restartedWithoutLetters(writer.plan, items, saved);
   const overtaken = new Map<string, string[]>();
   for (const { name: queue, firstOffsets } of summaryOfItems(items, saved.length).queues) {
     for (const [partition, { earliest }] of saved.entries()) {
-      if (earliest <= (isRestarted ? 0 : firstOffsets[partition]!)) continue;
+      if (earliest <= (lacking.includes(queue) ? 0 : firstOffsets[partition]!)) continue;
       const names = overtaken.get(queue) ?? [];
       overtaken.set(queue, names);
       try {
@@ -82,4 +92,18 @@ async function overtakenQueues(
   for (const { name, deadLetters } of listed?.queues ?? [])
     if (deadLetters !== false) overtaken.get(name)?.push(deadLetters);
   return overtaken;
+}
+
+/** State that was exported again may have dead letters after the tail that an unreachable partition has kept. */
+function restartedWithoutLetters(
+  plan: BackupPlan,
+  items: readonly StateItem[],
+  saved: readonly SavedPartition[],
+): readonly string[] {
+  const planned = new Map<string | undefined, SavedTopic>(plan.topics.map((topic) => [topic.name, topic]));
+  return queuesLackingLetters(
+    items,
+    saved.map(({ earliest }) => earliest),
+    ({ topic, partition, offset }) => offset < (planned.get(topic)?.partitions[partition]?.tail ?? 0),
+  );
 }

@@ -92,7 +92,7 @@ export async function completeState(saving: Saving): Promise<readonly Gap[]> {
   const delivered = new Set(
     plan.mayHaveDelayed ?? plan.topics.filter(({ hasLater }) => hasLater).map(({ name }) => name),
   );
-  await revisePlan(saving, plan.topics, (name) => !(delivered.has(name) && restarts.includes(name)));
+  await revisePlan(saving, plan.topics, ({ name }) => !(delivered.has(name) && restarts.includes(name)));
   await writer.write({ kind: 'state', state: { exportedAt, restarts, items: [] } });
   return gaps;
 }
@@ -104,29 +104,37 @@ function isAffected(name: string, gaps: readonly Gap[]): boolean {
 /**
  * Plans these topics with their present settings and tails. Those that the plan lacks are added to it.
  * @param mayKeepTails Whether the unreachable partitions of a topic may end at the tails that were planned before.
+ * @returns the topics that keep their earlier partitions and settings for that reason.
  */
 export async function revisePlan(
   saving: Saving,
   wanted: readonly TopicToPlan[],
-  mayKeepTails: (topic: string) => boolean = () => false,
-): Promise<void> {
-  if (wanted.length === 0) return;
+  mayKeepTails: (now: SavedTopic) => boolean,
+): Promise<readonly string[]> {
+  if (wanted.length === 0) return [];
   const { clusterId, revision = 0, ...plan } = saving.writer.plan;
   const topics = new Map(plan.topics.map((topic) => [topic.name, topic]));
+  const kept: string[] = [];
   await concurrently(wanted, async (topic) => {
-    const before = topics.get(topic.name);
-    let now = await planTopic(saving, clusterId, before ?? topic);
-    if (before !== undefined && now !== undefined && mayKeepTails(topic.name)) now = withKeptTails(saving, before, now);
-    if (before !== undefined) topics.set(topic.name, revisedTopic(before, now));
-    else if (now !== undefined) topics.set(topic.name, now);
+    const { name } = topic;
+    const before = topics.get(name);
+    const now = await planTopic(saving, clusterId, before ?? topic);
+    if (before === undefined) {
+      if (now !== undefined) topics.set(name, now);
+    } else if (now === undefined || now.partitions.every(({ tail }) => tail !== TAIL_UNKNOWN) || !mayKeepTails(now)) {
+      topics.set(name, revisedTopic(before, now));
+    } else if (now.partitions.length > before.partitions.length || now.streams !== before.streams) {
+      // Added partitions and streams rely on the earlier records of every key, so no partition may advance alone.
+      topics.set(name, { ...before, timelines: now.timelines });
+      kept.push(name);
+    } else topics.set(name, revisedTopic(before, withKeptTails(saving, before, now)));
   });
   const revised = { ...plan, clusterId, revision: revision + 1, topics: [...topics.values()] };
   await saving.writer.write({ kind: 'plan', plan: revised });
+  return kept;
 }
 
 function withKeptTails({ report }: Saving, before: SavedTopic, now: SavedTopic): SavedTopic {
-  // Added partitions and streams rely on the earlier records of every key.
-  if (now.partitions.length > before.partitions.length || now.streams !== before.streams) return now;
   const partitions = now.partitions.map((range, at) => {
     const kept = before.partitions[at]!;
     if (range.tail !== TAIL_UNKNOWN || kept.tail === TAIL_UNKNOWN) return range;

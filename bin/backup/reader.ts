@@ -117,6 +117,8 @@ export interface Progress {
   readonly locations: (BlockLocation & { readonly firstOffset: number })[];
   /** End of the last gap between two blocks. A gap is only valid below the earliest saved offset. */
   readonly gapEnd: number;
+  /** Whether records were removed from within a batch. */
+  readonly isThinned: boolean;
 }
 
 /** The blocks of delayed records of one topic. */
@@ -206,6 +208,7 @@ export class BackupCheck {
     const before = this.progressOf(topic, partition);
     let next = firstOffset;
     let records = 0;
+    let isThinned = before?.isThinned ?? false;
     for (const batch of checkedBatches(batches, (what) => this.#error(position, what))) {
       const { baseOffset, lastOffsetDelta, recordCount } = readBatchHeader(batch);
       if (isSparse ? baseOffset < next : baseOffset !== next) {
@@ -213,6 +216,7 @@ export class BackupCheck {
       }
       next = baseOffset + lastOffsetDelta + 1;
       records += recordCount;
+      isThinned ||= recordCount <= lastOffsetDelta;
     }
     if (next !== nextOffset)
       throw this.#error(position, `the batches end at offset ${next}, but the block header says ${nextOffset}`);
@@ -230,6 +234,7 @@ export class BackupCheck {
       records: (before?.records ?? 0) + records,
       locations,
       gapEnd: hasGap ? firstOffset : (before?.gapEnd ?? 0),
+      isThinned,
     });
   }
 

@@ -15,7 +15,7 @@ import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
 import type { Gap } from '../state/index.ts';
 import { Lookups } from '../state/lookups.ts';
 import type { Files } from './files.ts';
-import { type BackupEnd, mayHaveGaps, type SavedPartition, TAIL_UNKNOWN } from './format.ts';
+import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { prepareNewDeadLetters } from './new-dead-letters.ts';
 import { omissionsOf } from './omissions.ts';
 import {
@@ -127,7 +127,9 @@ async function saveRecords(saving: SavingToFile, gaps: readonly Gap[]): Promise<
     ({ partitions }, at) => saved[at] ?? partitions.map(() => ({ earliest: 0, tail: 0, bytes: 0 })),
   );
   const [first] = missing;
-  if (first === undefined) return { topics, ...(deleted.length > 0 && { deleted }) };
+  if (first === undefined) {
+    return { topics, ...(deleted.length > 0 && { deleted }), ...(withoutMajority && { withoutMajority }) };
+  }
   for (const { what, error } of missing) report.warn(`not saved completely: ${what}. ${error.message}`);
   const { code, message } = first.error;
   const text = `The backup is not complete: ${countOf(missing.length, 'part')} could not be saved, first ${first.what}.`;
@@ -139,7 +141,7 @@ async function saveTopics(
   saving: SavingToFile,
   missing: Missing[],
 ): Promise<readonly (SavedPartition[] | undefined)[]> {
-  const { lookups, writer, withoutMajority } = saving;
+  const { lookups, writer, withoutMajority, report } = saving;
   const saved: (SavedPartition[] | undefined)[] = [];
   let pending = new Set(writer.plan.topics.map(({ name }) => name));
   for (let round = 0; pending.size > 0; round++) {
@@ -156,18 +158,44 @@ async function saveTopics(
     const catalog = new Map((await lookups.run('listTopics', {})).topics.map((topic) => [topic.name, topic]));
     // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
     const hasLetters = !withoutMajority && round < topics.length;
-    pending = new Set(hasLetters ? await prepareNewDeadLetters(saving, trimmed, catalog) : []);
+    const withLetters = new Set(hasLetters ? await prepareNewDeadLetters(saving, trimmed, catalog) : []);
+    pending = new Set(withLetters);
     for (const [at, topic] of topics.entries()) {
       const now = catalog.get(topic.name);
       if (saved[at] === undefined || now === undefined) pending.delete(topic.name);
       else if (isOutdated(topic, now, clusterId)) pending.add(topic.name);
     }
-    await revisePlan(
-      saving,
-      [...pending].map((name) => catalog.get(name)!),
-    );
+    const wanted = [...pending].map((name) => catalog.get(name)!);
+    const kept = await revisePlan(saving, wanted, (now) => {
+      // Without a majority, every partition that is still reachable is saved, because there may be no later chance.
+      if (withoutMajority || withLetters.has(now.name)) return false;
+      const at = topics.findIndex(({ name }) => name === now.name);
+      return !mayHaveMetErasure(writer, at, saved[at]!, now);
+    });
+    for (const name of kept) pending.delete(name);
+    for (const name of pending.size === 0 ? kept : []) {
+      report.warn(`${name} gained partitions or streams, but a partition has no leader, so it is saved without them`);
+    }
   }
   return saved;
+}
+
+/**
+ * Whether a topic that was planned without streams may have been read after one was erased. Such a plan takes the gap
+ * for a trim, and drops all records before it.
+ */
+function mayHaveMetErasure(
+  { plan, check }: BackupWriter,
+  at: number,
+  saved: readonly SavedPartition[],
+  now: SavedTopic,
+): boolean {
+  const planned = plan.topics[at]!;
+  if (now.streams === planned.streams) return false;
+  return saved.some(({ earliest }, partition) => {
+    const trimmedBelow = Math.max(planned.partitions[partition]!.earliest, now.partitions[partition]!.earliest);
+    return earliest > trimmedBelow || check.progressOf(at, partition)?.isThinned === true;
+  });
 }
 
 /** @returns undefined if the topic was deleted. Partitions that cannot be reached are added to `missing`. */

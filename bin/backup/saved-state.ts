@@ -1,29 +1,33 @@
 /** Reads the state of features from a backup of any version, as items for importState(). */
-import { delayedItem, itemsOfSummary, type StateItem } from '../state/index.ts';
+import { DELAYED, delayedItem, itemsOfSummary, type StateItem } from '../state/index.ts';
 import type { BackupFile, WholeBackup } from './reader.ts';
 
 /** The items of the topics that the backup contains, and of the schedules. */
 export async function* savedItems(file: BackupFile, { plan, end, check }: WholeBackup): AsyncGenerator<StateItem> {
+  // A repeated export lacks the delayed records that were delivered since the first one. Without a majority the saved
+  // records may lack them too, so the first export still counts for them.
+  const keepsDelayed = end.withoutMajority === true;
+  // The two exports overlap, and so do the blocks of a resumed backup of version 4.
+  const seen = new Set<string>();
+  const isNew = ({ topic, key }: StateItem): boolean => seen.size < seen.add(`${topic}/${key}`).size;
   for (const [at, topic] of plan.topics.entries()) {
-    if (end.deleted?.includes(at) === true || check.stateStartOf(topic.name) !== undefined) continue;
-    yield* itemsOfSummary(topic.name, topic);
-    // A backup of version 4 that was resumed has some delayed records twice.
-    const seen = new Set<string>();
+    if (end.deleted?.includes(at) === true) continue;
+    if (check.stateStartOf(topic.name) === undefined) yield* itemsOfSummary(topic.name, topic);
+    else if (!keepsDelayed) continue;
     for (const location of check.laterOf(at).locations) {
       const { block } = await file.read(location);
-      for (const row of block.kind === 'later' ? block.later.rows : []) {
-        if (!seen.has(row.id)) yield delayedItem(topic.name, row);
-        seen.add(row.id);
-      }
+      if (block.kind === 'later') yield* block.later.rows.map((row) => delayedItem(topic.name, row)).filter(isNew);
     }
   }
   for (const location of check.stateLocations) {
     const { block } = await file.read(location);
     if (block.kind !== 'state') continue;
     const { items, exportedAt } = block.state;
-    yield* items.filter(({ topic }) => {
-      const start = check.stateStartOf(topic);
-      return exportedAt === undefined ? location.number >= (start ?? 0) : exportedAt === start;
+    yield* items.filter((item) => {
+      const start = check.stateStartOf(item.topic);
+      if (exportedAt !== undefined && exportedAt !== start) return false;
+      if (start === undefined) return true;
+      return keepsDelayed && item.feature === DELAYED ? isNew(item) : location.number >= start;
     });
   }
 }

@@ -40,16 +40,20 @@ export interface BackupSummary {
   readonly schedules: number;
 }
 
-/** Reads the items that describe groups, queues and schedules, by topic. */
+/**
+ * Reads the items that describe groups, queues and schedules, by topic.
+ * @param isAlsoWanted Selects further items.
+ */
 export async function readSummarizedItems(
   path: string,
   backup: WholeBackup,
   files?: Files,
+  isAlsoWanted: (item: StateItem) => boolean = () => false,
 ): Promise<ReadonlyMap<string, readonly StateItem[]>> {
   const items: StateItem[] = [];
   const file = await BackupFile.open(path, files);
   try {
-    for await (const item of savedItems(file, backup)) if (isSummarized(item)) items.push(item);
+    for await (const item of savedItems(file, backup)) if (isSummarized(item) || isAlsoWanted(item)) items.push(item);
   } finally {
     await file.close();
   }

@@ -7,7 +7,7 @@
  */
 import { SerialQueue } from '../../src/base/serial-queue.ts';
 import type { Client } from '../../src/client/index.ts';
-import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { type ExportedJob, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import type { TopicState } from '../backup/format.ts';
 import { groupedBy } from './concurrently.ts';
 import type { ExportContext, FeatureState, Gap, ImportContext, Imported } from './feature-state.ts';
@@ -34,7 +34,7 @@ export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, dueMsOf } from './later.ts';
 export { readLetterTopics } from './queue-export.ts';
-export { lettersItem } from './queue-items.ts';
+export { isSpan, lettersItem } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
 
 /**
@@ -205,6 +205,26 @@ export function summaryOfItems(
 /** For each queue among the items of one topic, the topics that may have its dead letters, with their histories. */
 export function letterTopicsIn(items: readonly StateItem[]): ReadonlyMap<string, ExportedQueue['letters']> {
   return new Map(queuesIn(items).map(({ settings, letters }) => [settings.name, letters]));
+}
+
+/**
+ * The queues among the items of one topic that may have a trimmed job whose dead letter is not copied.
+ * @param earliest The first copied offset of each partition.
+ */
+export function queuesLackingLetters(
+  items: readonly StateItem[],
+  earliest: readonly number[],
+  isCopied: (letter: NonNullable<ExportedJob['letter']>) => boolean,
+): readonly string[] {
+  const lacksLetters = ({ partitions }: ExportedQueue): boolean =>
+    earliest.some((first, at) => {
+      const { exact, jobs = [] } = partitions.get(at) ?? {};
+      if (exact === undefined || exact.unscannedBelow !== undefined) return first > 0;
+      return jobs.some(({ offset, letter }) => offset < first && letter !== undefined && !isCopied(letter));
+    });
+  return queuesIn(items)
+    .filter(lacksLetters)
+    .map(({ settings }) => settings.name);
 }
 
 function stateOf({ feature }: Pick<ItemId, 'feature'>): FeatureState {

@@ -424,3 +424,102 @@ test.each([true, false])('a backup names the open jobs whose records it lacks, o
     'not in this backup: the trimmed records of orders/0 below offset 1, where queue mails had open jobs';
   expect(scene.lines.some((line) => line.startsWith(omission))).toBe(isOpen);
 });
+
+test.each([
+  { gained: 'partitions', lacksState: false },
+  { gained: 'partitions', lacksState: true },
+  { gained: 'streams', lacksState: false },
+  { gained: 'streams', lacksState: true },
+])('--resume keeps a saved topic that has changed and has no leader: %j', async ({ gained, lacksState }) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.createTopic({ name: 'other' });
+  await source.topic('other', utf8).append({ key: 'ann', value: 'saved' });
+  if (lacksState) await interrupt(scene);
+  else await expect(scene.save('backup', { client: withoutLeaders(scene.eu.client(), 'orders') })).rejects.toThrow();
+  await (gained === 'streams' ? source.admin.enableStreams('other') : source.admin.setPartitions('other', 2));
+  await scene.save('backup', { client: withoutLeaders(scene.eu.client(), 'other'), resume: true });
+  expect(scene.lines.filter((line) => line.startsWith('other'))).toEqual([
+    'other gained partitions or streams, but a partition has no leader, so it is saved without them',
+  ]);
+  await scene.restore();
+  const { partitions, streams = false } = await target.admin.describeTopic('other');
+  expect([partitions.length, streams]).toEqual([1, false]);
+  expect((await target.topic('other', utf8).read()).records).toMatchObject([{ value: 'saved' }]);
+  expect(await work(target, 1)).toEqual(['a']);
+});
+
+test.each([false, true])('a topic needs its leaders once a stream was erased, within a batch: %s', async (isShared) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders' });
+  const orders = source.topic('orders', utf8);
+  const records = ['first', 'erased', 'last'].map((key) => ({ key, value: key }));
+  for (const batch of isShared ? [records] : records.map((record) => [record])) await orders.appendBatch(batch);
+  let hasLeader = true;
+  const failing = intercepted(scene.eu.client(), (method, _, call) =>
+    method === 'tail' && !hasLeader ? Promise.reject(new LogError('NO_LEADER')) : call(),
+  );
+  const client = beforeRead(failing, async () => {
+    await source.admin.enableStreams('orders');
+    await orders.stream('erased').delete();
+    const isErased = async (): Promise<boolean> => {
+      await scene.eu.advance(DAY_MS / 8);
+      return (await orders.stream('erased').info()).erased === true;
+    };
+    await eventually(isErased, { what: 'the erasure', timeoutMs: 40_000 });
+    hasLeader = false;
+  });
+  await expect(scene.save('backup', { client })).rejects.toThrow('first orders/0');
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await valuesIn(target)).toEqual(['first', 'last']);
+});
+
+test('--resume does not need a leader for the dead letters that were saved before', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.trim('orders', 1);
+  await interrupt(scene);
+  await scene.save('backup', { client: withoutLeaders(scene.eu.client(), 'orders.dead'), resume: true });
+  await scene.restore();
+  expect(await redriven(target, 1)).toEqual(['a']);
+});
+
+test('--resume needs the new dead letter of a trimmed job that was redriven and died again', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.trim('orders', 1);
+  await interrupt(scene);
+  await source.admin.redriveQueue('orders', 'mails');
+  await work(source, 1, (job) => job.reject('still down'));
+  const client = withoutLeaders(scene.eu.client(), 'orders.dead');
+  await expect(scene.save('backup', { client, resume: true })).rejects.toThrow('first orders.dead/0');
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await redriven(target, 1)).toEqual(['a']);
+});
+
+test('a delayed record stays in a backup that is finished without the partition that received it', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  const orders = source.topic('orders', utf8);
+  const delivered = await orders.appendLater({ value: 'b' }, { afterMs: DAY_MS });
+  const waiting = await orders.appendLater({ value: 'c' }, { afterMs: 2 * DAY_MS });
+  await interrupt(scene);
+  await scene.eu.advance(DAY_MS + 60_000);
+  await eventually(async () => (await listOf(source.admin.listLater('orders'))).length === 1, { what: 'the delivery' });
+  const client = withoutLeaders(scene.eu.client(), 'orders');
+  await expect(scene.save('backup', { client, resume: true })).rejects.toThrow('first orders/0');
+  await scene.save('backup', { client, resume: true, withoutMajority: true });
+  await scene.restore();
+  expect(await valuesIn(target)).toEqual(['a']);
+  expect(await listOf(target.admin.listLater('orders'))).toMatchObject([{ id: delivered.id }, { id: waiting.id }]);
+  expect(scene.lines).toContain('orders: 2 delayed records');
+});
