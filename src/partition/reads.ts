@@ -144,7 +144,7 @@ export interface StreamView {
   readonly isSource?: boolean | undefined;
 }
 
-const TEXT = new TextDecoder();
+const TEXT = new TextDecoder('utf-8', { ignoreBOM: true });
 /** The number of index entries that one read of a stream looks up. */
 const ENTRIES_PER_READ = 1_000;
 /** A listing yields to the event loop after this many streams, because reads from memory never wait. */

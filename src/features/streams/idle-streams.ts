@@ -44,7 +44,7 @@ const MANY = 500;
 const CONCURRENCY = 100;
 /** Each stream that a holder keeps costs a request, and delays the next scan by this much, up to FULL_SCAN_MS. */
 const KEPT_MS = 100;
-const TEXT = new TextDecoder();
+const TEXT = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** A scan of a partition for expired Durable Streams, from the newest record to the oldest. */
 interface Scan {
