@@ -50,6 +50,8 @@ export class IndexRange {
   /** Maps a record's offset to that of its stream's previous record, if the distance does not fit into a slot. */
   readonly #far = new Map<Offset, Offset>();
   readonly #trims: Trim[] = [];
+  /** The offsets of `create` markers that restarted a closed stream. Their slots only say `other`. */
+  readonly reopenings: Set<Offset> = new Set();
 
   constructor(from: Offset, span: number) {
     this.from = from;
@@ -96,6 +98,8 @@ export class IndexRange {
   /** Forgets the offsets from `end` on. */
   cut(end: Offset): void {
     while (this.#trims.length > 0 && this.#trims.at(-1)!.offset >= end) this.#trims.pop();
+    for (const offset of this.reopenings) if (offset >= end) this.reopenings.delete(offset);
+    for (const offset of this.#far.keys()) if (offset >= end) this.#far.delete(offset);
     const slots = Math.max(0, end - this.from);
     if (slots >= this.#end) return;
     this.#slots.fill(0, slots * WORDS, this.#end * WORDS);

@@ -181,7 +181,7 @@ export class StreamIndex {
         copyTrims(offset);
         hash.a = a;
         hash.b = b;
-        this.#add(offset, hash, mark);
+        this.#add(offset, hash, range.reopenings.has(offset) ? MARKS.create : mark);
       });
       copyTrims(to);
     }
@@ -196,7 +196,9 @@ export class StreamIndex {
   #add(offset: Offset, hash: KeyHash, mark: Mark): void {
     const row = this.#row;
     const isKnown = this.#table.get(hash, row);
-    this.#rangeOf(offset).add(offset, hash, isKnown ? row.last : undefined, mark);
+    const range = this.#rangeOf(offset);
+    range.add(offset, hash, isKnown ? row.last : undefined, mark);
+    if (mark === MARKS.create && isKnown && row.isClosed) range.reopenings.add(offset);
     if (isFirst(row, isKnown, mark) || mark === MARKS.close) {
       this.#before.set(offset, isKnown ? { ...row } : undefined);
     }
