@@ -13,7 +13,7 @@
  *
  * A file is derived from the log. It is never changed, and one that fails a check is rebuilt.
  */
-import { crc32c, type Disk, type File, type Offset, StorageError } from '../../../storage/index.ts';
+import { crc32c, type Disk, type File, isUnreadable, type Offset, StorageError } from '../../../storage/index.ts';
 import { type IndexEntry, MARKS, type Mark, type WantedMarkers } from './index-range.ts';
 import type { HashSecret, KeyHash } from './key-hash.ts';
 import { TRIM_WORDS } from './trims.ts';
@@ -546,7 +546,7 @@ function seal(block: Uint8Array): number {
 
 function damagedBlock(path: string, block: number): StorageError {
   const position = block * BLOCK_BYTES;
-  return new StorageError('CORRUPT', 'a block of a stream index file fails its checksum', { file: path, position });
+  return new StorageError('CORRUPT', 'a block of a stream index file is damaged', { file: path, position });
 }
 
 function viewOf(bytes: Uint8Array): DataView {
@@ -556,7 +556,9 @@ function viewOf(bytes: Uint8Array): DataView {
 /** Reads blocks, and concatenates their contents. @throws StorageError CORRUPT */
 async function readBlocks({ file, path, checksums }: Source, first: number, count: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(count * BLOCK_BYTES);
-  const read = await file.read(first * BLOCK_BYTES, bytes);
+  const read = await file.read(first * BLOCK_BYTES, bytes).catch((error: unknown) => {
+    throw isUnreadable(error) ? damagedBlock(path, first) : error;
+  });
   const body = new Uint8Array(count * (BLOCK_BYTES - CRC_BYTES));
   for (let block = 0; block < count; block += 1) {
     const start = block * BLOCK_BYTES;
