@@ -193,6 +193,11 @@ export class Log {
     return this.#damage.list();
   }
 
+  /** The offset after the damaged region that contains an entry, or undefined if there is no such region. */
+  offsetAfterDamage(index: LogIndex): Offset | undefined {
+    return this.#damage.covering(index)?.fault.after.nextOffset;
+  }
+
   /** Entries, or term and vote, cannot be written for now: append() throws FULL until onSpace. */
   get isFull(): boolean {
     return this.#full.size > 0;

@@ -7,7 +7,7 @@
  * elected or started. The older records are read meanwhile. Once they are there, the index serves readers.
  *
  * An entry that is damaged at a start leaves a gap. It may hold a record or a marker of any stream, so the index serves
- * no readers and writes no files. It is completed in the same way, once the entry is repaired.
+ * no readers and writes no files. It is completed in the same way, once the entry is repaired or trimmed.
  */
 import { isStorageError, type Log, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
@@ -54,6 +54,8 @@ export class LogStreams {
   #gap: LogIndex | undefined;
   /** Whether #index skipped a damaged entry at the start. A repair of the entry does not change that. */
   #hasSkipped = false;
+  /** Whether #index was opened with the older records. Its streams are then in memory already, whatever the limit. */
+  #hasOlderRecords = false;
   /**
    * The node had no memory for all streams of the log. The index only tracks which ones are closed, until the next
    * start.
@@ -122,6 +124,7 @@ export class LogStreams {
     if (createdFrom !== undefined || from < Math.max(to, log.firstOffset)) {
       const onGrown = (index: StreamIndex): Promise<void> | undefined => this.#stored(index);
       this.#index = await indexOf(parts, state.logStart, () => secret, { committed, onGrown });
+      this.#hasOlderRecords = true;
       this.#isWhole = this.#gap === undefined;
       return;
     }
@@ -176,7 +179,7 @@ export class LogStreams {
   /** Applies the memory limit. @param isFull The node has no memory for more streams. */
   limit(isFull: boolean): void {
     if (this.#isWhole) this.#index!.isFull = isFull;
-    else if (isFull && this.#made !== undefined) this.#isTooLarge = true;
+    else if (isFull && this.#made !== undefined && !this.#hasOlderRecords) this.#isTooLarge = true;
   }
 
   /** Whether the log announced a key check within KEY_CHECK_MS of this time. Append times can lie in the future. */

@@ -78,37 +78,44 @@ async function loaded(
 
 export interface LogReadParts {
   readonly log: Log;
+  readonly state: { readonly logStart: Offset };
   readonly entryRepair: Pick<EntryRepair, 'repair' | 'whyBeyondRepair'>;
 }
 
 /**
  * Calls `visit` for each batch with offsets in [from, to), and waits for its result.
- * @param onGap Called for a skipped entry that may be repaired later. Without it, such an entry fails the read.
+ * @param onGap Called for a damaged entry that is skipped although the index needs it. Without it, the read fails.
  */
 export async function readLog(
-  { log, entryRepair }: LogReadParts,
+  parts: LogReadParts,
   from: Offset,
   to: Offset,
   visit: BatchVisitor,
   onGap: ((index: LogIndex) => void) | undefined,
 ): Promise<void> {
-  for (let next = await firstIndexFrom(log, from); next <= log.lastIndex; ) {
+  const { log, entryRepair } = parts;
+  // The first entry is read by its offset, and the others by their index.
+  let next: LogIndex | undefined;
+  let repaired: LogIndex | undefined;
+  for (;;) {
+    const first = Math.max(from, log.firstOffset);
+    if (next === undefined ? first >= log.nextOffset : next > log.lastIndex) return;
     let entries: readonly LogEntry[] = [];
     try {
-      entries = await log.read(next, READ_BYTES);
+      entries = await (next === undefined ? log.readFrom(first, READ_BYTES) : log.read(next, READ_BYTES));
     } catch (error) {
       // Retention may remove records meanwhile.
-      if (isStorageError(error, 'TRIMMED')) next = log.firstIndex;
+      if (isStorageError(error, 'TRIMMED')) next = undefined;
       else if (!isStorageError(error, 'CORRUPT') || error.index === undefined) throw error;
-      else if (!(await entryRepair.repair(error.index))) {
-        if (entryRepair.whyBeyondRepair(error.index) === undefined) {
+      // An entry that fails again right after its repair counts as not repaired.
+      else if (error.index !== repaired && (await entryRepair.repair(error.index))) repaired = error.index;
+      else {
+        if (!isDispensable(parts, error.index)) {
           if (onGap === undefined) throw error;
           onGap(error.index);
         }
-        // No replica supplied the entry. Its records cannot be read, so the index skips them.
         next = (damageAt(log, error.index)?.lastIndex ?? error.index) + 1;
       }
-      continue;
     }
     for (const { header, payload } of entries) {
       if (header.baseOffset >= to) return;
@@ -119,21 +126,18 @@ export async function readLog(
   }
 }
 
-async function firstIndexFrom(log: Log, offset: Offset): Promise<LogIndex> {
-  for (;;) {
-    const first = Math.max(offset, log.firstOffset);
-    if (first >= log.nextOffset) return log.lastIndex + 1;
-    try {
-      return await log.indexOfOffset(first);
-    } catch (error) {
-      if (!isStorageError(error, 'TRIMMED')) throw error;
-    }
-  }
+/** Whether an entry is still damaged, and the index is not complete without it. */
+export function awaitsRepair(parts: LogReadParts, index: LogIndex): boolean {
+  return damageAt(parts.log, index) !== undefined && !isDispensable(parts, index);
 }
 
-/** Whether an entry is still damaged, and may be repaired. */
-export function awaitsRepair({ log, entryRepair }: LogReadParts, index: LogIndex): boolean {
-  return damageAt(log, index) !== undefined && entryRepair.whyBeyondRepair(index) === undefined;
+/**
+ * Whether a damaged entry will never be repaired, and no reader can miss the records of its region. It is not enough
+ * that the peers have trimmed the entry: this replica may lag, or the region may reach past the log start.
+ */
+function isDispensable({ log, state, entryRepair }: LogReadParts, index: LogIndex): boolean {
+  const end = log.offsetAfterDamage(index);
+  return end !== undefined && end <= state.logStart && entryRepair.whyBeyondRepair(index) !== undefined;
 }
 
 /** Returns the damaged region that contains an entry, or undefined if the entry is not known to be damaged. */

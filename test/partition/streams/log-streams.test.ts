@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { StreamPlacement, Supply } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
+import { StreamIndex } from '../../../src/partition/streams/stream-index.ts';
 import {
   crc32cPortable,
   encodeRecordBatch,
@@ -21,13 +22,17 @@ const SEGMENT = '/data/logs/0000000001/0000000000000001.segment';
 type Row = readonly [stream: string, value: string];
 
 const CLOSE = '(close)';
+const CREATE = '(create)';
 const BEGIN = { kind: 'control', payload: encodeControl({ kind: 'streams' }) } as const;
 
 function batchOf(rows: readonly Row[]): Uint8Array {
-  const close = { value: new Uint8Array(0), headers: [{ key: MARKER_HEADER, value: Buffer.from('close') }] };
+  const marker = (name: string) => ({
+    value: new Uint8Array(0),
+    headers: [{ key: MARKER_HEADER, value: Buffer.from(name) }],
+  });
   const records = rows.map(([key, value]) => ({
     key: Buffer.from(key),
-    ...(value === CLOSE ? close : { value: Buffer.from(value) }),
+    ...(value === CLOSE || value === CREATE ? marker(value.slice(1, -1)) : { value: Buffer.from(value) }),
   }));
   return encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
 }
@@ -189,6 +194,115 @@ describe('a log with a damaged entry', () => {
   });
 });
 
+describe('a log that starts with damage and without index files', () => {
+  /** Six entries with one record each, of which some have a damaged header. The replica is left closed. */
+  async function damaged(offsets: readonly number[], fetchEntry: NonNullable<ReplicaOptions['fetchEntry']>) {
+    const disk = new ModelDisk();
+    const replica = await Replica.open({ disk, fetchEntry, streamsFrom: 0, cacheBytesMax: 0 });
+    const entries: LogEntry[] = [];
+    // Each entry gets a flush of its own, because a damaged header hides the rest of its flush.
+    for (let at = 0; at < 6; at += 1) {
+      const previous = entries.at(-1);
+      entries.push(entryOf(previous, [['a', `value ${at}`]]));
+      replica.feed(entries.slice(-1), { commit: at + 1, ...(previous && { previous }) });
+      await replica.settle(10);
+    }
+    await replica.wait(replica.partition.snapshots.take());
+    await replica.close();
+    for (const offset of offsets) {
+      const at = Buffer.from(disk.peek(SEGMENT)).indexOf(entries[offset]!.headerBytes) + 20;
+      disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+    }
+    return { replica, entries };
+  }
+
+  test('opens although the first entry to be indexed is the damaged one', async () => {
+    let supply: Supply | undefined;
+    const { replica, entries } = await damaged([0], async () => supply);
+    await replica.wait(replica.open());
+    expect(await replica.wait(replica.partition.reads.read(1, 1))).toMatchObject({ kind: 'batches' });
+    expect(replica.partition.streams).toBeUndefined();
+    supply = { entry: entries[0]!, isCommitted: true };
+    await replica.wait(replica.partition.damage.repairAll());
+    await replica.settle(1_000);
+    expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 2, 3, 4, 5]);
+    await replica.close();
+  });
+
+  test.each([[[2]], [[2, 3]]])('serves no stream until it has trimmed %j, as its peers have', async (offsets) => {
+    const { replica, entries } = await damaged(offsets, async () => ({
+      entry: undefined,
+      unreachable: [],
+      isTrimmed: true,
+    }));
+    await replica.wait(replica.open());
+    const read = (offset: number) => replica.wait(replica.partition.reads.readStream(Buffer.from('a'), offset, 1_000));
+    let previous = entries.at(-1)!;
+    for (const offset of offsets) {
+      await replica.settle(15_000);
+      expect(await read(offset)).toBeUndefined();
+      const payload = encodeControl({ kind: 'trim', before: offset + 1 });
+      const trim = entriesAfter(follow(previous), { kind: 'control', payload })[0]!;
+      replica.feed([trim], { previous, commit: trim.header.index });
+      previous = trim;
+    }
+    await replica.settle(15_000);
+    expect(await read(offsets.at(-1)!)).toEqual({ kind: 'trimmed' });
+    expect(await read(4)).toMatchObject({ batches: { length: 2 } });
+    await replica.close();
+  });
+
+  test('serves its streams after the repair, also on a node that has no memory for more', async () => {
+    let supply: Supply | undefined;
+    const { replica, entries } = await damaged([2], async () => supply);
+    await replica.wait(replica.open());
+    supply = { entry: entries[2]!, isCommitted: true };
+    await replica.wait(replica.partition.damage.repairAll());
+    // The limit is applied in the middle of the rebuild.
+    const append = StreamIndex.prototype.append;
+    const spy = vi.spyOn(StreamIndex.prototype, 'append').mockImplementation(function (this: StreamIndex, ...given) {
+      replica.partition.limitStreams(true);
+      append.apply(this, given);
+    });
+    await replica.settle(1_000);
+    spy.mockRestore();
+    expect(await offsetsOf(replica, 'a')).toEqual([0, 1, 2, 3, 4, 5]);
+    await replica.close();
+  });
+});
+
+test.each(['at a start', 'while running'])('an index file with a bad sector is rebuilt %s', async (when) => {
+  let isBad = false;
+  const disk = new ModelDisk({
+    onCall: ({ kind, path }) => {
+      // The rebuilt file gets other sectors.
+      if (kind === 'rename' && path.includes('.streams')) isBad = false;
+      return isBad && kind === 'read' && path.endsWith('.streams') ? 'EIO' : undefined;
+    },
+  });
+  const replica = await Replica.open({ disk, streamSpan: 4, streamsFrom: 0 });
+  replica.feed([entryOf(undefined, Array<Row>(4).fill(['a', 'x']))], { commit: 1 });
+  await replica.settle(50);
+  await replica.wait(replica.partition.snapshots.take());
+  isBad = true;
+  if (when === 'at a start') {
+    await replica.close();
+    await replica.wait(replica.open());
+  }
+  expect(await replica.wait(offsetsOf(replica, 'a')!)).toEqual([0, 1, 2, 3]);
+  expect(isBad).toBe(false);
+  await replica.close();
+});
+
+test('a name that begins with a byte order mark is listed as it is', async () => {
+  const replica = await Replica.open({ streamsFrom: 0 });
+  replica.feed([entryOf(undefined, [['\uFEFFa', 'x']])], { commit: 1 });
+  await replica.settle(10);
+  const page = await replica.wait(replica.partition.reads.newestStreams(1, 10));
+  expect(page?.listed).toMatchObject([{ stream: '\uFEFFa' }]);
+  await replica.close();
+});
+
 test('a new leader accepts no record for a stream whose close was repaired, and is not indexed yet', async () => {
   const disk = new ModelDisk();
   let supply: Supply | undefined;
@@ -295,6 +409,19 @@ describe('the log of a topic that is switched', () => {
     await replica.settle(50);
     expect([await offsetsOf(replica, 'a'), await offsetsOf(replica, 'b')]).toEqual([[0, 2], [3]]);
     expect(replica.partition.streamsFrom).toBe(2);
+    await replica.close();
+  });
+
+  test('keeps a stream open that is created again while the index is completed', async () => {
+    const replica = await Replica.open({ streamSpan: 4 });
+    const entries = switched();
+    const [trim] = entriesAfter(follow(entries.at(-1)), {
+      kind: 'control',
+      payload: encodeControl({ kind: 'trim', before: 3 }),
+    });
+    replica.feed([...entries, trim!, entryOf(trim, [['a', CREATE]])], { commit: 4 });
+    await replica.settle(50);
+    expect(replica.partition.reads.streamRow(Buffer.from('a'))).toMatchObject({ first: 3, isClosed: false });
     await replica.close();
   });
 
