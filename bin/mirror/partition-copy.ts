@@ -157,10 +157,12 @@ export class PartitionCopy {
   async #copySome(tail: number, mayCheck: boolean): Promise<Step> {
     const { from, read } = await this.#read(this.#next!);
     this.#parts.expectSource(read.topicId);
-    if (from > this.#next!) await this.#skipTrimmed(from);
-    // Batches from the tail on may have been written under other settings of the topic.
-    const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < tail);
-    const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, tail);
+    const isOvertaken = from > this.#next!;
+    // Batches from a polled tail on may have been written under other settings of the topic.
+    const limit = isOvertaken ? await this.#laterTail(tail) : tail;
+    if (isOvertaken) await this.#skipTrimmed(from);
+    const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < limit);
+    const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, limit);
     if (end <= from) return 'behind';
     const records = batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0);
     if (hasGaps(batches, from, end)) await this.#markUnchecked(tail);
@@ -184,6 +186,17 @@ export class PartitionCopy {
       if (!LogError.is(error) || !isTrimmed(error)) throw error;
       return await this.#read(error.details.earliest);
     }
+  }
+
+  /**
+   * Polls the source again, because a trim and the records that it relies on may be newer than `tail`. That tail stays
+   * if streams were enabled, which the copy has to follow first.
+   */
+  async #laterTail(tail: number): Promise<number> {
+    const { source, topic, partition, hasStreams } = this.#parts;
+    const { id, streams = false, partitions } = await source.admin.describeTopic(topic);
+    this.#parts.expectSource(id);
+    return streams === hasStreams ? Math.max(tail, partitions[partition]?.tail ?? 0) : tail;
   }
 
   /**

@@ -48,6 +48,11 @@ async function otherRound(mirror: Mirror): Promise<void> {
   await mirror.round('other');
 }
 
+/** Whether a call reads records in order to copy them. Linearizable reads only compare records. */
+function isCopying(method: string, request: unknown): boolean {
+  return method === 'readBatches' && (request as { level?: string }).level === undefined;
+}
+
 test('goes on after a trim has overtaken it, and keeps its jobs while their dead letters are missing', async () => {
   await overtake();
   const [{ stateAtMs } = {}] = await us.status();
@@ -117,9 +122,8 @@ test('follows a trim only when it has the records that were appended before it',
   let isBlocked = true;
   const source = (client: Client): Client =>
     intercepted(client, (method, [, request], call) => {
-      // Linearizable reads compare records, and copy none.
-      const isCopying = method === 'readBatches' && (request as { level?: string }).level === undefined;
-      return isBlocked && isCopying ? Promise.reject(new LogError('TIMEOUT', 'The link is too slow.')) : call();
+      const fails = isBlocked && isCopying(method, request);
+      return fails ? Promise.reject(new LogError('TIMEOUT', 'The link is too slow.')) : call();
     });
   await using mirror = new Mirror(eu, us, { source });
   await mirror.logged('too slow');
@@ -128,13 +132,21 @@ test('follows a trim only when it has the records that were appended before it',
   await until('the trim', async () => (await us.values('orders')).join() === 'snapshot');
 });
 
-test('reads the records after a gap before it trims, so that losing the source does not leave it empty', async () => {
+test.each(['before', 'after'])('does not empty a copy when a snapshot and its trim come %s a poll', async (when) => {
   await copy(eu, us, ['orders']);
-  await eu.append('orders', 'b', 'snapshot');
-  await eu.admin.trim('orders', 2);
+  await eu.append('orders', 'b');
+  const takeSnapshot = async (): Promise<void> => {
+    await eu.append('orders', 'snapshot');
+    await eu.admin.trim('orders', 2);
+  };
+  let snapshot = when === 'before' ? takeSnapshot() : undefined;
+  await snapshot;
   const source = (client: Client): Client =>
-    intercepted(client, async (method, _, call) => {
-      const isLost = method === 'readBatches' && (await us.client.topic('orders').tail()).earliest > 0;
+    intercepted(client, async (method, [, request], call) => {
+      if (!isCopying(method, request)) return call();
+      snapshot ??= takeSnapshot();
+      await snapshot;
+      const isLost = (await us.client.topic('orders').tail()).earliest > 0;
       return isLost ? Promise.reject(new LogError('TIMEOUT', 'The source is lost.')) : call();
     });
   await using mirror = new Mirror(eu, us, { source });
