@@ -5,7 +5,8 @@
  *   2. Request a round of state from the running mirror, and wait until a complete round has begun after the request.
  *      The mirror reports a round only when the records up to its end are copied too.
  *   3. Read the tails again. If they have moved, the round did not begin after the last append: start over.
- *   4. Start over too if a copy lacks a trim that preceded the switch. A trim may follow the round that releases it.
+ *   4. Start over too if a copy lacks a trim that preceded the last append or the switch, whichever came later. A
+ *      trim may follow the round that releases it.
  */
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client, TopicInfo } from '../../src/client/index.ts';
@@ -51,6 +52,8 @@ interface Selection {
   readonly open: readonly TopicInfo[];
   /** The copies whose promotion has finished. */
   readonly done: readonly { readonly original: TopicInfo; readonly promoted: TopicInfo }[];
+  /** Whether the promotion of some copy has begun and has not finished. */
+  readonly isInterrupted: boolean;
 }
 
 /** Waits until the target has everything that the source has. */
@@ -72,12 +75,13 @@ class Drain {
     await this.#state.rows.refresh();
     let starts: ReadonlyMap<string, readonly number[]> | undefined;
     for (;;) {
-      const { names, open, done } = await this.#select();
+      const { names, open, done, isInterrupted } = await this.#select();
       if (open.length === 0) return names;
       await this.#expectNothingLeft(done);
       const before = await tailsOf(source, open);
-      // The first offsets are read only once, because retention keeps trimming the source.
-      starts ??= await startsOf(source, open);
+      // The first offsets are read again only after an append, because retention keeps trimming the source. An earlier
+      // attempt has waited for the trims already, and a dead-letter topic that it has fenced holds later ones back.
+      starts ??= await startsOf(source, isInterrupted ? [] : open);
       const request = await this.#state.requestRound();
       for (let reason = await this.#lack(open, request); reason !== undefined; ) {
         await this.#wait(reason);
@@ -90,6 +94,7 @@ class Drain {
           ? await this.#missingTrim(open, starts)
           : `Topic "${busy}" is still being appended to in the source.`;
       if (reason === undefined) return names;
+      if (busy !== undefined) starts = undefined;
       await this.#wait(reason);
     }
   }
@@ -104,7 +109,8 @@ class Drain {
       .filter((topic) => !open.includes(topic) && !hasPromotion(this.#state, topic.name))
       .map((original) => ({ original, promoted: inTarget.get(original.name)! }))
       .filter(({ promoted }) => promoted.isPromoting !== true);
-    return { names: wanted.map(({ name }) => name), open, done };
+    const isInterrupted = open.length + done.length < wanted.length;
+    return { names: wanted.map(({ name }) => name), open, done, isInterrupted };
   }
 
   /** A topic that was promoted for a drill lacks what the source has appended since. */

@@ -69,11 +69,21 @@ test('starts over if a record is appended while it waits', async () => {
   expect(await run({ source })).toMatchObject([{ waiting: 1, partitions: [{ copied: 1, sourceTail: 1 }] }]);
 });
 
-test('waits for the trims of the source, so that deleted records do not come back', async () => {
+test.each(['before', 'during'])('waits for a trim made %s it, so that no deleted record comes back', async (when) => {
   await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
-  await eu.append('orders', 'withdrawn', 'wanted');
+  await eu.append('orders', 'withdrawn');
   await copy(eu, us, ['orders', 'orders.dead']);
-  await eu.admin.trim('orders', 1);
+  const replace = async (): Promise<void> => {
+    await eu.append('orders', 'wanted');
+    await eu.admin.trim('orders', 1);
+  };
+  if (when === 'before') await replace();
+  let reads = 0;
+  const source = intercepted(eu.client, async (method, [name], call) => {
+    // The third read looks for appends after the round.
+    if (when === 'during' && method === 'tail' && name === 'orders' && ++reads === 3) await replace();
+    return await call();
+  });
   let resume = (): void => {};
   const resumed = new Promise<void>((resolve) => {
     resume = resolve;
@@ -84,7 +94,7 @@ test('waits for the trims of the source, so that deleted records do not come bac
   const log = (line: string): void => {
     if (line.includes('not trimmed')) resume();
   };
-  await run({ intervals: { ...QUICK, stateMs: 0 }, log }).finally(resume);
+  await run({ source, intervals: { ...QUICK, stateMs: 0 }, log }).finally(resume);
   expect(await us.values('orders')).toEqual(['wanted']);
 });
 
@@ -93,7 +103,7 @@ test('promotes nothing while producers go on', async () => {
   let [reads, aheadMs] = [0, 0];
   const source = intercepted(eu.client, async (method, _, call) => {
     if (method === 'tail') await eu.append('orders', 'more');
-    if (method === 'tail' && ++reads === 5) aheadMs = 60_000;
+    if (method === 'tail' && ++reads === 6) aheadMs = 60_000;
     return await call();
   });
   const clock = { ...nodePlatform.clock, monotonicMs: () => nodePlatform.clock.monotonicMs() + aheadMs };
@@ -126,6 +136,17 @@ test('can be repeated after a promotion that had fenced only some of the topics'
   await mirror.round('orders', 'other');
   await us.admin.run('promoteTopic', { topic: 'orders', fenceOnly: true });
   expect(await run({})).toMatchObject([{ topic: 'orders' }, { topic: 'other' }]);
+});
+
+test('can be repeated although a fenced dead-letter topic holds back a later trim', async () => {
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
+  await eu.append('orders', 'a');
+  await eu.work('orders', 'mails', 1);
+  await copy(eu, us, ['orders', 'orders.dead']);
+  await us.admin.run('promoteTopic', { topic: 'orders.dead', fenceOnly: true });
+  await eu.admin.trim('orders', 1);
+  await using _mirror = new Mirror(eu, us);
+  expect(await run({})).toMatchObject([{ topic: 'orders' }, { topic: 'orders.dead' }]);
 });
 
 test('reports a record that the source got during the promotion', async () => {
