@@ -167,6 +167,14 @@ export class Candidates {
     return () => undefined;
   }
 
+  /**
+   * Counts a job that is no longer in the state toward the limit of its key.
+   * @returns a function that ends this, or undefined if no limit applies.
+   */
+  reserveKey(_offset: number, _record: OpenRecord): (() => void) | undefined {
+    return undefined;
+  }
+
   /** Stops background work. */
   end(): void {}
 

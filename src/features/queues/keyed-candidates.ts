@@ -20,7 +20,7 @@ import {
 } from '../../protocol/index.ts';
 import { Candidates, type CandidatesParts } from './candidates.ts';
 import { keyHashOf } from './key-hash.ts';
-import { type OffsetRange, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
+import { type OffsetRange, type OpenRecord, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
 
 export interface KeyRules {
   readonly isOrdered: boolean;
@@ -39,6 +39,8 @@ interface KeyState {
   last: number;
   /** How many of the key's records are chosen but not leased yet. */
   chosen: number;
+  /** How many of the key's jobs were removed while leased, and may still be running. */
+  removed: number;
   /** The key's retries that are due. Allocated on first use. */
   retries: Fifo<number> | undefined;
   /** The per-key rate allows no dispatch before this time. */
@@ -274,6 +276,17 @@ export class KeyedCandidates extends Candidates {
     };
   }
 
+  override reserveKey(offset: number, record: OpenRecord): (() => void) | undefined {
+    const keyHash = this.#loadedKeys.get(offset) ?? record.keyHash;
+    if (keyHash === 0 || this.#parts.rules.perKey === 0) return undefined;
+    const key = this.#keyState(keyHash);
+    key.removed += 1;
+    return () => {
+      key.removed -= 1;
+      this.#release(keyHash);
+    };
+  }
+
   override end(): void {
     this.#isEnded = true;
   }
@@ -310,7 +323,7 @@ export class KeyedCandidates extends Candidates {
     if (!this.#hasCapacity(key)) return;
     const mayDispatch = this.#mayDispatch(key, queue);
     if (mayDispatch || hasRetries(key)) this.#markReady(key);
-    const isIdle = key.chosen === 0 && !hasRetries(key) && this.#firstOf(key, queue) === undefined;
+    const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && this.#firstOf(key, queue) === undefined;
     if (!isIdle || !mayDispatch) return;
     this.#keys.delete(key.keyHash);
     this.#ready.delete(key);
@@ -434,7 +447,7 @@ export class KeyedCandidates extends Candidates {
   #keyState(keyHash: number): KeyState {
     let key = this.#keys.get(keyHash);
     if (key === undefined) {
-      key = { keyHash, offsets: [], at: 0, last: -1, chosen: 0, retries: undefined, throttledUntilMs: 0 };
+      key = { keyHash, offsets: [], at: 0, last: -1, chosen: 0, removed: 0, retries: undefined, throttledUntilMs: 0 };
       this.#keys.set(keyHash, key);
     }
     return key;
@@ -469,10 +482,12 @@ export class KeyedCandidates extends Candidates {
     return isNext && this.#hasCapacity(key);
   }
 
-  #hasCapacity({ keyHash, chosen, throttledUntilMs }: KeyState): boolean {
+  #hasCapacity({ keyHash, chosen, removed, throttledUntilMs }: KeyState): boolean {
     const { perKey } = this.#parts.rules;
     if (throttledUntilMs > this.#nowMs) return false;
-    return keyHash === 0 || perKey === 0 || (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) + chosen < perKey;
+    return (
+      keyHash === 0 || perKey === 0 || (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) + chosen + removed < perKey
+    );
   }
 
   /** Marks a record of the key as chosen for a worker. */

@@ -29,10 +29,11 @@ import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
 import { answeredIdsAt } from './job-ids.ts';
 import type { KeyRules } from './keyed-candidates.ts';
-import { countOf, type OffsetRange, offsetsOf, rangesOf, WAITS_LEVEL } from './machine/index.ts';
+import { countOf, type OffsetRange, type OpenRecord, offsetsOf, rangesOf, WAITS_LEVEL } from './machine/index.ts';
 import { Meter } from './meter.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
 import { SlotAllocator, type Slots } from './rate.ts';
+import { RemovedLeases } from './removed-leases.ts';
 import { SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
 import { revokedJobs, unreportedJobs, Worker } from './worker.ts';
 
@@ -60,6 +61,7 @@ export class QueueLeader {
   readonly #slots: SlotAllocator;
   readonly #completed: Meter;
   readonly #workers = new Map<string, Worker>();
+  readonly #removedLeases = new RemovedLeases();
   /** Silent workers whose leases are being revoked. */
   readonly #revoking = new Map<string, Promise<unknown>>();
 
@@ -95,6 +97,7 @@ export class QueueLeader {
     this.#completed = new Meter(env.clock.monotonicMs());
     // Earlier leaders have reported the records that were trimmed in their terms.
     log.state?.takeTrimmed();
+    if (log.state !== undefined) log.state.onLeaseRemoved = (...lease) => this.#onLeaseRemoved(...lease);
   }
 
   get rules(): KeyRules | undefined {
@@ -111,6 +114,8 @@ export class QueueLeader {
 
   /** Ends the long polls. Resolves when no proposal is pending, after which another QueueLeader may take over. */
   end(): Promise<void> {
+    const { state, isEnded } = this.#log;
+    if (state !== undefined && !isEnded) state.onLeaseRemoved = undefined;
     const ended = this.#log.end();
     this.#answers.end();
     this.#dispatcher.end();
@@ -133,6 +138,7 @@ export class QueueLeader {
     this.#expiry.use();
     // A new request ends the worker's long poll, so that settlements never wait behind one.
     worker.endPoll?.();
+    this.#removedLeases.onRequest(request);
     const unreported = unreportedJobs(state, request);
     const settled = this.#storeAndSettle(settle, settings, worker);
     const resendCount = countOf(unreported);
@@ -188,6 +194,7 @@ export class QueueLeader {
     const overdue = state === undefined ? [] : this.#delays.takeOverdue(state.postponed);
     if (overdue.length > 0) this.#log.inBackground(this.#endDelays(overdue));
     this.#expireLeases(settings.holdMs);
+    this.#removedLeases.expire(settings.holdMs, this.#context.time.nowMs);
     const { expiresAfterMs } = settings;
     const expiring = this.#expiry.tick({
       expiresAfterMs,
@@ -351,6 +358,17 @@ export class QueueLeader {
     this.#forget(id);
   }
 
+  #onLeaseRemoved(offset: number, worker: string, record: OpenRecord): void {
+    const freeKey = this.#dispatcher.candidates.reserveKey(offset, record);
+    if (freeKey === undefined) return;
+    const release = (): void => {
+      freeKey();
+      this.#dispatcher.wake();
+    };
+    const lease = { worker, offset, grant: record.grant, removedMs: this.#context.time.nowMs, release };
+    this.#removedLeases.add(lease, this.#workers.get(worker)?.latest);
+  }
+
   #expireLeases(leaseMs: number): void {
     const { state } = this.#log;
     // The state also knows workers that got their jobs from an earlier leader, or after they had left.
@@ -399,6 +417,7 @@ export class QueueLeader {
   #forget(id: string): void {
     this.#workers.delete(id);
     this.#dispatcher.forgetWorker(id);
+    this.#removedLeases.forget(id);
   }
 
   #notFound(): LogError {

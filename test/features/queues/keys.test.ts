@@ -3,7 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import { crc32cPortable, encodeRecordBatch, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { A, acked, B, leaderOf, take, withQueue } from './workers.ts';
+import { A, acked, B, leaderOf, type Taken, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
 
@@ -267,4 +267,54 @@ test('a partition that is added begins when the older one has settled what it ha
   expect(again.values).toEqual(['a1']);
   await cluster.wait(take(cluster, A, { settle: acked(again.taken), max: 0 }));
   expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual(['a2']);
+});
+
+const REMOVALS = {
+  trimmed: (cluster: SimCluster) => cluster.broker('n1').run('trim', { topic: 'mails', partition: 0, before: 1 }),
+  dropped: (cluster: SimCluster) =>
+    cluster.broker('n1').run('dropJobs', { topic: 'mails', queue: 'send', state: 'running' }),
+};
+
+/** Worker A leases a1, which is then removed. */
+async function withRemovedJob(how: keyof typeof REMOVALS, settings: object): Promise<[SimCluster, Taken['taken']]> {
+  const cluster = await withQueue(0, settings);
+  await appendKeyed(cluster, ['a1', 'a2', 'a3']);
+  const { taken } = await cluster.wait(take(cluster, A, { max: 1, waitMs: 500 }));
+  await cluster.wait<unknown>(REMOVALS[how](cluster));
+  return [cluster, taken];
+}
+
+async function valuesForB(cluster: SimCluster, waitMs: number): Promise<readonly string[]> {
+  return (await cluster.wait(take(cluster, B, { waitMs }))).values;
+}
+
+test.each(['trimmed', 'dropped'] as const)('a running job that is %s blocks its key until it stops', async (how) => {
+  const [cluster, held] = await withRemovedJob(how, { order: 'key', holdMs: 60_000 });
+  // The response with the job is still in transit.
+  await cluster.wait(take(cluster, A, { max: 0 }));
+  expect(await valuesForB(cluster, 600)).toEqual([]);
+  expect((await cluster.wait(take(cluster, A, { held, max: 0 }))).notHeld).toHaveLength(1);
+  expect(await valuesForB(cluster, 600)).toEqual([]);
+  await cluster.wait(take(cluster, A, { max: 0 }));
+  expect(await valuesForB(cluster, 0)).toEqual(['a2']);
+});
+
+test('a removed job counts toward the limit of its key until its worker settles it', async () => {
+  const [cluster, held] = await withRemovedJob('trimmed', { perKey: 2, holdMs: 60_000 });
+  const second = await cluster.wait(take(cluster, B, { waitMs: 600 }));
+  expect(second.values).toEqual(['a2']);
+  await cluster.wait(take(cluster, A, { settle: acked(held), max: 0 }));
+  expect((await cluster.wait(take(cluster, B, { held: second.taken }))).values).toEqual(['a3']);
+});
+
+test('a removed job frees its key when its worker has been silent for a lease period', async () => {
+  const [cluster] = await withRemovedJob('dropped', { order: 'key', holdMs: 2_000 });
+  expect(await valuesForB(cluster, 1_500)).toEqual([]);
+  expect(await valuesForB(cluster, 1_500)).toEqual(['a2']);
+});
+
+test('a removed job that its worker never received frees its key after two lease periods', async () => {
+  const [cluster] = await withRemovedJob('dropped', { order: 'key', holdMs: 2_000 });
+  const poll = async (): Promise<readonly string[]> => (await cluster.wait(take(cluster, A, { waitMs: 1_200 }))).values;
+  expect([await poll(), await poll(), await poll(), await poll()]).toEqual([[], [], [], ['a2']]);
 });

@@ -10,7 +10,7 @@ import { JOB_MUTANTS } from './list/jobs.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
-import { QUEUE_MUTANTS } from './list/queues.ts';
+import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
 import { REGION_MUTANTS } from './list/regions.ts';
@@ -26,6 +26,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_BALANCING_MUTANTS,
   ...TESTED_GROUP_MUTANTS,
   ...TESTED_LATER_MUTANTS,
+  ...TESTED_QUEUE_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */

@@ -30,7 +30,9 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
   await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...SETTINGS }));
   const topic = sdk.topic(TOPIC, utf8);
   const hasLevel = (): boolean =>
-    [...world.cluster.running()].every(({ broker }) => (broker.api.cluster().featureLevel ?? 0) >= ATTEMPTS_TOPIC.level);
+    [...world.cluster.running()].every(
+      ({ broker }) => (broker.api.cluster().featureLevel ?? 0) >= ATTEMPTS_TOPIC.level,
+    );
   const worker = topic.queue(QUEUE).work(async (job) => {
     const reason = oracle.failed(job.offset, job.deliveries);
     // A thrown error raises the feature level at which attempts are stored, and retry() does not.

@@ -5,13 +5,14 @@
  * - Two workers have a record at a time only if one of them is paused, or ignores the signal of its job.
  * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again, unless it had
  *   become a dead letter before and is redriven.
- * - With an order or a limit by key, no more workers have records of a key at a time.
+ * - With an order or a limit by key, no more workers have records of a key at a time. The exception is a job that
+ *   was removed while it ran, of which a later leader knows nothing.
  * - In the end each record was settled, by a worker or as a dead letter. The exceptions are those that were trimmed
  *   before.
  */
 import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import { changeOf, firstSteps, openIn, type QueueChange } from '../invariants/queue-rules.ts';
-import { type Invariant, Violation } from '../invariants/view.ts';
+import { type GroupView, type Invariant, Violation } from '../invariants/view.ts';
 import type { QueueStep } from '../world/observer.ts';
 import { EPOCH_MS } from '../world/process.ts';
 import type { KeyOracle } from './key-oracle.ts';
@@ -36,6 +37,8 @@ export type End = 'done' | 'dead' | 'trimmed';
 interface PartitionStory {
   readonly records: Map<number, Story>;
   logStart: number;
+  /** The terms of its entries, by index. A grant is such an index. */
+  terms: GroupView['committedTerms'];
 }
 
 export interface WorkerView {
@@ -55,6 +58,9 @@ export interface SeenJob {
 
 interface Working {
   readonly worker: WorkerView;
+  readonly story: Story;
+  /** The term of the leader that leased the job. */
+  readonly term: number;
   readonly signal: AbortSignal;
   /** Partition and key. Undefined: the record has none. */
   readonly key: string | undefined;
@@ -89,7 +95,7 @@ export class QueueOracle {
     retried: 0,
     returned: 0,
   };
-  readonly invariant: Invariant = { queued: ({ id }, step) => this.#queued(id, step) };
+  readonly invariant: Invariant = { queued: (group, step) => this.#queued(group, step) };
 
   /** @param findGroup The Raft group of a partition. */
   constructor(queue: string, keys: KeyOracle, findGroup: (partition: number) => number) {
@@ -118,11 +124,15 @@ export class QueueOracle {
     if (this.#acked.has(place)) throw new Violation(`${what}, after it was settled`);
     const other = this.#work.get(place);
     if (other !== undefined && isUnderWay(other)) throw new Violation(`${what}, and ${other.worker.name} works on it`);
-    const work: Working = { worker, signal, key: key === undefined ? undefined : `${partition}/${key}` };
+    const term = this.#storiesOf(partition).terms.get(grant)!;
+    const work: Working = { worker, story, term, signal, key: key === undefined ? undefined : `${partition}/${key}` };
     this.#work.set(place, work);
     const { order, perKey = Number.POSITIVE_INFINITY } = this.keys.rules;
     const alike = [...this.#work].filter(([, each]) => each.key !== undefined && each.key === work.key);
-    const places = alike.filter(([, each]) => isUnderWay(each)).map(([each]) => each);
+    const running = alike.filter(([, each]) => isUnderWay(each));
+    const isForgotten = (job: Working): boolean =>
+      job.story.end === 'trimmed' && running.some(([, later]) => later.term > job.term);
+    const places = running.filter(([, each]) => !isForgotten(each)).map(([each]) => each);
     if (places.length > (order === undefined ? perKey : 1)) throw new Violation(`${what}, and workers have ${places}`);
   }
 
@@ -143,11 +153,12 @@ export class QueueOracle {
 
   // What partitions have applied.
 
-  #queued(group: number, step: QueueStep): void {
+  #queued({ id: group, committedTerms }: GroupView, step: QueueStep): void {
     const queue = step.machine.get(this.#queue);
     const before = step.before.get(this.#queue);
     if (queue === undefined || !this.#isNew(group, step)) return;
     const partition = this.#partitionOf(group);
+    partition.terms = committedTerms;
     const change = changeOf(step);
     if (change.kind === 'trim') partition.logStart = Math.max(partition.logStart, change.logStart);
     const [open, openBefore] = [openIn(queue), before === undefined ? undefined : openIn(before)];
@@ -249,7 +260,7 @@ export class QueueOracle {
   }
 
   #partitionOf(group: number): PartitionStory {
-    const known = this.#partitions.get(group) ?? { records: new Map(), logStart: 0 };
+    const known = this.#partitions.get(group) ?? { records: new Map(), logStart: 0, terms: new Map() };
     this.#partitions.set(group, known);
     return known;
   }

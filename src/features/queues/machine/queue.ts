@@ -56,6 +56,8 @@ export class Queue {
   #hasAdopted = false;
   /** When a worker last used the queue, in ms since the epoch, or 0 if unknown. */
   usedAtMs = 0;
+  /** Tells the leader of a leased record that a trim or a `skip` removes. Not part of the state. */
+  onLeaseRemoved: ((offset: number, worker: string, record: OpenRecord) => void) | undefined;
   /** The records leased to each worker. */
   readonly #leased = new Map<string, Map<number, OpenRecord>>();
   /** The number of leased records, by key hash. */
@@ -222,10 +224,17 @@ export class Queue {
   skip(ranges: readonly OffsetRange[]): void {
     for (const range of ranges) {
       this.#markDispatched(range);
-      for (const offset of this.#openIn(range)) this.set(offset, undefined);
+      for (const offset of this.#openIn(range)) this.#remove(offset);
       for (const offset of this.#postponed.offsetsIn(range)) this.set(offset, undefined);
       for (const offset of this.#dead.offsetsIn(range)) this.#forget(offset);
     }
+  }
+
+  /** Settles a record without the knowledge of its worker. */
+  #remove(offset: number): void {
+    const record = this.#open.get(offset);
+    this.set(offset, undefined);
+    if (record?.worker !== undefined) this.onLeaseRemoved?.(offset, record.worker, record);
   }
 
   #forget(dead: number): void {
@@ -367,7 +376,7 @@ export class Queue {
     if (this.#first >= logStart) return;
     for (const [offset, { reason, copy }] of [...this.#open]) {
       if (offset >= logStart || reason !== undefined || copy !== undefined) continue;
-      this.set(offset, undefined);
+      this.#remove(offset);
       this.#trimmed += 1;
     }
     for (const offset of this.#notes.offsets()) {

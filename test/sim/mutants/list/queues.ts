@@ -1,6 +1,6 @@
 /** Mistakes in work queues and their dead letters: in the state machine, in its leader, in the relay and in the
  *  client. */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/queue-leader.ts';
@@ -61,5 +61,15 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     id: 'low-priority-starves',
     mistake: 'A queue earns no turns from the jobs of earlier queues.',
     edits: [{ file: PRIORITIES, from: 'lane.credit + 1 : 0', to: '0 : 0' }],
+  },
+];
+
+export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
+  {
+    // Only one seed in thousands trims a running job while the next one of its key waits.
+    id: 'removed-job-frees-its-key',
+    mistake: 'The next job of a key starts while one that was trimmed or dropped is still running.',
+    test: 'test/features/queues/keys.test.ts',
+    edits: [{ file: KEYED, from: 'chosen + removed < perKey', to: 'chosen + 0 * removed < perKey' }],
   },
 ];

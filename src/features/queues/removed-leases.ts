@@ -1,0 +1,67 @@
+/**
+ * The jobs that a trim or an operator has removed while they were leased. Their handlers run until a response tells the
+ * worker, so each job still counts toward the limit of its key. This is the leader's memory, and ends with its term.
+ */
+import { isSilent } from '../../broker/running-time.ts';
+import type { JobRange } from '../../protocol/index.ts';
+import type { TakeRequest } from './calls.ts';
+
+export interface RemovedLease {
+  readonly worker: string;
+  readonly offset: number;
+  readonly grant: number;
+  /** The running time at which the job was removed. */
+  readonly removedMs: number;
+  /** Called once, when the worker can no longer be running the job. */
+  release(): void;
+}
+
+/** The job may be in transit for one lease period, and the worker may renew its lease without listing it until then. */
+const LEASE_PERIODS_MAX = 2;
+
+export class RemovedLeases {
+  /** The leases by worker, and whether the worker has listed each one. */
+  readonly #byWorker = new Map<string, Map<RemovedLease, boolean>>();
+
+  /** @param latest The last request of the worker. */
+  add(lease: RemovedLease, latest: TakeRequest | undefined): void {
+    const leases = this.#byWorker.get(lease.worker) ?? new Map<RemovedLease, boolean>();
+    this.#byWorker.set(lease.worker, leases);
+    leases.set(lease, latest !== undefined && (isIn(lease, latest.held) || isIn(lease, latest.settle)));
+  }
+
+  /** Releases the jobs that a request settles or no longer lists. A job that was never listed may be in transit. */
+  onRequest({ worker, held, settle }: TakeRequest): void {
+    const leases = this.#byWorker.get(worker);
+    if (leases === undefined) return;
+    for (const [lease, wasListed] of leases) {
+      if (isIn(lease, held)) leases.set(lease, true);
+      else if (wasListed || isIn(lease, settle)) this.#release(lease);
+    }
+  }
+
+  /** Releases the jobs of a worker that has left, or has been silent for a lease period. */
+  forget(worker: string): void {
+    for (const lease of this.#byWorker.get(worker)?.keys() ?? []) this.#release(lease);
+  }
+
+  /** Releases the jobs that their workers have never received, or keep listing although they were told. */
+  expire(leaseMs: number, nowMs: number): void {
+    for (const leases of this.#byWorker.values()) {
+      for (const lease of leases.keys()) {
+        if (isSilent(lease.removedMs, LEASE_PERIODS_MAX * leaseMs, nowMs)) this.#release(lease);
+      }
+    }
+  }
+
+  #release(lease: RemovedLease): void {
+    const leases = this.#byWorker.get(lease.worker)!;
+    leases.delete(lease);
+    if (leases.size === 0) this.#byWorker.delete(lease.worker);
+    lease.release();
+  }
+}
+
+function isIn({ offset, grant }: RemovedLease, ranges: readonly JobRange[]): boolean {
+  return ranges.some((range) => range.grant === grant && range.first <= offset && offset <= range.last);
+}
