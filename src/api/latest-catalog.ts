@@ -2,7 +2,8 @@
  * Clients treat some errors as final that come from this node's replica of the catalog, such as TOPIC_NOT_FOUND. But
  * that replica may lag: the client may have created the topic or received a permission through another node. So before
  * it sends such an error, this node catches up with the catalog, and retries the request if anything has changed.
- * The same holds for a request that another node forwards here.
+ * The same holds for a request that another node forwards here. If this node cannot catch up, it does not claim that a
+ * topic, partition or queue is missing: that would end a worker or subscription for good.
  */
 import type { Context } from '../broker/feature.ts';
 import { withDeadline } from '../node/index.ts';
@@ -10,12 +11,11 @@ import { type ErrorCode, LogError } from '../protocol/index.ts';
 
 export type LatestCatalogParts = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
 
-/** Time limit of the confirmation. Without a majority, the refusal is sent after it. */
+/** Time limit of the confirmation. */
 const CONFIRM_MS = 1_000;
+const MISSING: ReadonlySet<ErrorCode> = new Set(['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'QUEUE_NOT_FOUND']);
 const FROM_CATALOG: ReadonlySet<ErrorCode> = new Set([
-  'TOPIC_NOT_FOUND',
-  'PARTITION_NOT_FOUND',
-  'QUEUE_NOT_FOUND',
+  ...MISSING,
   'QUEUE_EXISTS',
   'GROUP_NOT_FOUND',
   'NODE_NOT_FOUND',
@@ -33,28 +33,43 @@ export class LatestCatalog {
   /**
    * Runs a request, and retries it once if a stale catalog refused it.
    * @param mayBeOld Whether a stale catalog can cause the error.
+   * @throws LogError NO_LEADER if something seems to be missing, and the catalog's leader cannot confirm that.
    */
   async confirmed<T>(request: () => T | Promise<T>, mayBeOld: (error: unknown) => boolean = isFromCatalog): Promise<T> {
-    const { version } = this.#parts.host.catalog;
+    const { host, routes } = this.#parts;
+    const { version } = host.catalog;
     try {
       return await request();
     } catch (error) {
-      if (!mayBeOld(error) || !(await this.#hasNews(version))) throw error;
-      return await request();
+      if (!mayBeOld(error)) throw error;
+      const isCurrent = await this.#catchUp();
+      try {
+        if (host.catalog.version === version) throw error;
+        return await request();
+      } catch (refusal) {
+        if (isCurrent || !isMissing(refusal)) throw refusal;
+        throw routes.noLeader(`This node's catalog may be out of date, and says: ${refusal.message}`);
+      }
     }
   }
 
-  async #hasNews(version: number): Promise<boolean> {
-    const { env, host, routes, levels } = this.#parts;
+  /** @returns whether the catalog now has every change that was committed before the call. */
+  async #catchUp(): Promise<boolean> {
+    const { env, routes, levels } = this.#parts;
     const late = (): LogError => routes.noLeader('The catalog has no leader.');
     try {
       await withDeadline(env.timers, CONFIRM_MS, levels.catchUpWithCatalog(), late);
+      return true;
     } catch (error) {
       if (!LogError.is(error)) throw error;
       env.logger.debug({ err: error }, 'a refusal could not be confirmed by the leader of the catalog');
+      return false;
     }
-    return host.catalog.version !== version;
   }
+}
+
+function isMissing(error: unknown): error is LogError {
+  return LogError.is(error) && error.outcome === 'none' && MISSING.has(error.code);
 }
 
 /** Whether a stale catalog can cause the error. That includes INVALID about a topic property, such as streams. */

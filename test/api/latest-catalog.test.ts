@@ -100,8 +100,36 @@ test('what does not exist is refused at once, and soon without a majority', asyn
   await cluster.crash('n1');
   await cluster.crash('n2');
   sinceMs = cluster.time.nowMs;
-  expect(await refusal()).toMatchObject({ code: expect.stringMatching(/TOPIC_NOT_FOUND|NO_LEADER/) });
+  expect(await refusal()).toMatchObject({ code: 'NO_LEADER' });
   expect(cluster.time.nowMs - sinceMs).toBeLessThan(3_000);
+});
+
+test('a node that is cut off does not call a new topic, partition or queue missing', async () => {
+  const cluster = await started(THREE);
+  const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
+  await cluster.createTopic('orders');
+  // The first use of a feature needs every node.
+  await cluster.wait(n1.run('createQueue', { topic: 'orders', queue: 'first', deadLetters: false }));
+  await cluster.wait(n3.run('describeQueue', { topic: 'orders', queue: 'first' }));
+  for (const id of ['n1', 'n2']) cluster.disconnect('n3', id);
+  await cluster.time.advance(3_000);
+  await cluster.wait(n1.run('createQueue', { topic: 'orders', queue: 'mails', deadLetters: false }));
+  await cluster.wait(n1.run('setPartitions', { topic: 'orders', partitions: 2 }));
+  await cluster.wait(n1.run('createTopic', { name: 'chats' }));
+  const take = { worker: 'w', held: [], settle: [], recordsMax: 1, bytesMax: 1_000, waitMs: 0, isLeaving: false };
+  const requests: readonly (() => Promise<unknown>)[] = [
+    () => n3.take({ ...take, topic: { name: 'orders' }, partition: 0, queue: 'mails' }),
+    () => n3.take({ ...take, topic: { name: 'orders' }, partition: 1, queue: 'first' }),
+    () => n3.run('describeTopic', { topic: 'chats' }),
+    () => n3.subscribe({ topic: { name: 'chats' }, partition: 0, start: { kind: 'offset', offset: 0 }, level: 'any' }),
+    () => n3.tail({ name: 'chats' }, 0),
+  ];
+  for (const request of requests) {
+    expect(await cluster.wait(failure(request()))).toMatchObject({ code: 'NO_LEADER', retriable: true });
+  }
+  for (const id of ['n1', 'n2']) cluster.connect('n3', id);
+  await cluster.ready();
+  expect(await cluster.wait(requests[0]!())).toMatchObject({ taken: [] });
 });
 
 test("a partition's leader catches up with the catalog before it refuses a forwarded append", async () => {
