@@ -19,6 +19,8 @@ export interface Machines {
   removeMachine(id: string): void;
   /** Machines that may be removed. */
   removable(): readonly string[];
+  /** Prepares the removal of a machine before another one is added. Returns false if that is not safe now. */
+  beginShrinking(): boolean;
   /** Whether the machine can be lost now without notice. */
   canBeLost(id: string): boolean;
   /** The state of each member as each running node sees it. */
@@ -34,7 +36,17 @@ export function machinesOf(cluster: SimCluster, harm: Harm, view: View, mayLose:
     isChanging: false,
     addMachine: () => cluster.addMachine(),
     lose: (id) => cluster.lose(id),
-    removeMachine: (id) => cluster.removeMachine(id),
+    removeMachine: (id) => {
+      cluster.removeMachine(id);
+      harm.isShrinkingToTwo = false;
+    },
+    // A replica that finds its active segment damaged has no vote. If its only peer has trimmed those entries, it can
+    // neither be repaired nor rejoin.
+    beginShrinking: () => {
+      if (cluster.nodes.size > 3) return true;
+      harm.isShrinkingToTwo = !cluster.node(harm.unlucky).faults.mayHaveLatentDamage;
+      return harm.isShrinkingToTwo;
+    },
     // The unlucky machine stays for the whole run.
     removable: () => [...cluster.nodes.keys()].filter((id) => id !== harm.unlucky),
     // The unlucky machine may lack acknowledged data, so its replica does not count. No machine is lost while others
@@ -60,7 +72,7 @@ export async function changeMembers(it: SimClient, machines: Machines, mayRemove
     await it.sleep(100 + random.below(1_500));
     if (world.isHealed) return;
     machines.isChanging = true;
-    const isShort = mayRemoveFirst && random.chance(0.5);
+    const isShort = mayRemoveFirst && random.chance(0.5) && machines.beginShrinking();
     if (isShort) {
       const first = random.pick(machines.removable());
       await repeat(

@@ -86,7 +86,8 @@ export const DISK_FAULTS: readonly Fault[] = [
     name: 'active-damage',
     everyMs: 900,
     strike(world, random) {
-      const { disk } = world.cluster.node(world.harm.unlucky);
+      if (world.harm.isShrinkingToTwo) return false;
+      const { disk, faults } = world.cluster.node(world.harm.unlucky);
       const ends = new Map(spareSegments(world).map((path) => [path, framesOf(disk.peek(path)).at(-1) ?? 0]));
       const files = [...ends.keys()].filter((path) => ends.get(path)! > SEGMENT_HEADER_BYTES);
       if (files.length === 0) return false;
@@ -95,6 +96,7 @@ export const DISK_FAULTS: readonly Fault[] = [
         const at = SEGMENT_HEADER_BYTES + random.below(ends.get(path)! - SEGMENT_HEADER_BYTES);
         bytes[at]! ^= 1 << random.below(8);
       };
+      faults.mayHaveLatentDamage = true;
       return damage(world, random, flip, [path]);
     },
   },

@@ -9,6 +9,8 @@ import type { GroupView, View } from '../invariants/view.ts';
 export class Harm {
   /** The only machine whose disk may lose or damage acknowledged data. */
   readonly unlucky: string;
+  /** One of three nodes is being removed, which its groups may not show yet. */
+  isShrinkingToTwo = false;
   readonly #view: View;
   readonly #isMember: (node: string) => boolean;
 
