@@ -137,9 +137,11 @@ async function dropHandled({ admin }: Client, topic: string, { settings, partiti
   const handled: string[] = [];
   const list = async (): Promise<void> => {
     for await (const { job, partition, offset } of admin.listJobs(topic, settings.name, { state: 'dead' })) {
-      // A job from `firstOpen` on may have been redriven, and its letter may be all that is left of it.
-      const isHandled = known.get(partition)?.has(offset) === false && offset < partitions.get(partition)!.firstOpen;
-      if (isHandled) handled.push(job);
+      if (known.get(partition)?.has(offset) !== false) continue;
+      const { exact, firstOpen } = partitions.get(partition)!;
+      // The export lacks the dead jobs below `unscannedBelow`. A job from `firstOpen` on may have been redriven, and
+      // its letter may be all that is left of it.
+      if (offset >= (exact?.unscannedBelow ?? 0) && offset < firstOpen) handled.push(job);
     }
   };
   // Nodes of 0.2.0 keep no dead jobs.
