@@ -25,19 +25,19 @@ import { partialOf } from './writer.ts';
 /**
  * Finds the topics that may have such letters. If a queue has got another dead-letter topic since its export, that one
  * is noted in the backup, so that the restore searches it too.
- * @param trimmed The saved ranges of the topics that may have lost records.
+ * @param atRisk The saved ranges of the topics that may have lost records, or whose state was exported again.
  * @returns the topics to save again or to add. They are all in `catalog`.
  */
 export async function prepareNewDeadLetters(
   saving: Saving & { readonly files: Files; readonly path: string },
-  trimmed: ReadonlyMap<string, readonly SavedPartition[]>,
+  atRisk: ReadonlyMap<string, readonly SavedPartition[]>,
   catalog: ReadonlyMap<string, TopicInfo>,
 ): Promise<readonly string[]> {
   const { files, path, writer } = saving;
   const { plan, check, bytes } = writer;
   const planned = new Set(plan.topics.map(({ name }) => name));
   const isNew = (name: string): boolean => plan.hasAllTopics === true && catalog.has(name) && !planned.has(name);
-  if (trimmed.size === 0 && ![...catalog.keys()].some(isNew)) return [];
+  if (atRisk.size === 0 && ![...catalog.keys()].some(isNew)) return [];
   // The queues come from the file, because the source may have deleted them since.
   const backup = { plan, check, bytes, end: { topics: [] } };
   const isRestartedSpan = (item: StateItem): boolean => isSpan(item) && check.stateStartOf(item.topic) !== undefined;
@@ -45,7 +45,7 @@ export async function prepareNewDeadLetters(
   const needed = new Set<string>();
   const added: StateItem[] = [];
   await concurrently(saved, async ([topic, items]) => {
-    const overtaken = await overtakenQueues(saving, topic, items, trimmed.get(topic) ?? []);
+    const overtaken = await overtakenQueues(saving, topic, items, atRisk.get(topic) ?? []);
     for (const [queue, known] of letterTopicsIn(items)) {
       const present = overtaken.get(queue);
       const wanted = present === undefined ? [...known.keys()].filter(isNew) : [...known.keys(), ...present];
@@ -61,7 +61,7 @@ export async function prepareNewDeadLetters(
   return [...needed];
 }
 
-/** The queues whose jobs may lack their records, each with the dead-letter topics that it uses now. */
+/** The queues whose jobs may lack their records or letters, each with the dead-letter topics that it uses now. */
 async function overtakenQueues(
   { client, lookups, writer, report }: Saving,
   topic: string,
@@ -73,7 +73,7 @@ async function overtakenQueues(
   const overtaken = new Map<string, string[]>();
   for (const { name: queue, firstOffsets } of summaryOfItems(items, saved.length).queues) {
     for (const [partition, { earliest }] of saved.entries()) {
-      if (earliest <= (lacking.includes(queue) ? 0 : firstOffsets[partition]!)) continue;
+      if (earliest <= firstOffsets[partition]! && !lacking.includes(queue)) continue;
       const names = overtaken.get(queue) ?? [];
       overtaken.set(queue, names);
       try {

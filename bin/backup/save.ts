@@ -146,19 +146,20 @@ async function saveTopics(
   let pending = new Set(writer.plan.topics.map(({ name }) => name));
   for (let round = 0; pending.size > 0; round++) {
     const { clusterId, topics } = writer.plan;
-    const trimmed = new Map<string, readonly SavedPartition[]>();
+    const atRisk = new Map<string, readonly SavedPartition[]>();
     for (const [at, { name }] of topics.entries()) {
       if (!pending.has(name)) continue;
       const [before, now] = [saved[at], await saveTopic(saving, at, missing)];
-      if (now?.some(({ earliest }, partition) => earliest > (before?.[partition]?.earliest ?? 0)))
-        trimmed.set(name, now);
+      const isTrimmed = now?.some(({ earliest }, partition) => earliest > (before?.[partition]?.earliest ?? 0));
+      const isRestarted = round === 0 && writer.check.stateStartOf(name) !== undefined;
+      if (now !== undefined && (isTrimmed === true || isRestarted)) atRisk.set(name, now);
       saved[at] = now;
     }
     if (missing.length > 0) break;
     const catalog = new Map((await lookups.run('listTopics', {})).topics.map((topic) => [topic.name, topic]));
     // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
     const hasLetters = !withoutMajority && round < topics.length;
-    const withLetters = new Set(hasLetters ? await prepareNewDeadLetters(saving, trimmed, catalog) : []);
+    const withLetters = new Set(hasLetters ? await prepareNewDeadLetters(saving, atRisk, catalog) : []);
     pending = new Set(withLetters);
     for (const [at, topic] of topics.entries()) {
       const now = catalog.get(topic.name);

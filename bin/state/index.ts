@@ -208,7 +208,8 @@ export function letterTopicsIn(items: readonly StateItem[]): ReadonlyMap<string,
 }
 
 /**
- * The queues among the items of one topic that may have a trimmed job whose dead letter is not copied.
+ * The queues among the items of one topic that would lose a job because its dead letter may not be copied. An import
+ * writes a missing letter again only if it has the record, and the export has told it where that letter was.
  * @param earliest The first copied offset of each partition.
  */
 export function queuesLackingLetters(
@@ -218,8 +219,9 @@ export function queuesLackingLetters(
 ): readonly string[] {
   const lacksLetters = ({ partitions }: ExportedQueue): boolean =>
     earliest.some((first, at) => {
-      const { exact, jobs = [] } = partitions.get(at) ?? {};
-      if (exact === undefined || exact.unscannedBelow !== undefined) return first > 0;
+      const { exact, dead, firstOpen = 0, jobs = [] } = partitions.get(at) ?? {};
+      if (exact === undefined) return first > 0 || (firstOpen > 0 && dead?.length !== 0);
+      if (exact.unscannedBelow !== undefined) return first > 0 || exact.unscannedBelow > 0;
       return jobs.some(({ offset, letter }) => offset < first && letter !== undefined && !isCopied(letter));
     });
   return queuesIn(items)

@@ -5,8 +5,11 @@ import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
-import { createBroker } from '../../src/index.ts';
+import { type Broker, createBroker } from '../../src/index.ts';
+import type { TestBroker } from '../../src/testing/index.ts';
+import { withoutJobs, withoutLeaders } from '../bin/backup/support/outages.ts';
 import { DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from '../bin/backup/support/scene.ts';
+import { copy, Region } from '../bin/mirror/support.ts';
 import { hasReleased, Released, VERSIONS, type Version } from '../support/released.ts';
 
 async function startNode(version: Version): Promise<{ readonly client: Client; readonly address: string }> {
@@ -126,8 +129,8 @@ test.runIf(hasReleased)('a node of 0.3.0 gets a delayed batch whose keys belong 
   expect(rows[0]!.records + rows[1]!.records).toBe(records.length);
 });
 
-test.runIf(hasReleased)('the dead letters of an upgraded queue of 0.2.0 can be redriven after a restore', async () => {
-  await using scene = await Scene.start();
+/** Starts today's node on the data of 0.2.0. Its queue has the jobs `dead` and `done`, and does not count dead jobs. */
+async function startUpgraded(scene: Scene): Promise<Broker> {
   const config = { dataDir: scene.pathOf('data'), listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
   const released = await (await (await Released.build('0.2.0')).module('logdrive')).createBroker(config);
   try {
@@ -139,18 +142,60 @@ test.runIf(hasReleased)('the dead letters of an upgraded queue of 0.2.0 can be r
     await released.stop();
   }
   const upgraded = await createBroker(config);
-  try {
-    await upgraded.ready();
+  await upgraded.ready();
+  const orders = upgraded.client().topic('orders', utf8);
+  await orders.appendBatch([{ value: 'dead' }, { value: 'done' }]);
+  return upgraded;
+}
+
+async function settleJobs(client: Client): Promise<void> {
+  await work(client, 2, (job) => (job.value === 'dead' ? job.reject('down') : undefined));
+}
+
+async function expectRedrive(client: Client): Promise<void> {
+  await client.admin.redriveQueue('orders', 'mails');
+  expect(await jobsIn(client)).toMatchObject([{ offset: 0 }]);
+  expect(await work(client, 1)).toEqual(['dead']);
+}
+
+test.runIf(hasReleased).each(['today', '0.3.0'] as const)(
+  'the dead letters of an upgraded queue of 0.2.0 can be redriven after a restore into a node of %s',
+  async (version) => {
+    await using scene = await Scene.start();
+    await using upgraded = await startUpgraded(scene);
     const client = upgraded.client();
-    await client.topic('orders', utf8).appendBatch([{ value: 'dead' }, { value: 'done' }]);
-    await work(client, 2, (job) => (job.value === 'dead' ? job.reject('down') : undefined));
+    await settleJobs(client);
     await scene.save('backup', { client });
     expect((await client.admin.cluster()).featureLevel).toBeLessThan(7);
-  } finally {
-    await upgraded.stop();
-  }
+    const target = version === 'today' ? scene.target : (await startNode(version)).client;
+    await scene.restore('backup', { client: target });
+    await expectRedrive(target);
+  },
+);
+
+test.runIf(hasReleased)(
+  'the dead letters of an upgraded queue of 0.2.0 can be redriven after a promotion',
+  async () => {
+    await using scene = await Scene.start();
+    // A region needs only the URL of its broker, and stops it.
+    await using eu = new Region((await startUpgraded(scene)) as unknown as TestBroker);
+    await using us = await Region.start();
+    await settleJobs(eu.client);
+    await copy(eu, us, ['orders', 'orders.dead']);
+    expect((await eu.admin.cluster()).featureLevel).toBeLessThan(7);
+    await us.promote();
+    await expectRedrive(us.client);
+  },
+);
+
+test.runIf(hasReleased)('--resume needs the new dead letters of an upgraded queue of 0.2.0', async () => {
+  await using scene = await Scene.start();
+  await using upgraded = await startUpgraded(scene);
+  await expect(scene.save('backup', { client: withoutJobs(upgraded.client()) })).rejects.toThrow('not complete');
+  await settleJobs(upgraded.client());
+  const client = withoutLeaders(upgraded.client(), 'orders.dead');
+  await expect(scene.save('backup', { client, resume: true })).rejects.toThrow('first orders.dead/0');
+  await scene.save('backup', { client: upgraded.client(), resume: true });
   await scene.restore();
-  await scene.target.admin.redriveQueue('orders', 'mails');
-  expect(await jobsIn(scene.target)).toMatchObject([{ offset: 0 }]);
-  expect(await work(scene.target, 1)).toEqual(['dead']);
+  await expectRedrive(scene.target);
 });

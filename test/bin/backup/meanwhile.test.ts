@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
+import { withoutJobs, withoutLeaders } from './support/outages.ts';
 import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from './support/scene.ts';
 
 /** A client that runs `change` just before its first read of the records of a topic. */
@@ -20,9 +21,7 @@ function beforeRead(client: Client, change: () => Promise<unknown>, name = 'orde
 
 /** Leaves a partial file that lacks the jobs of `orders`. */
 async function interrupt(scene: Scene, topics: readonly string[] = []): Promise<void> {
-  const client = intercepted(scene.eu.client(), (_, [operation], call) =>
-    operation === 'exportJobs' ? Promise.reject(new LogError('NO_LEADER')) : call(),
-  );
+  const client = withoutJobs(scene.eu.client());
   await expect(scene.save('backup', { client, topics })).rejects.toThrow('The backup is not complete');
 }
 
@@ -321,13 +320,6 @@ test('trimmed jobs that died before the dead-letter topic was changed are kept, 
   expect(await redriven(target, 2)).toEqual(['a', 'b']);
 });
 
-/** A client for which no partition of a topic has a leader. */
-function withoutLeaders(client: Client, name: string): Client {
-  return intercepted(client, (method, [topic], call) =>
-    ['tail', 'readBatches'].includes(method) && topic === name ? Promise.reject(new LogError('NO_LEADER')) : call(),
-  );
-}
-
 test.each(['listTopics', 'listLater'])(
   'a --resume whose %s fails keeps the state of the first attempt',
   async (name) => {
@@ -522,4 +514,20 @@ test('a delayed record stays in a backup that is finished without the partition 
   expect(await valuesIn(target)).toEqual(['a']);
   expect(await listOf(target.admin.listLater('orders'))).toMatchObject([{ id: delivered.id }, { id: waiting.id }]);
   expect(scene.lines).toContain('orders: 2 delayed records');
+});
+
+test.each([true, false])('--resume needs new dead letters for the summary of a queue if one died: %s', async (dies) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await interrupt(scene);
+  await work(source, 1, (job) => (dies ? job.reject('down') : undefined));
+  const summarizing = (): Client => withoutJobs(scene.eu.client(), 'FORBIDDEN');
+  const resumed = scene.save('backup', { client: withoutLeaders(summarizing(), 'orders.dead'), resume: true });
+  if (dies) {
+    await expect(resumed).rejects.toThrow('first orders.dead/0');
+    await scene.save('backup', { client: summarizing(), resume: true });
+  } else await resumed;
+  await scene.restore();
+  expect(await listOf(target.admin.listJobs('orders', 'mails', { state: 'dead' }))).toHaveLength(dies ? 1 : 0);
 });
