@@ -123,11 +123,15 @@ class Taking {
   readonly #worker: Pick<TakeFields, 'worker' | 'workerName'>;
   readonly #partitions: readonly number[];
   readonly #max: number;
-  /** All jobs that the worker has in flight. */
+  /**
+   * All jobs that the worker has in flight. A lost job stays listed, because the worker runs it until it gets the
+   * response, and the leader frees the key of a removed job that is no longer listed.
+   */
   readonly #held: Map<string, JobRef>;
   #unsettled: Settlement[];
   readonly #taken = new Map<string, TakenJob>();
-  readonly #notHeld: JobRef[] = [];
+  /** The lost jobs, each once, although every call to their partition reports them. */
+  readonly #notHeld = new Map<string, JobRef>();
   readonly #batches: { readonly source: JobSource; readonly batch: Uint8Array }[] = [];
   #bytesLeft = READ_BYTES_MAX;
   /** The lease duration; undefined until a partition has answered. */
@@ -228,7 +232,7 @@ class Taking {
         });
       }
     }
-    const answer = JSON.stringify({ jobs, notHeld: this.#notHeld, holdMs: this.#holdMs, topicId });
+    const answer = JSON.stringify({ jobs, notHeld: [...this.#notHeld.values()], holdMs: this.#holdMs, topicId });
     for (const partition of new Set(this.#unsettled.map((job) => job.partition))) await this.#tryToAsk(partition, 0);
     return answer;
   }
@@ -267,10 +271,7 @@ class Taking {
       bytesMax: Math.max(1, this.#bytesLeft),
     });
     this.#holdMs = holdMs;
-    for (const job of jobsIn(partition, notHeld)) {
-      this.#held.delete(keyOf(job));
-      this.#notHeld.push(job);
-    }
+    for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(`${keyOf(job)}-${job.grant}`, job);
     for (const { deliveries, ...range } of taken) {
       for (const job of jobsIn(partition, [range])) {
         this.#held.set(keyOf(job), job);

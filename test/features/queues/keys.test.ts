@@ -1,8 +1,11 @@
 /** Work queues that dispatch records by key. */
 import { afterEach, expect, test } from 'vitest';
+import { ReadScheduler } from '../../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch, MARKER_HEADER } from '../../../src/protocol/index.ts';
+import { takeJobs } from '../../../src/server/http/take.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { simEnv } from '../../broker/support/sim-env.ts';
 import { A, acked, B, leaderOf, type Taken, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
@@ -317,4 +320,26 @@ test('a removed job that its worker never received frees its key after two lease
   const [cluster] = await withRemovedJob('dropped', { order: 'key', holdMs: 2_000 });
   const poll = async (): Promise<readonly string[]> => (await cluster.wait(take(cluster, A, { waitMs: 1_200 }))).values;
   expect([await poll(), await poll(), await poll(), await poll()]).toEqual([[], [], [], ['a2']]);
+});
+
+test('a removed job blocks its key while the response that tells its HTTP worker is pending', async () => {
+  const cluster = await withQueue(0, { order: 'key', holdMs: 60_000 });
+  const env = simEnv(cluster.time, 1, []);
+  const dependencies = { broker: cluster.broker('n1'), env, turns: new ReadScheduler(env), onRead: () => undefined };
+  const overHttp = async (fields: object): Promise<unknown> => {
+    const body = Buffer.from(JSON.stringify({ worker: A, ...fields }));
+    const names = { topic: 'mails', queue: 'send' };
+    return JSON.parse(await takeJobs(dependencies, names, body, new AbortController().signal));
+  };
+  await appendKeyed(cluster, ['a1']);
+  const { taken } = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+  const held = [{ partition: 0, offset: 0, grant: taken[0]!.grant }];
+  await cluster.wait(REMOVALS.dropped(cluster));
+  const other = take(cluster, B, { waitMs: 2_000 });
+  const response = overHttp({ held, waitMs: 5_000 });
+  await cluster.time.advance(500);
+  await appendKeyed(cluster, ['a2']);
+  expect((await cluster.wait(other)).values).toEqual([]);
+  expect(await cluster.wait(response)).toMatchObject({ jobs: [], notHeld: held });
+  expect(await cluster.wait(overHttp({}))).toMatchObject({ jobs: [{ value: 'a2' }] });
 });
