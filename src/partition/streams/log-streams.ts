@@ -96,7 +96,7 @@ export class LogStreams {
 
   /** Whether appends must wait for the complete index, because `followed` may lack a marker that closed a stream. */
   get mayLackMarkers(): boolean {
-    return this.#hasSkipped && !this.#isWhole && !this.#isTooLarge;
+    return this.#hasSkipped && !this.#isWhole;
   }
 
   get size(): StreamIndexSize | undefined {
@@ -129,12 +129,22 @@ export class LogStreams {
       return;
     }
     // Few records were appended since the streams began. The older ones are read once this replica is running.
+    this.#index = await this.#indexBetween(from, Number.POSITIVE_INFINITY, secret, onGap);
+  }
+
+  /** Indexes the records from the beginning of the streams up to `to`, in memory. For `onGap`, see #filesParts(). */
+  async #indexBetween(
+    from: Offset,
+    to: Offset,
+    secret: HashSecret,
+    onGap?: (index: LogIndex) => void,
+  ): Promise<StreamIndex> {
     const index = this.#emptyIndex(from, secret);
-    await parts.read(from, Number.POSITIVE_INFINITY, (batch) => {
-      index.append(batch, from);
+    await this.#filesParts(from, onGap).read(from, to, (batch) => {
+      index.append(batch, from, to);
       return undefined;
     });
-    this.#index = index;
+    return index;
   }
 
   /** @param onGap Called for a damaged entry that is not repaired yet. Without it, such an entry fails the read. */
@@ -255,6 +265,7 @@ export class LogStreams {
     // The entry that begins the streams may still be truncated.
     if (from === undefined) return;
     if (this.#gap !== undefined && awaitsRepair(this.#parts, this.#gap)) this.#rest(REPAIR_POLL_MS);
+    else if (this.#hasSkipped && !this.#hasOlderRecords) this.#run(() => this.#fillGapAndComplete(index, from));
     else this.#run(() => this.#complete(index, from));
   }
 
@@ -298,6 +309,23 @@ export class LogStreams {
     // A file must have all records of its range.
     if (!index.isStoreDue || this.#gap !== undefined || this.#pause !== undefined) return undefined;
     return index.store().catch((error: unknown) => this.#failed(error));
+  }
+
+  /**
+   * Replaces an index of the newer records that skipped an entry, and then completes it. Completing alone is not
+   * enough: it may reach the memory limit, and appends are then checked against the index of the newer records.
+   */
+  async #fillGapAndComplete(skipping: StreamIndex, from: Offset): Promise<void> {
+    const { state } = this.#parts;
+    const to = state.highWatermark;
+    this.#gap = undefined;
+    const index = await this.#indexBetween(from, to, skipping.secret);
+    this.#expectWanted(skipping);
+    index.copy(skipping, to);
+    index.committed(state.highWatermark);
+    this.#index = index;
+    this.#hasSkipped = false;
+    await this.#complete(index, from);
   }
 
   /**
