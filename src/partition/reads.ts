@@ -19,6 +19,7 @@ import {
   decodeRecords,
   GONE_HEADER,
   type KeyedRecord,
+  LogError,
   readBatchHeader,
   statedBy,
   thinBatch,
@@ -41,6 +42,9 @@ export interface Unreadable {
   readonly file: string | undefined;
   readonly position: number | undefined;
 }
+
+/** The reason why something that may be stored was not read. */
+type Failure = Unreadable | { readonly kind: 'closed' };
 
 export type ReadOutcome =
   | {
@@ -134,6 +138,8 @@ export interface ListedPart {
   readonly end?: Offset | undefined;
   /** Includes streams that were deleted and are kept for their forks. */
   readonly isAll?: boolean | undefined;
+  /** Omits streams whose last record cannot be read, instead of failing. */
+  readonly skipsUnreadable?: boolean | undefined;
 }
 
 /** What a reader of one stream gets. */
@@ -272,15 +278,12 @@ export class Reads {
     if (offset > tail) return { kind: 'out-of-range' };
     // After a restart the log may begin after the log start, until the trim is applied again.
     if (offset < Math.max(this.earliestOf(name), log.firstOffset)) return { kind: 'trimmed' };
-    const found = await this.#fromDisk(async () => ({
-      kind: 'entries' as const,
-      entries: await this.#entriesFor(streams, name, offset - 1, view),
-    }));
-    if (found.kind !== 'entries') return found;
-    const offsets = found.entries.map((entry) => entry.offset).filter((at) => at < tail);
-    const isAll = found.entries.length < ENTRIES_PER_READ || offsets.length < found.entries.length;
+    const entries = await this.#fromDisk(() => this.#entriesFor(streams, name, offset - 1, view));
+    if (isFailure(entries)) return entries;
+    const offsets = entries.map((entry) => entry.offset).filter((at) => at < tail);
+    const isAll = entries.length < ENTRIES_PER_READ || offsets.length < entries.length;
     // A deleted stream yields only its final markers, even if their batch contains more of its records.
-    const only = found.entries.some(({ mark }) => mark === MARKS.none) ? undefined : new Set(offsets);
+    const only = entries.some(({ mark }) => mark === MARKS.none) ? undefined : new Set(offsets);
     const batches: Uint8Array[] = [];
     const appendTimes: number[] = [];
     let [nextOffset, bytes] = [offset, 0];
@@ -328,27 +331,30 @@ export class Reads {
     name: Uint8Array,
     after: Offset,
     { isContinued, isSource }: StreamView,
-  ): Promise<readonly IndexEntry[]> {
+  ): Promise<readonly IndexEntry[] | Failure> {
     const { tail } = this;
     const deletion = isContinued === true ? await streams.deletionAfter(name, after, tail) : undefined;
     if (deletion !== undefined) return [{ offset: deletion, mark: MARKS.delete }];
     const row = streams.row(name, this.earliest, tail);
-    if (isSource !== true && row !== undefined && (await this.isGone(name, row))) {
+    const last = isSource !== true && row?.isClosed === true ? await this.#recordAt(row.last) : undefined;
+    if (isFailure(last)) return last;
+    if (isSameKey(last?.record.key, name) && marksGone(last)) {
       const markers = await streams.markers(name, { after, before: tail, max: ENTRIES_PER_READ }, tail);
       return markers.filter(({ mark }) => mark === MARKS.close);
     }
     return await streams.entries(name, after, ENTRIES_PER_READ, tail);
   }
 
-  /** Whether a stream was deleted, and is kept only for its forks. */
+  /** Whether a stream was deleted, and is kept only for its forks. @throws LogError See streamRecord(). */
   async isGone(name: Uint8Array, { isClosed, last }: StreamRow): Promise<boolean> {
-    const record = isClosed ? (await this.streamRecord(name, last))?.record : undefined;
-    return record !== undefined && statedBy(record)[GONE_HEADER] !== undefined;
+    return isClosed && marksGone(await this.streamRecord(name, last));
   }
 
   /** The first record of a stream that is still stored. */
   async firstStored(name: Uint8Array, { last }: StreamRow): Promise<StreamRecord | undefined> {
-    const [entry] = await this.#parts.streams!.entries(name, this.earliest - 1, 1, last + 1);
+    const entries = await this.#fromDisk(() => this.#parts.streams!.entries(name, this.earliest - 1, 1, last + 1));
+    if (isFailure(entries)) throw notReadable(entries);
+    const [entry] = entries;
     return entry && (await this.streamRecord(name, entry.offset));
   }
 
@@ -373,11 +379,14 @@ export class Reads {
     });
   }
 
-  /** Lists the streams by their last record below `before`, newest first. Returns undefined if there is no index. */
+  /**
+   * Lists the streams by their last record below `before`, newest first. Returns undefined if there is no index.
+   * @throws LogError See streamRecord().
+   */
   async newestStreams(
     before: Offset,
     max: number,
-    { end = this.tail, isAll = false }: ListedPart = {},
+    { end = this.tail, isAll = false, skipsUnreadable = false }: ListedPart = {},
   ): Promise<StreamsPage | undefined> {
     const { streams } = this.#parts;
     if (streams === undefined) return undefined;
@@ -386,24 +395,29 @@ export class Reads {
     for (const [at, offset] of offsets.entries()) {
       if (at % LISTED_PER_CHUNK === LISTED_PER_CHUNK - 1) await streams.yieldToEventLoop();
       const found = await this.#recordAt(offset);
+      if (isFailure(found)) {
+        if (skipsUnreadable) continue;
+        throw notReadable(found);
+      }
       const key = found?.record.key;
       if (found === undefined || key === undefined) continue;
       const row = streams.row(key, this.earliest, this.tail);
       if (row === undefined || row.isDeleted) continue;
       // More may have been appended meanwhile.
       const { version, isClosed } = row.last === offset ? row : { version: offset, isClosed: false };
-      if (!isAll && isClosed && statedBy(found.record)[GONE_HEADER] !== undefined) continue;
+      if (!isAll && isClosed && marksGone(found)) continue;
       const stream = TEXT.decode(key);
       listed.push({ stream, version, last: offset, isClosed, writtenAtMs: found.appendTimeMs });
     }
     return { listed, ...(offsets.length === max && { next: offsets.at(-1) }) };
   }
 
-  /** Names and versions of at most `max` streams that have no record from `before` on. */
+  /** Names and versions of at most `max` streams that have no record from `before` on, except unreadable ones. */
   async idleStreams(before: Offset, max: number): Promise<readonly (readonly [name: Uint8Array, version: Offset])[]> {
     const idle: [Uint8Array, Offset][] = [];
     for (const offset of (await this.#parts.streams?.idle(this.earliest, Math.min(before, this.tail), max)) ?? []) {
-      const key = (await this.#recordAt(offset))?.record.key;
+      const found = await this.#recordAt(offset);
+      const key = isFailure(found) ? undefined : found?.record.key;
       if (key === undefined) continue;
       const row = this.streamRow(key);
       idle.push([key, row?.last === offset ? row.version : offset]);
@@ -470,15 +484,20 @@ export class Reads {
     }
   }
 
-  /** The record of a stream at an offset below the tail. Undefined: it is not stored, or cannot be read. */
+  /**
+   * Returns the record of a stream at an offset below the tail, or undefined if it is not stored.
+   * @throws LogError NOT_YET if it cannot be read.
+   */
   async streamRecord(name: Uint8Array, offset: Offset): Promise<StreamRecord | undefined> {
     const found = await this.#recordAt(offset);
+    if (isFailure(found)) throw notReadable(found);
     return found !== undefined && isSameKey(found.record.key, name) ? found : undefined;
   }
 
-  /** The record of any stream at an offset below the tail. Undefined: it is not stored, or cannot be read. */
-  async #recordAt(offset: Offset): Promise<StreamRecord | undefined> {
+  /** Returns the record of any stream at an offset below the tail, or undefined if it is not stored. */
+  async #recordAt(offset: Offset): Promise<StreamRecord | Failure | undefined> {
     const outcome = offset < this.earliest ? undefined : await this.#readEntries([offset], true);
+    if (isFailure(outcome)) return outcome;
     if (outcome?.kind !== 'batches' || outcome.batches.length === 0) return undefined;
     const [record] = decodeRecords(recordsAt(outcome.batches[0]!, [offset], true), offset, 1);
     return record?.offset === offset ? { record, appendTimeMs: outcome.appendTimes[0]! } : undefined;
@@ -571,7 +590,7 @@ export class Reads {
   }
 
   /** Repairs damaged entries and reads again. If that fails, the damage is the outcome. */
-  async #fromDisk<T>(read: () => Promise<T>): Promise<T | Unreadable | typeof CLOSED> {
+  async #fromDisk<T>(read: () => Promise<T>): Promise<T | Failure> {
     let repaired: LogIndex | undefined;
     for (;;) {
       if (this.#isClosed) return CLOSED;
@@ -594,6 +613,20 @@ export class Reads {
       }
     }
   }
+}
+
+function isFailure(result: object | undefined): result is Failure {
+  if (result === undefined || !('kind' in result)) return false;
+  return result.kind === 'damaged' || result.kind === 'busy' || result.kind === 'closed';
+}
+
+function notReadable({ kind }: Failure): LogError {
+  return new LogError('NOT_YET', `A record of a stream cannot be read at the moment: ${kind}.`);
+}
+
+/** Whether the last record of a closed stream says that the stream is kept only for its forks. */
+function marksGone(last: StreamRecord | undefined): boolean {
+  return last !== undefined && statedBy(last.record)[GONE_HEADER] !== undefined;
 }
 
 function outcomeOf({ batch, appendTimeMs, nextOffset }: ReadBatch): ReadOutcome {

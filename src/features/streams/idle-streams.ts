@@ -178,7 +178,7 @@ export class IdleStreams {
     let before = found.kind === 'offset' ? found.offset : undefined;
     let kept = 0;
     while (before !== undefined && partition.isReadyLeader) {
-      const page = await partition.reads.newestStreams(before, CONCURRENCY);
+      const page = await partition.reads.newestStreams(before, CONCURRENCY, { skipsUnreadable: true });
       const each = (page?.listed ?? []).map(async ({ stream, version }) => {
         if (await holder.isNeeded(topic, stream)) kept += 1;
         else await this.#streams.deleteIdle(topic, stream, version);
@@ -215,7 +215,7 @@ interface ExpiredPage {
 /** Finds the expired streams in one page of a partition that this node leads. */
 async function findExpired(partition: Partition, before: number, nowMs: number): Promise<ExpiredPage> {
   const { reads } = partition;
-  const page = await reads.newestStreams(before, STREAMS_PER_PAGE_MAX, { isAll: true });
+  const page = await reads.newestStreams(before, STREAMS_PER_PAGE_MAX, { isAll: true, skipsUnreadable: true });
   if (page === undefined) throw notIndexed();
   const expired: { stream: string; version: number }[] = [];
   let endMs = Number.POSITIVE_INFINITY;

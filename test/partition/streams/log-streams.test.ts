@@ -7,6 +7,7 @@ import { StreamIndex } from '../../../src/partition/streams/stream-index.ts';
 import {
   crc32cPortable,
   encodeRecordBatch,
+  type LogError,
   MARKER_HEADER,
   partitionOfKey,
   patchBatch,
@@ -333,6 +334,61 @@ test('a new leader accepts no record for a stream whose close was repaired, and 
   await replica.close();
 });
 
+describe('a record of a stream that cannot be read', () => {
+  const name = Buffer.from('a');
+
+  /** The stream `a` has two markers, each in an entry of its own, of which one is damaged after it was indexed. */
+  async function damaged(marker: string) {
+    const disk = new ModelDisk();
+    const replica = await Replica.open({ disk, fetchEntry: async () => undefined, streamsFrom: 0, cacheBytesMax: 0 });
+    const entries = [entryOf(undefined, [['a', CREATE]])];
+    for (const row of [
+      ['a', 'a1'],
+      ['a', CLOSE],
+      ['b', 'b1'],
+    ] as const)
+      entries.push(entryOf(entries.at(-1), [row]));
+    replica.feed(entries, { commit: 4 });
+    await replica.settle(10);
+    const at = Buffer.from(disk.peek(SEGMENT)).indexOf(marker);
+    disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+    const { reads } = replica.partition;
+    const codeOf = (result: Promise<unknown>) => replica.wait(result.catch((error: LogError) => error.code));
+    return { replica, reads, row: reads.streamRow(name)!, codeOf };
+  }
+
+  test('fails a list, unless the caller does without that stream', async () => {
+    const { replica, reads, codeOf } = await damaged('close');
+    expect(await codeOf(reads.newestStreams(4, 10))).toBe('NOT_YET');
+    const page = await replica.wait(reads.newestStreams(4, 10, { skipsUnreadable: true }));
+    expect(page?.listed).toMatchObject([{ stream: 'b' }]);
+    expect(await replica.wait(reads.idleStreams(4, 10))).toMatchObject([[expect.anything(), 3]]);
+    await replica.close();
+  });
+
+  test('is not left out of the markers, or of a search from the end', async () => {
+    const { replica, reads, row, codeOf } = await damaged('create');
+    expect(await codeOf(reads.streamMarkers(name, row, 4, 10))).toBe('NOT_YET');
+    const backwards = reads.streamBackwards(name, row, 0);
+    for (const offset of [2, 1]) expect((await replica.wait(backwards.next())).value?.record.offset).toBe(offset);
+    expect(await codeOf(backwards.next())).toBe('NOT_YET');
+    await replica.close();
+  });
+
+  test('hides the other records if it may be the marker of a deletion', async () => {
+    const { replica, reads, row, codeOf } = await damaged('close');
+    expect(await replica.wait(reads.readStream(name, 0, 1))).toMatchObject({ kind: 'damaged' });
+    expect(await codeOf(reads.isGone(name, row))).toBe('NOT_YET');
+    await replica.close();
+  });
+
+  test('fails a list when the partition is closed', async () => {
+    const { replica, reads, codeOf } = await damaged('a1');
+    await replica.close();
+    expect(await codeOf(reads.newestStreams(4, 10))).toBe('NOT_YET');
+  });
+});
+
 test('a restart keeps the index files, also after a kill', async () => {
   const disk = new ModelDisk();
   const replica = await Replica.open({ disk, streamSpan: 2, streamsFrom: 0 });
@@ -422,6 +478,42 @@ describe('the log of a topic that is switched', () => {
     replica.feed([...entries, trim!, entryOf(trim, [['a', CREATE]])], { commit: 4 });
     await replica.settle(50);
     expect(replica.partition.reads.streamRow(Buffer.from('a'))).toMatchObject({ first: 3, isClosed: false });
+    await replica.close();
+  });
+
+  test('refuses records for a stream whose close was repaired, also without memory for all streams', async () => {
+    const disk = new ModelDisk();
+    let supply: Supply | undefined;
+    const replica = await Replica.open({ disk, fetchEntry: async () => supply, cacheBytesMax: 0 });
+    const entries = switched();
+    replica.feed([...entries, entryOf(entries.at(-1), [['c', 'c1']])], { commit: 4 });
+    await replica.settle(50);
+    await replica.wait(replica.partition.snapshots.take());
+    await replica.close();
+    const at = Buffer.from(disk.peek(SEGMENT)).lastIndexOf(MARKER_HEADER);
+    disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+    await replica.wait(replica.open());
+    supply = { entry: entries.at(-1)!, isCommitted: true };
+    await replica.wait(replica.partition.damage.repairAll());
+    // The limit is applied in the middle of the rebuild.
+    const { append: original } = StreamIndex.prototype;
+    const spy = vi.spyOn(StreamIndex.prototype, 'append').mockImplementation(function (this: StreamIndex, ...given) {
+      replica.partition.limitStreams(true);
+      original.apply(this, given);
+    });
+    await replica.settle(1_000);
+    spy.mockRestore();
+    expect(replica.troubles).toContain('the topic has too many streams');
+    await replica.lead();
+    const outcomes = [append(replica, [['a', 'a2']]), append(replica, [['c', 'c2']])];
+    await replica.settle(5);
+    replica.ack('n2');
+    await replica.settle(5);
+    for (const { message } of replica.take('heartbeat')) {
+      const { term, round } = message.message;
+      replica.deliver({ kind: 'heartbeat-reply', from: 'n2', term, round });
+    }
+    expect(await replica.wait(Promise.all(outcomes))).toMatchObject([{ kind: 'stream-closed' }, { kind: 'appended' }]);
     await replica.close();
   });
 
