@@ -214,7 +214,11 @@ export class MirrorState {
   /** Deletes everything about a topic, whichever cluster it came from. Parts go last, so that no item lacks one. */
   async clear(topic: string): Promise<void> {
     await this.rows.refresh();
-    const keys = this.rows.listAll(topic).map(({ key }) => key);
+    // A refusal that describes no copy stays, or every attempt to create the copy would remove it from the status.
+    const report = this.reportOf(topic);
+    const isRefusal = report?.isRefused === true && report.copyId === undefined && report.progress.length === 0;
+    const refusal = isRefusal ? this.rows.get([this.clusterId, 'topic', topic]) : undefined;
+    const keys = this.rows.listAll(topic).flatMap((row) => (row === refusal ? [] : [row.key]));
     // In a row of kind `schedule`, which 0.3.0 wrote, the third word is the name of a schedule.
     const own = keys.filter(([, kind]) => kind !== 'schedule').sort((a, b) => a.length - b.length);
     if (own.length === 0) return;

@@ -111,13 +111,19 @@ test('copies nothing from another cluster at the address of the source, although
   expect(await us.values('orders')).toEqual(['a']);
 });
 
-test('shows a topic whose copy cannot be created', async () => {
+test('shows a topic whose copy cannot be created, also after further attempts', async () => {
+  let attempts = 0;
   const target = (client: Client): Client =>
-    intercepted(client, (method, _, call) =>
-      method === 'createTopic' ? Promise.reject(new LogError('FORBIDDEN', 'No permission.')) : call(),
-    );
+    intercepted(client, (method, _, call) => {
+      if (method !== 'createTopic') return call();
+      attempts += 1;
+      return Promise.reject(new LogError('FORBIDDEN', 'No permission.'));
+    });
   await using _mirror = new Mirror(eu, us, { target });
-  expect(await rowWith('No permission.')).toMatchObject({ topic: 'orders', copied: undefined });
+  await rowWith('No permission.');
+  const before = attempts;
+  await until('two more attempts', async () => attempts >= before + 2);
+  expect(await us.status()).toMatchObject([{ topic: 'orders', copied: undefined, problem: 'No permission.' }]);
 });
 
 test('prints every row if the reports cannot be read', async () => {
