@@ -10,14 +10,16 @@ import { runProgram } from './support/command-line.ts';
 
 const GROUPS = 'kill,pause,partition,corruption';
 const EPISODES = 1;
+/** The lab has its own deadlines. One fault may wait for five compactions, up to a minute for each. */
+const RUN_MS_MAX = 420_000;
 
 test('no acknowledged record is lost, duplicated or reordered, and the cluster recovers by itself', {
-  timeout: 150_000,
+  timeout: RUN_MS_MAX + 10_000,
 }, async () => {
   const out = await mkdtemp(join(tmpdir(), 'logdrive-lab-report-'));
   try {
     const words = ['crash-lab', '--groups', GROUPS, '--episodes', String(EPISODES), '--seed', '11', '--out', out];
-    const run = await runProgram(words, { timeoutMs: 140_000 });
+    const run = await runProgram(words, { timeoutMs: RUN_MS_MAX });
     expect(`${run.stdout}${run.stderr}`).toContain('verdict: every guarantee was kept');
     expect(run.code).toBe(0);
     const report = JSON.parse(await readFile(join(out, 'report.json'), 'utf8'));
