@@ -6,6 +6,7 @@ export * from './disk/dry-run-disk.ts';
 export * from './disk/errors.ts';
 export * from './disk/memory-disk.ts';
 export * from './disk/node-disk.ts';
+export * from './disk/semaphore.ts';
 export * from './log/chain.ts';
 export { COMPACTED_PREFIX_BYTES, compactEntry } from './log/compacted-entry.ts';
 export * from './log/data-directory.ts';

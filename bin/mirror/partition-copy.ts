@@ -19,11 +19,11 @@
  */
 import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
+import type { Semaphore } from '../../storage/index.ts';
 import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
 import { letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';
-import type { Slots } from './slots.ts';
 import type { MirrorState } from './state.ts';
 
 export interface PartitionCopyParts extends Pair {
@@ -33,7 +33,7 @@ export interface PartitionCopyParts extends Pair {
   readonly hasStreams: boolean;
   readonly state: MirrorState;
   /** A slot holds the records of one read until they are appended. Reads that wait for a check have their own. */
-  readonly slots: { readonly reads: Slots; readonly checks: Slots };
+  readonly slots: { readonly reads: Semaphore; readonly checks: Semaphore };
   /** Whether trims wait for a round of state. */
   holdsTrims(): boolean;
   openWriter(appender: BatchAppender, tail: number): Writer;

@@ -3,9 +3,9 @@ import { setMaxListeners } from 'node:events';
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client } from '../../src/client/index.ts';
 import { isCovered, LogError } from '../../src/protocol/index.ts';
+import { Semaphore } from '../../storage/index.ts';
 import { convertAll } from './legacy-state.ts';
 import { Round } from './round.ts';
-import { Slots } from './slots.ts';
 import { LEGACY_DELAYED, MirrorState, stateRows } from './state.ts';
 import { type Intervals, type MirrorEnv, reportMs } from './timing.ts';
 import { type ActiveCopy, TopicCopy, type TopicCopyParts } from './topic-copy.ts';
@@ -48,7 +48,7 @@ export class Session {
   #copies: ReadonlySet<string> = new Set();
   /** When each topic was last reported, by the monotonic clock, and with which problem. */
   readonly #reported = new Map<string, { readonly atMs: number; readonly problem: string | undefined }>();
-  readonly #reporting = new Slots(1);
+  readonly #reporting = new Semaphore(1);
   /** The last line that was logged about each subject. */
   readonly #logged = new Map<string, string | undefined>();
 
@@ -68,7 +68,7 @@ export class Session {
       mark: { source: sourceName, clusterId: sourceId, epoch },
       state: new MirrorState(rows, sourceId),
       receipts: new MirrorState(stateRows(source), targetId),
-      slots: { reads: new Slots(READS_MAX), checks: new Slots(CHECKS_MAX) },
+      slots: { reads: new Semaphore(READS_MAX), checks: new Semaphore(CHECKS_MAX) },
       expectSameCluster: () => {
         // A cluster that was set up again by the same script has the same topic ids.
         if (source.cluster.id === sourceId) return;
