@@ -100,7 +100,7 @@ export interface BackupPlan {
   readonly lacksState?: true;
   /** The topics whose state could not be read completely. A resumed backup exports it again. */
   readonly lacking?: readonly string[];
-  /** Those of `lacking` that had delayed records, or whose delayed records could not be read. */
+  /** The entries of `lacking` that had delayed records, or whose delayed records could not be read. */
   readonly mayHaveDelayed?: readonly string[];
   /** The schedules were selected, even if there are none. */
   readonly hasSchedules?: true;

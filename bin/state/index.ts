@@ -202,7 +202,7 @@ export function summaryOfItems(
   };
 }
 
-/** For each queue among the items of one topic, the topics that may have its dead letters, with their histories. */
+/** Maps each queue in the state of one topic to the topics that may hold its dead letters, with their histories. */
 export function letterTopicsIn(items: readonly StateItem[]): ReadonlyMap<string, ExportedQueue['letters']> {
   return new Map(queuesIn(items).map(({ settings, letters }) => [settings.name, letters]));
 }

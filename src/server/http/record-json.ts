@@ -152,7 +152,7 @@ export class RecordJson {
     return true;
   }
 
-  /** For a few characters, this loop is faster than a call of Buffer.write(). */
+  /** Appends short ASCII text byte by byte, which is faster than a call of Buffer.write(). */
   #addAscii(text: string): void {
     this.#reserve(text.length);
     const bytes = this.#bytes;
