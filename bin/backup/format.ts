@@ -4,7 +4,7 @@
  *   file    8B 'LDBACKUP', u32 version, u32 CRC-32C of the 12 bytes before; then blocks back to back
  *   block   byte  0  u32  CRC-32C of the rest of the block
  *                 4  u32  body bytes
- *                 8  u32  kind: 1 plan, 2 batches, 3 end, 4 later, 5 state
+ *                 8  u32  kind: 1 plan, 2 batches, 3 end, 4 later, 5 state, 6 trim
  *                12  u64  number of the block, from 0: detects missing, duplicate and misplaced blocks
  *                20       body
  *   state   JSON: items of bin/state, which are the groups, queues, delayed records and schedules
@@ -13,13 +13,15 @@
  *   batches u32 topic (index in the plan), u32 partition, u64 first offset, u64 next offset, record batches as stored
  *           (docs/protocol.md)
  *   later   JSON: delayed records of a topic, in version 4 only
+ *   trim    JSON: an offset below which a partition was trimmed while it was saved
  *   end     JSON: the saved offsets of each partition. The last block: without it the backup is incomplete
  *
  * Version 2 adds compacted topics. The plan marks them, their batches may have gaps, and each of their blocks lies
  * entirely before or after the offsets of the partition in earlier blocks. Version 3 adds topics with streams, from
  * which the records of deleted streams are missing in the same way. Version 4 adds delayed records.
  * Version 5 adds histories and state blocks, which replace the groups and queues in the plan and the later blocks.
- * It also adds revisions: a later plan replaces the earlier one, whose topics and partitions keep their indexes.
+ * It also adds trim blocks, and revisions: a later plan replaces the earlier one, whose topics and partitions keep
+ * their indexes.
  */
 import type { LaterInfo, QueueSettings, Timeline } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
@@ -159,14 +161,23 @@ export interface StateBlock {
   readonly items: readonly StateItem[];
 }
 
+/** Tells the gap that a trim left from those of compaction and erasing, after which earlier records still count. */
+export interface TrimBlock {
+  /** The index of the topic in the plan. */
+  readonly topic: number;
+  readonly partition: number;
+  readonly earliest: number;
+}
+
 export type Block =
   | { readonly kind: 'state'; readonly state: StateBlock }
   | { readonly kind: 'plan'; readonly plan: BackupPlan }
   | { readonly kind: 'batches'; readonly batches: BatchesBlock }
   | { readonly kind: 'end'; readonly end: BackupEnd }
-  | { readonly kind: 'later'; readonly later: LaterBlock };
+  | { readonly kind: 'later'; readonly later: LaterBlock }
+  | { readonly kind: 'trim'; readonly trim: TrimBlock };
 
-const KINDS: readonly Block['kind'][] = ['plan', 'batches', 'end', 'later', 'state'];
+const KINDS: readonly Block['kind'][] = ['plan', 'batches', 'end', 'later', 'state', 'trim'];
 
 /** Whether offsets without a record are expected, because compaction or erasing may have removed records. */
 export function mayHaveGaps({ compaction, streams }: Pick<SavedTopic, 'compaction' | 'streams'>): boolean {
@@ -223,6 +234,8 @@ function bodyOf(block: Block): Uint8Array[] {
       return [Buffer.from(JSON.stringify(block.later))];
     case 'state':
       return [Buffer.from(JSON.stringify(block.state))];
+    case 'trim':
+      return [Buffer.from(JSON.stringify(block.trim))];
     case 'batches': {
       const { topic, partition, firstOffset, nextOffset, batches } = block.batches;
       const head = Buffer.alloc(BATCHES_HEADER_BYTES);
@@ -257,6 +270,8 @@ export function decodeBlock(header: Buffer, body: Buffer, number: number): Block
       return { kind, later: JSON.parse(body.toString()) as LaterBlock };
     case 'state':
       return { kind, state: JSON.parse(body.toString()) as StateBlock };
+    case 'trim':
+      return { kind, trim: JSON.parse(body.toString()) as TrimBlock };
     case 'batches': {
       if (body.length < BATCHES_HEADER_BYTES) return 'a batches block is too short';
       const batches = {

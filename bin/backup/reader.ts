@@ -133,6 +133,7 @@ export class BackupCheck {
   readonly #path: string;
   readonly #progress = new Map<string, Progress>();
   readonly #later = new Map<number, LaterProgress>();
+  readonly #trims = new Map<string, number>();
   readonly #stateStarts = new Map<string, number>();
   readonly stateLocations: BlockLocation[] = [];
   plan: BackupPlan | undefined;
@@ -144,6 +145,11 @@ export class BackupCheck {
 
   progressOf(topic: number, partition: number): Progress | undefined {
     return this.#progress.get(`${topic}/${partition}`);
+  }
+
+  /** The offset below which the saved records of a partition no longer count, according to its last trim block. */
+  trimOf(topic: number, partition: number): number {
+    return this.#trims.get(`${topic}/${partition}`) ?? 0;
   }
 
   /** @param topic The index of the topic in the plan. */
@@ -167,6 +173,7 @@ export class BackupCheck {
     if (block.kind === 'plan') this.#setPlan(block.plan, position);
     else if (this.plan === undefined) throw this.#error(position, 'the plan block is missing');
     else if (block.kind === 'batches') this.#addBatches(block.batches, { position, number });
+    else if (block.kind === 'trim') this.#trims.set(`${block.trim.topic}/${block.trim.partition}`, block.trim.earliest);
     else if (block.kind === 'later') {
       const { topic, isLast } = block.later;
       const locations = [...this.laterOf(topic).locations, { position, number }];

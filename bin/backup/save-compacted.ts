@@ -40,7 +40,7 @@ export async function saveCompacted(
   const planned = writer.plan.topics[topic]!;
   const source = client.topic(planned.name);
   const progress = writer.check.progressOf(topic, partition);
-  let earliest = plannedEarliest;
+  let earliest = Math.max(plannedEarliest, writer.check.trimOf(topic, partition));
   let damage: LogError | undefined;
   /** Newer records are saved up to this offset. */
   let saveUpTo = progress === undefined ? tail : await tailNow();
@@ -77,6 +77,8 @@ export async function saveCompacted(
     if (isTrimmed(read)) {
       earliest = read.details.earliest;
       offset = Math.max(offset, earliest);
+      // A later pass over this partition would take the skipped offsets for a gap that compaction has left.
+      await writer.write({ kind: 'trim', trim: { topic, partition, earliest } });
       continue;
     }
     if (LogError.is(read)) {

@@ -84,11 +84,13 @@ export async function savePartition(
 
 /** Returns the saved range of a partition that has become unreachable. */
 export function savedSoFar({ check }: BackupWriter, topic: number, partition: number): SavedPartition {
+  const planned = check.plan!.topics[topic]!;
+  const trimmedBelow = Math.max(planned.partitions[partition]!.earliest, check.trimOf(topic, partition));
   const progress = check.progressOf(topic, partition);
-  if (progress === undefined) return { earliest: 0, tail: 0, bytes: 0 };
-  const { firstOffset, gapEnd, nextOffset, bytes, records } = progress;
-  const isSparse = mayHaveGaps(check.plan!.topics[topic]!);
-  return { earliest: Math.max(firstOffset, gapEnd), tail: nextOffset, bytes, ...(isSparse && { records }) };
+  const { firstOffset = 0, gapEnd = 0, nextOffset = 0, bytes = 0, records = 0 } = progress ?? {};
+  const earliest = Math.max(trimmedBelow, firstOffset, gapEnd);
+  if (earliest >= nextOffset) return { earliest, tail: earliest, bytes };
+  return { earliest, tail: nextOffset, bytes, ...(mayHaveGaps(planned) && { records }) };
 }
 
 export function nextOffsetOf(batch: Uint8Array): number {

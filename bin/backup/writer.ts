@@ -94,7 +94,7 @@ export class BackupWriter {
       throw new BackupError(this.#path, this.#position, `${what}: save some of the topics at a time, with --topic`);
     }
     // The header has the lowest version that can hold the blocks, so that older releases can read the file.
-    if (this.#check.stateLocations.length === 0 && (block.kind === 'state' || block.kind === 'plan')) {
+    if (this.#check.stateLocations.length === 0 && ['state', 'plan', 'trim'].includes(block.kind)) {
       await this.#file.write(encodeFileHeader(block.kind === 'plan' ? versionOf(block.plan) : STATE_VERSION), 0);
     }
     // A block that a reader would reject is never written.
