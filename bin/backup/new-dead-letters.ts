@@ -63,7 +63,7 @@ export async function prepareNewDeadLetters(
 
 /** The queues whose jobs may lack their records or letters, each with the dead-letter topics that it uses now. */
 async function overtakenQueues(
-  { client, lookups, writer, report }: Saving,
+  { client, lookups, writer, withoutMajority, report }: Saving,
   topic: string,
   items: readonly StateItem[],
   saved: readonly SavedPartition[],
@@ -76,6 +76,8 @@ async function overtakenQueues(
       if (earliest <= firstOffsets[partition]! && !lacking.includes(queue)) continue;
       const names = overtaken.get(queue) ?? [];
       overtaken.set(queue, names);
+      // Without a majority, each request to a partition without a leader would last until its timeout.
+      if (withoutMajority) continue;
       try {
         // The jobs know the topic of their letters, even if the setting of the queue was changed back.
         names.push(...(await readLetterTopics(client, { topic, queue, partition })));

@@ -158,8 +158,7 @@ async function saveTopics(
     if (missing.length > 0) break;
     const catalog = new Map((await lookups.run('listTopics', {})).topics.map((topic) => [topic.name, topic]));
     // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
-    const hasLetters = !withoutMajority && round < topics.length;
-    const withLetters = new Set(hasLetters ? await prepareNewDeadLetters(saving, atRisk, catalog) : []);
+    const withLetters = new Set(round < topics.length ? await prepareNewDeadLetters(saving, atRisk, catalog) : []);
     pending = new Set(withLetters);
     for (const [at, topic] of topics.entries()) {
       const now = catalog.get(topic.name);
