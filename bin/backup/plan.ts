@@ -44,7 +44,7 @@ export async function writePlan(
   clusterId: string,
   selected: readonly string[],
 ): Promise<readonly Gap[]> {
-  const { env, lookups, writer, withoutMajority, report } = saving;
+  const { env, lookups, writer, report } = saving;
   const takenAtMs = env.clock.nowMs();
   const hasSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
   const before = await describeAll(lookups, selected);
@@ -58,7 +58,7 @@ export async function writePlan(
     if (planned.get(name) === undefined) report.warn(deletedWarning(name));
     return planned.get(name) ?? [];
   });
-  const lacking = withoutMajority ? [] : names.filter((name) => isAffected(name, gaps));
+  const lacking = names.filter((name) => isAffected(name, gaps));
   const mayHaveDelayed = lacking.filter((name) => withDelayed.has(name));
   const state = { ...(hasSchedules && { hasSchedules }), ...(lacking.length > 0 && { lacking, mayHaveDelayed }) };
   const scope = selected.length === 0 && { hasAllTopics: true as const };

@@ -12,7 +12,9 @@ export async function* savedItems(file: BackupFile, { plan, end, check }: WholeB
   const isNew = ({ topic, key }: StateItem): boolean => seen.size < seen.add(`${topic}/${key}`).size;
   for (const [at, topic] of plan.topics.entries()) {
     if (end.deleted?.includes(at) === true) continue;
-    if (check.stateStartOf(topic.name) === undefined) yield* itemsOfSummary(topic.name, topic);
+    // The plan has `retention.settled` even if queues are missing, whose records it would then remove.
+    const summary = plan.lacking?.includes(topic.name) === true ? {} : topic;
+    if (check.stateStartOf(topic.name) === undefined) yield* itemsOfSummary(topic.name, summary);
     else if (!keepsDelayed) continue;
     for (const location of check.laterOf(at).locations) {
       const { block } = await file.read(location);
