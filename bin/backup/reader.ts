@@ -170,7 +170,7 @@ export class BackupCheck {
       for (const topic of block.state.restarts ?? []) this.#stateStarts.set(topic, block.state.exportedAt ?? number);
       return;
     }
-    if (block.kind === 'plan') this.#setPlan(block.plan, position);
+    if (block.kind === 'plan') this.#setPlan(block.plan, { position, number });
     else if (this.plan === undefined) throw this.#error(position, 'the plan block is missing');
     else if (block.kind === 'batches') this.#addBatches(block.batches, { position, number });
     else if (block.kind === 'trim') this.#trims.set(`${block.trim.topic}/${block.trim.partition}`, block.trim.earliest);
@@ -187,13 +187,16 @@ export class BackupCheck {
     }
   }
 
-  #setPlan(plan: BackupPlan, position: number): void {
+  #setPlan(plan: BackupPlan, { position, number }: BlockLocation): void {
     const { revision = 0, topics = [] } = this.plan ?? { revision: -1 };
     const isKept = ({ id, partitions }: SavedTopic, at: number): boolean =>
       plan.topics[at]?.id === id && plan.topics[at].partitions.length >= partitions.length;
     if ((plan.revision ?? 0) !== revision + 1 || !topics.every(isKept)) {
       throw this.#error(position, 'there is a second plan block that is not a revision of the first');
     }
+    // If the file has state for a topic that a revision adds, that belongs to a deleted topic of the same name.
+    const added = this.plan === undefined ? [] : plan.topics.slice(topics.length);
+    for (const { name } of added) this.#stateStarts.set(name, number);
     this.plan = plan;
     for (const [at, topic] of plan.topics.entries()) {
       // The gaps of a topic that was switched to streams come from erasing, and the records before them still count.
