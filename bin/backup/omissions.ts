@@ -3,6 +3,7 @@ import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { HIDDEN_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
 import { groupDigits } from '../cli/render.ts';
 import { letterTopicsIn, type StateItem, summaryOfItems } from '../state/index.ts';
+import type { SavedPartition, SavedTopic } from './format.ts';
 import type { WholeBackup } from './reader.ts';
 import { ignoring } from './refusal.ts';
 
@@ -14,10 +15,11 @@ const NEVER_SAVED =
  * @param items The summarized items of the backup, by topic.
  */
 export async function omissionsOf(
-  { admin }: Client,
+  client: Client,
   { plan, end }: WholeBackup,
   items: ReadonlyMap<string, readonly StateItem[]>,
 ): Promise<readonly string[]> {
+  const { admin } = client;
   const omissions = [NEVER_SAVED];
   if (plan.hasSchedules !== true) omissions.push('schedules (add `-t .schedules`)');
   // Nodes of 0.1.0 have no users.
@@ -28,7 +30,8 @@ export async function omissionsOf(
   const saved = new Set(plan.topics.map(({ name }) => name));
   const known = new Map<string, TopicInfo>();
   for await (const topic of admin.listTopics()) known.set(topic.name, topic);
-  for (const [at, { name, partitions }] of plan.topics.entries()) {
+  for (const [at, topic] of plan.topics.entries()) {
+    const { name, partitions } = topic;
     const { queues, inexactQueues } = summaryOfItems(items.get(name) ?? [], partitions.length);
     for (const { name: queue, firstOffsets } of queues) {
       for (const [partition, { earliest }] of end.topics[at]!.entries()) {
@@ -52,6 +55,25 @@ export async function omissionsOf(
     if (mirror !== undefined && mirror.isPromoted !== true) {
       omissions.push(`the queues and delayed records of ${name}, which is a copy that was not promoted`);
     }
+    // Without a majority, a partition may have no leader that knows its first offset.
+    if (known.get(name)?.id !== topic.id || end.withoutMajority === true) continue;
+    omissions.push(...(await recordsBeforeGaps(client, topic, end.topics[at]!)));
+  }
+  return omissions;
+}
+
+/** A promotion can leave a gap in a topic that otherwise has none. The saved records begin after it. */
+async function recordsBeforeGaps(
+  client: Client,
+  { name, timelines, partitions }: SavedTopic,
+  saved: readonly SavedPartition[],
+): Promise<readonly string[]> {
+  if (timelines === undefined) return [];
+  const omissions: string[] = [];
+  for (const [partition, { earliest }] of saved.entries()) {
+    if (earliest <= partitions[partition]!.earliest) continue;
+    if (earliest <= (await client.topic(name).tail(partition)).earliest) continue;
+    omissions.push(`the records of ${name}/${partition} before the gap that ends at offset ${groupDigits(earliest)}`);
   }
   return omissions;
 }
