@@ -54,7 +54,7 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
     return false;
   }
   if (isPaused) await importJobs(context, info, target, queue);
-  else await dropHandled(client, topic, queue);
+  else await matchDeadJobs(context, topic, queue);
   if (!isPaused && isExact(queue)) {
     const why = 'Keeping the state of each job needs every node running with version 0.4.0.';
     warn(`${topic}: queue ${name} continues at its oldest unsettled job, so later jobs run again. ${why}`);
@@ -126,25 +126,41 @@ async function importJobs(
   }
 }
 
-/** A queue that starts from a summary takes every dead letter for a dead job. This drops those that were handled. */
-async function dropHandled({ admin }: Client, topic: string, { settings, partitions }: ExportedQueue): Promise<void> {
+/**
+ * A queue that starts from a summary takes every letter in its dead-letter topic for a dead job. This drops those that
+ * were handled, and warns of the dead jobs that have no letter there.
+ */
+async function matchDeadJobs(
+  { client: { admin }, warn }: ImportContext,
+  topic: string,
+  { settings, partitions }: ExportedQueue,
+): Promise<void> {
   const known = new Map<number, ReadonlySet<number>>();
-  for (const [partition, { exact, dead, jobs }] of partitions) {
+  const unmatched = new Set<string>();
+  for (const [partition, { exact, dead, jobs, firstOpen }] of partitions) {
     const offsets = exact === undefined ? dead : jobs.map(({ offset }) => offset);
-    if (offsets !== undefined) known.set(partition, new Set(offsets));
+    if (offsets === undefined) continue;
+    known.set(partition, new Set(offsets));
+    for (const offset of offsets) if (offset < firstOpen) unmatched.add(`${partition}/${offset}`);
   }
   if (known.size === 0 || settings.deadLetters === false) return;
   const handled: string[] = [];
-  const list = async (): Promise<void> => {
+  try {
     for await (const { job, partition, offset } of admin.listJobs(topic, settings.name, { state: 'dead' })) {
+      unmatched.delete(`${partition}/${offset}`);
       if (known.get(partition)?.has(offset) !== false) continue;
       const { exact, firstOpen } = partitions.get(partition)!;
       // The export lacks the dead jobs below `unscannedBelow`. A job from `firstOpen` on may have been redriven, and
       // its letter may be all that is left of it.
       if (offset >= (exact?.unscannedBelow ?? 0) && offset < firstOpen) handled.push(job);
     }
-  };
-  // Nodes of 0.2.0 keep no dead jobs.
-  await list().catch(ignoring('UNSUPPORTED'));
+  } catch (error) {
+    // Nodes of 0.2.0 keep no dead jobs.
+    if (isRefusal(error, 'UNSUPPORTED')) return;
+    throw error;
+  }
   for (const job of handled) await admin.dropJobs(topic, settings.name, { job, state: 'dead' });
+  if (unmatched.size === 0) return;
+  const jobs = countOf(unmatched.size, 'dead job');
+  warn(`${topic}: queue ${settings.name} lacks ${jobs} for which no dead letter was found.`);
 }
