@@ -8,7 +8,7 @@ import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 import { withoutJobs, withoutLeaders } from '../bin/backup/support/outages.ts';
-import { DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from '../bin/backup/support/scene.ts';
+import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from '../bin/backup/support/scene.ts';
 import { copy, Region } from '../bin/mirror/support.ts';
 import { hasReleased, Released, VERSIONS, type Version } from '../support/released.ts';
 
@@ -198,4 +198,19 @@ test.runIf(hasReleased)('--resume needs the new dead letters of an upgraded queu
   await scene.save('backup', { client: upgraded.client(), resume: true });
   await scene.restore();
   await expectRedrive(scene.target);
+});
+
+test.runIf(hasReleased)('a restore into a node of 0.3.0 counts the dead jobs that it cannot keep', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await createJobs(source, ['in an earlier topic']);
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: 'failed' });
+  await source.topic('orders', utf8).append({ value: 'kept' });
+  await work(source, 1, (job) => job.reject('down'));
+  await scene.save();
+  const { client } = await startNode('0.3.0');
+  await scene.restore('backup', { client });
+  expect(await listOf(client.admin.listJobs('orders', 'mails', { state: 'dead' }))).toMatchObject([{ offset: 1 }]);
+  expect(scene.lines).toContain('orders: queue mails lacks 1 dead job for which no dead letter was found.');
 });

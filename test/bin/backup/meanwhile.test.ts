@@ -1,7 +1,9 @@
 /** The source changes between the plan of a backup and the end of its records. */
 // @module-tag slow
 import { expect, test } from 'vitest';
+import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
 import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
+import { historyOf } from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { withoutJobs, withoutLeaders } from './support/outages.ts';
@@ -530,4 +532,121 @@ test.each([true, false])('--resume needs new dead letters for the summary of a q
   } else await resumed;
   await scene.restore();
   expect(await listOf(target.admin.listJobs('orders', 'mails', { state: 'dead' }))).toHaveLength(dies ? 1 : 0);
+});
+
+test.each([
+  { settings: {}, withoutMajority: false },
+  { settings: { streams: true }, withoutMajority: false },
+  { settings: { streams: true }, withoutMajority: true },
+  { settings: { compaction: {} }, withoutMajority: false },
+] as const)('a trim that an earlier attempt met leaves no hole: %j', async ({ settings, withoutMajority }) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders', ...settings });
+  await source.admin.createTopic({ name: 'other' });
+  await source.admin.ensureQueue({ topic: 'other', name: 'mails' });
+  const orders = source.topic('orders', utf8);
+  await orders.append({ key: 'ann', value: 'saved' });
+  const client = withoutLeaders(withoutJobs(scene.eu.client()), 'other');
+  await expect(scene.save('backup', { client })).rejects.toThrow('not complete');
+  await orders.append({ key: 'ann', value: 'trimmed' });
+  await orders.appendBatch(['trimmed too', 'kept'].map((value) => ({ key: value, value })));
+  await source.admin.trim('orders', 3);
+  const resume = (name: string, isFinal = false): Promise<unknown> =>
+    scene.save('backup', { client: withoutLeaders(scene.eu.client(), name), resume: true, withoutMajority: isFinal });
+  await expect(resume('other')).rejects.toThrow('first other/0');
+  await (withoutMajority ? resume('orders', true) : scene.save('backup', { resume: true }));
+  await scene.restore();
+  // Batches are saved whole, so a trim within one may be undone.
+  expect([['kept'], ['trimmed too', 'kept']]).toContainEqual(await valuesIn(target));
+});
+
+test('a backup that is finished without one partition has the letters of the jobs trimmed in others', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.createTopic({ name: 'other' });
+  await expect(scene.save('backup', { client: withoutLeaders(scene.eu.client(), 'orders') })).rejects.toThrow();
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.trim('orders', 1);
+  await scene.save('backup', {
+    client: withoutLeaders(scene.eu.client(), 'other'),
+    resume: true,
+    withoutMajority: true,
+  });
+  await scene.restore();
+  expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'dead' }]);
+});
+
+test('--resume adds the state that a first attempt without a majority lacks', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  const client = beforeRead(withoutJobs(scene.eu.client()), () => Promise.reject(new Error('interrupted')));
+  await expect(scene.save('backup', { client, withoutMajority: true })).rejects.toThrow('interrupted');
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await jobsIn(target)).toMatchObject([{ offset: 0, state: 'dead' }]);
+});
+
+test.each([true, false])('retention.settled is not restored without all queues, resumed: %s', async (resume) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.ensureQueue({ topic: 'orders', name: 'receipts' });
+  await source.admin.run('setRetention', { topic: 'orders', settled: true });
+  await work(source, 1);
+  const client = intercepted(scene.eu.client(), (method, [, queue], call) =>
+    method === 'describeQueue' && queue === 'receipts' ? Promise.reject(new LogError('TIMEOUT')) : call(),
+  );
+  if (resume) await expect(scene.save('backup', { client })).rejects.toThrow('not complete');
+  await scene.save('backup', { client, resume, withoutMajority: true });
+  await scene.restore();
+  expect((await target.admin.describeTopic('orders')).retention.settled).not.toBe(true);
+});
+
+test('a dead-letter topic that is recreated around the plan does not get the positions of the old one', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['old']);
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.savePositions('alerts', [{ topic: 'orders.dead', partition: 0, next: 1 }]);
+  await source.topic('orders', utf8).append({ value: 'new' });
+  let changed: Promise<unknown> | undefined;
+  const client = intercepted(scene.eu.client(), async (method, _, call) => {
+    if (method !== 'tail') return await call();
+    changed ??= source.admin
+      .deleteTopic('orders.dead')
+      .then(() => source.admin.createTopic({ name: 'orders.dead' }))
+      .then(() => work(source, 1, (job) => job.reject('down')));
+    await changed;
+    return await call();
+  });
+  await scene.save('backup', { client });
+  await scene.restore();
+  expect((await target.topic('orders.dead', utf8).read()).records).toMatchObject([{ offset: 0, value: 'new' }]);
+  expect(await listOf(target.admin.listGroups())).toEqual([]);
+});
+
+test('a backup names the records that it leaves out before a gap in a promoted topic', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await target.admin.createTopic({ name: 'orders' });
+  for (const value of ['before', 'skipped', 'after']) await target.topic('orders', utf8).append({ value });
+  const { batches } = await target.topic('orders').readBatches();
+  const { clusterId = '' } = await target.admin.cluster();
+  const timelines = historyOf(await target.admin.describeTopic('orders'), clusterId);
+  await source.admin.createTopic({
+    name: 'orders',
+    mirror: { source: 'us', clusterId, topicId: 1, epoch: 1 },
+    timelines,
+  });
+  const writer = new CopyWriter(await source.topic('orders').batchAppender(0, { mirrorEpoch: 1 }), 0);
+  for (const at of [0, 2]) await writer.write(batches[at]!.bytes);
+  await writer.settled();
+  writer.close();
+  await source.admin.promoteTopic('orders');
+  expect(await scene.save()).toMatchObject({ topics: [{ partitions: [{ earliest: 2, tail: 3 }] }] });
+  expect(scene.lines).toContain('not in this backup: the records of orders/0 before the gap that ends at offset 2');
 });
