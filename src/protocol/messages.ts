@@ -330,6 +330,7 @@ export const PARTS = {
     isLeaving: [11, 'flag', 'leaving'], // the worker takes no more jobs, and returns those that it does not settle
     ahead: [12, 'u32?'], // how many of the records_max jobs, the last ones, are prefetched
     workerName: [13, 'text?'], // display name, such as the host name; truncated to 100 characters
+    sequence: [14, 'u64?'], // increases with each request of the worker to this partition
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],

@@ -77,8 +77,8 @@ export class PartitionJobs implements JobHolder {
   /** The requests in flight, by number. */
   readonly #inFlight = new Map<number, Asked>();
   #lastRequest = 0;
-  /** Settled jobs, by offset, which the response to an older request may deliver again. */
-  readonly #settledJobs = new Map<number, { readonly grant: number; readonly lastRequest: number }>();
+  /** Settled or revoked jobs, by offset, which the response to an older request may deliver again. */
+  readonly #endedJobs = new Map<number, { readonly grant: number; readonly lastRequest: number }>();
   /** Why no more requests are sent. */
   #end: LogError | undefined;
   /** Whether the worker is shutting down, so that a failed request is not retried. */
@@ -245,7 +245,7 @@ export class PartitionJobs implements JobHolder {
       this.#failed(asLogError(caught), pending);
     } finally {
       this.#inFlight.delete(request);
-      this.#forgetSettled();
+      this.#forgetEnded();
       if (this.#settling === pending) this.#settling = [];
       this.#events.onChange();
     }
@@ -299,7 +299,7 @@ export class PartitionJobs implements JobHolder {
   }> {
     const { requests, directory, platform } = this.#host;
     const { topic, topicId, partition } = this.ref;
-    const worker = { worker: this.#worker, workerName: platform.processName };
+    const worker = { worker: this.#worker, workerName: platform.processName, sequence: this.#lastRequest };
     const where = { topic: { id: topicId }, partition, queue: this.#queue, ...worker } as const;
     const { body, payload } = await requests.send(
       { kind: 'take', ...where, ...options, settle: packed(options.settle), bytesMax: BYTES_MAX },
@@ -327,7 +327,7 @@ export class PartitionJobs implements JobHolder {
   #received(jobs: readonly HeldJob[]): void {
     // A job is resent if its first response was still in flight.
     const isKnown = ({ record: { offset }, grant }: HeldJob): boolean =>
-      this.#held.get(offset)?.grant === grant || this.#settledJobs.get(offset)?.grant === grant;
+      this.#held.get(offset)?.grant === grant || this.#endedJobs.get(offset)?.grant === grant;
     const fresh = jobs.filter((job) => !isKnown(job));
     for (const job of fresh) {
       const before = this.#held.get(job.record.offset);
@@ -345,17 +345,21 @@ export class PartitionJobs implements JobHolder {
       const held = this.#held.get(record.offset);
       if (held?.grant === grant) this.#held.delete(record.offset);
       if (held?.grant === grant && held !== job) this.lose(held);
-      this.#settledJobs.set(record.offset, { grant, lastRequest: this.#lastRequest });
+      this.#endedJobs.set(record.offset, { grant, lastRequest: this.#lastRequest });
       if (isLost(job)) reject(new LogError('NOT_HELD'));
       else resolve();
     }
-    for (const job of this.#held.values()) if (job.settled === undefined && isLost(job)) this.lose(job);
+    for (const job of this.#held.values()) {
+      if (job.settled !== undefined || !isLost(job)) continue;
+      this.#endedJobs.set(job.record.offset, { grant: job.grant, lastRequest: this.#lastRequest });
+      this.lose(job);
+    }
   }
 
-  #forgetSettled(): void {
+  #forgetEnded(): void {
     const [oldest = Number.POSITIVE_INFINITY] = this.#inFlight.keys();
-    for (const [offset, { lastRequest }] of this.#settledJobs) {
-      if (lastRequest < oldest) this.#settledJobs.delete(offset);
+    for (const [offset, { lastRequest }] of this.#endedJobs) {
+      if (lastRequest < oldest) this.#endedJobs.delete(offset);
     }
   }
 

@@ -46,7 +46,9 @@ export function orderBarrier(
     const earlier = context.host.catalog.topicById(topicId)?.partitions.filter((other) => other.partition < partition);
     const answers = await describeAll(context, earlier ?? [], name);
     tails ??= answers.map(({ tail = 0 }) => tail);
-    return answers.every(({ firstOpen }, at) => firstOpen >= tails![at]!);
+    return answers.every(
+      ({ firstOpen, firstRemoved = firstOpen }, at) => Math.min(firstOpen, firstRemoved) >= tails![at]!,
+    );
   };
 }
 

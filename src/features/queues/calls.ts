@@ -150,6 +150,7 @@ const ROWS = {
       donePerSecond: 'number?',
       tail: 'count?',
       usedAtMs: 'count?',
+      firstRemoved: 'count?', // the first job that was dropped or trimmed, but may still be running
     },
     isRepeatable: false,
   },

@@ -109,10 +109,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       },
     );
     const workers = new Set(answers.flatMap((answer) => answer.workers));
-    const partitions = answers.map(({ workers: _workers, tail: _tail, usedAtMs: _usedAtMs, due, ...partition }) => ({
-      ...partition,
-      jobs: jobCountsOf(partition, due),
-    }));
+    const partitions = answers.map((answer) => {
+      const { workers: _workers, tail: _tail, usedAtMs: _usedAtMs, firstRemoved: _first, due, ...partition } = answer;
+      return { ...partition, jobs: jobCountsOf(partition, due) };
+    });
     return { topic: name, ...settings, workers: workers.size, partitions, ...(missing.length > 0 && { missing }) };
   }
 

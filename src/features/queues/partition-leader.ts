@@ -99,10 +99,12 @@ export class PartitionLeader implements Leader {
     const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
     const oldestSeconds = (await queue.oldestMs()) / 1_000;
-    const [{ donePerSecond }, workers, { tail }] = [queue, [...queue.workerIds], this.log.reads];
+    const { donePerSecond, firstRemoved } = queue;
+    const { tail } = this.log.reads;
+    const workers = [...queue.workerIds];
     const state = this.machine.get(name);
     const due = state && dueCountOf(state, this.#context.env.clock.nowMs());
-    return { ...queue.info(), due, oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs };
+    return { ...queue.info(), due, oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs, firstRemoved };
   }
 
   async listJobs(

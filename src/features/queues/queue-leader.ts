@@ -108,6 +108,11 @@ export class QueueLeader {
     return this.#workers.keys();
   }
 
+  /** The offset of the first job that was dropped or trimmed, but may still be running. */
+  get firstRemoved(): number | undefined {
+    return this.#removedLeases.firstOffset;
+  }
+
   get donePerSecond(): number {
     return this.#completed.perSecond(this.#context.env.clock.monotonicMs());
   }

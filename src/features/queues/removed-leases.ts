@@ -20,23 +20,37 @@ export interface RemovedLease {
 const LEASE_PERIODS_MAX = 2;
 
 export class RemovedLeases {
-  /** The leases by worker, and whether the worker has listed each one. */
-  readonly #byWorker = new Map<string, Map<RemovedLease, boolean>>();
+  /** The leases by worker, each with the sequence number of the newest request that has listed it, if any has. */
+  readonly #byWorker = new Map<string, Map<RemovedLease, number | undefined>>();
+
+  /** The lowest offset of these jobs, or undefined if there are none. */
+  get firstOffset(): number | undefined {
+    let first: number | undefined;
+    for (const leases of this.#byWorker.values()) {
+      for (const { offset } of leases.keys()) first = Math.min(first ?? offset, offset);
+    }
+    return first;
+  }
 
   /** @param latest The last request of the worker. */
   add(lease: RemovedLease, latest: TakeRequest | undefined): void {
-    const leases = this.#byWorker.get(lease.worker) ?? new Map<RemovedLease, boolean>();
+    const leases = this.#byWorker.get(lease.worker) ?? new Map<RemovedLease, number | undefined>();
     this.#byWorker.set(lease.worker, leases);
-    leases.set(lease, latest !== undefined && (isIn(lease, latest.held) || isIn(lease, latest.settle)));
+    const isListed = latest !== undefined && (isIn(lease, latest.held) || isIn(lease, latest.settle));
+    leases.set(lease, isListed ? (latest.sequence ?? 0) : undefined);
   }
 
-  /** Releases the jobs that a request settles or no longer lists. A job that was never listed may be in transit. */
-  onRequest({ worker, held, settle }: TakeRequest): void {
+  /**
+   * Releases the jobs that a request settles or no longer lists. A job that was never listed may be in transit, and a
+   * request that was overtaken may predate the job. Requests without a sequence number are assumed to be in order.
+   */
+  onRequest({ worker, held, settle, sequence }: TakeRequest): void {
     const leases = this.#byWorker.get(worker);
     if (leases === undefined) return;
-    for (const [lease, wasListed] of leases) {
-      if (isIn(lease, held)) leases.set(lease, true);
-      else if (wasListed || isIn(lease, settle)) this.#release(lease);
+    for (const [lease, listedIn] of leases) {
+      const isNewer = listedIn !== undefined && (sequence === undefined || sequence > listedIn);
+      if (isIn(lease, held)) leases.set(lease, Math.max(listedIn ?? 0, sequence ?? 0));
+      else if (isNewer || isIn(lease, settle)) this.#release(lease);
     }
   }
 

@@ -8,7 +8,7 @@ import { World } from '../support/world.ts';
 
 interface Request {
   readonly body: TakeBody;
-  readonly answer: (jobs: 'nothing' | 'the job') => void;
+  readonly answer: (jobs: 'nothing' | 'the job' | 'not held') => void;
 }
 
 const GRANT = 5;
@@ -27,10 +27,11 @@ async function withRequest(): Promise<Setup> {
   const send = (body: TakeBody) =>
     new Promise((resolve) => {
       const answer: Request['answer'] = (jobs) => {
-        const taken = jobs === 'nothing' ? [] : [{ first: 0, last: 0, grant: GRANT, deliveries: 1 }];
+        const taken = jobs === 'the job' ? [{ first: 0, last: 0, grant: GRANT, deliveries: 1 }] : [];
+        const notHeld = jobs === 'not held' ? body.held : [];
         const batch = encodeRecordBatch([{ value: Buffer.from('a') }], { nowMs: 1, crc32c: crc32cPortable });
-        const payload = jobs === 'nothing' ? new Uint8Array(0) : batch;
-        resolve({ body: { taken, notHeld: [], holdMs: HOLD_MS }, payload });
+        const payload = jobs === 'the job' ? batch : new Uint8Array(0);
+        resolve({ body: { taken, notHeld, holdMs: HOLD_MS }, payload });
       };
       requests.push({ body, answer });
     });
@@ -140,4 +141,20 @@ test('a job that was taken for lost can be settled while the worker ends, and is
   requests.at(-1)!.answer('nothing');
   await left;
   await expect(jobs.settle(received[0]!, { how: 'ack' })).rejects.toMatchObject({ code: 'NOT_HELD' });
+});
+
+test('requests are numbered, and a late response does not restart a job that was revoked', async () => {
+  const { world, requests, received, jobs } = await withRequest();
+  void jobs.ask({ slots: 0, ahead: 0, waits: false });
+  requests[1]!.answer('the job');
+  await world.settle();
+  void jobs.ask({ slots: 0, ahead: 0, waits: false });
+  requests[2]!.answer('not held');
+  await world.settle();
+  expect(received[0]!.signal.aborted).toBe(true);
+  requests[0]!.answer('the job');
+  await world.settle();
+  expect(received).toHaveLength(1);
+  expect(requests.map(({ body }) => body.sequence)).toEqual([1, 2, 3, 4]);
+  jobs.stop(new LogError('CLOSED'));
 });

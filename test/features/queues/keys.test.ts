@@ -343,3 +343,26 @@ test('a removed job blocks its key while the response that tells its HTTP worker
   expect(await cluster.wait(response)).toMatchObject({ jobs: [], notHeld: held });
   expect(await cluster.wait(overHttp({}))).toMatchObject({ jobs: [{ value: 'a2' }] });
 });
+
+test('a request that was overtaken does not free the key of a removed job', async () => {
+  const [cluster, held] = await withRemovedJob('dropped', { order: 'key', holdMs: 60_000 });
+  for (const sequence of [5, 3]) await cluster.wait(take(cluster, A, { held, max: 0, sequence }));
+  for (const sequence of [1, 4]) await cluster.wait(take(cluster, A, { max: 0, sequence }));
+  expect(await valuesForB(cluster, 600)).toEqual([]);
+  await cluster.wait(take(cluster, A, { max: 0, sequence: 6 }));
+  expect(await valuesForB(cluster, 0)).toEqual(['a2']);
+});
+
+test('a partition that is added waits for a removed job that still runs in an older one', async () => {
+  const cluster = await withQueue(0, { order: 'key', holdMs: 60_000 });
+  await appendKeyed(cluster, ['a1']);
+  const { taken } = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 2 }));
+  await cluster.time.advance(1_000);
+  await appendKeyed(cluster, ['a2'], 1);
+  await cluster.wait(REMOVALS.dropped(cluster));
+  const inNew = { partition: 1, waitMs: 1_000 };
+  expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual([]);
+  await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
+  expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual(['a2']);
+});

@@ -41,6 +41,7 @@ export async function take(
     ahead?: number;
     workerName?: string;
     partition?: number;
+    sequence?: number;
   } = {},
 ): Promise<Taken> {
   const {
@@ -53,6 +54,7 @@ export async function take(
     ahead,
     workerName,
     partition = 0,
+    sequence,
   } = options;
   const request = {
     topic: { name: 'mails' },
@@ -67,6 +69,7 @@ export async function take(
     isLeaving,
     ahead,
     workerName,
+    sequence,
   };
   const { batches, taken, notHeld } = await cluster.broker(on).take(request);
   const values = batches.flatMap((batch) => decodeRecords(batch)).map(({ value }) => Buffer.from(value).toString());
