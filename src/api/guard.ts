@@ -365,7 +365,8 @@ export class Guard implements BrokerApi {
     if (isRoutine !== true) permissions.quota?.use('requestsPerSecond', 1);
     if (fields.linearizable === true || ifCopy !== undefined) await expectCurrentCatalog(this.#context);
     const resources = operation.resources(fields);
-    if (operation.authorize !== undefined) await operation.authorize(fields, permissions);
+    const { authorize } = operation;
+    if (authorize !== undefined) await this.#context.latest.confirmed(() => authorize(fields, permissions));
     const wait = { waitMs: Number(fields.waitMs ?? 0), signal };
     const expectAllowed = (): void => permissions.expect(permission, resources);
     const handle = async (waitSignal?: AbortSignal): Promise<object> => {

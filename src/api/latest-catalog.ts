@@ -2,8 +2,8 @@
  * Clients treat some errors as final that come from this node's replica of the catalog, such as TOPIC_NOT_FOUND. But
  * that replica may lag: the client may have created the topic or received a permission through another node. So before
  * it sends such an error, this node catches up with the catalog, and retries the request if anything has changed.
- * The same holds for a request that another node forwards here. If this node cannot catch up, it does not claim that a
- * topic, partition or queue is missing: that would end a worker or subscription for good.
+ * The same holds for a request that another node forwards here. If this node cannot catch up, it still refuses the
+ * request, but with a retriable error wherever a final one would end a producer, worker or subscription for good.
  */
 import type { Context } from '../broker/feature.ts';
 import { withDeadline } from '../node/index.ts';
@@ -13,15 +13,10 @@ export type LatestCatalogParts = Pick<Context, 'env' | 'host' | 'routes' | 'leve
 
 /** Time limit of the confirmation. */
 const CONFIRM_MS = 1_000;
-const MISSING: ReadonlySet<ErrorCode> = new Set(['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'QUEUE_NOT_FOUND']);
-const FROM_CATALOG: ReadonlySet<ErrorCode> = new Set([
-  ...MISSING,
-  'QUEUE_EXISTS',
-  'GROUP_NOT_FOUND',
-  'NODE_NOT_FOUND',
-  'NOT_FOUND',
-  'FORBIDDEN',
-]);
+/** The refusals that end a producer, worker or subscription. */
+const FATAL: readonly ErrorCode[] = ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'QUEUE_NOT_FOUND', 'FORBIDDEN'];
+/** The refusals that fail only one administrative call. */
+const ADMINISTRATIVE: readonly ErrorCode[] = ['QUEUE_EXISTS', 'GROUP_NOT_FOUND', 'NODE_NOT_FOUND', 'NOT_FOUND'];
 
 export class LatestCatalog {
   readonly #parts: LatestCatalogParts;
@@ -33,7 +28,7 @@ export class LatestCatalog {
   /**
    * Runs a request, and retries it once if a stale catalog refused it.
    * @param mayBeOld Whether a stale catalog can cause the error.
-   * @throws LogError NO_LEADER if something seems to be missing, and the catalog's leader cannot confirm that.
+   * @throws LogError NO_LEADER instead of a fatal refusal that the catalog's leader cannot confirm.
    */
   async confirmed<T>(request: () => T | Promise<T>, mayBeOld: (error: unknown) => boolean = isFromCatalog): Promise<T> {
     const { host, routes } = this.#parts;
@@ -47,7 +42,7 @@ export class LatestCatalog {
         if (host.catalog.version === version) throw error;
         return await request();
       } catch (refusal) {
-        if (isCurrent || !isMissing(refusal)) throw refusal;
+        if (isCurrent || !isFatal(refusal)) throw refusal;
         throw routes.noLeader(`This node's catalog may be out of date, and says: ${refusal.message}`);
       }
     }
@@ -68,12 +63,13 @@ export class LatestCatalog {
   }
 }
 
-function isMissing(error: unknown): error is LogError {
-  return LogError.is(error) && error.outcome === 'none' && MISSING.has(error.code);
+/** Whether the error is in FATAL, or is an INVALID about a topic property, such as streams. */
+function isFatal(error: unknown): error is LogError {
+  if (!LogError.is(error) || error.outcome !== 'none') return false;
+  return FATAL.includes(error.code) || (error.code === 'INVALID' && error.details.topic !== undefined);
 }
 
-/** Whether a stale catalog can cause the error. That includes INVALID about a topic property, such as streams. */
+/** Whether a stale catalog can cause the error. */
 function isFromCatalog(error: unknown): boolean {
-  if (!LogError.is(error) || error.outcome !== 'none') return false;
-  return FROM_CATALOG.has(error.code) || (error.code === 'INVALID' && error.details.topic !== undefined);
+  return (LogError.is(error) && error.outcome === 'none' && ADMINISTRATIVE.includes(error.code)) || isFatal(error);
 }

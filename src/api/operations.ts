@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import type { OperationHandlers } from '../broker/feature.ts';
+import { expectCurrentCatalog } from '../broker/find-internal-topic.ts';
 import {
   deadLettersOf,
   type Fields,
@@ -218,15 +219,18 @@ type GroupFields = Partial<FieldsOf<'syncConsumer'> & FieldsOf<'releaseLock'>>;
 
 /** Checks the topics that the group has now, which the request does not name. */
 async function expectOnGroup(
-  { features, routes }: ApiContext,
+  context: ApiContext,
   { group, lock, consumer, owner, instance }: GroupFields,
   caller: Permissions,
 ): Promise<void> {
+  const { features, routes } = context;
   const name = group ?? lock;
   caller.expect('use', { name });
   if (caller.principal.rights.admin === true) return;
-  const ids = await features.groups.topicsOf(name!, consumer ?? owner, instance);
-  const topics = [...ids].flatMap((id) => routes.nameOf(id) ?? []);
+  const ids = [...(await features.groups.topicsOf(name!, consumer ?? owner, instance))];
+  // A deleted topic needs no permission, but one that is newer than this node's catalog does.
+  if (ids.some((id) => routes.nameOf(id) === undefined)) await expectCurrentCatalog(context);
+  const topics = ids.flatMap((id) => routes.nameOf(id) ?? []);
   const { rights } = caller.principal;
   // The error names no topic, because the caller may not know it.
   if (!topics.every((topic) => isCovered(rights.read, topic))) throw caller.deny('read', `all topics of "${name}"`);

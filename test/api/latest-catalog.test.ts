@@ -1,10 +1,10 @@
 /** A node whose catalog is behind gives no final answer from it. */
 import { afterEach, expect, test } from 'vitest';
-import { ReadScheduler } from '../../src/api/index.ts';
+import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
 import { append, failure, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
-import type { SimCluster } from '../broker/support/sim-cluster.ts';
+import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
 import { simEnv } from '../broker/support/sim-env.ts';
 
 afterEach(crashAll);
@@ -149,4 +149,79 @@ test("a partition's leader catches up with the catalog before it refuses a forwa
   await cluster.time.advance(20);
   cluster.connect(lagging, catalogLeader);
   expect(await cluster.wait(appended)).toMatchObject({ baseOffset: 0 });
+});
+
+/** Creates the user `shop`, and logs it in at `node`. */
+async function shopAt(cluster: SimCluster, node: string, rights: object): Promise<BrokerApi> {
+  const n1 = cluster.broker('n1');
+  await cluster.wait(n1.run('setUser', { user: 'root', admin: true }));
+  await cluster.wait(n1.run('setUser', { user: 'shop', ...rights }));
+  const { token } = await cluster.wait(n1.run('createToken', { user: 'shop' }));
+  const credential = { address: '10.0.0.1', protocol: 'http', isForwarded: false, token } as const;
+  return await cluster.wait(Promise.resolve(cluster.broker(node).login(credential)));
+}
+
+test('a node that is cut off refuses a new permission or setting only for now', { tags: 'slow' }, async () => {
+  const cluster = await started(THREE);
+  const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
+  const names = { topic: 'orders', queue: 'mails' };
+  await cluster.createTopic('orders');
+  await cluster.createTopic('chats');
+  // The first use of a feature needs every node.
+  await cluster.wait(n1.run('createTopic', { name: 'first' }));
+  await cluster.wait(n1.run('createQueue', { ...names, deadLetters: false }));
+  await cluster.wait(n1.run('savePositions', { group: 'g', positions: [{ topic: 'orders', partition: 0, next: 0 }] }));
+  await cluster.wait(n1.run('enableStreams', { topic: 'first' }));
+  const shop = await shopAt(cluster, 'n3', { read: ['orders'] });
+  const where = { topic: { name: 'orders' }, partition: 0 };
+  const take = { worker: 'w', held: [], settle: [], recordsMax: 0, bytesMax: 1_000, waitMs: 0, isLeaving: false };
+  const requests: readonly (() => Promise<unknown>)[] = [
+    () => shop.append({ ...where, batch: batchOf(['a']), producer: undefined, redirect: false }),
+    () => shop.take({ ...where, ...take, queue: 'mails' }),
+    () => shop.run('syncConsumer', { group: 'g', consumer: 'c', topics: ['orders'] }),
+    () => shop.run('removeConsumer', { group: 'g', consumer: 'c' }),
+    () => n3.streamEnds('chats', 'u1'),
+  ];
+  const codes = (): Promise<string[]> =>
+    cluster.wait(Promise.all(requests.map(async (request) => (await failure(request())).code)));
+  expect(await codes()).toEqual(['FORBIDDEN', 'FORBIDDEN', 'FORBIDDEN', 'FORBIDDEN', 'INVALID']);
+  for (const id of ['n1', 'n2']) cluster.disconnect('n3', id);
+  await cluster.time.advance(3_000);
+  await cluster.wait(n1.run('setUser', { user: 'shop', read: ['*'], append: ['*'], work: ['*'], names: ['g'] }));
+  await cluster.wait(n1.run('enableStreams', { topic: 'chats' }));
+  expect(await codes()).toEqual(requests.map(() => 'NO_LEADER'));
+  for (const id of ['n1', 'n2']) cluster.connect('n3', id);
+  await cluster.ready();
+  for (const request of requests) await cluster.wait(request());
+});
+
+test('a node that is cut off does not call the first group missing', async () => {
+  const cluster = await started(THREE);
+  const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
+  await cluster.createTopic('orders');
+  // The first use of a feature needs every node.
+  await cluster.wait(n1.run('createQueue', { topic: 'orders', queue: 'first', deadLetters: false }));
+  for (const id of ['n1', 'n2']) cluster.disconnect('n3', id);
+  await cluster.time.advance(3_000);
+  await cluster.wait(n1.run('savePositions', { group: 'g', positions: [{ topic: 'orders', partition: 0, next: 0 }] }));
+  expect(await cluster.wait(failure(n3.run('describeGroup', { group: 'g' })))).toMatchObject({ code: 'NO_LEADER' });
+});
+
+test('a node that lacks a topic lets no stranger delete the groups that read it', { tags: 'slow' }, async () => {
+  const cluster = await started(THREE);
+  const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
+  const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
+  const save = (group: string, topic: string): Promise<object> =>
+    cluster.wait(cluster.broker(entry).run('savePositions', { group, positions: [{ topic, partition: 0, next: 0 }] }));
+  await cluster.createTopic('orders');
+  await save('first', 'orders');
+  const shop = await shopAt(cluster, lagging, { names: ['*'] });
+  cluster.disconnect(lagging, catalogLeader);
+  await cluster.wait(cluster.broker(entry).run('createTopic', { name: 'secret' }));
+  // The lagging node reaches the coordinators of some of these groups.
+  const groups = ['a', 'b', 'c', 'd', 'e', 'f'];
+  for (const group of groups) await save(group, 'secret');
+  await cluster.wait(Promise.allSettled(groups.map((group) => shop.run('deleteGroup', { group }))));
+  const listed = await cluster.wait(cluster.broker(entry).run('listGroups', {}));
+  expect(listed.groups.map(({ group }) => group)).toEqual([...groups, 'first']);
 });
