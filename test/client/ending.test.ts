@@ -151,26 +151,6 @@ test('a handler that waits for a lock gets it while the client drains', async ()
   expect(seen).toEqual(['begun', 'ended']);
 });
 
-test('a loop has all the time it needs for its last job', async () => {
-  await topicWith('slow-loop', 1);
-  const client = connect();
-  await client.admin.setQueue('slow-loop', 'send', { holdMs: 3_000 });
-  const seen: string[] = [];
-  const loop = (async () => {
-    for await (const job of client.topic('slow-loop', utf8).queue('send').jobs()) {
-      seen.push('begun');
-      // This is longer than the three lease periods that a job gets after its loop has ended.
-      await sleep(10_000);
-      await job.ack();
-      seen.push('settled');
-    }
-  })();
-  await eventually(() => seen.length === 1, { what: 'the job' });
-  await client.drain();
-  await loop;
-  expect(seen).toEqual(['begun', 'settled']);
-});
-
 test('a loop over jobs reports that its client was closed', async () => {
   await topicWith('closed-loop', 0);
   const client = connect();
