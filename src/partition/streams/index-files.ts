@@ -16,7 +16,7 @@ import {
   type Runs,
   wordOf,
 } from './index-file.ts';
-import { type IndexEntry, IndexRange, MARKS, type Mark, type WantedMarkers } from './index-range.ts';
+import { entryMarkOf, type IndexEntry, IndexRange, MARKS, type Mark, type WantedMarkers } from './index-range.ts';
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import { trimmedBefore, visitStreams } from './stream-records.ts';
 import { type Trim, trimsIn, wordsOfTrims } from './trims.ts';
@@ -45,6 +45,8 @@ export interface IndexFilesParts {
 }
 
 export type BatchVisitor = (batch: Uint8Array) => Promise<void> | undefined;
+
+type RunVisitor = (run: Runs) => Promise<void> | undefined;
 
 interface WantedFiles {
   /** Files with a different secret are removed. By default the first file decides. */
@@ -148,13 +150,14 @@ export class IndexFiles {
     return this.#files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Calls `visit` for each run of entries in each file, oldest file first. */
-  async each(visit: (run: Runs) => void): Promise<void> {
+  /** Calls `visit` for each run of entries in each file, oldest file first, and waits for its result. */
+  async each(visit: RunVisitor): Promise<void> {
     const chunks = new ChunkCounter(this.#parts.timers);
     for (const file of this.#files) {
       const runs = file.runs();
       for (let more = await runs.next(); more; ) {
-        visit(runs);
+        const waits = visit(runs);
+        if (waits !== undefined) await waits;
         if (chunks.isDue(runs.end - runs.start)) await chunks.next();
         const next = runs.next();
         // An await for each run would take longer than its work.
@@ -226,7 +229,7 @@ export class IndexFiles {
   }
 
   /** Like each(), but may run concurrently with changes of the files. Some runs may be visited twice. */
-  search(visit: (run: Runs) => void): Promise<void> {
+  search(visit: RunVisitor): Promise<void> {
     return this.#search(() => this.each(visit));
   }
 
@@ -457,7 +460,7 @@ export class IndexFiles {
       range.visit(first, first + ENTRIES_PER_CHUNK, (offset, a, b, mark) => {
         hashes[0][count] = a;
         hashes[1][count] = b;
-        words[count] = wordOf(offset, range.from, mark);
+        words[count] = wordOf(offset, range.from, entryMarkOf(mark));
         count += 1;
       });
       await new Promise<void>((resolve) => this.#parts.timers.soon(resolve));

@@ -13,11 +13,15 @@ export const SPAN: number = 2 ** 18;
 
 /**
  * What a record does to its stream, besides belonging to it. A trim has no index entry, and is kept separately
- * (trims.ts). A trim that clears the stream has an entry too. Entries have two bits for the mark, so marks above
- * `other` are stored as `other`.
+ * (trims.ts). A trim that clears the stream has an entry too. Files have two bits for the mark, so an entry
+ * reports marks above `other` as `other`.
  */
 export const MARKS = { none: 0, close: 1, delete: 2, other: 3, create: 4, trim: 5, clear: 6 } as const;
 export type Mark = (typeof MARKS)[keyof typeof MARKS];
+
+export function entryMarkOf(mark: Mark): Mark {
+  return Math.min(mark, MARKS.other) as Mark;
+}
 
 export interface IndexEntry {
   readonly offset: Offset;
@@ -37,8 +41,8 @@ const SLOTS_MIN = 1_024;
 /**
  * The third word holds the distance above the bits of the mark. A distance of 0 means that there is no previous record.
  */
-const MARK_BITS = 2;
-const DISTANCE_MAX = 2 ** 30 - 1;
+const MARK_BITS = 3;
+const DISTANCE_MAX = 2 ** (32 - MARK_BITS) - 1;
 
 export class IndexRange {
   readonly from: Offset;
@@ -50,8 +54,6 @@ export class IndexRange {
   /** Maps a record's offset to that of its stream's previous record, if the distance does not fit into a slot. */
   readonly #far = new Map<Offset, Offset>();
   readonly #trims: Trim[] = [];
-  /** The offsets of `create` markers that restarted a closed stream. Their slots only say `other`. */
-  readonly reopenings: Set<Offset> = new Set();
 
   constructor(from: Offset, span: number) {
     this.from = from;
@@ -72,7 +74,7 @@ export class IndexRange {
     const at = slot * WORDS;
     this.#slots[at] = a;
     this.#slots[at + 1] = b;
-    this.#slots[at + 2] = (distance << MARK_BITS) | Math.min(mark, MARKS.other);
+    this.#slots[at + 2] = (distance << MARK_BITS) | mark;
     this.#end = slot + 1;
   }
 
@@ -98,7 +100,6 @@ export class IndexRange {
   /** Forgets the offsets from `end` on. */
   cut(end: Offset): void {
     while (this.#trims.length > 0 && this.#trims.at(-1)!.offset >= end) this.#trims.pop();
-    for (const offset of this.reopenings) if (offset >= end) this.reopenings.delete(offset);
     for (const offset of this.#far.keys()) if (offset >= end) this.#far.delete(offset);
     const slots = Math.max(0, end - this.from);
     if (slots >= this.#end) return;
@@ -107,7 +108,7 @@ export class IndexRange {
   }
 
   markAt(offset: Offset): Mark {
-    return (this.#slots[(offset - this.from) * WORDS + 2]! & MARKS.other) as Mark;
+    return entryMarkOf(markIn(this.#slots[(offset - this.from) * WORDS + 2]!));
   }
 
   /** The record before this one in its stream. Undefined: it is the first one. */
@@ -116,14 +117,14 @@ export class IndexRange {
     return distance === 0 ? this.#far.get(offset) : offset - distance;
   }
 
-  /** Calls `visit` for each record from `first` on and below `end`, in order. */
+  /** Calls `visit` for each record from `first` on and below `end`, in order, with its exact mark. */
   visit(first: Offset, end: Offset, visit: (offset: Offset, a: number, b: number, mark: Mark) => void): void {
     const slots = this.#slots;
     const slotsEnd = Math.min(this.#end, end - this.from);
     for (let slot = Math.max(0, first - this.from); slot < slotsEnd; slot += 1) {
       const at = slot * WORDS;
       const [a, b] = [slots[at]!, slots[at + 1]!];
-      if (a !== 0 || b !== 0) visit(this.from + slot, a, b, (slots[at + 2]! & MARKS.other) as Mark);
+      if (a !== 0 || b !== 0) visit(this.from + slot, a, b, markIn(slots[at + 2]!));
     }
   }
 
@@ -134,7 +135,7 @@ export class IndexRange {
     for (let slot = Math.max(0, first - this.from); slot < slotsEnd; slot += 1) {
       const at = slot * WORDS;
       if (slots[at] !== a || slots[at + 1] !== b) continue;
-      if (!visit(this.from + slot, (slots[at + 2]! & MARKS.other) as Mark)) return false;
+      if (!visit(this.from + slot, entryMarkOf(markIn(slots[at + 2]!)))) return false;
     }
     return true;
   }
@@ -146,4 +147,8 @@ export class IndexRange {
     grown.set(this.#slots);
     this.#slots = grown;
   }
+}
+
+function markIn(word: number): Mark {
+  return (word & ((1 << MARK_BITS) - 1)) as Mark;
 }

@@ -90,13 +90,7 @@ export class StreamIndex {
 
   /** Loads the files. The caller then appends the log's records that come after them. */
   async load(logStart: Offset): Promise<void> {
-    const reopened = new Map<Offset, KeyHash>();
-    await this.#files.each((run) => this.#load(run, logStart, reopened));
-    const row = newRow();
-    for (const [offset, hash] of reopened) {
-      if (!this.#table.get(hash, row) || !row.isClosed || (await this.#files.markAt(offset)) !== MARKS.create) continue;
-      this.#table.set(hash, { ...row, first: offset, isClosed: false });
-    }
+    await this.#files.each((run) => this.#load(run, logStart, run.start));
     await this.#files.eachTrim((trim) => {
       this.#trims.settle(trim);
       this.#deletions.push(trim.offset);
@@ -105,20 +99,24 @@ export class StreamIndex {
   }
 
   /**
-   * Loads one run.
-   * @param reopened Collects the markers that may have restarted a closed stream, because everything before them was
-   * trimmed. The files do not record that.
+   * Loads a run from one of its entries on. The files store `create` as `other`, so the log is read for a marker that
+   * may have restarted a closed stream, because everything before it was trimmed.
+   * @param firstMark The exact mark of the first entry, if it was read from the log.
    */
-  #load({ a, b, words, start, end, from }: Runs, logStart: Offset, reopened: Map<Offset, KeyHash>): void {
+  #load(run: Runs, logStart: Offset, start: number, firstMark?: Mark): Promise<void> | undefined {
+    const { a, b, words, end, from } = run;
     const [hash, row] = [this.#hash, this.#row];
     hash.a = a | 0;
     hash.b = b | 0;
     let isKnown = this.#table.get(hash, row);
     for (let at = start; at < end; at += 1) {
-      const word = words[at]!;
-      const [offset, mark] = [offsetOf(word, from), markOf(word)];
-      if (row.isClosed && isKnown && mark === MARKS.other && row.last < logStart && offset >= logStart) {
-        reopened.set(offset, { ...hash });
+      const offset = offsetOf(words[at]!, from);
+      const exact = at === start ? firstMark : undefined;
+      const mark = exact ?? markOf(words[at]!);
+      const mayRestart = isKnown && row.isClosed && mark === MARKS.other && row.last < logStart && offset >= logStart;
+      if (mayRestart && exact === undefined) {
+        this.#table.set(hash, row);
+        return this.#files.markAt(offset).then((read) => this.#load(run, logStart, at, read ?? mark));
       }
       follow(row, isKnown, offset, mark);
       if (mark === MARKS.delete) this.#deletions.push(offset);
@@ -126,6 +124,7 @@ export class StreamIndex {
     }
     this.#hasClosed ||= row.isClosed;
     this.#table.set(hash, row);
+    return undefined;
   }
 
   /** Yields to the event loop, for work on many streams. */
@@ -181,7 +180,7 @@ export class StreamIndex {
         copyTrims(offset);
         hash.a = a;
         hash.b = b;
-        this.#add(offset, hash, range.reopenings.has(offset) ? MARKS.create : mark);
+        this.#add(offset, hash, mark);
       });
       copyTrims(to);
     }
@@ -198,7 +197,6 @@ export class StreamIndex {
     const isKnown = this.#table.get(hash, row);
     const range = this.#rangeOf(offset);
     range.add(offset, hash, isKnown ? row.last : undefined, mark);
-    if (mark === MARKS.create && isKnown && row.isClosed) range.reopenings.add(offset);
     if (isFirst(row, isKnown, mark) || mark === MARKS.close) {
       this.#before.set(offset, isKnown ? { ...row } : undefined);
     }
