@@ -52,8 +52,8 @@ export class LogStreams {
   #begunAt: LogIndex | undefined;
   /** A damaged entry that must be repaired before the index can be completed. */
   #gap: LogIndex | undefined;
-  /** Whether #index skipped a damaged entry at the start. A repair of the entry does not change that. */
-  #hasSkipped = false;
+  /** The offset after the last damaged entry that #index skipped at the start. A repair does not change it. */
+  #skippedTo: Offset | undefined;
   /** Whether #index was opened with the older records. Its streams are then in memory already, whatever the limit. */
   #hasOlderRecords = false;
   /**
@@ -96,7 +96,7 @@ export class LogStreams {
 
   /** Whether appends must wait for the complete index, because `followed` may lack a marker that closed a stream. */
   get mayLackMarkers(): boolean {
-    return this.#hasSkipped && !this.#isWhole;
+    return this.#skippedTo !== undefined && !this.#isWhole;
   }
 
   get size(): StreamIndexSize | undefined {
@@ -113,7 +113,7 @@ export class LogStreams {
     this.#begunAt = begin?.header.index;
     const onGap = (index: LogIndex): void => {
       this.#gap ??= index;
-      this.#hasSkipped = true;
+      this.#skippedTo = Math.max(this.#skippedTo ?? 0, log.offsetAfterDamage(index) ?? log.nextOffset);
     };
     const parts = this.#filesParts(from, onGap);
     const committed = state.highWatermark;
@@ -215,7 +215,7 @@ export class LogStreams {
       return;
     }
     this.#begunAt = undefined;
-    this.#hasSkipped = false;
+    this.#skippedTo = undefined;
     this.#index = undefined;
   }
 
@@ -231,7 +231,7 @@ export class LogStreams {
     const from = createdFrom ?? state.streamsFrom;
     this.#begunAt = undefined;
     this.#gap = undefined;
-    this.#hasSkipped = false;
+    this.#skippedTo = undefined;
     this.#isTooLarge = false;
     if (this.#isWhole) {
       this.#index!.clear();
@@ -260,13 +260,15 @@ export class LogStreams {
       if (index.isStoreDue) this.#run(() => index.forget());
       return;
     }
-    const { createdFrom, state } = this.#parts;
+    const { createdFrom, state, log } = this.#parts;
     const from = createdFrom ?? state.streamsFrom;
     // The entry that begins the streams may still be truncated.
     if (from === undefined) return;
+    // Only committed records are read from the log again. The others are copied from the index that skipped some.
+    if (state.highWatermark < Math.min(this.#skippedTo ?? 0, log.nextOffset)) return;
     if (this.#gap !== undefined && awaitsRepair(this.#parts, this.#gap)) this.#rest(REPAIR_POLL_MS);
-    else if (this.#hasSkipped && !this.#hasOlderRecords) this.#run(() => this.#fillGapAndComplete(index, from));
-    else this.#run(() => this.#complete(index, from));
+    else if (this.#skippedTo === undefined || this.#hasOlderRecords) this.#run(() => this.#complete(index, from));
+    else this.#run(() => this.#fillGapAndComplete(index, from));
   }
 
   /** Runs one task at a time, and skips `work` if another one is running. */
@@ -291,9 +293,8 @@ export class LogStreams {
     }
     this.#rest(PAUSE_MS);
     // A missing entry was reported when its repair failed.
-    if (!this.#isWhole && isStorageError(error, 'CORRUPT')) this.#gap = error.index;
-    if (this.#gap !== undefined) return;
-    this.#parts.onError('updating the stream index failed; retrying', error);
+    if (!this.#isWhole && isStorageError(error, 'CORRUPT') && error.index !== undefined) this.#gap = error.index;
+    else this.#parts.onError('updating the stream index failed; retrying', error);
   }
 
   /** Delays the next attempt. Otherwise each committed entry would cause one. */
@@ -324,7 +325,7 @@ export class LogStreams {
     index.copy(skipping, to);
     index.committed(state.highWatermark);
     this.#index = index;
-    this.#hasSkipped = false;
+    this.#skippedTo = undefined;
     await this.#complete(index, from);
   }
 
