@@ -31,7 +31,7 @@ import type { TailCache } from './state/tail-cache.ts';
 import { DiskBatches } from './streams/disk-batches.ts';
 import { type IndexEntry, MARKS, type Mark } from './streams/index-range.ts';
 import type { ReadBatch } from './streams/large-batches.ts';
-import type { KnownStream, StreamIndex } from './streams/stream-index.ts';
+import type { KnownStream, PlannedTrim, StreamIndex } from './streams/stream-index.ts';
 import { markOf } from './streams/stream-records.ts';
 import type { StreamRow } from './streams/stream-table.ts';
 
@@ -271,15 +271,16 @@ export class Reads {
     bytesMax: number,
     view: StreamView = {},
   ): Promise<ReadOutcome | undefined> {
-    const { streams, log } = this.#parts;
+    const { streams } = this.#parts;
     if (streams === undefined) return undefined;
     if (this.#isClosed) return CLOSED;
     const { tail } = this;
     if (offset > tail) return { kind: 'out-of-range' };
-    // After a restart the log may begin after the log start, until the trim is applied again.
-    if (offset < Math.max(this.earliestOf(name), log.firstOffset)) return { kind: 'trimmed' };
+    if (this.#isTrimmed(name, offset)) return { kind: 'trimmed' };
     const entries = await this.#fromDisk(() => this.#entriesFor(streams, name, offset - 1, view));
     if (isFailure(entries)) return entries;
+    // A trim during the lookup may have removed entries from the index.
+    if (this.#isTrimmed(name, offset)) return { kind: 'trimmed' };
     const offsets = entries.map((entry) => entry.offset).filter((at) => at < tail);
     const isAll = entries.length < ENTRIES_PER_READ || offsets.length < entries.length;
     // A deleted stream yields only its final markers, even if their batch contains more of its records.
@@ -313,6 +314,26 @@ export class Reads {
       }
     }
     return { kind: 'batches', batches, appendTimes, nextOffset: isAll ? tail : nextOffset, isCompacted: true };
+  }
+
+  #isTrimmed(name: Uint8Array, offset: Offset): boolean {
+    // After a restart the log may begin after the log start, until the trim is applied again.
+    return offset < Math.max(this.earliestOf(name), this.#parts.log.firstOffset);
+  }
+
+  /**
+   * Runs a lookup in the stream index, which may have to rebuild a damaged file from the log.
+   * @throws LogError NOT_YET if the log cannot be read.
+   */
+  async #lookUp<T>(lookUp: () => Promise<T>): Promise<T> {
+    const result = await this.#fromDisk(async () => ({ found: await lookUp() }));
+    if (isFailure(result)) throw notReadable(result);
+    return result.found;
+  }
+
+  /** Plans a trim of a stream's committed records. See StreamIndex. */
+  planTrim(name: Uint8Array, before: Offset): Promise<PlannedTrim | undefined> {
+    return this.#lookUp(() => this.#parts.streams!.planTrim(name, this.earliest, before, this.tail));
   }
 
   /** Returns the offsets of a stream's first `max` records and markers after `after`, or undefined without an index. */
@@ -352,9 +373,7 @@ export class Reads {
 
   /** The first record of a stream that is still stored. */
   async firstStored(name: Uint8Array, { last }: StreamRow): Promise<StreamRecord | undefined> {
-    const entries = await this.#fromDisk(() => this.#parts.streams!.entries(name, this.earliest - 1, 1, last + 1));
-    if (isFailure(entries)) throw notReadable(entries);
-    const [entry] = entries;
+    const [entry] = await this.#lookUp(() => this.#parts.streams!.entries(name, this.earliest - 1, 1, last + 1));
     return entry && (await this.streamRecord(name, entry.offset));
   }
 
@@ -391,7 +410,7 @@ export class Reads {
     const { streams } = this.#parts;
     if (streams === undefined) return undefined;
     const listed: ListedStream[] = [];
-    const offsets = await streams.newest(before, max, Math.min(end, this.tail));
+    const offsets = await this.#lookUp(() => streams.newest(before, max, Math.min(end, this.tail)));
     for (const [at, offset] of offsets.entries()) {
       if (at % LISTED_PER_CHUNK === LISTED_PER_CHUNK - 1) await streams.yieldToEventLoop();
       const found = await this.#recordAt(offset);
@@ -446,9 +465,9 @@ export class Reads {
     const { streams, state } = this.#parts;
     if (row === undefined || streams === undefined) return undefined;
     const [before, end] = [this.earliestOf(name) - 1, row.last + 1];
-    const records = await streams.countRecords(name, before, end);
-    const first = records === 0 ? undefined : await firstRecord(streams, name, before, end);
-    const deletion = await streams.lastDeletion(name);
+    const records = await this.#lookUp(() => streams.countRecords(name, before, end));
+    const first = records === 0 ? undefined : await this.#lookUp(() => firstRecord(streams, name, before, end));
+    const deletion = await this.#lookUp(() => streams.lastDeletion(name));
     return {
       version: row.version,
       isClosed: row.isClosed,
@@ -466,7 +485,7 @@ export class Reads {
    */
   async streamMarkers(name: Uint8Array, row: StreamRow, before: Offset, max: number): Promise<StreamMarkers> {
     const wanted = { after: this.earliest - 1, before, max };
-    const entries = await this.#parts.streams!.markers(name, wanted, row.last + 1);
+    const entries = await this.#lookUp(() => this.#parts.streams!.markers(name, wanted, row.last + 1));
     const markers: DecodedRecord[] = [];
     for (const { offset, mark } of entries) {
       const found = mark === MARKS.other ? await this.streamRecord(name, offset) : undefined;
@@ -477,8 +496,12 @@ export class Reads {
 
   /** Yields the records of a stream from its last one back to an offset. For `row`, see describeStream(). */
   async *streamBackwards(name: Uint8Array, row: StreamRow, from: Offset): AsyncGenerator<StreamRecord> {
-    for await (const offset of this.#parts.streams!.backwards(name, row.last + 1)) {
-      if (offset < Math.max(from, this.earliest)) return;
+    const offsets = this.#parts.streams!.backwards(name, row.last + 1);
+    for (;;) {
+      // A failed generator reports that it is done, so a retry gets the same step again.
+      let step: Promise<IteratorResult<Offset>> | undefined;
+      const { done, value: offset } = await this.#lookUp(() => (step ??= offsets.next()));
+      if (done === true || offset < Math.max(from, this.earliest)) return;
       const found = await this.streamRecord(name, offset);
       if (found !== undefined) yield found;
     }

@@ -32,11 +32,11 @@ export function serveStreamCalls(context: Context): CallServer {
       keys: await checkKeys(context, led(context, groupId), keysFrom),
     }),
     'plan-trim': async ({ groupId, stream, trimBefore }) => {
-      const { partition, streams, name, row } = await findStream(context, groupId, stream);
+      const { partition, name, row } = await findStream(context, groupId, stream);
       if (row === undefined) return {};
       const { reads } = partition;
       expectInLog(reads, trimBefore);
-      return { trim: await streams.planTrim(name, reads.earliest, trimBefore, reads.tail) };
+      return { trim: await reads.planTrim(name, trimBefore) };
     },
     'stream-markers': async ({ groupId, stream, marker, before }) => {
       const { partition, name, row } = await findStream(context, groupId, stream);
@@ -55,16 +55,11 @@ export function serveStreamCalls(context: Context): CallServer {
       return { found: await partition.reads.describeStream(name, row) };
     },
     'list-streams': async ({ groupId, before = Number.MAX_SAFE_INTEGER, max = STREAMS_PER_PAGE, end: given }) => {
-      const { reads } = (await currentIndex(context, groupId)).partition;
+      const { reads } = await indexedPartition(context, groupId);
       const end = given ?? reads.tail;
       return { ...(await reads.newestStreams(before, Math.min(max, STREAMS_PER_PAGE_MAX), { end })), end };
     },
   });
-}
-
-interface Indexed {
-  readonly partition: Partition;
-  readonly streams: NonNullable<Partition['streams']>;
 }
 
 /** @throws LogError NOT_LEADER */
@@ -75,12 +70,11 @@ function led({ host }: Context, groupId: number): Partition {
 }
 
 /** Confirms the leadership with a majority, because a deposed leader would not know of later records. */
-async function currentIndex(context: Context, groupId: number): Promise<Indexed> {
+async function indexedPartition(context: Context, groupId: number): Promise<Partition> {
   const partition = led(context, groupId);
-  const { streams } = partition;
-  if (streams === undefined) throw notIndexed();
+  if (partition.streams === undefined) throw notIndexed();
   await context.levels.readIndexHere({ groupId, mayLease: false });
-  return { partition, streams };
+  return partition;
 }
 
 /** Returns the index row of a stream once all of its records are committed. The row is undefined without the stream. */
@@ -88,8 +82,8 @@ async function findStream(
   context: Context,
   groupId: number,
   stream: string,
-): Promise<Indexed & { readonly name: Uint8Array; readonly row: KnownStream | undefined }> {
-  const { partition, streams } = await currentIndex(context, groupId);
+): Promise<{ readonly partition: Partition; readonly name: Uint8Array; readonly row: KnownStream | undefined }> {
+  const partition = await indexedPartition(context, groupId);
   const { reads, term } = partition;
   const name = Buffer.from(stream);
   const row = reads.streamRow(name);
@@ -97,7 +91,7 @@ async function findStream(
     await waitPast(context.env.timers, partition, row.last, REQUEST_MS, undefined);
     if (row.last >= reads.tail || partition.term !== term) throw new LogError('NOT_LEADER');
   }
-  return { partition, streams, name, row };
+  return { partition, name, row };
 }
 
 /** @throws LogError OUT_OF_RANGE */

@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { StreamPlacement, Supply } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
+import { IndexFiles } from '../../../src/partition/streams/index-files.ts';
 import { StreamIndex } from '../../../src/partition/streams/stream-index.ts';
 import {
   crc32cPortable,
@@ -44,6 +45,10 @@ function entryOf(last: LogEntry | undefined, rows: readonly Row[], term = 1): Lo
   const payload = batchOf(rows);
   patchBatch(payload, after.nextOffset ?? 0, 1);
   return entriesAfter(after, { term, payload, values: rows.map(([, value]) => value) })[0]!;
+}
+
+function logTrimOf(last: LogEntry, before: number): LogEntry {
+  return entriesAfter(follow(last), { kind: 'control', payload: encodeControl({ kind: 'trim', before }) })[0]!;
 }
 
 function append({ partition }: Replica, rows: readonly Row[], ifVersion?: number): ReturnType<Partition['append']> {
@@ -193,6 +198,26 @@ describe('a log with a damaged entry', () => {
     await expect(replica.wait(offsetsOf(replica, 'a')!)).rejects.toMatchObject({ code: 'CORRUPT', index: 3 });
     await expectAllAfterRepair();
   });
+
+  test('answers each lookup with NOT_YET while it keeps an index file from being rebuilt', async () => {
+    const { disk, replica, expectAllAfterRepair } = await damaged([]);
+    disk.damage(indexFilesOf(disk)[0]!, (bytes) => bytes.with(5_000, bytes[5_000]! ^ 4));
+    const { reads } = replica.partition;
+    const name = Buffer.from('a');
+    const row = reads.streamRow(name)!;
+    const lookups: (() => Promise<unknown>)[] = [
+      () => reads.describeStream(name, row),
+      () => reads.streamMarkers(name, row, 6, 10),
+      () => reads.firstStored(name, row),
+      () => reads.planTrim(name, 2),
+      () => reads.newestStreams(6, 10, { end: 2 }),
+      async () => {
+        for await (const { record } of reads.streamBackwards(name, row, 0)) expect(record.offset).toBeGreaterThan(2);
+      },
+    ];
+    for (const lookup of lookups) await expect(replica.wait(lookup())).rejects.toMatchObject({ code: 'NOT_YET' });
+    await expectAllAfterRepair();
+  });
 });
 
 describe('a log that starts with damage and without index files', () => {
@@ -242,8 +267,7 @@ describe('a log that starts with damage and without index files', () => {
     for (const offset of offsets) {
       await replica.settle(15_000);
       expect(await read(offset)).toBeUndefined();
-      const payload = encodeControl({ kind: 'trim', before: offset + 1 });
-      const trim = entriesAfter(follow(previous), { kind: 'control', payload })[0]!;
+      const trim = logTrimOf(previous, offset + 1);
       replica.feed([trim], { previous, commit: trim.header.index });
       previous = trim;
     }
@@ -331,6 +355,102 @@ test('a new leader accepts no record for a stream whose close was repaired, and 
   await replica.settle(5);
   replica.ack('n2');
   expect(await replica.wait(other)).toMatchObject({ kind: 'appended', baseOffset: 3 });
+  await replica.close();
+});
+
+describe('a closed stream that retention has removed, and that is created again', () => {
+  const name = Buffer.from('a');
+
+  test.each([
+    [['x', 'x'], false],
+    [['x', CLOSE], true],
+    [[CLOSE], true],
+  ])('keeps its start and its state at a restart, after %j', async (values, isClosed) => {
+    const replica = await Replica.open({ disk: new ModelDisk(), streamSpan: 4, streamsFrom: 0 });
+    const close = entryOf(undefined, [['a', CLOSE]]);
+    const trim = logTrimOf(close, 1);
+    const rows = [CREATE, ...values].map((value): Row => ['a', value]);
+    replica.feed([close, trim, entryOf(trim, [...rows, ['b', 'x']])], { commit: 3 });
+    await replica.settle(50);
+    await replica.wait(replica.partition.snapshots.take());
+    await replica.close();
+    await replica.wait(replica.open());
+    expect(replica.partition.reads.streamRow(name)).toMatchObject({ first: 1, isClosed });
+    await replica.close();
+  });
+
+  test.each([{ streamsFrom: 0 }, {}])('is open after the repair of its old close marker (%j)', async (options) => {
+    const disk = new ModelDisk();
+    let supply: Supply | undefined;
+    const replica = await Replica.open({ ...options, disk, fetchEntry: async () => supply, cacheBytesMax: 0 });
+    const [begin] = entriesAfter({}, BEGIN);
+    const close = entryOf(begin, [['a', CLOSE]]);
+    const last = entryOf(close, [['b', 'x']]);
+    replica.feed([begin!, close, last], { commit: 3 });
+    await replica.settle(50);
+    await replica.wait(replica.partition.snapshots.take());
+    await replica.close();
+    const at = Buffer.from(disk.peek(SEGMENT)).indexOf(MARKER_HEADER);
+    disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+    await replica.wait(replica.open());
+    const trim = logTrimOf(last, 1);
+    const create = entryOf(trim, [['a', CREATE]]);
+    replica.feed([trim, create], { previous: last, commit: 4 });
+    supply = { entry: close, isCommitted: true };
+    await replica.wait(replica.partition.damage.repairAll());
+    await replica.settle(1_000);
+    replica.feed([], { previous: create, commit: 5 });
+    await replica.settle(50);
+    expect(replica.partition.reads.streamRow(name)).toMatchObject({ first: 2, isClosed: false });
+    await replica.close();
+  });
+});
+
+test('an uncommitted entry that became unreadable during the start is indexed after its repair', async () => {
+  const disk = new ModelDisk();
+  let supply: Supply | undefined;
+  const replica = await Replica.open({ disk, fetchEntry: async () => supply, streamsFrom: 0, cacheBytesMax: 0 });
+  const close = entryOf(undefined, [['a', CLOSE]]);
+  const last = entryOf(close, [['b', 'x']]);
+  replica.feed([close, last]);
+  await replica.settle(50);
+  await replica.close();
+  // The replay of the log has read the entry by then.
+  const { open } = IndexFiles;
+  const spy = vi.spyOn(IndexFiles, 'open').mockImplementationOnce((...given) => {
+    const at = Buffer.from(disk.peek(SEGMENT)).indexOf(MARKER_HEADER);
+    disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+    return open(...given);
+  });
+  await replica.wait(replica.open());
+  spy.mockRestore();
+  supply = { entry: close, isCommitted: false };
+  await replica.wait(replica.partition.damage.repairAll());
+  await replica.settle(1_000);
+  replica.feed([], { previous: last, commit: 2 });
+  await replica.settle(50);
+  expect(replica.partition.reads.streamRow(Buffer.from('a'))).toMatchObject({ isClosed: true });
+  await replica.close();
+});
+
+test('a read reports a trim that overtakes its lookup, instead of skipping the records', async () => {
+  const replica = await Replica.open({ streamSpan: 2, streamsFrom: 0, cacheBytesMax: 0 });
+  const first = entryOf(undefined, Array<Row>(4).fill(['a', 'x']));
+  const close = entryOf(first, [['a', CLOSE]]);
+  replica.feed([first], { commit: 1 });
+  await replica.settle(50);
+  await replica.wait(replica.partition.snapshots.take());
+  replica.feed([close], { previous: first, commit: 2 });
+  await replica.settle(50);
+  // The lookup waits, as it does for the disk or for a repair.
+  const delay = new Promise<undefined>((resolve) => replica.time.add(1_000, undefined, () => resolve(undefined)));
+  vi.spyOn(replica.partition.streams!, 'deletionAfter').mockReturnValueOnce(delay);
+  const read = replica.partition.reads.readStream(Buffer.from('a'), 0, 1_000, { isContinued: true });
+  replica.feed([logTrimOf(close, 4)], { previous: close, commit: 3 });
+  await replica.settle(50);
+  await replica.wait(replica.partition.snapshots.take());
+  await replica.settle(50);
+  expect(await replica.wait(read)).toEqual({ kind: 'trimmed' });
   await replica.close();
 });
 
@@ -471,11 +591,8 @@ describe('the log of a topic that is switched', () => {
   test('keeps a stream open that is created again while the index is completed', async () => {
     const replica = await Replica.open({ streamSpan: 4 });
     const entries = switched();
-    const [trim] = entriesAfter(follow(entries.at(-1)), {
-      kind: 'control',
-      payload: encodeControl({ kind: 'trim', before: 3 }),
-    });
-    replica.feed([...entries, trim!, entryOf(trim, [['a', CREATE]])], { commit: 4 });
+    const trim = logTrimOf(entries.at(-1)!, 3);
+    replica.feed([...entries, trim, entryOf(trim, [['a', CREATE]])], { commit: 4 });
     await replica.settle(50);
     expect(replica.partition.reads.streamRow(Buffer.from('a'))).toMatchObject({ first: 3, isClosed: false });
     await replica.close();
