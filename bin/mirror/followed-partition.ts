@@ -47,6 +47,8 @@ export class FollowedPartition {
   #tailAtMs: number | undefined;
   #isBusy = false;
   #retryAtMs = 0;
+  /** The trim of the last attempt that has ended; undefined until one has. */
+  #triedTrim: number | undefined;
 
   /** @param known What an earlier mirror has reported. */
   constructor(env: MirrorEnv, intervals: Intervals, copy: PartitionCopy, partition: number, known?: Progress) {
@@ -67,6 +69,11 @@ export class FollowedPartition {
 
   get recoverable(): number | undefined {
     return this.#copy.recoverable;
+  }
+
+  /** Whether the absence of an error means nothing yet, because copying or a released trim has not been tried. */
+  get isUntried(): boolean {
+    return this.#triedTrim === undefined ? this.#copy.recordBytes === 0 : this.#triedTrim < this.releasedTrim;
   }
 
   /** The offset at which the copy begins, if the target had trimmed records that the source still has. */
@@ -133,6 +140,7 @@ export class FollowedPartition {
     }
     this.#polled.advance(this.next);
     this.#confirmed.advance(this.next);
+    this.#triedTrim = range.trimTo;
     this.#isBusy = false;
   }
 }

@@ -47,6 +47,11 @@ export class TopicCopy {
   #active: ActiveCopy | undefined;
   #error: LogError | undefined;
   #adoptionError: unknown;
+  #isRefused: boolean;
+  /** The last problem of an earlier attempt or mirror. It is reported until an attempt has shown that it is over. */
+  #earlierProblem: string | undefined;
+  /** The message of the last error that was logged, until the recovery is logged. */
+  #logged: string | undefined;
   #pollAtMs = 0;
   /** The retention that this session has asked the target for. */
   #sentRetention: string | undefined;
@@ -55,6 +60,9 @@ export class TopicCopy {
     this.name = name;
     this.#parts = parts;
     this.#adoption = new Adoption(parts);
+    const known = parts.state.reportOf(name);
+    this.#isRefused = known?.isRefused === true;
+    this.#earlierProblem = known?.problem;
   }
 
   /** The running copy; undefined if the topic is not a copy yet, or no longer one. */
@@ -64,12 +72,18 @@ export class TopicCopy {
 
   /** Whether the topic should be copied, but cannot be adopted, or waits for an operator's decision. */
   get isRefused(): boolean {
-    if (this.#error instanceof Undecided) return !this.#error.isPromoted;
-    return this.#error !== undefined && this.#error === this.#adoptionError;
+    return this.#isRefused;
   }
 
   get problem(): string | undefined {
-    return this.#error?.message ?? this.#active?.rounds.problem;
+    return this.#error?.message ?? this.#active?.rounds.problem ?? (this.#isTried ? undefined : this.#earlierProblem);
+  }
+
+  /** Whether the running copy has tried everything that can fail, and no partition has failed. */
+  get #isTried(): boolean {
+    if (this.#active === undefined) return false;
+    const { rounds, partitions } = this.#active;
+    return rounds.hasHadRound && partitions.every(({ isUntried, error }) => !isUntried && error === undefined);
   }
 
   get report(): Report {
@@ -105,15 +119,21 @@ export class TopicCopy {
 
   /** Stops copying. The next poll adopts the topic again. */
   drop(): void {
+    this.#earlierProblem = this.problem;
     for (const partition of this.#active?.partitions ?? []) partition.close();
     this.#active = undefined;
   }
 
   #setError(error: LogError | undefined): void {
-    if (error?.message !== this.#error?.message) {
-      this.#parts.log(error?.message ?? `topic "${this.name}" is copied again`);
-    }
     this.#error = error;
+    if (error instanceof Undecided) this.#isRefused = !error.isPromoted;
+    else if (error !== undefined && error === this.#adoptionError) this.#isRefused = true;
+    // A source that does not answer ends no refusal.
+    else if (error === undefined || error.code === 'TOPIC_NOT_FOUND') this.#isRefused = false;
+    if (error === undefined && !this.#isTried) return;
+    this.#earlierProblem = error?.message;
+    if (error?.message !== this.#logged) this.#parts.log(error?.message ?? `topic "${this.name}" is copied again`);
+    this.#logged = error?.message;
   }
 
   async #poll(): Promise<void> {
@@ -183,6 +203,7 @@ export class TopicCopy {
       this.#adoptionError = error;
       throw error;
     });
+    this.#isRefused = false;
     const known = isResumed ? lastReport(state, info) : undefined;
     return { name, original, info, partitions: [], rounds: new TopicRounds(state.itemsOf(name), known), known };
   }

@@ -1,6 +1,7 @@
 /** `mirror status` never shows an old report as the present. */
 // @module-tag slow
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
 import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
@@ -124,6 +125,130 @@ test('shows a topic whose copy cannot be created, also after further attempts', 
   const before = attempts;
   await until('two more attempts', async () => attempts >= before + 2);
   expect(await us.status()).toMatchObject([{ topic: 'orders', copied: undefined, problem: 'No permission.' }]);
+});
+
+describe('a failure that persists stays in the status', () => {
+  type Matcher = (method: string, words: readonly unknown[]) => boolean;
+
+  /** Fails the matching calls. After hang(), they stay unanswered until the end of the test. */
+  class Failure implements Disposable {
+    hung = 0;
+    readonly #matches: Matcher;
+    readonly #error: LogError;
+    #gate: Promise<void> | undefined;
+    #open: (() => void) | undefined;
+
+    constructor(code: LogError['code'], matches: Matcher) {
+      this.#matches = matches;
+      this.#error = new LogError(code, 'It fails.');
+    }
+
+    readonly of = (client: Client): Client =>
+      intercepted(client, async (method, words, call) => {
+        if (!this.#matches(method, words)) return call();
+        if (this.#gate !== undefined) this.hung += 1;
+        await this.#gate;
+        throw this.#error;
+      });
+
+    hang(): void {
+      this.#gate = new Promise((resolve) => {
+        this.#open = resolve;
+      });
+    }
+
+    [Symbol.dispose](): void {
+      this.#open?.();
+    }
+  }
+
+  const isAppend: Matcher = (method, [topic]) => method === 'append' && topic === 'orders';
+
+  async function requestRound(): Promise<void> {
+    await new MirrorState(stateRows(us.client), eu.client.cluster.id!).requestRound();
+  }
+
+  /** Waits for the reports at the end of a round. */
+  async function laterReport(mirror: Mirror): Promise<void> {
+    await eu.admin.createTopic({ name: 'other' });
+    await mirror.round('other');
+  }
+
+  test('while a topic is adopted again after a refused append', async () => {
+    const failure = new Failure('FORBIDDEN', isAppend);
+    await using mirror = new Mirror(eu, us, { target: failure.of });
+    using _failure = failure;
+    await rowWith('It fails.');
+    failure.hang();
+    await until('another attempt', () => failure.hung > 0);
+    await laterReport(mirror);
+    expect((await us.status())[0]).toMatchObject({ topic: 'orders', problem: 'It fails.' });
+    expect(mirror.log).not.toContain('copied again');
+  });
+
+  test('while the next mirror makes its first attempt', async () => {
+    const failure = new Failure('TIMEOUT', isAppend);
+    {
+      await using _first = new Mirror(eu, us, { target: failure.of });
+      await rowWith('It fails.');
+    }
+    failure.hang();
+    await using mirror = new Mirror(eu, us, { target: failure.of });
+    using _failure = failure;
+    await until('another attempt', () => failure.hung > 0);
+    await laterReport(mirror);
+    expect((await us.status())[0]).toMatchObject({ topic: 'orders', problem: 'It fails.' });
+  });
+
+  test('while a trim that was refused waits for its next attempt', async () => {
+    await eu.admin.ensureQueue({ topic: 'orders', name: 'mails' });
+    await copy(eu, us, ['orders', 'orders.dead']);
+    await eu.admin.trim('orders', 1);
+    const failure = new Failure('FORBIDDEN', (method) => method === 'trim');
+    await using mirror = new Mirror(eu, us, { target: failure.of });
+    using _failure = failure;
+    await rowWith('It fails.');
+    failure.hang();
+    await until('another attempt', () => failure.hung > 0);
+    await laterReport(mirror);
+    expect((await us.status())[0]).toMatchObject({ topic: 'orders', problem: 'It fails.' });
+  });
+
+  test('while the next round has not reached the step that failed', async () => {
+    await eu.admin.ensureQueue({ topic: 'orders', name: 'mails' });
+    await eu.admin.createTopic({ name: 'other' });
+    let isOtherDown = false;
+    const source = (client: Client): Client =>
+      intercepted(client, (method, [topic], call) => {
+        const fails = isOtherDown && method === 'describeTopic' && topic === 'other';
+        return fails ? Promise.reject(new LogError('TIMEOUT', 'No answer.')) : call();
+      });
+    const failure = new Failure('TIMEOUT', (_, [operation]) => operation === 'deleteQueue');
+    await using mirror = new Mirror(eu, us, { source, target: failure.of });
+    using _failure = failure;
+    await mirror.round('orders', 'other');
+    await eu.admin.deleteQueue('orders', 'mails');
+    await requestRound();
+    await rowWith('It fails.');
+    failure.hang();
+    await requestRound();
+    await until('another attempt', () => failure.hung > 0);
+    // The report of this problem would include any other change.
+    isOtherDown = true;
+    await rowWith('No answer.');
+    expect((await us.status())[0]).toMatchObject({ topic: 'orders', problem: expect.stringContaining('It fails.') });
+  });
+
+  test('while the source does not describe a topic that has no copy', async () => {
+    await us.admin.createTopic({ name: 'orders', partitions: 2 });
+    let isDown = false;
+    const failure = new Failure('TIMEOUT', (method) => isDown && method === 'describeTopic');
+    await using _mirror = new Mirror(eu, us, { source: failure.of });
+    await rowWith('--discard-from');
+    isDown = true;
+    // Without further reports, the row would vanish as soon as the last one is stale.
+    expect(await rowWith('It fails.')).toMatchObject({ topic: 'orders', copied: undefined });
+  });
 });
 
 test('prints every row if the reports cannot be read', async () => {
