@@ -1,5 +1,5 @@
-/** Lets a promotion tell whether the target has the dead letters that may have replaced trimmed records. */
-import type { Client } from '../../src/client/index.ts';
+/** Tells whether the target has the dead letters that stand for trimmed records or unlisted dead jobs. */
+import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { ignoring } from '../backup/refusal.ts';
 import { Lookups } from '../state/lookups.ts';
@@ -36,6 +36,27 @@ export async function hasLetters(
     if (original.tails.some((tail, at) => (copied[at] ?? 0) < tail)) return false;
   }
   return true;
+}
+
+/** How much of a dead-letter topic is copied. Both fields have an offset for each partition. */
+export interface LetterProgress {
+  readonly tails: readonly number[];
+  readonly ends: readonly (number | undefined)[];
+}
+
+/**
+ * Compares a topic of the source with a copy that is not running, for example because a switch has promoted it.
+ * @returns undefined if either cannot be read.
+ */
+export async function progressOf(
+  { source, target }: { readonly source: Client; readonly target: Client },
+  original: TopicInfo,
+  copy: TopicInfo,
+): Promise<LetterProgress | undefined> {
+  const fork = isCopy(copy) ? undefined : copy.timelines?.at(-1)?.firstOffsets;
+  const tails = (await tailsOf(source, [original]).catch(unknown))?.get(original.name);
+  const ends = fork ?? (await tailsOf(target, [copy]).catch(unknown))?.get(copy.name);
+  return tails && ends && { tails, ends };
 }
 
 function unknown(error: unknown): undefined {

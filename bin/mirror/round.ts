@@ -2,11 +2,12 @@
  * One round of state, which copies everything besides records. A mirror may die between any two of its steps:
  *
  *   1. Export the state of all topics, and store the items that have changed. Nothing is deleted yet, so a promotion
- *      finds too much rather than too little.
+ *      finds too much rather than too little. Queue items that rely on dead letters are held: see held-export.ts.
  *   2. Read the tails of the source, and give the copies some time to reach them.
  *   3. Save the positions of groups, cut to what is copied.
- *   4. For each topic that has reached its tails, delete the items that the source no longer has.
- *   5. Release the trims that preceded the export, in the topics whose dead letters are copied up to that time.
+ *   4. Store the held items whose dead letters are copied.
+ *   5. For each topic that has stored an export and reached its tails, delete the items that the source no longer has.
+ *   6. Release the trims that preceded the export, in the topics whose dead letters are copied up to that time.
  */
 import { sleep } from '../../src/base/sleep.ts';
 import { LogError, SCHEDULES_TOPIC, type TopicInfo } from '../../src/protocol/index.ts';
@@ -21,10 +22,13 @@ import {
   importState,
   isComplete,
   isFollowed,
+  isQueueItem,
   removeState,
   type StateItem,
 } from '../state/index.ts';
-import { hashOf, nameOf } from './state.ts';
+import { type LetterProgress, progressOf } from './dead-letters.ts';
+import type { HeldExport } from './held-export.ts';
+import { hashOf, type LetterTails, nameOf } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
 import { type Checkpoint, isReached } from './topic-rounds.ts';
 import { isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
@@ -41,8 +45,13 @@ interface Visit {
   readonly earliest: readonly number[];
   readonly followed: StateItem[];
   readonly dependencies: Set<string>;
+  /** The queue items that are not stored yet, by name. */
+  readonly held: Map<string, StateItem>;
+  /** The dead-letter topics that those items wait for. */
+  readonly awaited: Set<string>;
   /** The end of the export; undefined if the tails are not known. */
   checkpoint?: Checkpoint;
+  problem?: string | undefined;
 }
 
 export class Round {
@@ -53,6 +62,8 @@ export class Round {
   readonly #request: number | undefined;
   /** The names of all exported items. */
   readonly #seen = new Set<string>();
+  /** The dead-letter topics that held items wait for, unless they could not be read. */
+  readonly #letters = new Map<string, LetterProgress>();
   #gaps: readonly Gap[] = [];
   /** The topics of the source after the tails were read. */
   #inSource: ReadonlyMap<string, TopicInfo> = new Map();
@@ -66,7 +77,10 @@ export class Round {
     this.#visits = new Map(
       copies.map((copy) => {
         const earliest = copy.partitions.map((partition) => partition.earliest);
-        return [copy.name, { copy, earliest, followed: [], dependencies: new Set() }];
+        return [
+          copy.name,
+          { copy, earliest, followed: [], dependencies: new Set(), held: new Map(), awaited: new Set() },
+        ];
       }),
     );
   }
@@ -78,6 +92,7 @@ export class Round {
     await this.#waitForRecords(signal);
     // The groups and queues of a topic that was promoted meanwhile belong to the applications of the target.
     const inTarget = await topicsOf(this.#parts.target);
+    await this.#readLetters(inTarget);
     const visits = [...this.#visits.values()].filter(({ copy }) => {
       const info = inTarget.get(copy.name);
       return info?.id === copy.info.id && isCopy(info) && info.isPromoting !== true;
@@ -85,24 +100,31 @@ export class Round {
     signal.throwIfAborted();
     await this.#savePositions(visits);
     await this.#commit(visits);
+    // An earlier problem is over only now, because any step may have caused it.
+    for (const { copy, problem } of visits) if (this.#hasOriginal(copy)) copy.rounds.problem = problem;
     return this.#gaps;
   }
 
   async #export(signal: AbortSignal): Promise<void> {
     const { source, state, expectSameCluster } = this.#parts;
     const topics = [...this.#visits.keys(), SCHEDULES_TOPIC];
-    this.#gaps = await exportState({ client: source, topics, isKnown: (id) => state.has(id) }, async (items) => {
+    const options = { client: source, topics, isKnown: (id: ItemId) => state.has(id) };
+    this.#gaps = await exportState(options, async (items, letters) => {
       signal.throwIfAborted();
       expectSameCluster();
       const withValues = items.filter(({ value }) => value !== undefined);
       for (const item of items) this.#seen.add(nameOf(item));
+      const unheld: StateItem[] = [];
       for (const item of withValues) {
         const visit = this.#visits.get(item.topic);
         visit?.copy.rounds.noteItems([item]);
         if (isFollowed(item)) visit?.followed.push(item);
         for (const topic of dependenciesOf(item)) visit?.dependencies.add(topic);
+        if (letters !== undefined) visit?.awaited.add(letters);
+        if (visit !== undefined && isQueueItem(item) && isHolding(visit)) visit.held.set(nameOf(item), item);
+        else unheld.push(item);
       }
-      await state.store(withValues);
+      await state.store(unheld);
     });
   }
 
@@ -127,15 +149,21 @@ export class Round {
       for (const [at, tail] of found.entries()) partitions[at]!.confirm(LogError.is(tail) ? undefined : tail, atMs);
       const gap = this.#gaps.find(({ topic = name }) => topic === name || topic === SCHEDULES_TOPIC);
       const failure = found.find((tail) => LogError.is(tail));
-      rounds.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
+      visit.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
+      rounds.problem = visit.problem ?? rounds.problem;
       if (failure !== undefined || now.partitions.length !== found.length) continue;
       const start = { startedAtMs: this.#startedAtMs, request: this.#request, isComplete: gap === undefined };
       visit.checkpoint = { ...start, tails: found as number[], vanished: this.#vanished(name) };
     }
   }
 
+  #hasOriginal({ name, original }: ActiveCopy): boolean {
+    return this.#inSource.get(name)?.id === original.id;
+  }
+
   #vanished(topic: string): readonly ItemId[] {
-    return this.#parts.state.itemsOf(topic).filter((id) => !this.#seen.has(nameOf(id)) && isComplete(this.#gaps, id));
+    const ids = [...this.#parts.state.itemsOf(topic), ...(this.#visits.get(topic)?.copy.rounds.held.items ?? [])];
+    return ids.filter((id) => !this.#seen.has(nameOf(id)) && isComplete(this.#gaps, id));
   }
 
   async #waitForRecords(signal: AbortSignal): Promise<void> {
@@ -172,9 +200,58 @@ export class Round {
     for (const { item, copy, version } of changed) copy.rounds.imported.set(nameOf(item), version);
   }
 
+  async #readLetters(inTarget: ReadonlyMap<string, TopicInfo>): Promise<void> {
+    const names = new Set([...this.#visits.values()].flatMap(({ awaited }) => [...awaited]));
+    await concurrently([...names], async (name) => {
+      const [visit, original, copy] = [this.#visits.get(name), this.#wanted(name), inTarget.get(name)];
+      const { clusterId, topicId } = copy?.mirror ?? {};
+      if (original === undefined || clusterId !== this.#parts.mark.clusterId || topicId !== original.id) return;
+      const progress =
+        visit === undefined
+          ? await progressOf(this.#parts, original, copy!)
+          : visit.checkpoint && { tails: visit.checkpoint.tails, ends: endsOf(visit.copy) };
+      if (progress !== undefined) this.#letters.set(name, progress);
+    });
+  }
+
+  /** Returns the export of a topic that no longer waits for dead letters, if there is one. */
+  #takeDue(visit: Visit): HeldExport | undefined {
+    const { copy, held, checkpoint } = visit;
+    if (!this.#hasOriginal(copy)) return undefined;
+    const awaited = [...visit.awaited].flatMap((name) => this.#wanted(name) ?? []);
+    const letters = awaited.flatMap(({ name, id }) => {
+      const tails = this.#letters.get(name)?.tails;
+      return tails === undefined ? [] : [{ name, id, tails }];
+    });
+    const failing = awaited.find(({ name }) => {
+      const other = this.#visits.get(name);
+      return other?.checkpoint === undefined || other.copy.partitions.some(({ error }) => error !== undefined);
+    });
+    const latest = {
+      items: [...held.values()],
+      letters: letters.length < awaited.length ? undefined : letters,
+      checkpoint,
+    };
+    const copies = { isFailing: failing !== undefined, hasReached: (tails: LetterTails) => this.#hasReached(tails) };
+    const due = copy.rounds.held.takeDue(latest, this.#vanished(copy.name), copies);
+    if (failing !== undefined && due !== latest) {
+      const effect = copy.rounds.held.hasGivenUp ? 'A promotion may skip dead jobs' : 'The state of its queues waits';
+      visit.problem ??= `${effect}, because topic "${failing.name}" with their dead letters is not being copied.`;
+    }
+    return due;
+  }
+
+  /** Nothing waits for a topic that the source has deleted since. */
+  #hasReached(letters: LetterTails): boolean {
+    if (this.#wanted(letters.name)?.id !== letters.id) return true;
+    return isReached(letters, this.#letters.get(letters.name)?.ends ?? []);
+  }
+
   async #commit(visits: readonly Visit[]): Promise<void> {
     const { target, state } = this.#parts;
-    const reached = visits.flatMap(({ copy, checkpoint }) => {
+    const due = visits.map((visit) => ({ ...this.#takeDue(visit), copy: visit.copy }));
+    await state.store(due.flatMap(({ items = [] }) => items));
+    const reached = due.flatMap(({ copy, checkpoint }) => {
       const taken = checkpoint && copy.rounds.takeReached(checkpoint, copy.partitions);
       return taken === undefined ? [] : [{ ...taken, rounds: copy.rounds }];
     });
@@ -195,13 +272,23 @@ export class Round {
   }
 
   /** Nothing waits for a topic that this mirror is not meant to copy. One that it has not adopted yet counts. */
-  #syncedAtMs(name: string): number {
+  #wanted(name: string): TopicInfo | undefined {
     const topic = this.#inSource.get(name);
-    if (topic === undefined || !isWanted(topic, this.#parts.topics)) return Number.POSITIVE_INFINITY;
+    return topic !== undefined && isWanted(topic, this.#parts.topics) ? topic : undefined;
+  }
+
+  #syncedAtMs(name: string): number {
+    const topic = this.#wanted(name);
+    if (topic === undefined) return Number.POSITIVE_INFINITY;
     const copied = this.#visits.get(name)?.copy.partitions;
     const times = topic.partitions.map(({ partition }) => copied?.[partition]?.progress.syncedAtMs);
     return Math.min(...times.map((atMs) => atMs ?? Number.NEGATIVE_INFINITY));
   }
+}
+
+/** The queue items of a topic are stored in the order of their export, so all that follow a held one are held too. */
+function isHolding({ awaited, copy }: Visit): boolean {
+  return awaited.size > 0 || copy.rounds.held.items.length > 0;
 }
 
 function endsOf({ partitions }: ActiveCopy): readonly (number | undefined)[] {

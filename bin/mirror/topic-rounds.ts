@@ -4,6 +4,7 @@
  */
 import { DELAYED, type ItemId, isFollowed } from '../state/index.ts';
 import type { FollowedPartition } from './followed-partition.ts';
+import { HeldExports } from './held-export.ts';
 import { nameOf, type Report } from './state.ts';
 
 /** The end of an export. */
@@ -34,6 +35,7 @@ export class TopicRounds {
   hasHadRound = false;
   /** The followed items as they were imported into the target, by name. */
   readonly imported: Map<string, string> = new Map();
+  readonly held: HeldExports = new HeldExports();
   #holdsTrims = false;
   /**
    * The oldest checkpoint and the oldest trim are kept until they are due, so that a copy with a steady lag advances.
@@ -89,6 +91,6 @@ export class TopicRounds {
   }
 }
 
-export function isReached({ tails }: Checkpoint, ends: readonly (number | undefined)[]): boolean {
+export function isReached({ tails }: Pick<Checkpoint, 'tails'>, ends: readonly (number | undefined)[]): boolean {
   return tails.every((tail, at) => (ends[at] ?? -1) >= tail);
 }

@@ -27,7 +27,8 @@ export interface ExportContext {
   readonly wantsSchedules: boolean;
   /** Whether the caller already has an immutable item, whose value may then be left undefined. */
   isKnown(id: ItemId): boolean;
-  write(items: readonly StateItem[]): Promise<void>;
+  /** @param letters A dead-letter topic whose records stand for dead jobs that the items do not list. */
+  write(items: readonly StateItem[], letters?: string): Promise<void>;
   /** Runs a part of the export, and records a gap if the source fails it. */
   attempt(topic: string | undefined, what: string, read: () => Promise<void>): Promise<void>;
 }

@@ -73,7 +73,7 @@ export interface ExportOptions {
  */
 export async function exportState(
   { client, topics: names, isKnown = () => false, withoutMajority }: ExportOptions,
-  write: (items: readonly StateItem[]) => Promise<void>,
+  write: ExportContext['write'],
 ): Promise<readonly Gap[]> {
   const lookups = new Lookups(client, withoutMajority);
   const [{ clusterId = '' }, listed] = await Promise.all([client.admin.cluster(), lookups.run('listTopics', {})]);
@@ -89,11 +89,11 @@ export async function exportState(
     catalog,
     wantsSchedules: names.includes(SCHEDULES_TOPIC),
     isKnown,
-    write: (items) =>
+    write: (items, letters) =>
       writes.run(async () => {
         for (const failure of writeFailures) throw failure;
         try {
-          if (items.length > 0) await write(items);
+          if (items.length > 0) await write(items, letters);
         } catch (error) {
           writeFailures.add(error);
           throw error;
@@ -166,6 +166,10 @@ export async function importState(
 /** Whether the stage `follow` uses an item. */
 export function isFollowed(id: Pick<ItemId, 'feature'>): boolean {
   return stateOf(id).stages.includes('follow');
+}
+
+export function isQueueItem({ feature }: Pick<ItemId, 'feature'>): boolean {
+  return feature === QUEUES;
 }
 
 /** The other topics whose records an item relies on, such as the dead-letter topic of a queue. */

@@ -43,7 +43,8 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   await concurrently(info.partitions, ({ partition }) =>
     attempt(topic.name, what, async () => {
       try {
-        for (const name of await exportPartition(context, topic.name, queue, partition)) letterTopics.add(name);
+        const names = await exportPartition(context, { topic: topic.name, queue, partition }, deadLetters || undefined);
+        for (const name of names) letterTopics.add(name);
       } catch (error) {
         // A node is too old, the caller lacks the permission `work`, or the queue was deleted.
         if (!isRefusal(error, 'UNSUPPORTED', 'FORBIDDEN', 'QUEUE_NOT_FOUND')) throw error;
@@ -69,26 +70,29 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   await attempt(topic.name, what, () => Promise.reject(error));
 }
 
+interface QueuePartition {
+  readonly topic: string;
+  readonly queue: string;
+  readonly partition: number;
+}
+
 /** The topics that have dead letters of the jobs in one partition of a queue. */
-export function readLetterTopics(
-  client: Client,
-  { topic, queue, partition }: { readonly topic: string; readonly queue: string; readonly partition: number },
-): Promise<ReadonlySet<string>> {
-  return exportPartition({ client, write: () => Promise.resolve() }, topic, queue, partition);
+export function readLetterTopics(client: Client, partition: QueuePartition): Promise<ReadonlySet<string>> {
+  return exportPartition({ client, write: () => Promise.resolve() }, partition, undefined);
 }
 
 /** @returns the topics that have dead letters of its jobs. */
 async function exportPartition(
   { client, write }: Pick<ExportContext, 'client' | 'write'>,
-  topic: string,
-  queue: string,
-  partition: number,
+  { topic, queue, partition }: QueuePartition,
+  deadLetters: string | undefined,
 ): Promise<ReadonlySet<string>> {
   const letterTopics = new Set<string>();
   const dispatched: (readonly OffsetSpan[])[] = [];
   let firstOpen = Number.POSITIVE_INFINITY;
   let held: readonly ExportedJob[] = [];
   let unscannedBelow: number | undefined;
+  const letters = (): string | undefined => (unscannedBelow === undefined ? undefined : deadLetters);
   let page: JobExport | undefined;
   do {
     page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next });
@@ -100,21 +104,22 @@ async function exportPartition(
     const jobs = [...held, ...page.jobs];
     // The last span may continue on the next page.
     held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
-    await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }));
+    await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }), letters());
   } while (page.next !== undefined);
   const { originalPartitions } = page;
   const exact = { dispatched: dispatched.flat(), originalPartitions, unscannedBelow };
-  await write([partitionItem(topic, { queue, partition, firstOpen, exact })]);
+  await write([partitionItem(topic, { queue, partition, firstOpen, exact })], letters());
   return letterTopics;
 }
 
 async function exportSummary({ client, write }: ExportContext, info: QueueInfo): Promise<void> {
-  const { topic, name: queue } = info;
+  const { topic, name: queue, deadLetters } = info;
   const dead = await readDeadJobs(client, info);
   await write(
     info.partitions.map(({ partition, firstOpen }) =>
       partitionItem(topic, { queue, partition, firstOpen, dead: dead?.[partition] }),
     ),
+    deadLetters || undefined,
   );
 }
 

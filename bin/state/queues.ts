@@ -2,11 +2,12 @@
 import type { Client } from '../../src/client/index.ts';
 import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
 import { concurrently, groupedBy } from './concurrently.ts';
-import type { FeatureState } from './feature-state.ts';
+import { linkDeadLetters } from './dead-letter-links.ts';
+import type { FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
 import { exportQueues } from './queue-export.ts';
-import { deleteQueue, importQueue } from './queue-import.ts';
-import { type QueueValue, queuesIn, SETTLED_KEY } from './queue-items.ts';
+import { deleteQueue, importQueue, type QueueTarget } from './queue-import.ts';
+import { type ExportedQueue, isExact, type QueueValue, queuesIn, SETTLED_KEY } from './queue-items.ts';
 
 export const queuesState: FeatureState<QueueValue> = {
   stages: ['prepare'],
@@ -20,7 +21,8 @@ export const queuesState: FeatureState<QueueValue> = {
         const removesSettled = ofTopic.some(({ key }) => key === SETTLED_KEY);
         let isWhole = true;
         for (const queue of queuesIn(ofTopic)) {
-          if (!(await importQueue(context, { topic, removesSettled }, queue))) isWhole = false;
+          const target = { topic, removesSettled };
+          if (!(await importQueue(context, target, await rewoundIfMixed(context, target, queue)))) isWhole = false;
         }
         // This rule is set last, because retention could otherwise remove records that one of the queues still needs.
         if (removesSettled) await setSettled(context.client, topic, isWhole, context.conditions.get(topic));
@@ -33,6 +35,28 @@ export const queuesState: FeatureState<QueueValue> = {
       else if (!key.includes('/')) await deleteQueue(client, topic, decodeURIComponent(key), conditions.get(topic));
     }),
 };
+
+/**
+ * A queue with exact state in only some partitions is imported as a summary, which cannot write a dead letter again.
+ * So each of those partitions continues no later than at its first job whose letter is missing.
+ */
+async function rewoundIfMixed(
+  context: ImportContext,
+  { topic, removesSettled }: QueueTarget,
+  queue: ExportedQueue,
+): Promise<ExportedQueue> {
+  const partitions = new Map(queue.partitions);
+  if (isExact(queue) || [...partitions.values()].every(({ exact }) => exact === undefined)) return queue;
+  const info = await context.lookups.run('describeTopic', { topic });
+  for (const { partition, jobs } of (await linkDeadLetters(context, info, queue, removesSettled)).partitions) {
+    const given = partitions.get(partition);
+    if (given?.exact === undefined) continue;
+    const unwritten = jobs.filter(({ state }) => state === 'rejected');
+    const firstOpen = unwritten.reduce((first, { offset }) => Math.min(first, offset), given.firstOpen);
+    partitions.set(partition, { ...given, firstOpen });
+  }
+  return { ...queue, partitions };
+}
 
 async function setSettled(
   { admin }: Client,

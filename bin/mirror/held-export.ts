@@ -1,0 +1,66 @@
+/**
+ * Holds back queue state that does not list its dead jobs. It counts such a job as settled, so only the dead letter
+ * lets a promotion find the job. The state is therefore stored after the copy of the dead-letter topic has reached the
+ * tails that its source had after the export. A mirror that dies before that leaves older state, which repeats the job.
+ */
+import { type ItemId, isQueueItem, type StateItem } from '../state/index.ts';
+import { type LetterTails, nameOf } from './state.ts';
+import type { Checkpoint } from './topic-rounds.ts';
+
+/** The part of one topic's export that is not stored yet. */
+export interface HeldExport {
+  readonly items: readonly StateItem[];
+  /** The tails that the items wait for; undefined if some could not be read. */
+  readonly letters: readonly LetterTails[] | undefined;
+  readonly checkpoint: Checkpoint | undefined;
+}
+
+/** What a round knows about the dead-letter topics that an export waits for. */
+export interface LetterCopies {
+  /** Whether one of them is stopped, or cannot be read or written. */
+  readonly isFailing: boolean;
+  hasReached(letters: LetterTails): boolean;
+}
+
+/** State stops waiting for a dead-letter topic that has failed in this many consecutive rounds. */
+export const FAILED_ROUNDS_MAX = 30;
+
+export class HeldExports {
+  /** The oldest export is kept until it is due, so that the state advances while the dead letters lag steadily. */
+  #oldest: HeldExport | undefined;
+  #failedRounds = 0;
+
+  /** The items that wait from an earlier round. No newer queue item may be stored before them. */
+  get items(): readonly StateItem[] {
+    return this.#oldest?.items ?? [];
+  }
+
+  get hasGivenUp(): boolean {
+    return this.#failedRounds > FAILED_ROUNDS_MAX;
+  }
+
+  /**
+   * Returns the export that may be stored now: the latest one, or else the oldest one.
+   * @param vanished The stored items that the latest export lacks.
+   */
+  takeDue(latest: HeldExport, vanished: readonly ItemId[], copies: LetterCopies): HeldExport | undefined {
+    const oldest = this.#oldest;
+    const isDue = ({ letters }: HeldExport): boolean => letters?.every(copies.hasReached) === true;
+    this.#failedRounds = copies.isFailing && !isDue(latest) ? this.#failedRounds + 1 : 0;
+    if (isDue(latest) || this.hasGivenUp) {
+      this.#oldest = undefined;
+      // State without its dead letters does not advance the recovery point.
+      return this.hasGivenUp ? amended(latest, () => ({ isComplete: false })) : latest;
+    }
+    if (oldest !== undefined && !isDue(oldest)) return undefined;
+    this.#oldest = latest.letters === undefined ? undefined : latest;
+    // Items of other features are not held, so one that has come back is already stored.
+    const gone = new Set(vanished.map(nameOf));
+    const isGone = (id: ItemId): boolean => isQueueItem(id) || gone.has(nameOf(id));
+    return oldest && amended(oldest, (checkpoint) => ({ vanished: checkpoint.vanished.filter(isGone) }));
+  }
+}
+
+function amended(held: HeldExport, change: (checkpoint: Checkpoint) => Partial<Checkpoint>): HeldExport {
+  return { ...held, checkpoint: held.checkpoint && { ...held.checkpoint, ...change(held.checkpoint) } };
+}

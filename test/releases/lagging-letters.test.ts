@@ -1,0 +1,184 @@
+/** A promotion keeps a job that died, even if its source cannot list dead jobs and its dead letter is not copied. */
+// @module-tag slow
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { FAILED_ROUNDS_MAX } from '../../bin/mirror/held-export.ts';
+import { type Client, LogError, utf8 } from '../../src/client/index.ts';
+import { createBroker } from '../../src/index.ts';
+import type { TestBroker } from '../../src/testing/index.ts';
+import { withoutJobs, withoutLeaders } from '../bin/backup/support/outages.ts';
+import { createJobs, jobsIn, lettersWritten, work } from '../bin/backup/support/scene.ts';
+import { copy, intercepted, Mirror, Region, until, withoutRecords } from '../bin/mirror/support.ts';
+import { hasReleased, Released } from '../support/released.ts';
+
+const TOPICS = ['orders', 'orders.dead'];
+
+let us: Region;
+let dataDir: string;
+
+beforeEach(async () => {
+  us = await Region.start();
+  dataDir = mkdtempSync(join(tmpdir(), 'logdrive-letters-'));
+});
+afterEach(async () => {
+  await us[Symbol.asyncDispose]();
+  rmSync(dataDir, { recursive: true });
+});
+
+/** Starts a source with the jobs `a` and `b`. A queue that 0.2.0 has created is below feature level 7. */
+async function startSource(isOld = false): Promise<Region> {
+  const config = { dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } } as const;
+  if (isOld) {
+    const released = await (await (await Released.build('0.2.0')).module('logdrive')).createBroker(config);
+    await released.ready();
+    await createJobs(released.client(), ['a', 'b']);
+    await released.stop();
+  }
+  const broker = await createBroker(config);
+  await broker.ready();
+  const eu = new Region(broker as unknown as TestBroker);
+  if (!isOld) await createJobs(eu.client, ['a', 'b']);
+  await eu.admin.createTopic({ name: 'other' });
+  return eu;
+}
+
+function summarized(client: Client): Client {
+  return withoutJobs(client, 'FORBIDDEN');
+}
+
+/** Waits for rounds that `orders` takes part in, even if that topic does not complete them. */
+async function rounds(mirror: Mirror, count = 1): Promise<void> {
+  await until('the copies', () => TOPICS.every((topic) => mirror.lag().has(topic)));
+  for (let round = 0; round < count; round++) await mirror.round('other');
+}
+
+function rejectAll({ client }: Region, count = 2): Promise<unknown> {
+  return work(client, count, (job) => job.reject('down'));
+}
+
+async function promotedJobs(): Promise<readonly string[]> {
+  await us.promote();
+  await lettersWritten(us.client);
+  const dead = (await jobsIn(us.client)).filter(({ state }) => state === 'dead');
+  if (dead.length > 0) await us.admin.redriveQueue('orders', 'mails');
+  return (await jobsIn(us.client)).map(({ offset }) => 'abc'[offset]!);
+}
+
+async function statusOfOrders() {
+  return (await us.status()).find(({ topic }) => topic === 'orders')!;
+}
+
+describe.each(['exact', 'summary', ...(hasReleased ? ['unscanned'] : [])])('with %s state', (kind) => {
+  const base = kind === 'summary' ? summarized : (client: Client) => client;
+
+  test('keeps jobs whose dead letters are not copied', async () => {
+    await using eu = await startSource(kind === 'unscanned');
+    // The stored state lists both jobs as open, so neither their span nor its deletion may be stored early.
+    let copied: Promise<void> | undefined;
+    await work(eu.client, 2, async (job) => {
+      copied ??= copy(eu, us, TOPICS, { source: base });
+      await copied;
+      await job.reject('down');
+    });
+    const { stateAtMs } = await statusOfOrders();
+    {
+      await using mirror = new Mirror(eu, us, { source: (c) => withoutRecords('orders.dead', () => true)(base(c)) });
+      await rounds(mirror, 2);
+      if (kind !== 'exact') {
+        expect(await statusOfOrders()).toMatchObject({ stateAtMs, problem: expect.stringContaining('queues waits') });
+      }
+    }
+    expect(await promotedJobs()).toEqual(['a', 'b']);
+  });
+
+  test('stores the state once they are copied', async () => {
+    await using eu = await startSource(kind === 'unscanned');
+    await work(eu.client, 2, (job) => (job.value === 'a' ? job.reject('down') : undefined));
+    let isBlocked = true;
+    const source = (client: Client): Client => withoutRecords('orders.dead', () => isBlocked)(base(client));
+    await using mirror = new Mirror(eu, us, { source });
+    await rounds(mirror);
+    isBlocked = false;
+    await until('the dead letter', async () => (await us.values('orders.dead')).length === 1);
+    await mirror.round('orders');
+    await until('no problem', async () => (await statusOfOrders()).problem === undefined);
+    await us.promote();
+    expect(await us.admin.redriveQueue('orders', 'mails')).toBe(1);
+    expect(await jobsIn(us.client)).toMatchObject([{ offset: 0 }]);
+  });
+});
+
+test('advances the state while the dead letters are one round behind', async () => {
+  await using eu = await startSource();
+  await rejectAll(eu);
+  let readable = 0;
+  const source = (client: Client): Client =>
+    intercepted(summarized(client), async (method, [name], call) => {
+      const isLate = method === 'readBatches' && name === 'orders.dead' && (await us.values(name)).length >= readable;
+      return isLate ? Promise.reject(new LogError('TIMEOUT')) : call();
+    });
+  {
+    await using mirror = new Mirror(eu, us, { source });
+    await rounds(mirror);
+    readable = 2;
+    await until('the first letters', async () => (await us.values('orders.dead')).length === 2);
+    await eu.append('orders', 'c');
+    await rejectAll(eu, 1);
+    await rounds(mirror);
+    expect((await statusOfOrders()).stateAtMs).toBeDefined();
+  }
+  await us.promote();
+  expect(await jobsIn(us.client)).toMatchObject([{ state: 'dead' }, { state: 'dead' }, { state: 'waiting' }]);
+});
+
+test.each(['not mirrored', 'deleted'])('does not wait for a dead-letter topic that is %s', async (kind) => {
+  await using eu = await startSource();
+  await work(eu.client, 2, (job) => (job.value === 'a' ? job.reject('down') : undefined));
+  if (kind === 'deleted') await eu.admin.deleteTopic('orders.dead');
+  await copy(eu, us, ['orders'], { source: summarized, topics: kind === 'deleted' ? ['*'] : ['orders'] });
+  await us.promote();
+  expect((await us.admin.describeQueue('orders', 'mails')).partitions).toMatchObject([{ firstOpen: 2 }]);
+});
+
+test.each([true, false])('does not wait for copied letters after a promotion with fenceOnly %s', async (fenceOnly) => {
+  await using eu = await startSource();
+  await rejectAll(eu);
+  await copy(eu, us, TOPICS, { source: summarized });
+  // An interrupted switch leaves this behind, and its repetition needs a complete round of the other topics.
+  await us.admin.run('promoteTopic', { topic: 'orders.dead', fenceOnly });
+  await copy(eu, us, ['orders'], { source: summarized });
+  expect(await promotedJobs()).toEqual(['a', 'b']);
+});
+
+test('stops waiting for a dead-letter topic that stays unreadable, and says so', async () => {
+  await using eu = await startSource();
+  await copy(eu, us, TOPICS, { source: summarized });
+  const { stateAtMs } = await statusOfOrders();
+  await work(eu.client, 2);
+  await using mirror = new Mirror(eu, us, { source: (client) => withoutLeaders(summarized(client), 'orders.dead') });
+  await rounds(mirror, FAILED_ROUNDS_MAX + 1);
+  expect(await statusOfOrders()).toMatchObject({ stateAtMs, problem: expect.stringContaining('may skip dead jobs') });
+  expect(await promotedJobs()).toEqual([]);
+});
+
+test('keeps such a job if only its own partition has exact state', async () => {
+  await using eu = await Region.start();
+  await eu.admin.createTopic({ name: 'other' });
+  await eu.admin.createTopic({ name: 'orders', partitions: 2 });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails' });
+  await eu.client.topic('orders', utf8).append({ value: 'a', partition: 0 });
+  await copy(eu, us, TOPICS, { source: summarized });
+  await rejectAll(eu, 1);
+  const source = (client: Client): Client =>
+    intercepted(withoutRecords('orders.dead', () => true)(client), (_, [operation, fields], call) => {
+      const fails = operation === 'exportJobs' && (fields as { partition: number }).partition === 1;
+      return fails ? Promise.reject(new LogError('NO_LEADER')) : call();
+    });
+  {
+    await using mirror = new Mirror(eu, us, { source });
+    await rounds(mirror);
+  }
+  expect(await promotedJobs()).toEqual(['a']);
+});
