@@ -93,6 +93,13 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: 'bin/mirror/topic-rounds.ts', from: 'return this.#holdsTrims;', to: 'return false;' }],
   },
   {
+    // A seed would need a source that cannot list its dead jobs, and lose it while only the dead letters lag.
+    id: 'state-before-dead-letter',
+    mistake: 'A mirror stores the summary of a queue before it has copied the dead letters of its jobs.',
+    test: 'test/releases/lagging-letters.test.ts',
+    edits: [{ file: 'bin/mirror/round.ts', from: 'isQueueItem(item) && isHolding(visit)', to: 'false' }],
+  },
+  {
     // Only one seed in thousands changes the catalog while its snapshot is written, and restarts from that snapshot.
     id: 'catalog-frozen-without-copy',
     mistake: 'A snapshot of the catalog includes topics that were created after its index.',
