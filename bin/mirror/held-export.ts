@@ -4,8 +4,8 @@
  * tails that its source had after the export. A mirror that dies before that leaves older state, which repeats the job.
  */
 import { type ItemId, isQueueItem, type StateItem } from '../state/index.ts';
+import type { Checkpoint } from './checkpoint.ts';
 import { type LetterTails, nameOf } from './state.ts';
-import type { Checkpoint } from './topic-rounds.ts';
 
 /** The part of one topic's export that is not stored yet. */
 export interface HeldExport {

@@ -26,11 +26,11 @@ import {
   removeState,
   type StateItem,
 } from '../state/index.ts';
+import { type Checkpoint, isReached } from './checkpoint.ts';
 import { type LetterProgress, progressOf } from './dead-letters.ts';
 import type { HeldExport } from './held-export.ts';
 import { hashOf, type LetterTails, nameOf } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
-import { type Checkpoint, isReached } from './topic-rounds.ts';
 import { isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
 
 export type RoundParts = Pick<

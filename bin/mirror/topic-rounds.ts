@@ -3,22 +3,10 @@
  * that the source had at its end: until then, a delayed record that is missing from it may be in neither place.
  */
 import { DELAYED, type ItemId, isFollowed } from '../state/index.ts';
+import { type Checkpoint, isReached } from './checkpoint.ts';
 import type { FollowedPartition } from './followed-partition.ts';
 import { HeldExports } from './held-export.ts';
 import { nameOf, type Report } from './state.ts';
-
-/** The end of an export. */
-export interface Checkpoint {
-  readonly startedAtMs: number;
-  /** The last request for a round that was made before the export began. */
-  readonly request: number | undefined;
-  /** The tails of the source after the export. */
-  readonly tails: readonly number[];
-  /** The stored items that the source no longer had. */
-  readonly vanished: readonly ItemId[];
-  /** Whether all state could be read. */
-  readonly isComplete: boolean;
-}
 
 /** Trims that the source made before an export began. */
 export interface HeldTrim {
@@ -89,8 +77,4 @@ export class TopicRounds {
     if (due !== undefined || this.#trim === undefined) this.#trim = due === latest ? undefined : latest;
     for (const [at, earliest] of due?.earliest.entries() ?? []) partitions[at]!.releasedTrim = earliest;
   }
-}
-
-export function isReached({ tails }: Pick<Checkpoint, 'tails'>, ends: readonly (number | undefined)[]): boolean {
-  return tails.every((tail, at) => (ends[at] ?? -1) >= tail);
 }

@@ -1,0 +1,19 @@
+/** The point that the records of a copy must reach before an export takes full effect. */
+import type { ItemId } from '../state/index.ts';
+
+/** The end of an export. */
+export interface Checkpoint {
+  readonly startedAtMs: number;
+  /** The last request for a round that was made before the export began. */
+  readonly request: number | undefined;
+  /** The tails of the source after the export. */
+  readonly tails: readonly number[];
+  /** The stored items that the source no longer had. */
+  readonly vanished: readonly ItemId[];
+  /** Whether all state could be read. */
+  readonly isComplete: boolean;
+}
+
+export function isReached({ tails }: Pick<Checkpoint, 'tails'>, ends: readonly (number | undefined)[]): boolean {
+  return tails.every((tail, at) => (ends[at] ?? -1) >= tail);
+}
