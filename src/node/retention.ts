@@ -3,8 +3,8 @@
  * its records can be removed. Pure functions; maintenance.ts calls them and acts.
  *
  * Only whole sealed segments are removed. A segment is sealed when it is full. Two kinds never fill up and would stay
- * forever: segments with old records only, in an idle topic with a maximum age, and segments without readable records,
- * which hold the no-ops of new leaders, trims, or records below the log start.
+ * forever: segments with old records only, in an idle topic with a maximum age, and segments of a log without readable
+ * records, which hold the no-ops of new leaders, trims, or records below the log start.
  */
 import type { Compaction, Retention } from '../protocol/index.ts';
 
@@ -17,7 +17,7 @@ export interface SegmentView {
   readonly isSealed: boolean;
 }
 
-/** An active segment without a readable record is sealed at this size: the most that an idle partition keeps. */
+/** A log without a readable record seals its active segment at this size: the most that an idle partition keeps. */
 export const HOUSEKEEPING_BYTES_MAX: number = 1024 * 1024;
 /**
  * The active segment is sealed when its first record reaches this fraction of the maximum age. So a record outlives
@@ -72,8 +72,10 @@ export interface SealRules {
 
 /** Whether the active segment is to be sealed before it is full. */
 export function isSealDue(active: SegmentView, { logStart, retention, compaction, nowMs }: SealRules): boolean {
-  const isReadable = active.nextOffset > Math.max(active.firstOffset, logStart);
-  if (!isReadable) return active.bytes >= HOUSEKEEPING_BYTES_MAX;
+  if (active.nextOffset <= logStart) return active.bytes >= HOUSEKEEPING_BYTES_MAX;
+  // A segment without records cannot be removed before the readable ones that precede it. Sealing it would free
+  // nothing, and each seal stores a snapshot of the whole state, which may hold a million jobs.
+  if (active.nextOffset === active.firstOffset) return false;
   // Compaction covers sealed segments only: without this a slow topic would keep all records of a key, and its
   // tombstones, forever.
   const ageMs = Math.min(retention.maxAgeMs ?? Infinity, compaction?.tombstoneRetentionMs ?? Infinity);

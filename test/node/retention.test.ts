@@ -64,4 +64,10 @@ describe('the active segment is sealed', () => {
     expect(isSealDue(large, { logStart: 9, retention: NONE, nowMs: 0 })).toBe(false);
     expect(isSealDue(large, { logStart: 10, retention: NONE, nowMs: 0 })).toBe(true);
   });
+
+  test('with only commands in it, not until the records before it are trimmed: each seal costs a snapshot', () => {
+    const commands = { ...active!, firstOffset: 10, nextOffset: 10, bytes: 10 * HOUSEKEEPING_BYTES_MAX };
+    expect(isSealDue(commands, { logStart: 9, retention: aged, nowMs: 1e12 })).toBe(false);
+    expect(isSealDue(commands, { logStart: 10, retention: aged, nowMs: 1e12 })).toBe(true);
+  });
 });
