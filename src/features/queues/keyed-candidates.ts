@@ -109,11 +109,6 @@ export class KeyedCandidates extends Candidates {
     super(parts);
     this.#parts = parts;
     this.#postponedFrom = parts.rules.isOrdered ? 0 : undefined;
-    for (const [offset, { keyHash }] of parts.queue()?.open ?? []) {
-      if (parts.rules.isOrdered && keyHash === 0) this.#unkeyed.add(offset);
-      const key = this.#keyState(keyHash);
-      key.last = Math.max(key.last, offset);
-    }
   }
 
   override readAhead(): Promise<void> | undefined {
@@ -335,7 +330,7 @@ export class KeyedCandidates extends Candidates {
 
   /** @returns whether there may be more. */
   async #read(): Promise<boolean> {
-    while (this.#postponedFrom !== undefined) await this.#indexPostponed(this.#postponedFrom);
+    while (this.#postponedFrom !== undefined) await this.#indexUnsettled(this.#postponedFrom);
     if (this.#unkeyed.size > 0) await this.#loadMissingKeys();
     const from = this.#from();
     const outcome = await this.#parts.reads.read(from, READ_BYTES);
@@ -354,10 +349,14 @@ export class KeyedCandidates extends Candidates {
     return true;
   }
 
-  /** Indexes postponed jobs, which block the next record of their keys. */
-  async #indexPostponed(from: number): Promise<void> {
+  /**
+   * Indexes the jobs that were dispatched earlier, which block the next record of their keys. Retries continue between
+   * two chunks of postponed jobs and move them to the open ones, so each chunk includes all of those.
+   */
+  async #indexUnsettled(from: number): Promise<void> {
     await this.#parts.nextTick();
     this.#postponedFrom = undefined;
+    for (const [offset, { keyHash }] of this.#parts.queue()?.open ?? []) this.#blockKey(offset, keyHash);
     let visits = 0;
     for (const { offset, keyHash } of this.#parts.queue()?.postponed.from(from) ?? []) {
       if (visits === RECORDS_AT_ONCE) {
@@ -365,10 +364,14 @@ export class KeyedCandidates extends Candidates {
         return;
       }
       visits += 1;
-      if (keyHash === 0) this.#unkeyed.add(offset);
-      const key = this.#keyState(keyHash);
-      key.last = Math.max(key.last, offset);
+      this.#blockKey(offset, keyHash);
     }
+  }
+
+  #blockKey(offset: number, keyHash: number): void {
+    if (keyHash === 0) this.#unkeyed.add(offset);
+    const key = this.#keyState(keyHash);
+    key.last = Math.max(key.last, offset);
   }
 
   /** Reads the keys of records that were dispatched before the queue was ordered, so that the order covers them too. */
@@ -380,8 +383,7 @@ export class KeyedCandidates extends Candidates {
         for (const { offset, keyHash } of this.#recordsOf(batch)) {
           if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
           this.#loadedKeys.set(offset, keyHash);
-          const key = this.#keyState(keyHash);
-          key.last = Math.max(key.last, offset);
+          this.#blockKey(offset, keyHash);
         }
       }
     }

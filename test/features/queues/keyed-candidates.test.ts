@@ -11,6 +11,7 @@ async function candidatesOf(
   queue: Queue,
   keys: readonly string[],
   rules: KeyRules = { isOrdered: true, perKey: 0 },
+  atYield: () => void = () => undefined,
 ): Promise<KeyedCandidates> {
   const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
   const records = keys.map((key) => ({ key: bytes(key), value: bytes('x') }));
@@ -24,7 +25,7 @@ async function candidatesOf(
   const candidates = new KeyedCandidates({
     rules,
     reads: reads as unknown as ConstructorParameters<typeof KeyedCandidates>[0]['reads'],
-    nextTick: async () => undefined,
+    nextTick: async () => atYield(),
     queue: () => queue,
     found: () => undefined,
   });
@@ -108,4 +109,21 @@ test('there is nothing to give out while the last job of a key runs', async () =
   candidates.finishDispatch(chosen, () => true);
   candidates.tick(false, 0);
   expect([candidates.has(1, 0, false), candidates.count(1, 0)]).toEqual([false, 0]);
+});
+
+test.each([1, 2])('a retry that is leased at yield %i of a new leader still blocks its key', async (leasedAt) => {
+  // The jobs are indexed in two chunks, and the last of them has a successor.
+  const keys = [...Array.from({ length: 2_001 }, (_, at) => `${at}`), '2000'];
+  const queue = new Queue('q', 1, 0);
+  const first = (await candidatesOf(queue, keys)).takeNew(keys.length);
+  queue.take('worker', first, 1, 1);
+  queue.settle(first, 1, { kind: 'postpone', dueMs: 1 });
+  const retry = first.slice(-1);
+  let yields = 0;
+  const candidates = await candidatesOf(queue, keys, { isOrdered: true, perKey: 1 }, () => {
+    yields += 1;
+    if (yields === leasedAt) queue.take('worker', retry, 1, 2);
+  });
+  queue.settle(retry, 2, { kind: 'postpone', dueMs: 2 });
+  expect(candidates.takeNew(1)).toEqual([]);
 });

@@ -42,8 +42,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: KEYED,
-        from: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const key = this.#keyState(keyHash);\n      key.last = Math.max(key.last, offset);',
-        to: 'isOrdered && keyHash === 0) this.#unkeyed.add(offset);\n      const key = this.#keyState(keyHash);\n      void [key, offset];',
+        from: 'key.last = Math.max(key.last, offset);',
+        to: 'void key;',
       },
     ],
   },
