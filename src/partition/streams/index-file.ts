@@ -68,6 +68,11 @@ interface Layout extends FileRange {
   readonly trims: number;
 }
 
+/** Keeps the block of streams that was last read from one file. */
+export interface BlockCache {
+  last?: { readonly block: number; readonly view: DataView };
+}
+
 /** An open file whose blocks are read. */
 interface Source {
   readonly file: File;
@@ -135,8 +140,18 @@ export class IndexFile implements FileRange {
     return this.#layout.streams;
   }
 
+  /** Whether a release up to 0.3.0 wrote the file. */
+  get isLegacy(): boolean {
+    return this.#source.checksums === undefined;
+  }
+
   close(): Promise<void> {
     return this.#source.file.close();
+  }
+
+  /** Whether the file has entries of a stream. Calls in the order of the hashes read each block about once. */
+  async has({ a, b }: KeyHash, cache: BlockCache): Promise<boolean> {
+    return (await this.#row(a >>> 0, b >>> 0, cache)) !== undefined;
   }
 
   /** Returns the first `max` index entries of a stream after an offset. */
@@ -269,7 +284,7 @@ export class IndexFile implements FileRange {
     return low;
   }
 
-  async #row(a: number, b: number): Promise<StreamEntries | undefined> {
+  async #row(a: number, b: number, cache: BlockCache = {}): Promise<StreamEntries | undefined> {
     const fences = this.#fences;
     let low = 0;
     let high = fences.length;
@@ -280,7 +295,9 @@ export class IndexFile implements FileRange {
       else high = middle;
     }
     for (let block = Math.max(0, low - 1); block < fences.length && fences[block]! <= a; block += 1) {
-      const view = viewOf(await readBlocks(this.#source, 1 + block, 1));
+      if (cache.last?.block !== block)
+        cache.last = { block, view: viewOf(await readBlocks(this.#source, 1 + block, 1)) };
+      const { view } = cache.last;
       const rows = Math.min(STREAMS_PER_BLOCK, this.#layout.streams - block * STREAMS_PER_BLOCK);
       for (let row = 0; row < rows; row += 1) {
         const at = row * STREAM_BYTES;

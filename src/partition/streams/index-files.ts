@@ -7,6 +7,7 @@ import { type Disk, isStorageError, type Offset } from '../../../storage/index.t
 import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
 import {
+  type BlockCache,
   FILE_SPAN_MAX,
   type FileRange,
   IndexFile,
@@ -26,6 +27,8 @@ const NAME = /^(\d+)-(\d+)\.streams$/;
 const UNFINISHED = '.tmp';
 /** The number of entries read or written before yielding to the event loop. They take about 1 ms. */
 const ENTRIES_PER_CHUNK = 10_000;
+/** Looking up a stream in a cached block takes about as long as this many entries. */
+const ENTRIES_PER_LOOKUP = 10;
 const DIGIT_BITS = 16;
 
 export interface IndexFilesParts {
@@ -108,7 +111,9 @@ export class IndexFiles {
       const isWanted = !isFileLost && to > logStart && to <= committed && (files.length === 0 || from >= next);
       const file = isWanted ? await openOrSkip(disk, `${directory}/${name}`) : undefined;
       const [a, b] = secret ?? files[0]?.secret ?? file?.secret ?? [];
-      if (file?.from !== from || file.to !== to || file.secret[0] !== a || file.secret[1] !== b) {
+      // The merges of 0.3.0 left out deletions even if an older file had entries of the stream.
+      const mayLackDeletions = file?.isLegacy === true && to - from > span && files.length > 0;
+      if (mayLackDeletions || file?.from !== from || file.to !== to || file.secret[0] !== a || file.secret[1] !== b) {
         await file?.close();
         useless.push(name);
       } else {
@@ -283,7 +288,8 @@ export class IndexFiles {
 
   /**
    * Merges adjacent files until no full group of them is left.
-   * @param forgotten Streams that were deleted below this offset are left out.
+   * @param forgotten Streams that were deleted below this offset are left out. The deletion itself stays if an older
+   * file has entries of the stream, because loading would otherwise bring the stream back.
    */
   join(forgotten: Offset = 0): Promise<void> {
     return this.#serialized(async () => {
@@ -368,24 +374,28 @@ export class IndexFiles {
       const runs = file.runs();
       if (await runs.next()) left.push(runs);
     }
-    let [lastA, lastB, deletedAt] = [-1, -1, -1];
+    const older = this.#files.filter(({ to }) => to <= from).map((file): CachedFile => ({ file, cache: {} }));
+    let [lastA, lastB, keptFrom] = [-1, -1, 0];
     while (left.length > 0) {
       let least = left[0]!;
       // Within one stream, the oldest file comes first, with all its runs.
       for (const runs of left) if (runs.a < least.a || (runs.a === least.a && runs.b < least.b)) least = runs;
       const { a, b, words, start, end } = least;
+      let work = end - start;
       if (a !== lastA || b !== lastB) {
         [lastA, lastB] = [a, b];
-        deletedAt = lastDeletionIn(left, a, b, forgotten);
+        const deletedAt = lastDeletionIn(left, a, b, forgotten);
+        keptFrom = deletedAt >= 0 && (await anyHas(older, { a, b })) ? deletedAt : deletedAt + 1;
+        if (deletedAt >= 0) work += older.length * ENTRIES_PER_LOOKUP;
       }
       const shift = least.from - from;
       for (let at = start; at < end; at += 1) {
-        if (offsetOf(words[at]!, least.from) > deletedAt) writer.add(a, b, words[at]! + shift);
+        if (offsetOf(words[at]!, least.from) >= keptFrom) writer.add(a, b, words[at]! + shift);
       }
       const next = least.next();
       const more = typeof next === 'boolean' ? next : await next;
       if (!more) left = left.filter((runs) => runs !== least);
-      if (!chunks.isDue(end - start)) continue;
+      if (!chunks.isDue(work)) continue;
       await writer.write();
       await chunks.next();
     }
@@ -481,6 +491,17 @@ function lastDeletionIn(all: readonly Runs[], a: number, b: number, before: Offs
     }
   }
   return last;
+}
+
+interface CachedFile {
+  readonly file: IndexFile;
+  readonly cache: BlockCache;
+}
+
+/** Whether any of the files has entries of a stream. */
+async function anyHas(files: readonly CachedFile[], hash: KeyHash): Promise<boolean> {
+  for (const { file, cache } of files) if (await file.has(hash, cache)) return true;
+  return false;
 }
 
 async function* trimsOf(files: readonly IndexFile[]): AsyncGenerator<Uint32Array> {

@@ -12,7 +12,7 @@ import {
   patchBatch,
   TRIM_HEADER,
 } from '../../../src/protocol/index.ts';
-import { MemoryDisk } from '../../../storage/index.ts';
+import { crc32c, MemoryDisk } from '../../../storage/index.ts';
 import { randomBelow } from '../../protocol/support/fuzz.ts';
 import { amount, firstSeed } from '../../support/amount.ts';
 import { type MarkedRecord, walk } from './support/walk.ts';
@@ -241,6 +241,74 @@ test.each([0, 5 * SPAN])(
     expect(await start()).toEqual([2 ** 32, 2 ** 33, 2 ** 34]);
   },
 );
+
+describe('a deletion in files that are merged after the stream was forgotten', () => {
+  const { none, close, create } = MARKS;
+  const GROUP = 8 * SPAN;
+  const END = 2 * GROUP;
+  const name = Buffer.from('s');
+
+  /** Merges two groups of files. The stream has these marks by offset, and is deleted early in the second group. */
+  async function merged(marks: Readonly<Record<number, Mark>>) {
+    const disk = new MemoryDisk();
+    await disk.makeDirectory('/log');
+    const all: Record<number, Mark> = { ...marks, [GROUP + 5]: MARKS.delete };
+    const log = Array.from({ length: END }, (_, at) => ({ key: at in all ? 's' : `t${at}`, mark: all[at] ?? none }));
+    const reads: number[] = [];
+    const read = async (from: number, to: number, visit: (batch: Uint8Array) => unknown): Promise<void> => {
+      reads.push(from);
+      if (from < END) visit(batchOf(log.slice(from, to), from));
+    };
+    const open = () => indexOf({ disk, directory: '/log', timers, span: SPAN, read }, 0, () => SECRET);
+    const index = await open();
+    index.committed(END);
+    await index.forgetDeleted(END, END);
+    await index.store();
+    await index.close();
+    expect(await disk.list('/log')).toHaveLength(2);
+    reads.length = 0;
+    return { disk, open, reads };
+  }
+
+  test.each([
+    [{ 3: none }, { isDeleted: true, last: GROUP + 5 }],
+    [{ 3: close }, { isDeleted: true, isClosed: false }],
+    [
+      { 3: create, [GROUP + 9]: create },
+      { isDeleted: false, first: GROUP + 9 },
+    ],
+  ])('still ends the entries in an older file after a restart (%j)', async (marks, row) => {
+    const { open, reads } = await merged(marks);
+    const index = await open();
+    expect(index.row(name, 0)).toMatchObject(row);
+    expect(reads).toEqual([END]);
+    await index.close();
+  });
+
+  test('is left out if no older file has the stream', async () => {
+    const index = await (await merged({ [GROUP + 3]: none })).open();
+    expect(index.row(name, 0)).toBeUndefined();
+    await index.close();
+  });
+
+  test('is read from the log if 0.3.0 merged the files, since it may have been left out', async () => {
+    const { disk, open, reads } = await merged({ 3: none });
+    for (const { name } of await disk.list('/log')) {
+      const file = await disk.open(`/log/${name}`, 'write');
+      const header = new Uint8Array(4_096);
+      await file.read(0, header);
+      // Files of 0.3.0 have no checksum table.
+      header.fill(0, 80);
+      new DataView(header.buffer).setUint32(0, crc32c(header.subarray(4)), true);
+      await file.write(0, [header]);
+      await file.close();
+    }
+    const index = await open();
+    expect(reads).toEqual([GROUP]);
+    expect(index.row(name, 0)).toMatchObject({ isDeleted: true });
+    await index.close();
+  });
+});
 
 describe('a list of streams', () => {
   test('has each one once, over its pages, and goes through the table once for many of them', {
