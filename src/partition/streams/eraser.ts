@@ -140,8 +140,12 @@ export class Eraser {
     const isStaying = (record: KeyedRecord): boolean => {
       const { key, offset } = record;
       if (offset < index.markersFrom) return false;
-      // The marker that begins a stream may hold its metadata, so it stays.
-      return markOf(record) === MARKS.delete || index.row(key!, 0, state.highWatermark)?.first === offset;
+      const mark = markOf(record);
+      if (mark === MARKS.delete) return true;
+      // The marker that begins a stream may hold its metadata, so it stays. After a restart, `first` may instead point
+      // to an older stream of that name, which retention has removed.
+      const first = index.row(key!, 0, state.highWatermark)?.first ?? Number.POSITIVE_INFINITY;
+      return mark === MARKS.create ? offset >= first : offset === first;
     };
     let opaqueBatches = 0;
     let opaqueIndex: LogIndex = 0;

@@ -1,6 +1,6 @@
 /** The streams of one replica: how its index comes to be whole, whatever happens to the log meanwhile. */
 import { describe, expect, test, vi } from 'vitest';
-import type { StreamPlacement, Supply } from '../../../src/partition/index.ts';
+import { KeyMap, type StreamPlacement, type Supply } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
 import { IndexFiles } from '../../../src/partition/streams/index-files.ts';
@@ -13,6 +13,7 @@ import {
   partitionOfKey,
   patchBatch,
   readBatchHeader,
+  TRIM_HEADER,
 } from '../../../src/protocol/index.ts';
 import type { LogEntry } from '../../../storage/index.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
@@ -404,6 +405,35 @@ describe('a closed stream that retention has removed, and that is created again'
     expect(replica.partition.reads.streamRow(name)).toMatchObject({ first: 2, isClosed: false });
     await replica.close();
   });
+});
+
+test('erasing keeps the create marker of a stream whose predecessor is still in an index file', async () => {
+  const replica = await Replica.open({ disk: new ModelDisk(), streamSpan: 4, streamsFrom: 0, cacheBytesMax: 0 });
+  const name = Buffer.from('a');
+  const old = entryOf(undefined, [['a', 'old']]);
+  const retention = logTrimOf(old, 1);
+  const rows = [CREATE, 'trimmed', 'kept'].map((value): Row => ['a', value]);
+  const created = entryOf(retention, rows);
+  replica.feed([old, retention, created], { commit: 3 });
+  await replica.settle(50);
+  await replica.wait(replica.partition.snapshots.take());
+  await replica.close();
+  await replica.wait(replica.open());
+  const headers = [
+    { key: MARKER_HEADER, value: Buffer.from('trim') },
+    { key: TRIM_HEADER, value: Buffer.from('3') },
+  ];
+  const payload = encodeRecordBatch([{ key: name, value: Buffer.of(), headers }], { nowMs: 1, crc32c: crc32cPortable });
+  patchBatch(payload, 4, 1);
+  replica.feed(entriesAfter(follow(created), { payload, values: [''] }), { previous: created, commit: 4 });
+  await replica.settle(50);
+  const { cleaner, reads } = replica.partition;
+  const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
+  const pass = cleaner.run({ policy, map: new KeyMap(24 * 1024), nowMs: 1, pace: async () => undefined });
+  expect(await replica.wait(pass)).toMatchObject({ kind: 'done' });
+  expect(await replica.wait(reads.streamRecord(name, 2))).toBeUndefined();
+  expect(await replica.wait(reads.firstStored(name, reads.streamRow(name)!))).toMatchObject({ record: { offset: 1 } });
+  await replica.close();
 });
 
 test('an uncommitted entry that became unreadable during the start is indexed after its repair', async () => {
