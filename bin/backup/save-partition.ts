@@ -46,6 +46,10 @@ export async function savePartition(
       // Retention has deleted records since. Those that were saved are no longer part of the topic.
       earliest = Math.min(read.details.earliest, tail);
       offset = Math.max(offset, earliest);
+      // If the topic is switched to streams later, the skipped offsets would look like those of an erased stream.
+      if (writer.check.progressOf(topic, partition) !== undefined) {
+        await writer.write({ kind: 'trim', trim: { topic, partition, earliest } });
+      }
       continue;
     }
     if (LogError.is(read)) {

@@ -650,3 +650,23 @@ test('a backup names the records that it leaves out before a gap in a promoted t
   expect(await scene.save()).toMatchObject({ topics: [{ partitions: [{ earliest: 2, tail: 3 }] }] });
   expect(scene.lines).toContain('not in this backup: the records of orders/0 before the gap that ends at offset 2');
 });
+
+test('a trim leaves no hole in a topic that is switched to streams and then loses its leader', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders' });
+  await source.admin.createTopic({ name: 'other' });
+  await source.admin.ensureQueue({ topic: 'other', name: 'mails' });
+  const append = (value: string): Promise<unknown> => source.topic('orders', utf8).append({ key: 'ann', value });
+  const withoutOther = (): Client => withoutLeaders(scene.eu.client(), 'other');
+  await append('saved');
+  await expect(scene.save('backup', { client: withoutJobs(withoutOther()) })).rejects.toThrow('not complete');
+  for (const value of ['trimmed', 'kept']) await append(value);
+  await source.admin.trim('orders', 2);
+  await expect(scene.save('backup', { client: withoutOther(), resume: true })).rejects.toThrow('first other/0');
+  await source.admin.enableStreams('orders');
+  const client = withoutLeaders(scene.eu.client(), 'orders');
+  await scene.save('backup', { client, resume: true, withoutMajority: true });
+  await scene.restore();
+  expect(await valuesIn(target)).toEqual(['kept']);
+});
