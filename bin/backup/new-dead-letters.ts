@@ -4,27 +4,29 @@
  * topic that was created during a backup of all topics is added to it.
  */
 import type { TopicInfo } from '../../src/client/index.ts';
-import { HIDDEN_TOPIC, historyOf } from '../../src/protocol/index.ts';
+import { type ExportedJob, HIDDEN_TOPIC, historyOf } from '../../src/protocol/index.ts';
 import { concurrently } from '../state/concurrently.ts';
 import {
-  isSpan,
   lettersItem,
   letterTopicsIn,
   queuesLackingLetters,
   readLetterTopics,
   type StateItem,
+  spanItems,
+  spansIn,
   summaryOfItems,
 } from '../state/index.ts';
 import type { Files } from './files.ts';
 import type { BackupPlan, SavedPartition, SavedTopic } from './format.ts';
 import type { Saving } from './plan.ts';
+import { hasTrimmedLetter, readRedrivenJobs } from './redriven-jobs.ts';
 import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import { readSummarizedItems } from './summary.ts';
 import { partialOf } from './writer.ts';
 
 /**
  * Finds the topics that may have such letters. If a queue has got another dead-letter topic since its export, that one
- * is noted in the backup, so that the restore searches it too.
+ * is noted in the backup, so that the restore searches it too. So are the jobs of redriven-jobs.ts.
  * @param atRisk The saved ranges of the topics that may have lost records, or whose state was exported again.
  * @returns the topics to save again or to add. They are all in `catalog`.
  */
@@ -40,12 +42,22 @@ export async function prepareNewDeadLetters(
   if (atRisk.size === 0 && ![...catalog.keys()].some(isNew)) return [];
   // The queues come from the file, because the source may have deleted them since.
   const backup = { plan, check, bytes, end: { topics: [] } };
-  const isRestartedSpan = (item: StateItem): boolean => isSpan(item) && check.stateStartOf(item.topic) !== undefined;
-  const saved = await readSummarizedItems(partialOf(path), backup, files, isRestartedSpan);
+  const isTrimmed = (job: ExportedJob): boolean => hasTrimmedLetter(job, atRisk);
+  const isSpanAtRisk = (item: StateItem): boolean =>
+    spansIn([item]).some(({ jobs }) => check.stateStartOf(item.topic) !== undefined || jobs.some(isTrimmed));
+  const saved = await readSummarizedItems(partialOf(path), backup, files, isSpanAtRisk);
   const needed = new Set<string>();
   const added: StateItem[] = [];
+  const redriven: StateItem[] = [];
   await concurrently(saved, async ([topic, items]) => {
     const overtaken = await overtakenQueues(saving, topic, items, atRisk.get(topic) ?? []);
+    // The jobs of a recreated topic are other jobs.
+    const isSame = plan.topics.some(({ name, id }) => name === topic && id === catalog.get(topic)?.id);
+    for (const span of isSame ? await readRedrivenJobs(saving, topic, items, isTrimmed) : []) {
+      redriven.push(...spanItems(topic, span));
+      const names = span.jobs.filter((job) => !isTrimmed(job)).flatMap(({ letter }) => letter?.topic ?? []);
+      if (names.length > 0) overtaken.set(span.queue, [...(overtaken.get(span.queue) ?? []), ...new Set(names)]);
+    }
     for (const [queue, known] of letterTopicsIn(items)) {
       const present = overtaken.get(queue);
       const wanted = present === undefined ? [...known.keys()].filter(isNew) : [...known.keys(), ...present];
@@ -58,6 +70,7 @@ export async function prepareNewDeadLetters(
     }
   });
   if (added.length > 0) await writer.write({ kind: 'state', state: { items: added } });
+  for (const item of redriven) await writer.write({ kind: 'state', state: { items: [item] } });
   return [...needed];
 }
 
@@ -67,7 +80,7 @@ async function overtakenQueues(
   topic: string,
   items: readonly StateItem[],
   saved: readonly SavedPartition[],
-): Promise<ReadonlyMap<string, readonly string[]>> {
+): Promise<Map<string, string[]>> {
   const lacking =
     writer.check.stateStartOf(topic) === undefined ? [] : restartedWithoutLetters(writer.plan, items, saved);
   const overtaken = new Map<string, string[]>();

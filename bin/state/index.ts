@@ -33,8 +33,8 @@ export type { Gap, Imported, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, dueMsOf } from './later.ts';
-export { readLetterTopics } from './queue-export.ts';
-export { isSpan, lettersItem } from './queue-items.ts';
+export { readJobs, readLetterTopics } from './queue-export.ts';
+export { lettersItem, type Span, spanItems, spansIn } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
 
 /**

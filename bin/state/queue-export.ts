@@ -13,7 +13,7 @@ import {
 import { ignoring, isPartitionError, isRefusal } from '../backup/refusal.ts';
 import { concurrently } from './concurrently.ts';
 import type { ExportContext } from './feature-state.ts';
-import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanOf } from './queue-items.ts';
+import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanOf, spansIn } from './queue-items.ts';
 
 /** A summary lists no more dead jobs of a queue than this. */
 const SUMMARY_JOBS_MAX = 10_000;
@@ -79,6 +79,20 @@ interface QueuePartition {
 /** The topics that have dead letters of the jobs in one partition of a queue. */
 export function readLetterTopics(client: Client, partition: QueuePartition): Promise<ReadonlySet<string>> {
   return exportPartition({ client, write: () => Promise.resolve() }, partition, undefined);
+}
+
+/** Reads the open and dead jobs in one partition of a queue, and keeps those that are wanted. */
+export async function readJobs(
+  client: Client,
+  partition: QueuePartition,
+  isWanted: (job: ExportedJob) => boolean,
+): Promise<readonly ExportedJob[]> {
+  const wanted: ExportedJob[] = [];
+  const write: ExportContext['write'] = async (items) => {
+    for (const { jobs } of spansIn(items)) wanted.push(...jobs.filter(isWanted));
+  };
+  await exportPartition({ client, write }, partition, undefined);
+  return wanted;
 }
 
 /** @returns the topics that have dead letters of its jobs. */

@@ -51,11 +51,15 @@ export interface PartitionValue {
   readonly dead?: readonly number[] | undefined;
 }
 
-interface SpanValue {
-  readonly kind: 'span';
+/** Open and dead jobs of one partition of a queue. If a later span has the same job, an import takes that one. */
+export interface Span {
   readonly queue: string;
   readonly partition: number;
   readonly jobs: readonly ExportedJob[];
+}
+
+interface SpanValue extends Span {
+  readonly kind: 'span';
 }
 
 export type QueueValue = SettingsValue | LettersValue | PartitionValue | SpanValue | { readonly kind: 'settled' };
@@ -93,10 +97,7 @@ export function spanOf({ offset }: ExportedJob): number {
 }
 
 /** @param jobs All jobs of some spans. */
-export function spanItems(
-  topic: string,
-  { queue, partition, jobs }: Omit<SpanValue, 'kind'>,
-): readonly StateItem<QueueValue>[] {
+export function spanItems(topic: string, { queue, partition, jobs }: Span): readonly StateItem<QueueValue>[] {
   return Array.from(groupedBy(jobs, spanOf), ([span, ofSpan]) => {
     const key = `${encodeURIComponent(queue)}/${partition}/${span}`;
     return { feature: QUEUES, topic, key, value: { kind: 'span', queue, partition, jobs: ofSpan } };
@@ -157,6 +158,10 @@ export function savedQueue({ settings, partitions }: ExportedQueue, count: numbe
 
 export function isSpan({ feature, value }: StateItem): boolean {
   return feature === QUEUES && (value as QueueValue).kind === 'span';
+}
+
+export function spansIn(items: readonly StateItem[]): readonly Span[] {
+  return items.filter(isSpan).map(({ value }) => value as SpanValue);
 }
 
 export function deadLetterTopicsOf({ feature, value }: StateItem): readonly string[] {

@@ -670,3 +670,43 @@ test('a trim leaves no hole in a topic that is switched to streams and then lose
   await scene.restore();
   expect(await valuesIn(target)).toEqual(['kept']);
 });
+
+test.each([
+  { hasRecord: true, isOpen: false, diesIn: undefined },
+  { hasRecord: true, isOpen: false, diesIn: 'orders.dead' },
+  { hasRecord: false, isOpen: false, diesIn: 'orders.dead' },
+  { hasRecord: false, isOpen: false, diesIn: 'failed' },
+  { hasRecord: false, isOpen: true, diesIn: 'orders.dead' },
+])('a redriven job is kept although its letter is trimmed meanwhile: %j', async ({ hasRecord, isOpen, diesIn }) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  if (!hasRecord) await source.admin.trim('orders', 1);
+  if (isOpen) await source.admin.redriveQueue('orders', 'mails');
+  const change = async (): Promise<void> => {
+    await source.admin.redriveQueue('orders', 'mails');
+    if (diesIn !== undefined) {
+      await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', deadLetters: diesIn });
+      await work(source, 1, (job) => job.reject('still down'));
+    }
+    await source.admin.trim('orders.dead', 1);
+  };
+  await scene.save('backup', { client: beforeRead(scene.eu.client(), change, 'orders.dead') });
+  await scene.restore();
+  const expected = diesIn === undefined ? { state: 'waiting' } : { state: 'dead', error: 'still down' };
+  expect(await jobsIn(target)).toMatchObject([expected]);
+  expect(await redriven(target, 1)).toEqual(['a']);
+});
+
+test('a dead job whose letter was trimmed gets no new one from a restore', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  await source.admin.trim('orders.dead', 1);
+  await scene.save();
+  await scene.restore();
+  await lettersWritten(target);
+  expect(await target.topic('orders.dead').tail()).toMatchObject({ earliest: 1, offset: 1 });
+});
