@@ -152,13 +152,17 @@ function revisedTopic(before: SavedTopic, now: SavedTopic | undefined): SavedTop
     const { earliest, tail } = before.partitions[at] ?? UNKNOWN;
     return tail === TAIL_UNKNOWN || now.streams !== before.streams ? range : { ...range, earliest };
   });
-  return { ...before, ...now, timelines: now.timelines, partitions };
+  // A partition without a leader may not report where its streams begin.
+  const streamsFrom = partitions.map((_, at) => Math.max(before.streamsFrom?.[at] ?? 0, now.streamsFrom?.[at] ?? 0));
+  const switched = streamsFrom.some((offset) => offset > 0) && { streamsFrom };
+  return { ...before, ...now, ...switched, timelines: now.timelines, partitions };
 }
 
-/** Whether a topic has got partitions, streams or a timeline since it was planned. */
+/** Whether the plan of a topic lacks partitions, streams, the offsets where those begin, or a timeline. */
 export function isOutdated(planned: SavedTopic, now: TopicInfo, clusterId: string): boolean {
   if (now.id !== planned.id) return false;
   if (now.partitions.length > planned.partitions.length || (now.streams === true && !planned.streams)) return true;
+  if (now.partitions.some(({ streamsFrom = 0 }, at) => streamsFrom > (planned.streamsFrom?.[at] ?? 0))) return true;
   return !isSameTimeline(historyOf(planned, clusterId).at(-1)!, historyOf(now, clusterId).at(-1)!);
 }
 

@@ -2,8 +2,8 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
-import { type Client, LogError, utf8 } from '../../../src/client/index.ts';
-import { historyOf } from '../../../src/protocol/index.ts';
+import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
+import { historyOf, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { withoutJobs, withoutLeaders } from './support/outages.ts';
@@ -710,3 +710,32 @@ test('a dead job whose letter was trimmed gets no new one from a restore', async
   await lettersWritten(target);
   expect(await target.topic('orders.dead').tail()).toMatchObject({ earliest: 1, offset: 1 });
 });
+
+test.each(['first attempt', 'revision'])(
+  'a record from before the switch to streams deletes no stream if the %s cannot see its partition',
+  async (blind) => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await source.admin.createTopic({ name: 'chats', partitions: 2 });
+    const chats = source.topic('chats', utf8);
+    for (const key of 'abcdefgh') await chats.append({ key, value: key });
+    const { partition } = await chats.append({ key: 'a', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+    await source.admin.enableStreams('chats');
+    await createJobs(source, ['a']);
+    const hidden = (info: TopicInfo): object => ({
+      ...info,
+      partitions: info.partitions.map((one, at) => (at === partition ? { ...one, streamsFrom: undefined } : one)),
+    });
+    const client = intercepted(withoutLeaders(scene.eu.client(), 'chats'), async (_, [operation], call) => {
+      if (operation === 'describeTopic') return hidden((await call()) as TopicInfo);
+      if (operation !== 'listTopics') return await call();
+      return { topics: ((await call()) as { topics: TopicInfo[] }).topics.map(hidden) };
+    });
+    const resume = blind === 'revision';
+    if (resume) await interrupt(scene);
+    await expect(scene.save('backup', { client, resume })).rejects.toThrow('not complete');
+    await scene.save('backup', { resume: true, ...(resume && { client, withoutMajority: true }) });
+    await scene.restore();
+    expect(await target.topic('chats').stream('a').info()).toEqual(await chats.stream('a').info());
+  },
+);
