@@ -2,6 +2,9 @@
  * Holds back queue state that does not list its dead jobs. It counts such a job as settled, so only the dead letter
  * lets a promotion find the job. The state is therefore stored after the copy of the dead-letter topic has reached the
  * tails that its source had after the export. A mirror that dies before that leaves older state, which repeats the job.
+ *
+ * State that has stopped waiting is marked before it is stored, and the mark is deleted after complete state has
+ * replaced it. So whenever the mirror dies, a promotion that may skip a job warns of it.
  */
 import { type ItemId, isQueueItem, type StateItem } from '../state/index.ts';
 import type { Checkpoint } from './checkpoint.ts';
@@ -22,8 +25,13 @@ export interface LetterCopies {
   hasReached(letters: LetterTails): boolean;
 }
 
-/** State stops waiting for a dead-letter topic that has failed in this many consecutive rounds. */
+/** State stops waiting for a dead-letter topic that has failed, and blocked it, in this many consecutive rounds. */
 export const FAILED_ROUNDS_MAX = 30;
+
+/** Describes the risk of state that has stopped waiting, for the status and for a promotion. */
+export function skipWarning(letters: string): string {
+  return `A promotion may skip dead jobs, because topic "${letters}" with their dead letters is not completely copied.`;
+}
 
 export class HeldExports {
   /** The oldest export is kept until it is due, so that the state advances while the dead letters lag steadily. */
@@ -46,7 +54,8 @@ export class HeldExports {
   takeDue(latest: HeldExport, vanished: readonly ItemId[], copies: LetterCopies): HeldExport | undefined {
     const oldest = this.#oldest;
     const isDue = ({ letters }: HeldExport): boolean => letters?.every(copies.hasReached) === true;
-    this.#failedRounds = copies.isFailing && !isDue(latest) ? this.#failedRounds + 1 : 0;
+    const advances = isDue(latest) || (oldest !== undefined && isDue(oldest));
+    this.#failedRounds = copies.isFailing && !advances ? this.#failedRounds + 1 : 0;
     if (isDue(latest) || this.hasGivenUp) {
       this.#oldest = undefined;
       // State without its dead letters does not advance the recovery point.

@@ -25,6 +25,7 @@ import {
   type StateItem,
 } from '../state/index.ts';
 import { hasLetters } from './dead-letters.ts';
+import { skipWarning } from './held-export.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
 import { type Rows, STATE_TOPIC } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
@@ -252,6 +253,8 @@ class Promotion {
       if (partitions.some(({ partition }) => state.isUnchecked(name, partition))) {
         warn(`${name}: the mirror may have missed tombstones, so the topic may have keys that were deleted.`);
       }
+      const letters = state.missingLettersOf(name);
+      if (letters !== undefined) warn(`${name}: ${skipWarning(letters)}`);
       for (const needed of this.#dependenciesOf(topic)) {
         if (!staysCopy(needed)) continue;
         warn(`${name}: its dead letters go to ${needed}, which stays a copy. Promote that topic too.`);

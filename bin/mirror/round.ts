@@ -28,7 +28,7 @@ import {
 } from '../state/index.ts';
 import { type Checkpoint, isReached } from './checkpoint.ts';
 import { type LetterProgress, progressOf } from './dead-letters.ts';
-import type { HeldExport } from './held-export.ts';
+import { type HeldExport, skipWarning } from './held-export.ts';
 import { hashOf, type LetterTails, nameOf } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
 import { isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
@@ -51,6 +51,8 @@ interface Visit {
   readonly awaited: Set<string>;
   /** The end of the export; undefined if the tails are not known. */
   checkpoint?: Checkpoint;
+  /** The dead-letter topic whose letters the stored state may lack after this round. */
+  missingLetters?: string | undefined;
   problem?: string | undefined;
 }
 
@@ -217,6 +219,7 @@ export class Round {
   /** Returns the export of a topic that no longer waits for dead letters, if there is one. */
   #takeDue(visit: Visit): HeldExport | undefined {
     const { copy, held, checkpoint } = visit;
+    visit.missingLetters = this.#parts.state.missingLettersOf(copy.name);
     if (!this.#hasOriginal(copy)) return undefined;
     const awaited = [...visit.awaited].flatMap((name) => this.#wanted(name) ?? []);
     const letters = awaited.flatMap(({ name, id }) => {
@@ -234,9 +237,12 @@ export class Round {
     };
     const copies = { isFailing: failing !== undefined, hasReached: (tails: LetterTails) => this.#hasReached(tails) };
     const due = copy.rounds.held.takeDue(latest, this.#vanished(copy.name), copies);
-    if (failing !== undefined && due !== latest) {
-      const effect = copy.rounds.held.hasGivenUp ? 'A promotion may skip dead jobs' : 'The state of its queues waits';
-      visit.problem ??= `${effect}, because topic "${failing.name}" with their dead letters is not being copied.`;
+    if (copy.rounds.held.hasGivenUp) visit.missingLetters = failing?.name;
+    else if (due?.checkpoint?.isComplete === true) visit.missingLetters = undefined;
+    if (visit.missingLetters !== undefined) visit.problem ??= skipWarning(visit.missingLetters);
+    else if (failing !== undefined && due !== latest) {
+      const why = `topic "${failing.name}" with their dead letters is not being copied`;
+      visit.problem ??= `The state of its queues waits, because ${why}.`;
     }
     return due;
   }
@@ -250,7 +256,13 @@ export class Round {
   async #commit(visits: readonly Visit[]): Promise<void> {
     const { target, state } = this.#parts;
     const due = visits.map((visit) => ({ ...this.#takeDue(visit), copy: visit.copy }));
+    for (const { copy, missingLetters } of visits) {
+      if (missingLetters !== undefined) await state.setMissingLetters(copy.name, missingLetters);
+    }
     await state.store(due.flatMap(({ items = [] }) => items));
+    for (const { copy, missingLetters } of visits) {
+      if (missingLetters === undefined) await state.setMissingLetters(copy.name, undefined);
+    }
     const reached = due.flatMap(({ copy, checkpoint }) => {
       const taken = checkpoint && copy.rounds.takeReached(checkpoint, copy.partitions);
       return taken === undefined ? [] : [{ ...taken, rounds: copy.rounds }];

@@ -8,6 +8,7 @@
  *   CLUSTER promotion TOPIC                     a promotion has begun and has not finished
  *   CLUSTER unchecked TOPIC PARTITION           the copy may lack a tombstone
  *   CLUSTER trimmed   TOPIC PARTITION           the last trim of the source that overtook the copy
+ *   CLUSTER letters   TOPIC                     the stored state relies on uncopied letters of this dead-letter topic
  *   CLUSTER request   -                         `mirror switch` asks for a round of state
  *   CLUSTER claim     - TARGET                  the mirror that may write, as row-writer.ts describes
  *
@@ -200,6 +201,16 @@ export class MirrorState {
 
   async setTrim(topic: string, partition: number, trim: OvertakingTrim): Promise<void> {
     await this.rows.write([[this.#padded('trimmed', topic, String(partition)), json(trim)]]);
+  }
+
+  /** The dead-letter topic that the stored state of the topic's queues has not waited for, if there is one. */
+  missingLettersOf(topic: string): string | undefined {
+    return this.rows.get(this.#padded('letters', topic))?.value.toString();
+  }
+
+  async setMissingLetters(topic: string, letters: string | undefined): Promise<void> {
+    if (letters === this.missingLettersOf(topic)) return;
+    await this.rows.write([[this.#padded('letters', topic), letters === undefined ? undefined : Buffer.from(letters)]]);
   }
 
   /** A request is numbered by its offset, so no clocks are compared to tell that a round began after it. */

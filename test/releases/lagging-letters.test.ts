@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { FAILED_ROUNDS_MAX } from '../../bin/mirror/held-export.ts';
+import { FAILED_ROUNDS_MAX, HeldExports } from '../../bin/mirror/held-export.ts';
 import { type Client, LogError, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
@@ -152,15 +152,50 @@ test.each([true, false])('does not wait for copied letters after a promotion wit
   expect(await promotedJobs()).toEqual(['a', 'b']);
 });
 
-test('stops waiting for a dead-letter topic that stays unreadable, and says so', async () => {
-  await using eu = await startSource();
-  await copy(eu, us, TOPICS, { source: summarized });
-  const { stateAtMs } = await statusOfOrders();
-  await work(eu.client, 2);
-  await using mirror = new Mirror(eu, us, { source: (client) => withoutLeaders(summarized(client), 'orders.dead') });
-  await rounds(mirror, FAILED_ROUNDS_MAX + 1);
-  expect(await statusOfOrders()).toMatchObject({ stateAtMs, problem: expect.stringContaining('may skip dead jobs') });
-  expect(await promotedJobs()).toEqual([]);
+describe('after it has stopped waiting for an unreadable dead-letter topic', () => {
+  const RISK = expect.stringContaining('may skip dead jobs');
+
+  function unreadable(client: Client): Client {
+    return withoutLeaders(summarized(client), 'orders.dead');
+  }
+
+  async function giveUp(eu: Region): Promise<void> {
+    await copy(eu, us, TOPICS, { source: summarized });
+    const { stateAtMs } = await statusOfOrders();
+    await rejectAll(eu);
+    await using mirror = new Mirror(eu, us, { source: unreadable });
+    await rounds(mirror, FAILED_ROUNDS_MAX + 1);
+    expect(await statusOfOrders()).toMatchObject({ stateAtMs, problem: RISK });
+  }
+
+  test('the next mirror and a promotion warn too', async () => {
+    await using eu = await startSource();
+    await giveUp(eu);
+    {
+      await using mirror = new Mirror(eu, us, { source: unreadable });
+      await rounds(mirror);
+      expect.soft(await statusOfOrders()).toMatchObject({ problem: RISK });
+    }
+    expect(await promotedJobs()).toEqual([]);
+    expect(us.warnings).toContainEqual(RISK);
+  });
+
+  test('the warning ends when the letters are copied', async () => {
+    await using eu = await startSource();
+    await giveUp(eu);
+    await copy(eu, us, TOPICS, { source: summarized });
+    expect(await promotedJobs()).toEqual(['a', 'b']);
+    expect(us.warnings).not.toContainEqual(RISK);
+  });
+});
+
+test('keeps waiting for a dead-letter topic that fails in every round, as long as the state advances', () => {
+  const held = new HeldExports();
+  for (let tail = 1; tail <= 2 * FAILED_ROUNDS_MAX; tail++) {
+    const latest = { items: [], letters: [{ name: 'orders.dead', id: 1, tails: [tail] }], checkpoint: undefined };
+    const due = held.takeDue(latest, [], { isFailing: true, hasReached: ({ tails }) => tails[0]! < tail });
+    expect(due?.letters?.[0]?.tails[0] ?? 0).toBe(tail - 1);
+  }
 });
 
 test('keeps such a job if only its own partition has exact state', async () => {
