@@ -64,7 +64,7 @@ export class Round {
   readonly #request: number | undefined;
   /** The names of all exported items. */
   readonly #seen = new Set<string>();
-  /** The dead-letter topics that held items wait for, unless they could not be read. */
+  /** The dead-letter topics that held items and trims wait for, unless they could not be read. */
   readonly #letters = new Map<string, LetterProgress>();
   #gaps: readonly Gap[] = [];
   /** The topics of the source after the tails were read. */
@@ -203,7 +203,7 @@ export class Round {
   }
 
   async #readLetters(inTarget: ReadonlyMap<string, TopicInfo>): Promise<void> {
-    const names = new Set([...this.#visits.values()].flatMap(({ awaited }) => [...awaited]));
+    const names = new Set([...this.#visits.values()].flatMap(({ awaited, dependencies }) => [...awaited, ...dependencies]));
     await concurrently([...names], async (name) => {
       const [visit, original, copy] = [this.#visits.get(name), this.#wanted(name), inTarget.get(name)];
       const { clusterId, topicId } = copy?.mirror ?? {};
@@ -293,7 +293,12 @@ export class Round {
     const topic = this.#wanted(name);
     if (topic === undefined) return Number.POSITIVE_INFINITY;
     const copied = this.#visits.get(name)?.copy.partitions;
-    const times = topic.partitions.map(({ partition }) => copied?.[partition]?.progress.syncedAtMs);
+    if (copied === undefined) {
+      // A copy that is not running, for example after its promotion, may still have everything that its source has.
+      const letters = this.#letters.get(name);
+      return letters !== undefined && isReached(letters, letters.ends) ? this.#startedAtMs : Number.NEGATIVE_INFINITY;
+    }
+    const times = topic.partitions.map(({ partition }) => copied[partition]?.progress.syncedAtMs);
     return Math.min(...times.map((atMs) => atMs ?? Number.NEGATIVE_INFINITY));
   }
 }

@@ -52,8 +52,6 @@ interface Selection {
   readonly open: readonly TopicInfo[];
   /** The copies whose promotion has finished. */
   readonly done: readonly { readonly original: TopicInfo; readonly promoted: TopicInfo }[];
-  /** Whether the promotion of some copy has begun and has not finished. */
-  readonly isInterrupted: boolean;
 }
 
 /** Waits until the target has everything that the source has. */
@@ -75,13 +73,12 @@ class Drain {
     await this.#state.rows.refresh();
     let starts: ReadonlyMap<string, readonly number[]> | undefined;
     for (;;) {
-      const { names, open, done, isInterrupted } = await this.#select();
+      const { names, open, done } = await this.#select();
       if (open.length === 0) return names;
       await this.#expectNothingLeft(done);
       const before = await tailsOf(source, open);
-      // The first offsets are read again only after an append, because retention keeps trimming the source. An earlier
-      // attempt has waited for the trims already, and a dead-letter topic that it has fenced holds later ones back.
-      starts ??= await startsOf(source, isInterrupted ? [] : open);
+      // The first offsets are read again only after an append, because retention keeps trimming the source.
+      starts ??= await startsOf(source, open);
       const request = await this.#state.requestRound();
       for (let reason = await this.#lack(open, request); reason !== undefined; ) {
         await this.#wait(reason);
@@ -109,8 +106,7 @@ class Drain {
       .filter((topic) => !open.includes(topic) && !hasPromotion(this.#state, topic.name))
       .map((original) => ({ original, promoted: inTarget.get(original.name)! }))
       .filter(({ promoted }) => promoted.isPromoting !== true);
-    const isInterrupted = open.length + done.length < wanted.length;
-    return { names: wanted.map(({ name }) => name), open, done, isInterrupted };
+    return { names: wanted.map(({ name }) => name), open, done };
   }
 
   /** A topic that was promoted for a drill lacks what the source has appended since. */

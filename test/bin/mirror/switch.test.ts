@@ -138,15 +138,17 @@ test('can be repeated after a promotion that had fenced only some of the topics'
   expect(await run({})).toMatchObject([{ topic: 'orders' }, { topic: 'other' }]);
 });
 
-test('can be repeated although a fenced dead-letter topic holds back a later trim', async () => {
+test.each([true, false])('follows a trim after the dead letters were promoted with fenceOnly %s', async (fenceOnly) => {
   await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
   await eu.append('orders', 'a');
   await eu.work('orders', 'mails', 1);
   await copy(eu, us, ['orders', 'orders.dead']);
-  await us.admin.run('promoteTopic', { topic: 'orders.dead', fenceOnly: true });
+  await us.admin.run('promoteTopic', { topic: 'orders.dead', fenceOnly });
   await eu.admin.trim('orders', 1);
   await using _mirror = new Mirror(eu, us);
-  expect(await run({})).toMatchObject([{ topic: 'orders' }, { topic: 'orders.dead' }]);
+  await run({});
+  expect([await isPromoted('orders'), await isPromoted('orders.dead')]).toEqual([true, true]);
+  expect(await us.values('orders')).toEqual([]);
 });
 
 test('reports a record that the source got during the promotion', async () => {
