@@ -21,6 +21,7 @@ import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
 import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
+import { Lookups } from '../state/lookups.ts';
 import { letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';
@@ -158,8 +159,9 @@ export class PartitionCopy {
     const { from, read } = await this.#read(this.#next!);
     this.#parts.expectSource(read.topicId);
     const isOvertaken = from > this.#next!;
-    // Batches from a polled tail on may have been written under other settings of the topic.
-    const limit = isOvertaken ? await this.#laterTail(tail) : tail;
+    // Batches from the polled tail on may have been written under other settings of the topic. But a trim and the
+    // records that it relies on may be newer than that poll.
+    const limit = isOvertaken && (await this.#hasSameSettings()) ? read.tail : tail;
     if (isOvertaken) await this.#skipTrimmed(from);
     const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < limit);
     const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, limit);
@@ -188,15 +190,12 @@ export class PartitionCopy {
     }
   }
 
-  /**
-   * Polls the source again, because a trim and the records that it relies on may be newer than `tail`. That tail stays
-   * if streams were enabled, which the copy has to follow first.
-   */
-  async #laterTail(tail: number): Promise<number> {
-    const { source, topic, partition, hasStreams } = this.#parts;
-    const { id, streams = false, partitions } = await source.admin.describeTopic(topic);
+  /** False if the source has enabled streams, which the copy has to follow first. */
+  async #hasSameSettings(): Promise<boolean> {
+    const { source, topic, hasStreams } = this.#parts;
+    const { id, streams = false } = await new Lookups(source).run('describeTopic', { topic });
     this.#parts.expectSource(id);
-    return streams === hasStreams ? Math.max(tail, partitions[partition]?.tail ?? 0) : tail;
+    return streams === hasStreams;
   }
 
   /**

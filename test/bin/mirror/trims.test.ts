@@ -141,8 +141,15 @@ test.each(['before', 'after'])('does not empty a copy when a snapshot and its tr
   };
   let snapshot = when === 'before' ? takeSnapshot() : undefined;
   await snapshot;
+  let isStale = true;
+  let described: Promise<unknown> | undefined;
   const source = (client: Client): Client =>
     intercepted(client, async (method, [, request], call) => {
+      // Only the first poll is current, as if the node that answers polls were then cut off from its cluster.
+      if (method === 'describeTopic' && isStale) {
+        described ??= call();
+        return described;
+      }
       if (!isCopying(method, request)) return call();
       snapshot ??= takeSnapshot();
       await snapshot;
@@ -151,6 +158,7 @@ test.each(['before', 'after'])('does not empty a copy when a snapshot and its tr
     });
   await using mirror = new Mirror(eu, us, { source });
   await until('the trim', async () => (await us.client.topic('orders').tail()).earliest === 2);
+  isStale = false;
   await eu.append('orders', 'lost');
   await mirror.logged('is lost');
   await us.promote();
