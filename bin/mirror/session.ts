@@ -214,13 +214,15 @@ export class Session {
 
   /** Reports new problems at once, and shows that the mirror is alive while a round takes long. */
   async #runReports(): Promise<void> {
-    const { env, intervals } = this.#parts;
+    const { env, intervals, state } = this.#parts;
     while (!this.#signal.aborted) {
       await this.#report((topic) => {
         const { atMs, problem } = this.#reported.get(topic.name)!;
         const isSilent = env.clock.monotonicMs() - atMs >= reportMs(intervals);
         if (topic.active === undefined && !topic.isRefused && !this.#copies.has(topic.name)) return false;
-        return isSilent || topic.problem !== problem;
+        // An attempt to adopt the topic may have deleted the report, without which the status has no row for it.
+        const isMissing = topic.isRefused && state.reportOf(topic.name) === undefined;
+        return isSilent || isMissing || topic.problem !== problem;
       });
       await sleep(env.timers, intervals.firstStateMs, this.#signal);
     }

@@ -127,6 +127,17 @@ test('shows a topic whose copy cannot be created, also after further attempts', 
   expect(await us.status()).toMatchObject([{ topic: 'orders', copied: undefined, problem: 'No permission.' }]);
 });
 
+test('reports a refusal again if its report was deleted', async () => {
+  await us.admin.createTopic({ name: 'orders', partitions: 2 });
+  // The clock stands still, so no report is written merely because the last one is old.
+  const env = { ...nodePlatform, clock: { ...nodePlatform.clock, monotonicMs: () => 0 } };
+  await using _mirror = new Mirror(eu, us, { env });
+  await rowWith('--discard-from');
+  const state = new MirrorState(stateRows(us.client), eu.client.cluster.id!);
+  await state.writeReports(new Map([['orders', undefined]]));
+  expect(await rowWith('--discard-from')).toMatchObject({ topic: 'orders', copied: undefined });
+});
+
 describe('a failure that persists stays in the status', () => {
   type Matcher = (method: string, words: readonly unknown[]) => boolean;
 

@@ -4,7 +4,7 @@ import { runMirror } from '../../../bin/mirror/mirror.ts';
 import { type Promoted, promote } from '../../../bin/mirror/promotion.ts';
 import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
-import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
+import { INTERVALS, type Intervals, type MirrorEnv } from '../../../bin/mirror/timing.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import { type Client, createClient, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
@@ -117,6 +117,7 @@ export interface MirrorOptions {
   readonly discarded?: readonly string[];
   readonly topics?: readonly string[];
   readonly requestTimeoutMs?: number;
+  readonly env?: MirrorEnv;
   /** The platform of the mirror's client for the target. */
   readonly platform?: Platform;
   /** Replace the mirror's clients. */
@@ -140,7 +141,7 @@ export class Mirror implements AsyncDisposable {
     this.#to = to;
     this.#clients = [source, target];
     const parts = {
-      env: nodePlatform,
+      env: options.env ?? nodePlatform,
       intervals: QUICK,
       source: options.source?.(source) ?? source,
       target: options.target?.(target) ?? target,
