@@ -30,7 +30,7 @@ import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legac
 import { type Rows, STATE_TOPIC } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
 import { INTERVALS, type MirrorEnv } from './timing.ts';
-import { isCopy, type Marked, markedIn, tailsOf, topicsOf } from './topics.ts';
+import { currentTopicsOf, isCopy, type Marked, markedIn, tailsOf, topicsOf } from './topics.ts';
 
 export interface PromotionParts {
   readonly env: MirrorEnv;
@@ -97,7 +97,7 @@ async function acquireLock({ env, target, warn }: PromotionParts): Promise<Lock 
 async function promoteAlone(parts: PromotionParts, signal: AbortSignal | undefined): Promise<readonly Promoted[]> {
   const { target, topics: patterns } = parts;
   const rows = stateRows(target, (_, topic) => topic === SCHEDULES_TOPIC || isCovered(patterns, topic));
-  const [marked] = await Promise.all([markedIn(target, patterns), rows.refresh()]);
+  const [marked] = await Promise.all([markedIn(target, patterns, currentTopicsOf), rows.refresh()]);
   const copies = new Set<Marked>();
   await concurrently(marked.filter(isCopy), async (topic) => {
     if (await fence(target, stateOf(rows, topic), topic)) copies.add(topic);

@@ -31,7 +31,7 @@ import { type LetterProgress, progressOf } from './dead-letters.ts';
 import { type HeldExport, skipWarning } from './held-export.ts';
 import { hashOf, type LetterTails, nameOf } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
-import { isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
+import { currentTopicsOf, isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
 
 export type RoundParts = Pick<
   TopicCopyParts,
@@ -141,7 +141,7 @@ export class Round {
         throw error;
       });
     });
-    this.#inSource = await topicsOf(source);
+    this.#inSource = await currentTopicsOf(source);
     expectSameCluster();
     for (const visit of this.#visits.values()) {
       const { name, original, partitions, rounds } = visit.copy;
@@ -203,7 +203,9 @@ export class Round {
   }
 
   async #readLetters(inTarget: ReadonlyMap<string, TopicInfo>): Promise<void> {
-    const names = new Set([...this.#visits.values()].flatMap(({ awaited, dependencies }) => [...awaited, ...dependencies]));
+    const names = new Set(
+      [...this.#visits.values()].flatMap(({ awaited, dependencies }) => [...awaited, ...dependencies]),
+    );
     await concurrently([...names], async (name) => {
       const [visit, original, copy] = [this.#visits.get(name), this.#wanted(name), inTarget.get(name)];
       const { clusterId, topicId } = copy?.mirror ?? {};

@@ -16,7 +16,7 @@ import { hasPromotion, lastReport } from './legacy-state.ts';
 import { type Promoted, type PromotionParts, promote } from './promotion.ts';
 import { MirrorState, stateRows } from './state.ts';
 import type { Intervals } from './timing.ts';
-import { clusterIdOf, isCopy, isWanted, startsOf, tailsOf, topicsOf } from './topics.ts';
+import { clusterIdOf, currentTopicsOf, isCopy, isWanted, startsOf, tailsOf } from './topics.ts';
 
 export interface SwitchParts extends PromotionParts {
   readonly intervals: Intervals;
@@ -37,7 +37,7 @@ export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[
   if (sourceId === targetId) throw new UsageError('--from and --to are the same cluster');
   const names = await new Drain(parts, sourceId).run();
   const promoted = await promote({ ...parts, topics: names });
-  const originals = [...(await topicsOf(source)).values()].filter(({ name }) => names.includes(name));
+  const originals = [...(await currentTopicsOf(source)).values()].filter(({ name }) => names.includes(name));
   const tails = await tailsOf(source, originals);
   return promoted.map((one) => ({
     ...one,
@@ -99,7 +99,7 @@ class Drain {
   /** A copy whose topic is gone in the source is left alone. */
   async #select(): Promise<Selection> {
     const { source, target, topics: patterns } = this.#parts;
-    const [originals, inTarget] = await Promise.all([topicsOf(source), topicsOf(target)]);
+    const [originals, inTarget] = await Promise.all([currentTopicsOf(source), currentTopicsOf(target)]);
     const wanted = [...originals.values()].filter((topic) => isWanted(topic, patterns));
     const open = wanted.filter((topic) => !this.#isPromotedFrom(topic, inTarget.get(topic.name)));
     const done = wanted
@@ -130,7 +130,7 @@ class Drain {
 
   /** What the switch is still waiting for, if anything. */
   async #lack(open: readonly TopicInfo[], request: number): Promise<string | undefined> {
-    const [inTarget] = await Promise.all([topicsOf(this.#parts.target), this.#state.rows.refresh()]);
+    const [inTarget] = await Promise.all([currentTopicsOf(this.#parts.target), this.#state.rows.refresh()]);
     for (const { name, id } of open) {
       const copy = inTarget.get(name);
       const isOwn = copy !== undefined && isCopy(copy) && copy.mirror.clusterId === this.#state.clusterId;

@@ -3,6 +3,7 @@ import type { Client, MirrorMark, TopicInfo } from '../../src/client/index.ts';
 import { isCovered, LogError } from '../../src/protocol/index.ts';
 import { ignoring } from '../backup/refusal.ts';
 import { concurrently } from '../state/concurrently.ts';
+import { Lookups } from '../state/lookups.ts';
 import { STATE_TOPIC } from './rows.ts';
 
 /** A topic that is a copy, or was one until its promotion. */
@@ -38,9 +39,19 @@ export async function topicsOf({ admin }: Client): Promise<ReadonlyMap<string, T
   return topics;
 }
 
+/** Like topicsOf(), but a topic or partition that is absent does not exist. This needs a leader of the catalog. */
+export async function currentTopicsOf(client: Client): Promise<ReadonlyMap<string, TopicInfo>> {
+  const { topics } = await new Lookups(client).run('listTopics', {});
+  return new Map(topics.map((topic) => [topic.name, topic]));
+}
+
 /** Describes the topics among `patterns` that are or were copies, in the order of their names. */
-export async function markedIn(client: Client, patterns: readonly string[]): Promise<readonly Marked[]> {
-  const listed = [...(await topicsOf(client)).values()];
+export async function markedIn(
+  client: Client,
+  patterns: readonly string[],
+  list: typeof topicsOf = topicsOf,
+): Promise<readonly Marked[]> {
+  const listed = [...(await list(client)).values()];
   const marked: Marked[] = [];
   await concurrently(
     listed.filter(({ name, mirror }) => mirror !== undefined && isCovered(patterns, name)),

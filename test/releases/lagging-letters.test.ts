@@ -10,7 +10,7 @@ import { createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 import { withoutJobs, withoutLeaders } from '../bin/backup/support/outages.ts';
 import { createJobs, jobsIn, lettersWritten, work } from '../bin/backup/support/scene.ts';
-import { copy, intercepted, Mirror, Region, until, withoutRecords } from '../bin/mirror/support.ts';
+import { copy, intercepted, Mirror, Region, until, withLaggingCatalog, withoutRecords } from '../bin/mirror/support.ts';
 import { hasReleased, Released } from '../support/released.ts';
 
 const TOPICS = ['orders', 'orders.dead'];
@@ -131,6 +131,20 @@ test('advances the state while the dead letters are one round behind', async () 
   }
   await us.promote();
   expect(await jobsIn(us.client)).toMatchObject([{ state: 'dead' }, { state: 'dead' }, { state: 'waiting' }]);
+});
+
+test('waits for a dead-letter topic that a lagging catalog omits', async () => {
+  await using eu = await startSource();
+  await copy(eu, us, TOPICS, { source: summarized });
+  await rejectAll(eu);
+  const source = (client: Client): Client =>
+    withLaggingCatalog(withoutRecords('orders.dead', () => true)(summarized(client)), 'orders.dead');
+  {
+    await using mirror = new Mirror(eu, us, { source });
+    await until('the copy', () => mirror.lag().has('orders'));
+    await mirror.round('other');
+  }
+  expect(await promotedJobs()).toEqual(['a', 'b']);
 });
 
 test.each(['not mirrored', 'deleted'])('does not wait for a dead-letter topic that is %s', async (kind) => {

@@ -6,7 +6,7 @@ import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
 import { INTERVALS, type Intervals, type MirrorEnv } from '../../../bin/mirror/timing.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
-import { type Client, createClient, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type Client, createClient, LogError, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -245,6 +245,23 @@ export function withoutRecords(topic: string, isBlocked: () => boolean): (client
       const fails = method === 'readBatches' && name === topic && isBlocked();
       return fails ? Promise.reject(new LogError('TIMEOUT', 'The link is too slow.')) : call();
     });
+}
+
+/** A client whose plain lists of topics come from a node that has not learned of one topic yet. */
+export function withLaggingCatalog(client: Client, unknown: string): Client {
+  async function* listTopics(): AsyncGenerator<TopicInfo> {
+    for await (const topic of client.admin.listTopics()) if (topic.name !== unknown) yield topic;
+  }
+  return replaced(client, 'admin', replaced(client.admin, 'listTopics', listTopics));
+}
+
+function replaced<T extends object, Name extends keyof T>(object: T, name: Name, value: T[Name]): T {
+  return new Proxy(object, {
+    get(_, key) {
+      const member: unknown = key === name ? value : Reflect.get(object, key);
+      return typeof member === 'function' ? member.bind(object) : member;
+    },
+  });
 }
 
 /** Makes a client fail like a killed process: its last change takes effect, but is never answered. */

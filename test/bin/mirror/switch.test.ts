@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type SwitchParts, switchOver } from '../../../bin/mirror/switch.ts';
 import { type Client, nodePlatform } from '../../../src/client/index.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
-import { copy, intercepted, Mirror, QUICK, Region } from './support.ts';
+import { copy, intercepted, Mirror, QUICK, Region, withLaggingCatalog } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -96,6 +96,13 @@ test.each(['before', 'during'])('waits for a trim made %s it, so that no deleted
   };
   await run({ source, intervals: { ...QUICK, stateMs: 0 }, log }).finally(resume);
   expect(await us.values('orders')).toEqual(['wanted']);
+});
+
+test('includes a topic that a lagging catalog omits', async () => {
+  await eu.admin.createTopic({ name: 'new' });
+  await using _mirror = new Mirror(eu, us);
+  await run({ source: withLaggingCatalog(eu.client, 'new'), target: withLaggingCatalog(us.client, 'new') });
+  expect(await isPromoted('new')).toBe(true);
 });
 
 test('promotes nothing while producers go on', async () => {
