@@ -132,9 +132,10 @@ const ROWS = {
     answer: { taken: 'takenRange[]', notHeld: 'jobRange[]', holdMs: 'count' },
     isRepeatable: false,
   },
+  // With `changedBy`, a catalog index, the leader answers once it follows the settings of that index. 0.3.0 ignores it.
   'describe-queue': {
     method: 'take',
-    fields: { groupId: 'count', queue: 'text' },
+    fields: { groupId: 'count', queue: 'text', changedBy: 'count?' },
     answer: {
       held: 'count',
       waiting: 'count',

@@ -70,7 +70,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   async setQueue(fields: FieldsOf<'setQueue'>, _signal?: AbortSignal, mayCreate?: MayCreate): Promise<QueueInfo> {
     const { topic: name, queue } = fields;
-    const { env, routes, topics } = this.#context;
+    const { env, host, routes, topics } = this.#context;
     const deadlineMs = env.clock.monotonicMs() + CHANGE_MS;
     for (;;) {
       const topic = routes.topic({ name });
@@ -82,8 +82,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       const isNewPeriod = expiresAfterMs !== undefined && expiresAfterMs !== before.expiresAfterMs;
       if (isNewPeriod && (await topics.tryRaiseLevel(EXPIRY_START_LEVEL))) settings.expirySetAtMs = env.clock.nowMs();
       if (!(await this.#compareAndSet(topic, settings, deadlineMs))) continue;
+      const changedBy = host.get(CATALOG_GROUP)?.reads.appliedIndex;
       await this.#ensureDeadLetters(deadLetters, mayCreate);
-      return await this.describeQueue({ topic: name, queue, partial: true });
+      // The caller's next jobs must not be dispatched under the old settings.
+      return await this.#describe({ topic: name, queue, partial: true }, changedBy);
     }
   }
 
@@ -95,7 +97,13 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
   }
 
   /** A leader answers only after it has started the queue, so this also waits for a new queue to become ready. */
-  async describeQueue({ topic: name, queue, partial = false }: FieldsOf<'describeQueue'>): Promise<QueueInfo> {
+  describeQueue(fields: FieldsOf<'describeQueue'>): Promise<QueueInfo> {
+    return this.#describe(fields);
+  }
+
+  /** @param changedBy Waits until the leaders follow the settings that the catalog had at this index. */
+  async #describe(fields: FieldsOf<'describeQueue'>, changedBy?: number): Promise<QueueInfo> {
+    const { topic: name, queue, partial = false } = fields;
     const { routes, env, ask } = this.#context;
     const topic = routes.topic({ name });
     const settings = settingsOf(expectQueue(topic, queue));
@@ -104,7 +112,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       env,
       partial,
       async ({ groupId, partition }, deadlineMs, options) => {
-        const { head } = await ask(groupId, 'describe-queue', { groupId, queue }, deadlineMs, options);
+        const { head } = await ask(groupId, 'describe-queue', { groupId, queue, changedBy }, deadlineMs, options);
         return { partition, ...head };
       },
     );

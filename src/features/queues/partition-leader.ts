@@ -94,7 +94,12 @@ export class PartitionLeader implements Leader {
     return queue;
   }
 
-  async describe(name: string): Promise<AnswerOf<'describe-queue', QueueCalls>> {
+  /** @param changedBy The queue must first follow the settings that the catalog had at this index. */
+  async describe(name: string, changedBy?: number): Promise<AnswerOf<'describe-queue', QueueCalls>> {
+    if (changedBy !== undefined) {
+      this.#expectCatalog(changedBy);
+      if (this.#isOutdated(name)) await this.#restart(name);
+    }
     const queue = this.expectQueue(name);
     const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
@@ -218,13 +223,24 @@ export class PartitionLeader implements Leader {
   /** Removes what is left of a deleted queue, before a queue of the same name is created. */
   async closeDeleted(name: string, deletedBy: number): Promise<object> {
     const { host } = this.#context;
-    if ((host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0) < deletedBy) throw new LogError('NOT_LEADER');
+    this.#expectCatalog(deletedBy);
     // Another caller has created the queue meanwhile.
     if (queueIn(host.catalog.topicOfGroup(this.groupId), name) !== undefined) return {};
     if (!this.#catalogCheck.poll() && this.machine.get(name) !== undefined) throw new LogError('NOT_LEADER');
     this.#reconcile();
     await this.#close(name);
     return {};
+  }
+
+  /** @throws LogError NOT_LEADER until this node's catalog has reached the index, which makes the caller retry. */
+  #expectCatalog(index: number): void {
+    if ((this.#context.host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0) < index) throw new LogError('NOT_LEADER');
+  }
+
+  /** Whether the queue runs with other rules for keys than the catalog has. */
+  #isOutdated(name: string): boolean {
+    const rules = rulesOf(this.#context.host.catalog.topicOfGroup(this.groupId), name);
+    return JSON.stringify(this.expectQueue(name).rules) !== JSON.stringify(rules);
   }
 
   #viewOf(leader: QueueLeader, name: string): JobsView {
@@ -247,9 +263,8 @@ export class PartitionLeader implements Leader {
       if (!this.#catalogCheck.poll() || this.#isSending(queue)) this.#reconciledVersion = undefined;
       else this.#closeInBackground(queue.name);
     }
-    for (const [name, queue] of this.#queues) {
-      const isOutdated = JSON.stringify(queue.rules) !== JSON.stringify(rulesOf(topic, name));
-      if (!wanted.has(name) || isOutdated) void this.#restart(name);
+    for (const name of this.#queues.keys()) {
+      if (!wanted.has(name) || this.#isOutdated(name)) void this.#restart(name);
     }
     for (const queue of topic.queues ?? []) {
       if (this.#queues.has(queue.name)) continue;
