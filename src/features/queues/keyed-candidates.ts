@@ -19,6 +19,7 @@ import {
   visitKeys,
 } from '../../protocol/index.ts';
 import { Candidates, type CandidatesParts } from './candidates.ts';
+import { InheritedJobs } from './inherited-jobs.ts';
 import { keyHashOf } from './key-hash.ts';
 import { type OffsetRange, type OpenRecord, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
 
@@ -35,7 +36,7 @@ interface KeyState {
   /** The key's undispatched records in log order, starting at index `at`. */
   offsets: number[];
   at: number;
-  /** The key's newest chosen or dispatched record, or -1 if none can block the next. */
+  /** The key's newest record that this leader has chosen or dispatched, or -1 if none can block the next. */
   last: number;
   /** How many of the key's records are chosen but not leased yet. */
   chosen: number;
@@ -102,18 +103,23 @@ export class KeyedCandidates extends Candidates {
   /** Records that were dispatched before a rule needed their keys, and the key hashes that have been read for them. */
   readonly #unkeyed = new Set<number>();
   readonly #loadedKeys = new Map<number, number>();
-  /** The postponed jobs from this offset on are not indexed yet. Undefined if all are, or no rule needs them. */
-  #postponedFrom: number | undefined;
+  readonly #inherited: InheritedJobs;
+  /** Whether the queue is ordered and #inherited is still incomplete. Nothing is dispatched meanwhile. */
+  #isInheriting: boolean;
+  /** The postponed jobs from this offset on are not inherited yet. Undefined if all are. */
+  #postponedFrom: number | undefined = 0;
 
   constructor(parts: KeyedParts) {
     super(parts);
     this.#parts = parts;
-    this.#postponedFrom = parts.rules.isOrdered ? 0 : undefined;
+    this.#inherited = new InheritedJobs(parts.queue);
+    this.#isInheriting = parts.rules.isOrdered;
   }
 
   override readAhead(): Promise<void> | undefined {
     const isFull = this.#indexed + this.#keys.size * RECORDS_PER_KEY >= INDEXED_MAX;
-    if (this.#reading === undefined && !this.#isEnded && !isFull && this.#from() < this.#parts.reads.tail) {
+    const hasMore = this.#isInheriting || (!isFull && this.#from() < this.#parts.reads.tail);
+    if (this.#reading === undefined && !this.#isEnded && hasMore) {
       this.#reading = this.#read().then((isRead) => {
         this.#reading = undefined;
         // After a failed read, the next request tries again.
@@ -155,8 +161,12 @@ export class KeyedCandidates extends Candidates {
     this.#release(this.#keyHashOf(offset));
   }
 
-  override takeRetry(...args: Parameters<Candidates['takeRetry']>): number | undefined {
-    const offset = super.takeRetry(...args);
+  override takeRetry(nowMs: number, isWanted: (offset: number, record: OpenRecord) => boolean): number | undefined {
+    if (this.#isInheriting) return undefined;
+    const offset = super.takeRetry(
+      nowMs,
+      (retry, record) => !this.#inherited.holdBack(retry, this.#keyHashOf(retry)) && isWanted(retry, record),
+    );
     if (offset !== undefined) this.#choose(offset, this.#keyState(this.#keyHashOf(offset)));
     return offset;
   }
@@ -192,7 +202,8 @@ export class KeyedCandidates extends Candidates {
   }
 
   protected override get isAtCapacity(): boolean {
-    return this.#retrying.size >= RETRYING_MAX;
+    // A due job is filed under its key, which may not have been read yet.
+    return this.#isInheriting || this.#retrying.size >= RETRYING_MAX;
   }
 
   override takeNew(max: number): readonly WantedRange[] {
@@ -314,6 +325,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   #recheck(key: KeyState, queue: Queue): void {
+    this.#resumeInherited(key.keyHash);
     // #release() schedules another check when the key has capacity again.
     if (!this.#hasCapacity(key)) return;
     const mayDispatch = this.#mayDispatch(key, queue);
@@ -322,6 +334,8 @@ export class KeyedCandidates extends Candidates {
     if (!isIdle || !mayDispatch) return;
     this.#keys.delete(key.keyHash);
     this.#ready.delete(key);
+    // Another check of this object would delete the next state of the same key.
+    this.#touched.delete(key);
   }
 
   #from(): number {
@@ -330,8 +344,7 @@ export class KeyedCandidates extends Candidates {
 
   /** @returns whether there may be more. */
   async #read(): Promise<boolean> {
-    while (this.#postponedFrom !== undefined) await this.#indexUnsettled(this.#postponedFrom);
-    if (this.#unkeyed.size > 0) await this.#loadMissingKeys();
+    if (this.#isInheriting && !(await this.#inherit())) return false;
     const from = this.#from();
     const outcome = await this.#parts.reads.read(from, READ_BYTES);
     if (outcome.kind !== 'batches') return outcome.kind === 'trimmed';
@@ -349,14 +362,19 @@ export class KeyedCandidates extends Candidates {
     return true;
   }
 
-  /**
-   * Indexes the jobs that were dispatched earlier, which block the next record of their keys. Retries continue between
-   * two chunks of postponed jobs and move them to the open ones, so each chunk includes all of those.
-   */
-  async #indexUnsettled(from: number): Promise<void> {
+  /** Finds the keys of the jobs that were dispatched earlier. @returns false if the log cannot be read now. */
+  async #inherit(): Promise<boolean> {
+    if (this.#postponedFrom === 0) {
+      for (const [offset, { keyHash }] of this.#parts.queue()?.open ?? []) this.#inheritJob(offset, keyHash);
+    }
+    while (this.#postponedFrom !== undefined) await this.#inheritPostponed(this.#postponedFrom);
+    this.#isInheriting = !(await this.#loadMissingKeys());
+    return !this.#isInheriting;
+  }
+
+  async #inheritPostponed(from: number): Promise<void> {
     await this.#parts.nextTick();
     this.#postponedFrom = undefined;
-    for (const [offset, { keyHash }] of this.#parts.queue()?.open ?? []) this.#blockKey(offset, keyHash);
     let visits = 0;
     for (const { offset, keyHash } of this.#parts.queue()?.postponed.from(from) ?? []) {
       if (visits === RECORDS_AT_ONCE) {
@@ -364,31 +382,36 @@ export class KeyedCandidates extends Candidates {
         return;
       }
       visits += 1;
-      this.#blockKey(offset, keyHash);
+      this.#inheritJob(offset, keyHash);
     }
   }
 
-  #blockKey(offset: number, keyHash: number): void {
+  #inheritJob(offset: number, keyHash: number): void {
     if (keyHash === 0) this.#unkeyed.add(offset);
-    const key = this.#keyState(keyHash);
-    key.last = Math.max(key.last, offset);
+    else this.#inherited.add(offset, keyHash);
   }
 
-  /** Reads the keys of records that were dispatched before the queue was ordered, so that the order covers them too. */
-  async #loadMissingKeys(): Promise<void> {
+  /**
+   * Reads the keys of records that were dispatched before the queue was ordered, so that the order covers them too.
+   * @returns false if the log cannot be read now.
+   */
+  async #loadMissingKeys(): Promise<boolean> {
     for (const wanted of this.#unkeyed) {
-      const outcome = this.#isEnded ? undefined : await this.#parts.reads.read(wanted, READ_BYTES);
-      for (const batch of outcome?.kind === 'batches' ? outcome.batches : []) {
+      if (this.#isEnded) return false;
+      const outcome = await this.#parts.reads.read(wanted, READ_BYTES);
+      if (outcome.kind === 'busy' || outcome.kind === 'closed') return false;
+      for (const batch of outcome.kind === 'batches' ? outcome.batches : []) {
         await this.#parts.nextTick();
         for (const { offset, keyHash } of this.#recordsOf(batch)) {
           if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
           this.#loadedKeys.set(offset, keyHash);
-          this.#blockKey(offset, keyHash);
+          this.#inherited.add(offset, keyHash);
         }
       }
     }
-    // The remaining records have been erased.
+    // The remaining records are trimmed, erased or damaged, and must not block every key.
     this.#unkeyed.clear();
+    return true;
   }
 
   async #indexBatch(
@@ -481,7 +504,7 @@ export class KeyedCandidates extends Candidates {
   #mayDispatch(key: KeyState, queue: Queue): boolean {
     if (key.keyHash === 0) return true;
     const isNext = !this.#parts.rules.isOrdered || key.last < 0 || queue.isDecided(key.last);
-    return isNext && this.#hasCapacity(key);
+    return isNext && !this.#inherited.blocks(key.keyHash) && this.#hasCapacity(key);
   }
 
   #hasCapacity({ keyHash, chosen, removed, throttledUntilMs }: KeyState): boolean {
@@ -517,10 +540,16 @@ export class KeyedCandidates extends Candidates {
 
   /** Called when a record of the key was settled or lost its lease. */
   #release(keyHash: number): void {
+    this.#resumeInherited(keyHash);
     const key = this.#keys.get(keyHash);
     if (key === undefined) return;
     this.#touched.add(key);
     this.#markReady(key);
+  }
+
+  #resumeInherited(keyHash: number): void {
+    const retry = this.#inherited.resume(keyHash);
+    if (retry !== undefined) super.add(retry);
   }
 
   #markReady(key: KeyState): void {

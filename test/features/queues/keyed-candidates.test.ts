@@ -1,5 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { KeyedCandidates, type KeyRules } from '../../../src/features/queues/keyed-candidates.ts';
+import { KeyedCandidates, type KeyedParts, type KeyRules } from '../../../src/features/queues/keyed-candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { crc32cPortable, encodeRecordBatch, QUEUE_AHEAD_MAX } from '../../../src/protocol/index.ts';
 
@@ -11,21 +12,25 @@ async function candidatesOf(
   queue: Queue,
   keys: readonly string[],
   rules: KeyRules = { isOrdered: true, perKey: 0 },
-  atYield: () => void = () => undefined,
+  atYield: (candidates: KeyedCandidates) => void = () => undefined,
 ): Promise<KeyedCandidates> {
   const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-  const records = keys.map((key) => ({ key: bytes(key), value: bytes('x') }));
-  const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+  const batch = (): Uint8Array => {
+    const records = keys.map((key) => ({ key: bytes(key), value: bytes('x') }));
+    return encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+  };
   const reads = {
-    tail: records.length,
+    get tail() {
+      return keys.length;
+    },
     earliest: 0,
     markersFrom: 0,
-    read: async () => ({ kind: 'batches', batches: [batch], nextOffset: records.length }),
+    read: async () => ({ kind: 'batches', batches: [batch()], nextOffset: keys.length }),
   };
-  const candidates = new KeyedCandidates({
+  const candidates: KeyedCandidates = new KeyedCandidates({
     rules,
-    reads: reads as unknown as ConstructorParameters<typeof KeyedCandidates>[0]['reads'],
-    nextTick: async () => atYield(),
+    reads: reads as unknown as KeyedParts['reads'],
+    nextTick: async () => atYield(candidates),
     queue: () => queue,
     found: () => undefined,
   });
@@ -111,7 +116,7 @@ test('there is nothing to give out while the last job of a key runs', async () =
   expect([candidates.has(1, 0, false), candidates.count(1, 0)]).toEqual([false, 0]);
 });
 
-test.each([1, 2])('a retry that is leased at yield %i of a new leader still blocks its key', async (leasedAt) => {
+test('a retry that is due while a new leader indexes the postponed jobs still blocks its key', async () => {
   // The jobs are indexed in two chunks, and the last of them has a successor.
   const keys = [...Array.from({ length: 2_001 }, (_, at) => `${at}`), '2000'];
   const queue = new Queue('q', 1, 0);
@@ -119,11 +124,62 @@ test.each([1, 2])('a retry that is leased at yield %i of a new leader still bloc
   queue.take('worker', first, 1, 1);
   queue.settle(first, 1, { kind: 'postpone', dueMs: 1 });
   const retry = first.slice(-1);
-  let yields = 0;
-  const candidates = await candidatesOf(queue, keys, { isOrdered: true, perKey: 1 }, () => {
-    yields += 1;
-    if (yields === leasedAt) queue.take('worker', retry, 1, 2);
+  let leases = 0;
+  const candidates = await candidatesOf(queue, keys, { isOrdered: true, perKey: 1 }, (starting) => {
+    if (leases > 0) return;
+    starting.tick(false, 0);
+    starting.add(2_000);
+    if (starting.takeRetry(1, () => true) !== undefined) leases += queue.take('worker', retry, 1, 2).length;
   });
+  expect(leases).toBe(1);
+  candidates.finishDispatch(retry, () => true);
   queue.settle(retry, 2, { kind: 'postpone', dueMs: 2 });
   expect(candidates.takeNew(1)).toEqual([]);
+});
+
+test('a key that a sweep forgets and a new record brings back keeps its order', async () => {
+  const queue = new Queue('q', 1, 0);
+  const keys = ['a'];
+  const candidates = await candidatesOf(queue, keys, { isOrdered: true, perKey: 1 });
+  const append = async (): Promise<void> => {
+    keys.push('a');
+    candidates.readAhead();
+    await setImmediate();
+  };
+  const first = candidates.takeNew(1);
+  queue.take('worker', first, 1, 1);
+  candidates.finishDispatch(first, () => true);
+  // The job is acknowledged after the tick that starts the sweep.
+  candidates.tick(true, 0);
+  const settled = candidates.settling(first);
+  queue.settle(first, 1, { kind: 'ack' });
+  settled();
+  await setImmediate();
+  await append();
+  candidates.tick(false, 0);
+  await append();
+  expect(candidates.takeNew(2)).toMatchObject([{ first: 1 }]);
+});
+
+test('a job whose key cannot be read at first still blocks that key', async () => {
+  const queue = new Queue('q', 1, 0);
+  queue.take('worker', [{ first: 0, last: 0, keyHash: 0, after: -1 }], 0, 1);
+  const record = { key: Buffer.from('a'), value: Buffer.from('x') };
+  const batch = encodeRecordBatch([record, record], { nowMs: 1, crc32c: crc32cPortable });
+  const failures = [{ kind: 'busy' }];
+  const read = async () => failures.pop() ?? { kind: 'batches', batches: [batch], nextOffset: 2 };
+  const candidates = new KeyedCandidates({
+    rules: { isOrdered: true, perKey: 1 },
+    reads: { tail: 2, earliest: 0, markersFrom: 0, read } as unknown as KeyedParts['reads'],
+    nextTick: async () => undefined,
+    queue: () => queue,
+    found: () => undefined,
+  });
+  await candidates.readAhead();
+  await candidates.readAhead();
+  expect(candidates.takeNew(1)).toEqual([]);
+  const settled = candidates.settling([{ first: 0, last: 0 }]);
+  queue.settle([{ first: 0, last: 0 }], 1, { kind: 'ack' });
+  settled();
+  expect(candidates.takeNew(1)).toMatchObject([{ first: 1 }]);
 });

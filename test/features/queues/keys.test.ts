@@ -1,8 +1,9 @@
 /** Work queues that dispatch records by key. */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { ReadScheduler } from '../../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { takeJobs } from '../../../src/server/http/take.ts';
+import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { simEnv } from '../../broker/support/sim-env.ts';
@@ -365,4 +366,75 @@ test('a partition that is added waits for a removed job that still runs in an ol
   expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual([]);
   await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
   expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual(['a2']);
+});
+
+async function orderByKey(cluster: SimCluster): Promise<void> {
+  await cluster.wait(cluster.broker('n1').run('setQueue', { topic: 'mails', queue: 'send', order: 'key' }));
+  await cluster.time.advance(500);
+}
+
+/** Worker A leases a1 and a2 before the queue is ordered. */
+async function withTwoLeases(settings: object, others: readonly string[]): Promise<[SimCluster, Taken['taken']]> {
+  const cluster = await withQueue(0, { ...settings, holdMs: 60_000 });
+  await appendKeyed(cluster, ['a1', 'a2', ...others]);
+  const { taken, values } = await cluster.wait(take(cluster, A, { max: 2, waitMs: 500 }));
+  expect(values).toEqual(['a1', 'a2']);
+  return [cluster, [0, 1].map((offset) => ({ ...taken[0]!, first: offset, last: offset }))];
+}
+
+describe.each([{}, { perKey: 2 }])('a queue with %o that becomes ordered', (settings) => {
+  test.each(['acknowledged', 'dropped'])('waits for an older job after the newest was %s', async (how) => {
+    const [cluster, [a1, a2]] = await withTwoLeases(settings, ['a3']);
+    await orderByKey(cluster);
+    await cluster.wait(take(cluster, A, { held: [a2!], settle: [{ ...a1!, how: 'retry', delayMs: 3_000 }], max: 0 }));
+    if (how === 'dropped') await cluster.wait(REMOVALS.dropped(cluster));
+    await cluster.wait(take(cluster, A, { settle: acked([a2!]), max: 0 }));
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    await cluster.time.advance(3_000);
+    expect(await workThrough(cluster)).toEqual(['a1', 'a3']);
+  });
+
+  test.each([
+    ['acknowledged', ['a1', 'a2']],
+    ['trimmed', ['a2']],
+  ])('holds back a retry until the older job is %s', async (how, expected) => {
+    const [cluster, [a1, a2]] = await withTwoLeases(settings, []);
+    const settle = [{ ...a1!, how: 'retry', delayMs: 3_000 } as const, { ...a2!, how: 'return' } as const];
+    await cluster.wait(take(cluster, A, { settle, max: 0 }));
+    await orderByKey(cluster);
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    if (how === 'trimmed') await cluster.wait(REMOVALS.trimmed(cluster));
+    await cluster.time.advance(3_000);
+    expect(await workThrough(cluster)).toEqual(expected);
+  });
+
+  test('does not retry a job while a later one of its key is running', async () => {
+    const [cluster, [a1, a2]] = await withTwoLeases(settings, []);
+    await orderByKey(cluster);
+    await cluster.wait(take(cluster, A, { held: [a2!], settle: [{ ...a1!, how: 'return' }], max: 0 }));
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    await cluster.wait(take(cluster, A, { settle: acked([a2!]), max: 0 }));
+    expect(await valuesForB(cluster, 600)).toEqual(['a1']);
+  });
+});
+
+test('an order applies to the jobs that are appended right after it was set', async () => {
+  const cluster = await withQueue(0);
+  await cluster.time.advance(510);
+  await cluster.wait(cluster.broker('n1').run('setQueue', { topic: 'mails', queue: 'send', order: 'key' }));
+  await appendKeyed(cluster, ['a1', 'a2']);
+  expect(await valuesForB(cluster, 500)).toEqual(['a1']);
+});
+
+test('setQueue reports a partition whose leader has not seen the change', { tags: 'slow' }, async () => {
+  const cluster = await withQueue(0);
+  await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 3 }));
+  await cluster.ready();
+  const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
+  const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 'mails' }));
+  const { partition, leader } = partitions.find((each) => each.leader !== catalogLeader)!;
+  const entry = cluster.broker(THREE.find((id) => id !== catalogLeader && id !== leader)!);
+  cluster.disconnect(leader!, catalogLeader);
+  const { missing } = await cluster.wait(entry.run('setQueue', { topic: 'mails', queue: 'send', order: 'key' }));
+  expect(missing?.map((each) => each.partition)).toContain(partition);
 });

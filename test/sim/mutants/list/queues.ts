@@ -42,8 +42,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: KEYED,
-        from: 'key.last = Math.max(key.last, offset);',
-        to: 'void key;',
+        from: 'else this.#inherited.add(offset, keyHash);',
+        to: '',
       },
     ],
   },
