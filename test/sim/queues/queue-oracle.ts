@@ -25,7 +25,7 @@ interface Story {
   /** The last one. */
   grant: number;
   /** Why it was given out again, by grant. */
-  readonly freed: Map<number, 'lost' | 'retried' | 'returned'>;
+  readonly freed: Map<number, 'lost' | 'retried' | 'returned' | 'redriven'>;
   /** Of a retry, in ms since the epoch. */
   dueMs: number;
   end: End | undefined;
@@ -165,9 +165,9 @@ export class QueueOracle {
     for (const [offset, { grant, worker, reason, dueMs }] of open) {
       const story = partition.records.get(offset) ?? { grant, dueMs, freed: new Map(), end: undefined };
       partition.records.set(offset, story);
-      Object.assign(story, { grant, dueMs });
       const old = openBefore?.get(offset);
       if (change.kind === 'reopen' && old === undefined) this.#reopen(`${group}/${offset}`, story);
+      Object.assign(story, { grant, dueMs });
       if (old?.worker === undefined || worker !== undefined) continue;
       if (reason !== undefined) story.end = 'dead';
       else this.#free(story, grant, change);
@@ -185,6 +185,8 @@ export class QueueOracle {
   #reopen(place: string, story: Story): void {
     this.#reopened.set(place, (this.#reopened.get(place) ?? 0) + 1);
     story.end = undefined;
+    // The response to the settlement that the job died of may still be on its way.
+    story.freed.set(story.grant, 'redriven');
   }
 
   /** How often a dead letter was sent back. */
