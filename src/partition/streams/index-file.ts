@@ -8,8 +8,10 @@
  *   entries   4 bytes each: distance to the first offset of the file, with the mark in the two highest bits
  *   fences    the first word of the hash of each block of streams; they stay in memory
  *   trims     24 bytes each (trims.ts)
- *   checksums the CRC of each block before them, which exposes a misdirected write; they stay in memory. Releases up to
- *             0.3.0 neither write nor read them.
+ *   creates   4 bytes each, in order: distance to each create marker, whose entry has the mark `other`
+ *   checksums the CRC of each block before them, which exposes a misdirected write; they stay in memory
+ *
+ * Releases up to 0.3.0 neither write nor read the last two parts.
  *
  * A file is derived from the log. It is never changed, and one that fails a check is rebuilt.
  */
@@ -66,6 +68,19 @@ interface Layout extends FileRange {
   readonly fencesAt: number;
   readonly trimsAt: number;
   readonly trims: number;
+  readonly createsAt: number;
+  readonly creates: number;
+}
+
+/** Words of a part of a file, in chunks. */
+export type WordChunks = AsyncIterable<Uint32Array> | Iterable<Uint32Array>;
+
+/** The markers of a file that its entries do not describe. */
+export interface FileMarkers {
+  /** Words as IndexFile.trims() yields them. */
+  readonly trims: WordChunks;
+  /** Words as IndexFile.creates() returns them. */
+  readonly creates: WordChunks;
 }
 
 /** Keeps the block of streams that was last read from one file. */
@@ -109,8 +124,16 @@ export class IndexFile implements FileRange {
       const u53 = (at: number): number => Number(view.getBigUint64(at, true));
       const layout: Layout = {
         secret: [view.getInt32(4, true), view.getInt32(8, true)],
-        ...{ from: u53(12), to: u53(20), streams: u53(28), entries: u53(36), entriesAt: u53(44), fencesAt: u53(52) },
-        ...{ trimsAt: u53(60), trims: u53(68) },
+        from: u53(12),
+        to: u53(20),
+        streams: u53(28),
+        entries: u53(36),
+        entriesAt: u53(44),
+        fencesAt: u53(52),
+        trimsAt: u53(60),
+        trims: u53(68),
+        createsAt: u53(84),
+        creates: u53(92),
       };
       const checksumsAt = u53(76);
       const checksums = checksumsAt === 0 ? undefined : await readWords({ file, path }, checksumsAt, checksumsAt);
@@ -259,6 +282,11 @@ export class IndexFile implements FileRange {
       const count = Math.min(TRIMS_PER_CHUNK, trims - first) * TRIM_WORDS;
       yield await readWords(this.#source, trimsAt + (first / TRIMS_PER_CHUNK) * CHUNK_BLOCKS, count);
     }
+  }
+
+  /** Returns the distances from the first offset of the file to its create markers, in order. */
+  creates(): Promise<Uint32Array> {
+    return readWords(this.#source, this.#layout.createsAt, this.#layout.creates);
   }
 
   /** Returns the number of a stream's first entry at or after an offset. */
@@ -460,8 +488,8 @@ export class IndexFileWriter {
     if (this.#streamCount % STREAMS_PER_BLOCK === 0) this.#streams.endBlock();
   }
 
-  /** Completes the file, which is durable when this resolves. @param trims Words as IndexFile.trims() yields them. */
-  async finish(trims: AsyncIterable<Uint32Array> | Iterable<Uint32Array>): Promise<void> {
+  /** Completes the file, which is durable when this resolves. */
+  async finish({ trims, creates }: FileMarkers): Promise<void> {
     this.#endStream();
     await this.#streams.end();
     const fencesAt = await this.#entries.end();
@@ -469,12 +497,9 @@ export class IndexFileWriter {
     for (const fence of this.#fences) fences.word(fence);
     const trimsAt = await fences.end();
     const rest = new BlockWriter(this.#file, trimsAt, this.#checksums);
-    let trimWords = 0;
-    for await (const words of trims) {
-      for (const word of words) rest.word(word);
-      trimWords += words.length;
-      await rest.write();
-    }
+    const trimWords = await rest.writeAll(trims);
+    const createsAt = await rest.end();
+    const createCount = await rest.writeAll(creates);
     const checksumsAt = await rest.end();
     const header = new Uint8Array(BLOCK_BYTES);
     const view = new DataView(header.buffer, CRC_BYTES);
@@ -483,7 +508,7 @@ export class IndexFileWriter {
     view.setInt32(8, this.#secret[1], true);
     const { from, to } = this.#range;
     const counts = [this.#streamCount, this.#entryCount, this.#entriesAt, fencesAt, trimsAt, trimWords / TRIM_WORDS];
-    const numbers = [from, to, ...counts, checksumsAt];
+    const numbers = [from, to, ...counts, checksumsAt, createsAt, createCount];
     for (const [at, number] of numbers.entries()) view.setBigUint64(12 + 8 * at, BigInt(number), true);
     this.#checksums[0] = seal(header);
     for (let block = 0; block < checksumsAt; block += 1) rest.word(this.#checksums[block] ?? 0);
@@ -514,6 +539,17 @@ class BlockWriter {
     this.#view.setUint32(this.#at, value, true);
     this.#at += 4;
     if (this.#at % BLOCK_BYTES === 0) this.#at += CRC_BYTES;
+  }
+
+  /** Adds the words of all chunks. @returns their number. */
+  async writeAll(chunks: WordChunks): Promise<number> {
+    let count = 0;
+    for await (const words of chunks) {
+      for (const word of words) this.word(word);
+      count += words.length;
+      await this.write();
+    }
+    return count;
   }
 
   endBlock(): void {

@@ -9,6 +9,7 @@ import type { Timers } from '../../base/env.ts';
 import {
   type BlockCache,
   FILE_SPAN_MAX,
+  type FileMarkers,
   type FileRange,
   IndexFile,
   IndexFileWriter,
@@ -155,10 +156,14 @@ export class IndexFiles {
     return this.#files.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Calls `visit` for each run of entries in each file, oldest file first, and waits for its result. */
-  async each(visit: RunVisitor): Promise<void> {
+  /**
+   * Calls a visitor for each run of entries in each file, oldest file first, and waits for its result.
+   * @param visitorOf Returns the visitor for the runs of one file.
+   */
+  async each(visitorOf: (file: IndexFile) => Promise<RunVisitor>): Promise<void> {
     const chunks = new ChunkCounter(this.#parts.timers);
     for (const file of this.#files) {
+      const visit = await visitorOf(file);
       const runs = file.runs();
       for (let more = await runs.next(); more; ) {
         const waits = visit(runs);
@@ -235,7 +240,7 @@ export class IndexFiles {
 
   /** Like each(), but may run concurrently with changes of the files. Some runs may be visited twice. */
   search(visit: RunVisitor): Promise<void> {
-    return this.#search(() => this.each(visit));
+    return this.#search(() => this.each(async () => visit));
   }
 
   /** Runs a search. If it finds a damaged file, it rebuilds the file and searches again. */
@@ -273,9 +278,9 @@ export class IndexFiles {
   }
 
   async #store(range: IndexRange, secret: HashSecret): Promise<IndexFile> {
-    const { hashes, words, order } = await this.#sorted(range);
-    const trims = [wordsOfTrims(range.trims)];
-    return this.#write(range, secret, order.length, trims, async (writer) => {
+    const { hashes, words, order, creates } = await this.#sorted(range);
+    const markers = { trims: [wordsOfTrims(range.trims)], creates: [creates] };
+    return this.#write(range, secret, order.length, markers, async (writer) => {
       const chunks = new ChunkCounter(this.#parts.timers);
       for (const at of order) {
         writer.add(hashes[0][at]!, hashes[1][at]!, words[at]!);
@@ -307,9 +312,8 @@ export class IndexFiles {
   #joined(files: readonly IndexFile[], forgotten: Offset): Promise<IndexFile> {
     const [{ from, secret }, { to }] = [files[0]!, files.at(-1)!];
     const streamsMax = files.reduce((sum, { streams }) => sum + streams, 0);
-    return this.#write({ from, to }, secret, streamsMax, trimsOf(files), (writer) =>
-      this.#merge(files, writer, forgotten),
-    );
+    const markers = { trims: trimsOf(files), creates: createsOf(files) };
+    return this.#write({ from, to }, secret, streamsMax, markers, (writer) => this.#merge(files, writer, forgotten));
   }
 
   /** Rebuilds a damaged file from the log, as one file per range. They are merged later. */
@@ -426,7 +430,7 @@ export class IndexFiles {
     range: FileRange,
     secret: HashSecret,
     streamsMax: number,
-    trims: AsyncIterable<Uint32Array> | Iterable<Uint32Array>,
+    markers: FileMarkers,
     fill: (writer: IndexFileWriter) => Promise<void>,
   ): Promise<IndexFile> {
     const { disk, directory } = this.#parts;
@@ -437,7 +441,7 @@ export class IndexFiles {
     try {
       const writer = new IndexFileWriter(file, range, secret, streamsMax);
       await fill(writer);
-      await writer.finish(trims);
+      await writer.finish(markers);
     } catch (error) {
       await file.close();
       await removeIfThere(disk, unfinished);
@@ -465,6 +469,7 @@ export class IndexFiles {
   async #sorted(range: IndexRange): Promise<SortedEntries> {
     const hashes = [new Uint32Array(this.span), new Uint32Array(this.span)] as const;
     const words = new Uint32Array(this.span);
+    const creates: number[] = [];
     let count = 0;
     for (let first = range.from; first < range.to; first += ENTRIES_PER_CHUNK) {
       range.visit(first, first + ENTRIES_PER_CHUNK, (offset, a, b, mark) => {
@@ -472,11 +477,12 @@ export class IndexFiles {
         hashes[1][count] = b;
         words[count] = wordOf(offset, range.from, entryMarkOf(mark));
         count += 1;
+        if (mark === MARKS.create) creates.push(offset - range.from);
       });
       await new Promise<void>((resolve) => this.#parts.timers.soon(resolve));
     }
     const order = await runInChunks(sorted(hashes, count), this.#parts.timers);
-    return { hashes, words, order };
+    return { hashes, words, order, creates: Uint32Array.from(creates) };
   }
 }
 
@@ -508,11 +514,21 @@ async function* trimsOf(files: readonly IndexFile[]): AsyncGenerator<Uint32Array
   for (const file of files) yield* file.trims();
 }
 
+/** Yields the create markers of adjacent files, relative to the first of them. */
+async function* createsOf(files: readonly IndexFile[]): AsyncGenerator<Uint32Array> {
+  for (const file of files) {
+    const shift = file.from - files[0]!.from;
+    yield (await file.creates()).map((distance) => distance + shift);
+  }
+}
+
 /** `order` lists the positions in `hashes` and `words` in sorted order. */
 interface SortedEntries {
   readonly hashes: readonly [Uint32Array, Uint32Array];
   readonly words: Uint32Array;
   readonly order: Uint32Array;
+  /** See IndexFile.creates(). */
+  readonly creates: Uint32Array;
 }
 
 /** Counts the work done since the last yield to the event loop. */

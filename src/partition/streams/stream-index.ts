@@ -90,7 +90,10 @@ export class StreamIndex {
 
   /** Loads the files. The caller then appends the log's records that come after them. */
   async load(logStart: Offset): Promise<void> {
-    await this.#files.each((run) => this.#load(run, logStart, run.start));
+    await this.#files.each(async (file) => {
+      const creates = await file.creates();
+      return (run) => this.#load(run, creates, logStart, run.start);
+    });
     await this.#files.eachTrim((trim) => {
       this.#trims.settle(trim);
       this.#deletions.push(trim.offset);
@@ -99,11 +102,12 @@ export class StreamIndex {
   }
 
   /**
-   * Loads a run from one of its entries on. The files store `create` as `other`, so the log is read for a marker that
-   * may have restarted a closed stream, because everything before it was trimmed.
+   * Loads a run from one of its entries on. Files of 0.3.0 do not list their create markers, so the log is read for a
+   * marker that may have restarted a closed stream, because everything before it was trimmed.
+   * @param creates See IndexFile.creates().
    * @param firstMark The exact mark of the first entry, if it was read from the log.
    */
-  #load(run: Runs, logStart: Offset, start: number, firstMark?: Mark): Promise<void> | undefined {
+  #load(run: Runs, creates: Uint32Array, logStart: Offset, start: number, firstMark?: Mark): Promise<void> | undefined {
     const { a, b, words, end, from } = run;
     const [hash, row] = [this.#hash, this.#row];
     hash.a = a | 0;
@@ -112,11 +116,11 @@ export class StreamIndex {
     for (let at = start; at < end; at += 1) {
       const offset = offsetOf(words[at]!, from);
       const exact = at === start ? firstMark : undefined;
-      const mark = exact ?? markOf(words[at]!);
+      const mark = exact ?? markIn(words[at]!, creates);
       const mayRestart = isKnown && row.isClosed && mark === MARKS.other && row.last < logStart && offset >= logStart;
       if (mayRestart && exact === undefined) {
         this.#table.set(hash, row);
-        return this.#files.markAt(offset).then((read) => this.#load(run, logStart, at, read ?? mark));
+        return this.#files.markAt(offset).then((read) => this.#load(run, creates, logStart, at, read ?? mark));
       }
       follow(row, isKnown, offset, mark);
       if (mark === MARKS.delete) this.#deletions.push(offset);
@@ -650,6 +654,13 @@ export class StreamIndex {
   }
 }
 
+/** Returns the mark of a word of a file. @param creates See IndexFile.creates(). */
+function markIn(word: number, creates: Uint32Array): Mark {
+  const mark = markOf(word);
+  const distance = offsetOf(word, 0);
+  return mark === MARKS.other && creates[countBelow(creates, distance)] === distance ? MARKS.create : mark;
+}
+
 /** Updates a stream's row for one more record. */
 function follow(row: StreamRow, isKnown: boolean, offset: Offset, mark: Mark): void {
   const isNew = isFirst(row, isKnown, mark);
@@ -668,7 +679,7 @@ function isFirst({ isDeleted, isClosed }: StreamRow, isKnown: boolean, mark: Mar
 }
 
 /** Returns how many of the sorted offsets are below `offset`. */
-function countBelow(offsets: readonly Offset[], offset: Offset): number {
+function countBelow(offsets: ArrayLike<Offset>, offset: Offset): number {
   let [low, high] = [0, offsets.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { IndexFile, IndexFileWriter } from '../../../src/partition/streams/index-file.ts';
 import type { HashSecret } from '../../../src/partition/streams/key-hash.ts';
-import { crc32c } from '../../../storage/index.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
+import { asLegacyFile } from './support/legacy-file.ts';
 
 const BLOCK = 4_096;
 const ENTRIES = 3_000;
@@ -15,7 +15,7 @@ async function write(disk: ModelDisk, path: string, secret: HashSecret, step: nu
   const file = await disk.open(path, 'create');
   const writer = new IndexFileWriter(file, { from: 0, to: 10_000 }, secret, 1);
   for (let at = 0; at < ENTRIES; at += 1) writer.add(step, step, at * step);
-  await writer.finish([]);
+  await writer.finish({ trims: [], creates: [] });
   await file.close();
 }
 
@@ -50,9 +50,6 @@ test('a misdirected write is detected, whether it was meant for the same file or
 test('a file of 0.3.0, which has no checksum table, is read', async () => {
   const disk = new ModelDisk();
   await write(disk, OWN, [1, 2], 1);
-  const released = disk.peek(OWN).slice(0, 6 * BLOCK);
-  released.fill(0, 80, BLOCK);
-  new DataView(released.buffer).setUint32(0, crc32c(released.subarray(4, BLOCK)), true);
-  disk.damage(OWN, () => released);
+  disk.damage(OWN, (bytes) => asLegacyFile(bytes.subarray(0, 6 * BLOCK)));
   expect(await offsetsIn(disk)).toEqual(Array.from({ length: ENTRIES }, (_, at) => at));
 });

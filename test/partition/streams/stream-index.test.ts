@@ -12,9 +12,10 @@ import {
   patchBatch,
   TRIM_HEADER,
 } from '../../../src/protocol/index.ts';
-import { crc32c, MemoryDisk } from '../../../storage/index.ts';
+import { MemoryDisk } from '../../../storage/index.ts';
 import { randomBelow } from '../../protocol/support/fuzz.ts';
 import { amount, firstSeed } from '../../support/amount.ts';
+import { asLegacyFile } from './support/legacy-file.ts';
 import { type MarkedRecord, walk } from './support/walk.ts';
 
 /** By `npm test`. */
@@ -297,16 +298,17 @@ describe('a deletion in files that are merged after the stream was forgotten', (
       const file = await disk.open(`/log/${name}`, 'write');
       const header = new Uint8Array(4_096);
       await file.read(0, header);
-      // Files of 0.3.0 have no checksum table.
-      header.fill(0, 80);
-      new DataView(header.buffer).setUint32(0, crc32c(header.subarray(4)), true);
-      await file.write(0, [header]);
+      await file.write(0, [asLegacyFile(header)]);
       await file.close();
     }
     const index = await open();
     expect(reads).toEqual([GROUP]);
     expect(index.row(name, 0)).toMatchObject({ isDeleted: true });
+    index.committed(END);
+    await index.store();
     await index.close();
+    await (await open()).close();
+    expect(reads, 'the next start keeps the new file').toEqual([GROUP, END]);
   });
 });
 
