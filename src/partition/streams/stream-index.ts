@@ -286,7 +286,9 @@ export class StreamIndex {
     hashKey(this.#secret, key, this.#hash);
     if (!this.#table.get(this.#hash, row) || !this.#goBack(row, end) || row.last < logStart) return undefined;
     const clearing = this.#trims.at(row.last, this.#hash);
-    return { ...row, version: clearing === undefined ? row.last : clearing.first - 1 };
+    if (clearing === undefined) return { ...row, version: row.last };
+    // Only an open stream is cleared. If its records are gone, the row may have the state of a closed predecessor.
+    return { ...row, isClosed: false, version: clearing.first - 1 };
   }
 
   /** Whether the stream has or may have a marker after an offset. Only records in memory are examined. */

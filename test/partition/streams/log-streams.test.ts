@@ -19,6 +19,7 @@ import type { LogEntry } from '../../../storage/index.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
 import { entriesAfter, follow } from '../support/entries.ts';
 import { Replica, type ReplicaOptions } from '../support/replica.ts';
+import { asLegacyFile } from './support/legacy-file.ts';
 
 const SEGMENT = '/data/logs/0000000001/0000000000000001.segment';
 
@@ -366,8 +367,9 @@ describe('a closed stream that retention has removed, and that is created again'
     [['x', 'x'], false],
     [['x', CLOSE], true],
     [[CLOSE], true],
-  ])('keeps its start and its state at a restart, after %j', async (values, isClosed) => {
-    const replica = await Replica.open({ disk: new ModelDisk(), streamSpan: 4, streamsFrom: 0 });
+  ])('keeps its start and its state at a restart with files of 0.3.0, after %j', async (values, isClosed) => {
+    const disk = new ModelDisk();
+    const replica = await Replica.open({ disk, streamSpan: 4, streamsFrom: 0 });
     const close = entryOf(undefined, [['a', CLOSE]]);
     const trim = logTrimOf(close, 1);
     const rows = [CREATE, ...values].map((value): Row => ['a', value]);
@@ -375,6 +377,7 @@ describe('a closed stream that retention has removed, and that is created again'
     await replica.settle(50);
     await replica.wait(replica.partition.snapshots.take());
     await replica.close();
+    for (const path of indexFilesOf(disk)) disk.damage(path, asLegacyFile);
     await replica.wait(replica.open());
     expect(replica.partition.reads.streamRow(name)).toMatchObject({ first: 1, isClosed });
     await replica.close();
@@ -407,33 +410,76 @@ describe('a closed stream that retention has removed, and that is created again'
   });
 });
 
-test('erasing keeps the create marker of a stream whose predecessor is still in an index file', async () => {
-  const replica = await Replica.open({ disk: new ModelDisk(), streamSpan: 4, streamsFrom: 0, cacheBytesMax: 0 });
+describe('a stream that follows another one of its name in an index file', () => {
   const name = Buffer.from('a');
-  const old = entryOf(undefined, [['a', 'old']]);
-  const retention = logTrimOf(old, 1);
-  const rows = [CREATE, 'trimmed', 'kept'].map((value): Row => ['a', value]);
-  const created = entryOf(retention, rows);
-  replica.feed([old, retention, created], { commit: 3 });
-  await replica.settle(50);
-  await replica.wait(replica.partition.snapshots.take());
-  await replica.close();
-  await replica.wait(replica.open());
-  const headers = [
-    { key: MARKER_HEADER, value: Buffer.from('trim') },
-    { key: TRIM_HEADER, value: Buffer.from('3') },
-  ];
-  const payload = encodeRecordBatch([{ key: name, value: Buffer.of(), headers }], { nowMs: 1, crc32c: crc32cPortable });
-  patchBatch(payload, 4, 1);
-  replica.feed(entriesAfter(follow(created), { payload, values: [''] }), { previous: created, commit: 4 });
-  await replica.settle(50);
-  const { cleaner, reads } = replica.partition;
-  const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
-  const pass = cleaner.run({ policy, map: new KeyMap(24 * 1024), nowMs: 1, pace: async () => undefined });
-  expect(await replica.wait(pass)).toMatchObject({ kind: 'done' });
-  expect(await replica.wait(reads.streamRecord(name, 2))).toBeUndefined();
-  expect(await replica.wait(reads.firstStored(name, reads.streamRow(name)!))).toMatchObject({ record: { offset: 1 } });
-  await replica.close();
+  const open = (disk = new ModelDisk()) => Replica.open({ disk, streamSpan: 4, streamsFrom: 0, cacheBytesMax: 0 });
+
+  async function restart(replica: Replica, whileClosed?: () => void): Promise<void> {
+    await replica.settle(50);
+    await replica.wait(replica.partition.snapshots.take());
+    await replica.close();
+    whileClosed?.();
+    await replica.wait(replica.open());
+  }
+
+  /** Commits a marker that trims the stream after the entry `previous`, and erases the hidden records. */
+  async function trimAndErase(replica: Replica, previous: LogEntry, marker: string, before: number): Promise<void> {
+    const headers = [
+      { key: MARKER_HEADER, value: Buffer.from(marker) },
+      { key: TRIM_HEADER, value: Buffer.from(`${before}`) },
+    ];
+    const after = follow(previous);
+    const payload = encodeRecordBatch([{ key: name, value: Buffer.of(), headers }], {
+      nowMs: 1,
+      crc32c: crc32cPortable,
+    });
+    patchBatch(payload, after.nextOffset!, 1);
+    replica.feed(entriesAfter(after, { payload, values: [''] }), { previous, commit: previous.header.index + 1 });
+    await replica.settle(50);
+    const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
+    const run = { policy, map: new KeyMap(24 * 1024), nowMs: 1, pace: async () => undefined };
+    expect(await replica.wait(replica.partition.cleaner.run(run))).toMatchObject({ kind: 'done' });
+  }
+
+  test('keeps its create marker when it is trimmed and erased, also with a file of 0.3.0', async () => {
+    const disk = new ModelDisk();
+    const replica = await open(disk);
+    const old = entryOf(undefined, [['a', 'old']]);
+    const retention = logTrimOf(old, 1);
+    const rows = [CREATE, 'trimmed', 'kept'].map((value): Row => ['a', value]);
+    const created = entryOf(retention, rows);
+    replica.feed([old, retention, created], { commit: 3 });
+    await restart(replica, () => disk.damage(indexFilesOf(disk)[0]!, asLegacyFile));
+    await trimAndErase(replica, created, 'trim', 3);
+    const { reads } = replica.partition;
+    expect(await replica.wait(reads.streamRecord(name, 2))).toBeUndefined();
+    expect(await replica.wait(reads.firstStored(name, reads.streamRow(name)!))).toMatchObject({
+      record: { offset: 1 },
+    });
+    await replica.close();
+  });
+
+  test.each(['old', CLOSE])('begins at its create marker after a restart, although %s is retained', async (old) => {
+    const replica = await open();
+    const rows = [old, CREATE].map((value): Row => ['a', value]);
+    replica.feed([entryOf(undefined, [...rows, ['b', 'x'], ['b', 'x']])], { commit: 1 });
+    await restart(replica);
+    expect(replica.partition.reads.streamRow(name)).toMatchObject({ first: 1, isClosed: false });
+    await replica.close();
+  });
+
+  test('is open after all its records are erased, although the other one was closed', async () => {
+    const replica = await open();
+    const others = ['x', 'y', 'z'].map((value): Row => ['b', value]);
+    const closed = entryOf(undefined, [['a', CLOSE], ...others]);
+    const retention = logTrimOf(closed, 1);
+    const reused = entryOf(retention, [['a', 'trimmed']]);
+    replica.feed([closed, retention, reused], { commit: 3 });
+    await trimAndErase(replica, reused, 'clear', 5);
+    await restart(replica);
+    expect(replica.partition.reads.streamRow(name)).toMatchObject({ version: 4, isClosed: false });
+    await replica.close();
+  });
 });
 
 test('an uncommitted entry that became unreadable during the start is indexed after its repair', async () => {
