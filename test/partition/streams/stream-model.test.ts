@@ -1,9 +1,9 @@
 /**
- * One replica against a model of its streams, through truncations, trims, damage, repairs and restarts. Every answer
- * equals the model's or is a refusal, and no refusal remains once the damage is repaired.
+ * One replica against a model of its streams, through truncations, trims, erasing, merges, damage, repairs and
+ * restarts. Every answer equals the model's or is a refusal, and no refusal remains once the damage is repaired.
  */
 import { expect, test } from 'vitest';
-import type { Supply } from '../../../src/partition/index.ts';
+import { KeyMap, type Supply } from '../../../src/partition/index.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
 import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
 import {
@@ -21,13 +21,44 @@ import { amount, firstSeed } from '../../support/amount.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
 import { type EntryFields, entriesAfter, follow } from '../support/entries.ts';
 import { Replica } from '../support/replica.ts';
+import { asLegacyFile } from './support/legacy-file.ts';
 import { type MarkedRecord, walk } from './support/walk.ts';
 
-const SEEDS = 10;
-const STEPS = 120;
-const KEYS = ['a', 'b', 'c', 'd'];
-const MARKERS = ['', 'close', 'delete', 'touch', 'create', 'trim'];
+const SEEDS = 12;
+const STEPS = 160;
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
+const MARKERS = ['', 'close', 'delete', 'touch', 'create', 'trim', 'clear'];
 const REFUSED = 'refused';
+
+type Step =
+  | 'append'
+  | 'truncate'
+  | 'trimLog'
+  | 'trimOldestStream'
+  | 'damageEntry'
+  | 'damageIndexFile'
+  | 'losePeers'
+  | 'restart'
+  | 'repair'
+  | 'erase'
+  | 'settleAndCheck';
+
+interface Profile {
+  /** How often each step is taken, relative to the others. */
+  readonly weights: Readonly<Partial<Record<Step, number>>>;
+  /** Each restart finds index files as 0.3.0 wrote them, which do not list create markers. */
+  readonly hasLegacyFiles?: boolean;
+}
+
+const USUAL = { append: 11, truncate: 1, restart: 2, erase: 2, settleAndCheck: 2 };
+const DAMAGE = { damageEntry: 2, damageIndexFile: 1, losePeers: 2, repair: 1 };
+/** Damage delays erasing, and retention removes merged files, so some profiles leave them out. */
+const PROFILES: readonly Profile[] = [
+  { weights: { ...USUAL, ...DAMAGE, trimLog: 2 } },
+  { weights: { ...USUAL, erase: 3 } },
+  { weights: { ...USUAL, ...DAMAGE, trimOldestStream: 1 } },
+  { weights: { ...USUAL, restart: 3, trimOldestStream: 2 }, hasLegacyFiles: true },
+];
 
 /** The leader's log, and the replica that follows it. */
 class World {
@@ -41,9 +72,13 @@ class World {
   term = 1;
   committed = 0;
   logStart = 0;
+  /** Streams that were deleted below this offset may be unknown. */
+  forgotten = 0;
+  readonly profile: Profile;
 
   constructor(seed: number) {
     this.below = randomBelow(seed);
+    this.profile = PROFILES[seed % PROFILES.length]!;
   }
 
   async open(): Promise<void> {
@@ -88,22 +123,59 @@ class World {
   append(): void {
     const { below, records } = this;
     const base = records.length;
-    for (let count = 1 + below(3); count > 0; count -= 1) {
-      const key = KEYS[below(KEYS.length)]!;
-      const { row } = walk(records, key, this.logStart);
-      const { none, close, create, other, trim } = MARKS;
-      let marks: Mark[] = [none, none, none, close, close, other, trim, MARKS.delete];
-      if (row === undefined || row.isDeleted) marks = [none, create, create];
-      else if (row.isClosed) marks = below(4) === 0 ? [other, trim, MARKS.delete] : [];
-      const mark = marks[below(marks.length || 1)];
-      if (mark === undefined) records.push({ key: undefined, mark: none });
-      else records.push({ key, mark, ...(mark === trim && { first: below(row!.last + 1) }) });
-    }
+    for (let count = 1 + below(3); count > 0; count -= 1) records.push(this.nextRecord());
     const payload = encodeRecordBatch(records.slice(base).map(recordOf), { nowMs: 1, crc32c: crc32cPortable });
     patchBatch(payload, base, 1);
     this.add({ payload, values: records.slice(base).map(() => '') });
     if (below(4) === 0) this.send();
     else this.commit();
+  }
+
+  nextRecord(): MarkedRecord {
+    const { below, records } = this;
+    const { none, close, create, other, trim, clear } = MARKS;
+    // The last keys are rare, so that their streams stay deleted or closed across several files.
+    const key = KEYS[below(1 + below(KEYS.length))]!;
+    const { row, places } = walk(records, key, this.logStart);
+    let marks: Mark[] = [none, none, none, close, trim, trim, MARKS.delete];
+    if (row === undefined || row.isDeleted) marks = [none, create, create];
+    else if (row.isClosed) marks = below(4) === 0 ? [trim, MARKS.delete] : [];
+    // Only Durable Streams get markers like `touch`.
+    if (marks.length > 0 && records[row?.first ?? -1]?.mark === create) marks.push(other);
+    // A producer with the `manage` permission can append a create marker to any stream.
+    if (!this.profile.hasLegacyFiles && below(8) === 0) marks.push(create);
+    const mark = marks[below(marks.length || 1)];
+    if (mark === undefined) return { key: undefined, mark: none };
+    if (mark !== trim) return { key, mark };
+    const start = Math.max(this.logStart, this.trimmedBefore(key, records.length));
+    const visible = places.filter((place) => place.offset >= start && place.mark === none);
+    const hidden = visible[below(visible.length || 1)]?.offset;
+    if (hidden === undefined) return { key: undefined, mark: none };
+    return { key, mark: hidden === row!.last ? clear : trim, first: hidden + 1 };
+  }
+
+  /** The offset below which the trims before `end` hide the records of a stream. */
+  trimmedBefore(key: string, end: number): number {
+    return Math.max(0, ...this.records.slice(0, end).map((record) => (record.key === key && record.first) || 0));
+  }
+
+  /** Erases deleted records, announces that all replicas have done so, and forgets their streams. */
+  async erase(): Promise<void> {
+    const { replica } = this;
+    const { cleaner } = replica.partition;
+    this.commit();
+    await replica.settle(50);
+    const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
+    await replica.wait(cleaner.run({ policy, map: new KeyMap(24 * 1024), nowMs: 1, pace: async () => undefined }));
+    const before = cleaner.cleanOffset;
+    this.add({ kind: 'control', payload: encodeControl({ kind: 'compacted', before }) });
+    this.commit();
+    this.forgotten = Math.max(this.forgotten, before);
+    // The first call notes what is erased, and the second one forgets it.
+    for (let call = 0; call < 2; call += 1) {
+      await replica.settle(50);
+      replica.partition.forgetDeletedStreams(false, 0);
+    }
   }
 
   /** A new leader replaces the uncommitted entries. */
@@ -114,8 +186,14 @@ class World {
     this.append();
   }
 
-  trimLog(): void {
-    this.logStart = Math.max(this.logStart, this.records.length - this.below(16));
+  /** Removes the log up to the end of the stream that has been idle longest, so that its name is used again. */
+  trimOldestStream(): void {
+    const lasts = KEYS.flatMap((key) => walk(this.records, key, this.logStart).row?.last ?? []);
+    if (lasts.length > 0) this.trimLog(Math.min(...lasts) + 1);
+  }
+
+  trimLog(before = this.records.length - this.below(16)): void {
+    this.logStart = Math.max(this.logStart, before);
     this.add({ kind: 'control', payload: encodeControl({ kind: 'trim', before: this.logStart }) });
     this.commit();
   }
@@ -153,7 +231,9 @@ class World {
     }
     await replica.close();
     await snapshot;
-    if (below(2) === 0)
+    if (this.profile.hasLegacyFiles)
+      for (const path of this.filesEndingIn('.streams')) this.disk.damage(path, asLegacyFile);
+    if (below(4) === 0)
       for (const path of this.filesEndingIn('.streams')) if (below(3) > 0) await this.disk.remove(path);
     // Damage after the last snapshot keeps the replica from opening until the peers return.
     const timer = replica.time.add(400, undefined, () => {
@@ -164,10 +244,19 @@ class World {
     this.send();
   }
 
+  losePeers(): void {
+    this.arePeersUp = false;
+  }
+
   async repair(): Promise<void> {
     this.arePeersUp = true;
     await this.replica.wait(this.replica.partition.damage.repairAll());
     this.send();
+  }
+
+  async settleAndCheck(): Promise<void> {
+    await this.replica.settle(20);
+    await this.check(true);
   }
 
   /** Compares the committed state of each stream, and the list of streams, with the model. */
@@ -185,6 +274,7 @@ class World {
       const name = Buffer.from(key);
       const { row, places } = walk(records, key, earliest);
       const found = streams.row(name, earliest, tail);
+      if (found === undefined && row?.isDeleted === true && row.last < this.forgotten) continue;
       expect([found?.last, found?.isDeleted], `end of ${key}`).toEqual([row?.last, row?.isDeleted]);
       if (row === undefined || found === undefined) continue;
       if (!row.isDeleted) lasts.push(row.last);
@@ -193,12 +283,22 @@ class World {
       if (stored.some(({ offset }) => records[offset]!.mark !== MARKS.other)) {
         expect(found.isClosed, `${key} is closed`).toBe(row.isClosed);
       }
-      const start = Math.max(earliest, ...records.map((record) => (record.key === key && record.first) || 0));
-      const visible = stored.filter(({ offset }) => offset >= start);
-      expect(reads.earliestOf(name), `start of ${key}`).toBe(start);
+      const start = Math.max(earliest, this.trimmedBefore(key, tail));
+      // A stream whose earlier records are gone may seem to begin after its `clear` marker, which clients hide.
+      const isShown = (offset: number): boolean => records[offset]!.mark !== MARKS.clear;
+      const visible = stored.filter(({ offset }) => offset >= start && isShown(offset));
+      // The trims of a forgotten stream are forgotten too.
+      const deleted = records.findLastIndex(
+        (record, offset) => record.key === key && record.mark === MARKS.delete && offset < this.forgotten,
+      );
+      expect(Math.max(deleted, reads.earliestOf(name)), `start of ${key}`).toBe(Math.max(deleted, start));
+      if (row.first >= earliest && records[row.first]!.mark === MARKS.create) {
+        const first = reads.firstStored(name, found).then((marker) => marker?.record.offset);
+        await expectAnswer(`create marker of ${key}`, first, row.first);
+      }
       const read = reads.readStream(name, start, 1_000_000).then((outcome) => {
         if (outcome?.kind !== 'batches') return outcome?.kind === 'damaged' ? REFUSED : outcome;
-        return outcome.batches.flatMap((batch) => offsetsOf(decodeRecords(batch)));
+        return outcome.batches.flatMap((batch) => offsetsOf(decodeRecords(batch))).filter(isShown);
       });
       await expectAnswer(`records of ${key}`, read, offsetsOf(visible));
       const count = reads.describeStream(name, found).then((described) => described?.records);
@@ -206,8 +306,9 @@ class World {
       const markers = reads.streamMarkers(name, found, tail, 1_000);
       await expectAnswer(
         `markers of ${key}`,
-        markers.then((page) => offsetsOf(page.markers)),
-        offsetsOf(stored.filter(({ mark }) => mark === MARKS.other)),
+        // Trimmed markers are listed until they are erased.
+        markers.then((page) => offsetsOf(page.markers).filter((offset) => offset >= start && isShown(offset))),
+        offsetsOf(visible.filter(({ mark }) => mark === MARKS.other)),
       );
     }
     const list = reads.newestStreams(tail, 100).then((page) => page?.listed.map(({ last }) => last));
@@ -240,21 +341,12 @@ test.each(Array.from({ length: amount(SEEDS, 500) }, (_, at) => firstSeed(0, SEE
   async (seed) => {
     const world = new World(seed);
     await world.open();
-    const { replica, below } = world;
+    const { replica, below, profile } = world;
+    const steps = Object.entries(profile.weights).flatMap(([name, weight]) => Array<Step>(weight).fill(name as Step));
     for (let step = 0; step < STEPS; step += 1) {
-      const what = below(24);
-      if (what < 11) world.append();
-      else if (what < 12) world.truncate();
-      else if (what < 14) world.trimLog();
-      else if (what < 16) world.damageEntry();
-      else if (what < 17) world.damageIndexFile();
-      else if (what < 19) world.arePeersUp = false;
-      else if (what < 21) await world.restart();
-      else if (what < 22) await world.repair();
-      else {
-        await replica.settle(20);
-        await world.check(true);
-      }
+      const name = steps[below(steps.length)]!;
+      await world[name]();
+      if (name === 'restart' && below(2) === 0) await world.settleAndCheck();
       // The replica looks for a repair every 500 ms.
       await replica.settle(below(6) === 0 ? 495 : below(3));
     }
