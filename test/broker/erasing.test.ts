@@ -9,7 +9,7 @@ import {
   type StreamInfo,
 } from '../../src/protocol/index.ts';
 import type { Disk } from '../../storage/index.ts';
-import { A, acked, take } from '../features/queues/workers.ts';
+import { A, acked, take, withSlowCommit } from '../features/queues/workers.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
@@ -268,6 +268,25 @@ test.each([{}, { order: 'key' }] as const)('a queue %o goes on behind records th
     cluster.broker('n1').run('describeQueue', { topic: TOPIC.name, queue: 'send' }),
   );
   expect(partitions).toMatchObject([{ held: 0, waiting: 0, lag: 0 }]);
+});
+
+test('an ordered queue continues a stream whose postponed job was erased', { tags: 'slow' }, async () => {
+  const cluster = await made();
+  const queue = { topic: TOPIC.name, queue: 'send' };
+  await cluster.wait(cluster.broker('n1').run('createQueue', { ...queue, order: 'key' }));
+  await append(cluster, 'bob', ['bob 1', 'bob 2']);
+  await append(cluster, 'ann', ['ann 1']);
+  const { taken, values } = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+  expect(values).toEqual(['bob 1', 'ann 1']);
+  const settle = taken.map((job) => ({ ...job, how: 'retry', delayMs: 600_000 }) as const);
+  await cluster.wait(take(cluster, A, { settle, max: 0 }));
+  await run(cluster, 'deleteStream', 'ann');
+  await erased(cluster, 'ann');
+  await append(cluster, 'ann', ['ann 2']);
+  // New rules make the leader read the log again, as a new leader would.
+  await cluster.wait(cluster.broker('n1').run('setQueue', { ...queue, ratePerKey: 1_000 }));
+  const next = await withSlowCommit(cluster, (on) => take(cluster, A, { on, waitMs: 2_000 }));
+  expect(next.values).toEqual(['ann 2']);
 });
 
 test('a reader of a stream rests while its replica gets entries without erased records', async () => {

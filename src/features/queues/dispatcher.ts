@@ -333,9 +333,7 @@ export class Dispatcher {
   /** See CandidatesParts.found(). */
   #found(nonJobs: readonly OffsetRange[]): void {
     // If the command fails, the next leader finds these records again.
-    if (nonJobs.length > 0) {
-      this.#log.inBackground(this.#log.propose({ kind: 'skip', queue: this.#queue.name, ranges: nonJobs }));
-    }
+    if (nonJobs.length > 0) this.#log.inBackground(this.skip(nonJobs));
     this.wake();
   }
 

@@ -276,8 +276,11 @@ export class KeyedCandidates extends Candidates {
   }
 
   override settling(ranges: readonly OffsetRange[]): () => void {
-    const keyHashes = new Set(offsetsOf(ranges).map((offset) => this.#keyHashOf(offset)));
+    const offsets = ranges.flatMap((range) => this.#parts.queue()?.unsettledIn(range) ?? []);
+    const stored = offsets.map((offset) => this.#keyHashOf(offset));
     return () => {
+      // The key of an inherited job may have been read while the command was being committed.
+      const keyHashes = new Set(offsets.map((offset, at) => this.#loadedKeys.get(offset) ?? stored[at]!));
       for (const keyHash of keyHashes) this.#release(keyHash);
     };
   }
@@ -325,6 +328,8 @@ export class KeyedCandidates extends Candidates {
   }
 
   #recheck(key: KeyState, queue: Queue): void {
+    // The state may have been forgotten since the check was scheduled. The key may even have a new one.
+    if (this.#keys.get(key.keyHash) !== key) return;
     this.#resumeInherited(key.keyHash);
     // #release() schedules another check when the key has capacity again.
     if (!this.#hasCapacity(key)) return;
@@ -334,8 +339,6 @@ export class KeyedCandidates extends Candidates {
     if (!isIdle || !mayDispatch) return;
     this.#keys.delete(key.keyHash);
     this.#ready.delete(key);
-    // Another check of this object would delete the next state of the same key.
-    this.#touched.delete(key);
   }
 
   #from(): number {

@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { KeyedCandidates, type KeyedParts, type KeyRules } from '../../../src/features/queues/keyed-candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
+import type { WantedRange } from '../../../src/features/queues/machine/types.ts';
 import { crc32cPortable, encodeRecordBatch, QUEUE_AHEAD_MAX } from '../../../src/protocol/index.ts';
 
 const GIVEN = QUEUE_AHEAD_MAX - 1;
@@ -12,7 +13,7 @@ async function candidatesOf(
   queue: Queue,
   keys: readonly string[],
   rules: KeyRules = { isOrdered: true, perKey: 0 },
-  atYield: (candidates: KeyedCandidates) => void = () => undefined,
+  atYield: (candidates: KeyedCandidates) => Promise<void> | void = () => undefined,
 ): Promise<KeyedCandidates> {
   const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
   const batch = (): Uint8Array => {
@@ -182,4 +183,38 @@ test('a job whose key cannot be read at first still blocks that key', async () =
   queue.settle([{ first: 0, last: 0 }], 1, { kind: 'ack' });
   settled();
   expect(candidates.takeNew(1)).toMatchObject([{ first: 1 }]);
+});
+
+test('a sweep that has yielded does not forget the new state of a key', async () => {
+  const queue = new Queue('q', 1, 0);
+  const keys = ['a'];
+  const yields: Promise<void>[] = [];
+  const candidates = await candidatesOf(queue, keys, { isOrdered: true, perKey: 1 }, () => yields.pop());
+  const lease = (): readonly WantedRange[] => {
+    const chosen = candidates.takeNew(1);
+    queue.take('worker', chosen, 1, 1);
+    candidates.finishDispatch(chosen, () => true);
+    return chosen;
+  };
+  const ack = (ranges: readonly WantedRange[]): void => {
+    const settled = candidates.settling(ranges);
+    queue.settle(ranges, 1, { kind: 'ack' });
+    settled();
+  };
+  const first = lease();
+  let resumeSweep = (): void => undefined;
+  yields.push(new Promise((resolve) => (resumeSweep = resolve)));
+  candidates.tick(true, 0);
+  ack(first);
+  candidates.tick(false, 0);
+  keys.push('a', 'a');
+  await candidates.readAhead();
+  const second = lease();
+  queue.settle(second, 1, { kind: 'postpone', dueMs: 5_000 });
+  resumeSweep();
+  await setImmediate();
+  expect(lease()).toEqual([]);
+  candidates.tick(false, 0);
+  ack(second);
+  expect(lease()).toMatchObject([{ first: 2 }]);
 });

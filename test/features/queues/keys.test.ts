@@ -7,7 +7,7 @@ import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { simEnv } from '../../broker/support/sim-env.ts';
-import { A, acked, B, leaderOf, type Taken, take, withQueue } from './workers.ts';
+import { A, acked, B, leaderOf, type Taken, take, withQueue, withSlowCommit } from './workers.ts';
 
 afterEach(crashAll);
 
@@ -437,4 +437,18 @@ test('setQueue reports a partition whose leader has not seen the change', { tags
   cluster.disconnect(leader!, catalogLeader);
   const { missing } = await cluster.wait(entry.run('setQueue', { topic: 'mails', queue: 'send', order: 'key' }));
   expect(missing?.map((each) => each.partition)).toContain(partition);
+});
+
+test.each([
+  ['a new job', 1],
+  ['a retry', 2],
+])('%s follows a job that was acknowledged while a new order was reading its key', async (_, max) => {
+  const cluster = await withQueue(0, { holdMs: 60_000 });
+  await appendKeyed(cluster, ['a1', 'a2']);
+  const { taken } = await cluster.wait(take(cluster, A, { max, waitMs: 500 }));
+  const [a1, a2] = [0, 1].map((offset) => ({ ...taken[0]!, first: offset, last: offset }));
+  if (max === 2) await cluster.wait(take(cluster, A, { held: [a1!], settle: [{ ...a2!, how: 'return' }], max: 0 }));
+  await orderByKey(cluster);
+  await withSlowCommit(cluster, (on) => take(cluster, A, { on, settle: acked([a1!]) }));
+  expect(await valuesForB(cluster, 2_000)).toEqual(['a2']);
 });

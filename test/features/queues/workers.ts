@@ -1,4 +1,5 @@
 /** Workers of a queue, as requests to the broker of a simulated node. */
+import { TICK_MS } from '../../../src/broker/running-time.ts';
 import { decodeRecords, type JobSettlement, type TakenRange } from '../../../src/protocol/index.ts';
 import { append, started, THREE } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
@@ -20,6 +21,17 @@ export async function withQueue(records: number, settings = {}, options = {}): P
 export async function leaderOf(cluster: SimCluster): Promise<string> {
   const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 'mails' }));
   return partitions[0]!.leader!;
+}
+
+/** Keeps the entries of the partition's leader from being committed for a tick, which is too short for an election. */
+export async function withSlowCommit<T>(cluster: SimCluster, request: (on: string) => Promise<T>): Promise<T> {
+  const leader = await leaderOf(cluster);
+  const links = THREE.filter((id) => id !== leader).map((id) => `${id}>${leader}`);
+  for (const link of links) cluster.cut.add(link);
+  const answer = request(leader);
+  await cluster.time.advance(TICK_MS + 50);
+  for (const link of links) cluster.cut.delete(link);
+  return await cluster.wait(answer);
 }
 
 export interface Taken {

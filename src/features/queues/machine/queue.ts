@@ -297,6 +297,11 @@ export class Queue {
     }
   }
 
+  /** The open and postponed offsets in a range, which may span billions of erased records. */
+  unsettledIn(range: OffsetRange): readonly number[] {
+    return [...this.#openIn(range).filter((offset) => this.#open.has(offset)), ...this.#postponed.offsetsIn(range)];
+  }
+
   /** Returns the open offsets in a range. A range of erased records may be much longer than the list of open ones. */
   #openIn({ first, last }: OffsetRange): readonly number[] {
     if (last - first < this.#open.size) return offsetsOf([{ first, last }]);
