@@ -133,7 +133,11 @@ export class Session {
       } catch (error) {
         if (!LogError.is(error)) throw error;
         this.#logOnce('state', `groups, queues and delayed records are not copied: ${error.message}`);
-        for (const { rounds } of copies) rounds.problem = `Its state is not copied: ${error.message}`;
+        for (const { rounds, partitions } of copies) {
+          rounds.problem = `Its state is not copied: ${error.message}`;
+          // The round may have failed before it could check the tails that the polls report.
+          for (const partition of partitions) partition.confirm(undefined, env.clock.nowMs());
+        }
       }
       for (const { rounds } of copies) rounds.hasHadRound = true;
       if (this.#signal.aborted) return;

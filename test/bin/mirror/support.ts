@@ -158,11 +158,15 @@ export class Mirror implements AsyncDisposable {
     this.#running = runMirror(parts, this.#stop.signal);
   }
 
-  /** Resolves when a complete round of state that began after the call has been reported for the topics. */
-  async round(...topics: readonly string[]): Promise<void> {
+  async requestRound(): Promise<{ readonly state: MirrorState; readonly request: number }> {
     const { clusterId } = await this.#from.admin.cluster();
     const state = new MirrorState(stateRows(this.#to.client), clusterId!);
-    const request = await state.requestRound();
+    return { state, request: await state.requestRound() };
+  }
+
+  /** Resolves when a complete round of state that began after the call has been reported for the topics. */
+  async round(...topics: readonly string[]): Promise<void> {
+    const { state, request } = await this.requestRound();
     const isAnswered = async (): Promise<boolean> => {
       await state.rows.refresh();
       if (topics.every((topic) => (state.reportOf(topic)?.answered ?? -1) >= request)) return true;
