@@ -82,7 +82,8 @@ export class Adoption {
     const { target, state } = this.#parts;
     const { name } = topic;
     const mark = this.#markOf(topic);
-    const copy = await target.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+    // An outdated description would start a finished takeover again, which clears the state.
+    const copy = await new Lookups(target).run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
     if (copy === undefined) {
       await state.clear(name);
       return { copy: await this.#create(topic), isResumed: false };

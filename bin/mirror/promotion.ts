@@ -30,7 +30,7 @@ import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legac
 import { type Rows, STATE_TOPIC } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
 import { INTERVALS, type MirrorEnv } from './timing.ts';
-import { currentTopicsOf, isCopy, type Marked, markedIn, tailsOf, topicsOf } from './topics.ts';
+import { currentTopicsOf, isCopy, type Marked, markedAmong, tailsOf } from './topics.ts';
 
 export interface PromotionParts {
   readonly env: MirrorEnv;
@@ -97,7 +97,8 @@ async function acquireLock({ env, target, warn }: PromotionParts): Promise<Lock 
 async function promoteAlone(parts: PromotionParts, signal: AbortSignal | undefined): Promise<readonly Promoted[]> {
   const { target, topics: patterns } = parts;
   const rows = stateRows(target, (_, topic) => topic === SCHEDULES_TOPIC || isCovered(patterns, topic));
-  const [marked] = await Promise.all([markedIn(target, patterns, currentTopicsOf), rows.refresh()]);
+  const [inTarget] = await Promise.all([currentTopicsOf(target), rows.refresh()]);
+  const marked = markedAmong(inTarget.values(), patterns);
   const copies = new Set<Marked>();
   await concurrently(marked.filter(isCopy), async (topic) => {
     if (await fence(target, stateOf(rows, topic), topic)) copies.add(topic);
@@ -239,7 +240,7 @@ class Promotion {
 
   async #warnOfLosses(copies: readonly Marked[]): Promise<void> {
     const { target, warn } = this.#parts;
-    const inTarget = await topicsOf(target);
+    const inTarget = await currentTopicsOf(target);
     const staysCopy = (name: string): boolean => {
       const other = inTarget.get(name);
       return other !== undefined && isCopy(other) && !this.#topics.some((topic) => topic.name === name);

@@ -45,22 +45,21 @@ export async function currentTopicsOf(client: Client): Promise<ReadonlyMap<strin
   return new Map(topics.map((topic) => [topic.name, topic]));
 }
 
-/** Describes the topics among `patterns` that are or were copies, in the order of their names. */
-export async function markedIn(
-  client: Client,
-  patterns: readonly string[],
-  list: typeof topicsOf = topicsOf,
-): Promise<readonly Marked[]> {
-  const listed = [...(await list(client)).values()];
-  const marked: Marked[] = [];
-  await concurrently(
-    listed.filter(({ name, mirror }) => mirror !== undefined && isCovered(patterns, name)),
-    async ({ name }) => {
-      const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
-      if (topic?.mirror !== undefined) marked.push(topic as Marked);
-    },
-  );
-  return marked.sort((a, b) => (a.name < b.name ? -1 : 1));
+/** Selects the topics among `patterns` that are or were copies, in the order of their names. */
+export function markedAmong(topics: Iterable<TopicInfo>, patterns: readonly string[]): readonly Marked[] {
+  return [...topics]
+    .filter((topic): topic is Marked => topic.mirror !== undefined && isCovered(patterns, topic.name))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Like markedAmong() for a whole cluster, with the offsets that the leaders report. It needs no majority. */
+export async function markedIn(client: Client, patterns: readonly string[]): Promise<readonly Marked[]> {
+  const described: TopicInfo[] = [];
+  await concurrently(markedAmong((await topicsOf(client)).values(), patterns), async ({ name }) => {
+    const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+    if (topic !== undefined) described.push(topic);
+  });
+  return markedAmong(described, patterns);
 }
 
 /** The tail of a partition, by a linearizable read. */

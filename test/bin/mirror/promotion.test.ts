@@ -41,7 +41,7 @@ test('leaves the queues alone if a node still describes the promoted topic as a 
   await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
   await eu.append('orders', 'a', 'b');
   await copy(eu, us, ['orders']);
-  const stale = [await us.admin.describeTopic('orders')];
+  const stale = [await us.admin.run('listTopics', {})];
   const dying = intercepted(us.client, async (method, _, call) => {
     const result = await call();
     if (method === 'promoteTopic') throw new LogError('CLOSED');
@@ -51,7 +51,7 @@ test('leaves the queues alone if a node still describes the promoted topic as a 
   await us.work('orders', 'mails', 1);
   const lagging = intercepted(
     us.client,
-    async (method, _, call) => (method === 'describeTopic' && stale.pop()) || call(),
+    async (method, [name], call) => (method === 'run' && name === 'listTopics' && stale.pop()) || call(),
   );
   await us.promote(['orders'], lagging);
   expect(await us.work('orders', 'mails', 1)).toEqual(['b']);
