@@ -18,7 +18,7 @@
  * A trim that overtakes the copy cannot wait that long, but the first records after it are read before it is applied.
  */
 import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
-import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
+import { LogError, MARKER_HEADER, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
 import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
 import { Lookups } from '../state/lookups.ts';
@@ -159,9 +159,8 @@ export class PartitionCopy {
     const { from, read } = await this.#read(this.#next!);
     this.#parts.expectSource(read.topicId);
     const isOvertaken = from > this.#next!;
-    // Batches from the polled tail on may have been written under other settings of the topic. But a trim and the
-    // records that it relies on may be newer than that poll.
-    const limit = isOvertaken && (await this.#hasSameSettings()) ? read.tail : tail;
+    // A trim that overtakes the copy, and the records that it relies on, may be newer than the polled tail.
+    const limit = Math.min(isOvertaken ? read.tail : tail, await this.#markerLimit(read));
     if (isOvertaken) await this.#skipTrimmed(from);
     const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < limit);
     const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, limit);
@@ -190,12 +189,16 @@ export class PartitionCopy {
     }
   }
 
-  /** False if the source has enabled streams, which the copy has to follow first. */
-  async #hasSameSettings(): Promise<boolean> {
-    const { source, topic, hasStreams } = this.#parts;
-    const { id, streams = false } = await new Lookups(source).run('describeTopic', { topic });
+  /**
+   * The offset at which the copy must wait until it has streams too, because it would take the markers in `read` for
+   * plain records. The poll cannot tell: a node whose catalog lacks the streams still reports the leader's tail.
+   */
+  async #markerLimit({ batches }: BatchReadResult): Promise<number> {
+    const { source, topic, partition, hasStreams } = this.#parts;
+    if (hasStreams || !batches.some(({ bytes }) => mayHaveMarkers(bytes))) return Number.POSITIVE_INFINITY;
+    const { id, streams, partitions } = await new Lookups(source).run('describeTopic', { topic });
     this.#parts.expectSource(id);
-    return streams === hasStreams;
+    return streams === true ? (partitions[partition]!.streamsFrom ?? 0) : Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -233,6 +236,10 @@ export class PartitionCopy {
     this.#checkAt = undefined;
     await state.setUnchecked(topic, partition, false);
   }
+}
+
+function mayHaveMarkers(batch: Uint8Array): boolean {
+  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MARKER_HEADER);
 }
 
 function endOf(batch: Uint8Array): number {

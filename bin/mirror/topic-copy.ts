@@ -1,5 +1,5 @@
 /** Follows one topic: adopts it, polls its source, and applies changes of its settings. */
-import type { BatchAppender, TopicInfo } from '../../src/client/index.ts';
+import type { BatchAppender, PartitionInfo, TopicInfo } from '../../src/client/index.ts';
 import { historyOf, LogError } from '../../src/protocol/index.ts';
 import { CopyWriter } from '../backup/copy-writer.ts';
 import { emptyAs, erasedAs } from '../backup/fill-gaps.ts';
@@ -15,7 +15,7 @@ import { FILLER_PREFIX } from './records.ts';
 import type { Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
 import { TopicRounds } from './topic-rounds.ts';
-import { isCopy, isTooOld } from './topics.ts';
+import { isCopy, isTooOld, tailOf } from './topics.ts';
 
 export interface TopicCopyParts extends AdoptionParts, Pick<PartitionCopyParts, 'slots'> {
   readonly env: MirrorEnv;
@@ -238,11 +238,23 @@ export class TopicCopy {
     return new FollowedPartition(env, intervals, copy, partition, known?.progress[partition]);
   }
 
+  /** Whether every partition is copied up to the offset at which the streams of the source begin. */
+  async #hasReachedStreams({ name, partitions }: ActiveCopy, topic: TopicInfo): Promise<boolean> {
+    const isReached = ({ partition, state, streamsFrom = 0 }: PartitionInfo): boolean =>
+      state === 'ok' && (partitions[partition]?.next ?? -1) >= streamsFrom;
+    if (!topic.partitions.every(isReached)) return false;
+    for (const { partition, tail, streamsFrom = 0 } of topic.partitions) {
+      // A replica that has not reached that offset reports its own tail instead.
+      if (streamsFrom === tail && (await tailOf(this.#parts.source, name, partition)) > tail) return false;
+    }
+    return true;
+  }
+
   /** The retention of a copy has no effect until it is promoted. */
   async #followSettings(active: ActiveCopy, topic: TopicInfo): Promise<void> {
     const { target, mark } = this.#parts;
     const { admin } = target;
-    const { name, info: copy, partitions } = active;
+    const { name, info: copy } = active;
     const [wanted, present] = [boundsOf(settingsOf(topic)), boundsOf(settingsOf(copy))];
     const isSwitching = topic.streams === true && copy.streams !== true;
     // A topic without streams refuses `streamIdleMs`.
@@ -253,11 +265,7 @@ export class TopicCopy {
       throw new LogError('PRODUCER_FENCED', `The retention of topic "${name}" has changed again.`);
     }
     const isGrown = topic.partitions.length > copy.partitions.length;
-    const isSwitchDue =
-      isSwitching &&
-      topic.partitions.every(({ partition, state, streamsFrom = 0 }) => {
-        return state === 'ok' && (partitions[partition]?.next ?? -1) >= streamsFrom;
-      });
+    const isSwitchDue = isSwitching && (await this.#hasReachedStreams(active, topic));
     if (!isGrown && !isChanged && !isSwitchDue) return;
     // A target before 0.4.0 ignores the condition, but refuses this call if the topic was promoted.
     await admin.setMirror(name, copy.mirror!);

@@ -4,9 +4,10 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { utf8 } from '../../../src/client/index.ts';
+import { switchOver } from '../../../bin/mirror/switch.ts';
+import { nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { hasReleased, Released, type Version } from '../../support/released.ts';
-import { copy, HOUR_MS, listOf, Mirror, Region, until } from './support.ts';
+import { copy, HOUR_MS, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 async function startReleased(version: Version): Promise<Region> {
   return await Region.start((await (await Released.build(version)).module('logdrive/testing')).testBroker);
@@ -98,6 +99,20 @@ describe.runIf(hasReleased)('earlier releases', () => {
     await copy(eu, us, ['orders']);
     await us.promote();
     await expectContinued(us);
+  });
+
+  test.each(['0.2.0', '0.3.0'] as const)('a source of %s is switched after an overtaking trim', async (version) => {
+    await using eu = await startReleased(version);
+    await using us = await Region.start();
+    await fill(eu);
+    await copy(eu, us, ['orders']);
+    await eu.append('orders', 'd', 'e');
+    await eu.admin.trim('orders', 4);
+    await using _mirror = new Mirror(eu, us);
+    await until('the trim', async () => (await us.client.topic('orders').tail()).earliest === 4);
+    const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 40_000 };
+    await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
+    expect([await us.values('orders'), await us.work('orders', 'mails', 1)]).toEqual([['e'], ['e']]);
   });
 
   test('a target of 0.3.0 gets filler records, is promoted, and can be failed back from', async () => {
