@@ -207,7 +207,7 @@ export class PartitionCopy {
    */
   async #skipTrimmed(earliest: number): Promise<void> {
     const { source, topic, partition, state, holdsTrims } = this.#parts;
-    const letters = holdsTrims() ? await letterTailsOf(source, topic) : [];
+    const letters = holdsTrims() ? await letterTailsOf(source, state.clusterId, topic) : [];
     await state.setTrim(topic, partition, { before: earliest, letters });
     this.#gapEnd = earliest;
     await this.#append([], earliest);

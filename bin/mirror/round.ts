@@ -212,7 +212,7 @@ export class Round {
       if (original === undefined || clusterId !== this.#parts.mark.clusterId || topicId !== original.id) return;
       const progress =
         visit === undefined
-          ? await progressOf(this.#parts, original, copy!)
+          ? await progressOf(this.#parts, clusterId, original, copy!)
           : visit.checkpoint && { tails: visit.checkpoint.tails, ends: endsOf(visit.copy) };
       if (progress !== undefined) this.#letters.set(name, progress);
     });

@@ -16,7 +16,7 @@
  * are padded.
  */
 import { createHash } from 'node:crypto';
-import type { Client } from '../../src/client/index.ts';
+import type { Client, Timeline } from '../../src/client/index.ts';
 import type { ItemId, StateItem } from '../state/index.ts';
 import type { LockHolder } from './row-writer.ts';
 import { type RowChange, type RowKey, Rows, STATE_TOPIC } from './rows.ts';
@@ -57,11 +57,16 @@ export interface LetterTails {
   readonly tails: readonly number[];
 }
 
+/** The tails of a dead-letter topic, and the timeline on which they lie. */
+export interface NotedLetters extends LetterTails {
+  readonly timeline: Timeline;
+}
+
 /** A trim of the source beyond the end of the copy, which therefore has a gap up to that offset. */
 export interface OvertakingTrim {
   readonly before: number;
   /** The tails of the topic's dead-letter topics after the trim, as far as they could be read. */
-  readonly letters: readonly LetterTails[];
+  readonly letters: readonly NotedLetters[];
 }
 
 /** The kind of the rows in which version 0.3.0 stored delayed records. */

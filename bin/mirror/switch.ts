@@ -12,6 +12,8 @@ import { sleep } from '../../src/base/sleep.ts';
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
+import { isReached } from './checkpoint.ts';
+import { progressOf } from './dead-letters.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
 import { type Promoted, type PromotionParts, promote } from './promotion.ts';
 import { MirrorState, stateRows } from './state.ts';
@@ -45,13 +47,20 @@ export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[
   }));
 }
 
+interface PromotedCopy {
+  readonly original: TopicInfo;
+  readonly promoted: TopicInfo;
+}
+
 interface Selection {
   /** All topics of the switch. */
   readonly names: readonly string[];
   /** The copies that are not promoted yet, as the source describes them. */
   readonly open: readonly TopicInfo[];
+  /** The copies whose promotion has begun and has not finished. */
+  readonly interrupted: readonly PromotedCopy[];
   /** The copies whose promotion has finished. */
-  readonly done: readonly { readonly original: TopicInfo; readonly promoted: TopicInfo }[];
+  readonly done: readonly PromotedCopy[];
 }
 
 /** Waits until the target has everything that the source has. */
@@ -73,7 +82,7 @@ class Drain {
     await this.#state.rows.refresh();
     let starts: ReadonlyMap<string, readonly number[]> | undefined;
     for (;;) {
-      const { names, open, done } = await this.#select();
+      const { names, open, interrupted, done } = await this.#select();
       if (open.length === 0) return names;
       await this.#expectNothingLeft(done);
       const before = await tailsOf(source, open);
@@ -88,7 +97,7 @@ class Drain {
       const [busy] = [...after].find(([name, tails]) => tails.join() !== before.get(name)?.join()) ?? [];
       const reason =
         busy === undefined
-          ? await this.#missingTrim(open, starts)
+          ? await this.#missingTrim(open, starts, interrupted)
           : `Topic "${busy}" is still being appended to in the source.`;
       if (reason === undefined) return names;
       if (busy !== undefined) starts = undefined;
@@ -102,15 +111,18 @@ class Drain {
     const [originals, inTarget] = await Promise.all([currentTopicsOf(source), currentTopicsOf(target)]);
     const wanted = [...originals.values()].filter((topic) => isWanted(topic, patterns));
     const open = wanted.filter((topic) => !this.#isPromotedFrom(topic, inTarget.get(topic.name)));
-    const done = wanted
-      .filter((topic) => !open.includes(topic) && !hasPromotion(this.#state, topic.name))
-      .map((original) => ({ original, promoted: inTarget.get(original.name)! }))
-      .filter(({ promoted }) => promoted.isPromoting !== true);
-    return { names: wanted.map(({ name }) => name), open, done };
+    const others = wanted
+      .filter((topic) => !open.includes(topic))
+      .map((original) => ({ original, promoted: inTarget.get(original.name)! }));
+    const interrupted = others.filter(
+      ({ promoted }) => promoted.isPromoting === true || hasPromotion(this.#state, promoted.name),
+    );
+    const done = others.filter((one) => !interrupted.includes(one));
+    return { names: wanted.map(({ name }) => name), open, interrupted, done };
   }
 
   /** A topic that was promoted for a drill lacks what the source has appended since. */
-  async #expectNothingLeft(done: Selection['done']): Promise<void> {
+  async #expectNothingLeft(done: readonly PromotedCopy[]): Promise<void> {
     for (const { original, promoted } of done) {
       const tails = (await tailsOf(this.#parts.source, [original])).get(original.name)!;
       if (tails.join() === promoted.timelines?.at(-1)?.firstOffsets.join()) continue;
@@ -146,12 +158,25 @@ class Drain {
   async #missingTrim(
     open: readonly TopicInfo[],
     starts: ReadonlyMap<string, readonly number[]>,
+    interrupted: readonly PromotedCopy[],
   ): Promise<string | undefined> {
     for (const [name, copied] of await startsOf(this.#parts.target, open)) {
       const isBehind = starts.get(name)?.some((start, at) => start > copied[at]!);
-      if (isBehind) return `Topic "${name}" is not trimmed as far as its source yet.`;
+      if (isBehind)
+        return `Topic "${name}" is not trimmed as far as its source yet.${await this.#trimAdvice(interrupted)}`;
     }
     return undefined;
+  }
+
+  /** Waiting does not help if the trim needs dead letters that the mirror may no longer copy. */
+  async #trimAdvice(interrupted: readonly PromotedCopy[]): Promise<string> {
+    for (const { original, promoted } of interrupted) {
+      const progress = await progressOf(this.#parts, this.#state.clusterId, original, promoted);
+      if (progress === undefined || isReached(progress, progress.ends)) continue;
+      const what = `Topic "${original.name}" has grown in the source since its promotion began.`;
+      return ` ${what} If it is the dead-letter topic, delete it in the target, so that it is copied again.`;
+    }
+    return '';
   }
 
   async #wait(reason: string): Promise<void> {
