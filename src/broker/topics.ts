@@ -442,8 +442,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       const { partition, groupId, replicas, streamsFrom, move } = placed;
       const leadership = this.#parts.leaders.get(groupId);
       const status = known.get(groupId) ?? (this.#parts.routes.isHosted(placed) ? this.statusOf(groupId) : undefined);
-      // A lagging replica may not know where streams begin. Its tail is a lower bound.
-      const switchedFrom = topic.streams && (status?.streamsFrom ?? status?.tail);
+      // A lagging replica may not know where streams begin. Its tail is a lower bound, unless it has lost entries.
+      const switchedFrom = topic.streams && (status?.streamsFrom ?? (status?.isDamaged === true ? 0 : status?.tail));
       const from = topic.wasSwitched === true ? switchedFrom : streamsFrom;
       return {
         partition,
@@ -468,8 +468,9 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (host.breakage(groupId) !== undefined) return { groupId, earliest: 0, tail: 0, isDamaged: true, cleanOffset: 0 };
     const partition = host.get(groupId);
     if (partition === undefined && host.lostEntry(groupId) !== undefined) {
-      const { earliest = 0, tail = 0 } = host.readable(groupId)?.reads ?? {};
-      return { groupId, earliest, tail, isDamaged: true, cleanOffset: 0 };
+      const { reads, streamsFrom } = host.readable(groupId) ?? {};
+      const { earliest = 0, tail = 0 } = reads ?? {};
+      return { groupId, earliest, tail, isDamaged: true, cleanOffset: 0, streamsFrom };
     }
     if (partition === undefined) return undefined;
     const { earliest, tail, damage, rejoining, bytes: storedBytes, diskBytes } = partition.status;

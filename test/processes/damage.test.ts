@@ -5,6 +5,8 @@
 import { readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { connect, utf8 } from '../../src/client/index.ts';
+import { Scene } from '../bin/backup/support/scene.ts';
 import { IS_LONG } from '../support/amount.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
@@ -182,6 +184,36 @@ test.each([1, 3])(
     }
   },
   180_000,
+);
+
+test.each(['before', 'after'])(
+  'a deleted stream stays deleted in the backup of a topic that lost an entry %s its switch to streams',
+  async (when) => {
+    await using cluster = await filledCluster(1);
+    const node = cluster.nodes[0]!;
+    {
+      await using client = await connect(node.address);
+      const topic = client.topic(TOPIC, utf8);
+      await topic.append({ key: 'bob', value: 'lost before the switch' });
+      await topic.append({ key: 'bob', value: 'kept' });
+      await client.admin.enableStreams(TOPIC);
+      await topic.stream('bob').append('lost after the switch');
+      await topic.stream('ann').append('private');
+      await topic.stream('ann').delete();
+    }
+    await node.drain();
+    await flipAt((await segmentsOf(node)).at(-1)!, `lost ${when} the switch`);
+    node.start();
+    const consume = ['consume', TOPIC, '-o', '0', '-n', '1', '-s', node.address];
+    await eventually(async () => (await logdrive(consume)).code === 0, { what: 'a read', timeoutMs: 40_000 });
+    await using scene = await Scene.start();
+    const save = ['snapshot', 'save', scene.pathOf('backup'), '--without-majority', '-t', TOPIC, '-s', node.address];
+    await logdriveOk(save);
+    await scene.restore();
+    expect(await scene.target.topic(TOPIC).stream('ann').info()).toMatchObject({ isDeleted: true });
+    expect((await scene.target.admin.describeTopic(TOPIC)).partitions).toMatchObject([{ streamsFrom: COUNT + 2 }]);
+  },
+  120_000,
 );
 
 describe('the logs of a node that is down', () => {

@@ -13,6 +13,8 @@ import { CacheBudget, TailCache } from '../state/tail-cache.ts';
 /** What readers need of a replica: an open partition, or the readable part of a damaged log. */
 export interface Replica {
   readonly reads: Reads;
+  /** The offset at which the topic was switched to streams, if a readable entry says so. */
+  readonly streamsFrom: Offset | undefined;
   readonly term: Term;
   readonly leader: string | undefined;
   readonly role: RaftStatus['role'];
@@ -28,7 +30,7 @@ export async function readablePart(
 ): Promise<Replica> {
   const appliedIndex = Math.max(state.appliedIndex, log.commitHint);
   const { compactedByAll } = state;
-  const { logStart, highWatermark } = await rangeOf(log, state, appliedIndex);
+  const { logStart, highWatermark, streamsFrom } = await rangeOf(log, state, appliedIndex);
   const cache = new TailCache(new CacheBudget(0));
   const reads = new Reads({
     log,
@@ -37,7 +39,7 @@ export async function readablePart(
     timers,
     state: { logStart, highWatermark, appliedIndex, compactedByAll },
   });
-  return { reads, term: log.hardState.term, leader: undefined, role: 'follower' };
+  return { reads, streamsFrom, term: log.hardState.term, leader: undefined, role: 'follower' };
 }
 
 /** The offsets that readers see of a log that is committed up to `last`. Trims after the damage count too. */
@@ -45,8 +47,8 @@ async function rangeOf(
   log: Log,
   state: PartitionState,
   last: LogIndex,
-): Promise<{ readonly logStart: Offset; readonly highWatermark: Offset }> {
-  let { logStart, highWatermark } = state;
+): Promise<Pick<PartitionState, 'logStart' | 'highWatermark' | 'streamsFrom'>> {
+  let { logStart, highWatermark, streamsFrom } = state;
   let next = state.appliedIndex + 1;
   while (next <= last) {
     for (const { header, payload } of await readOrSkip(log, next)) {
@@ -55,14 +57,15 @@ async function rangeOf(
       highWatermark = header.baseOffset + header.recordCount;
       const control = header.kind === 'control' ? decodeControl(payload) : undefined;
       if (control?.kind === 'trim') logStart = Math.max(logStart, Math.min(control.before, highWatermark));
+      if (control?.kind === 'streams') streamsFrom ??= highWatermark;
     }
     const damaged = log.damage.find(({ firstIndex, lastIndex }) => firstIndex <= next && next <= lastIndex);
     if (damaged !== undefined) next = damaged.lastIndex + 1;
   }
   // The last entries may be damaged: the one after them says where they end.
-  if (last === log.lastIndex) return { logStart, highWatermark: log.nextOffset };
+  if (last === log.lastIndex) return { logStart, highWatermark: log.nextOffset, streamsFrom };
   const following = (await readOrSkip(log, last + 1))[0]?.header;
-  return { logStart, highWatermark: following?.baseOffset ?? highWatermark };
+  return { logStart, highWatermark: following?.baseOffset ?? highWatermark, streamsFrom };
 }
 
 /** Returns nothing when the first entry is damaged; the log then lists it as damage. */
