@@ -108,6 +108,8 @@ export interface BackupPlan {
   readonly hasSchedules?: true;
   /** No topics were selected by name. Versions before 0.4.0 do not set this field. */
   readonly hasAllTopics?: true;
+  /** A trim block follows each trim that the backup met. Versions before 0.4.0 do not set this field. */
+  readonly recordsTrims?: true;
   /** The number of plans that precede this one in the file, if any. */
   readonly revision?: number;
   readonly topics: readonly SavedTopic[];

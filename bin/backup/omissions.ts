@@ -1,8 +1,8 @@
 /** Names what a backup does not contain, so that nobody finds out on the day of the restore. */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
-import { HIDDEN_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
+import { HIDDEN_TOPIC, MARKER_HEADER, type PartitionInfo, stepsTopicOf } from '../../src/protocol/index.ts';
 import { groupDigits } from '../cli/render.ts';
-import { letterTopicsIn, type StateItem, summaryOfItems } from '../state/index.ts';
+import { letterTopicsIn, queuesWithUnlistedJobs, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { SavedPartition, SavedTopic } from './format.ts';
 import type { WholeBackup } from './reader.ts';
 import { ignoring } from './refusal.ts';
@@ -28,6 +28,9 @@ export async function omissionsOf(
     omissions.push(`the topics, groups and schedules on which user "${caller.name}" has no permission`);
   }
   const saved = new Set(plan.topics.map(({ name }) => name));
+  const trimmed = new Set(
+    plan.topics.filter((_, at) => end.topics[at]!.some(({ earliest }) => earliest > 0)).map(({ name }) => name),
+  );
   const known = new Map<string, TopicInfo>();
   for await (const topic of admin.listTopics()) known.set(topic.name, topic);
   for (const [at, topic] of plan.topics.entries()) {
@@ -45,6 +48,7 @@ export async function omissionsOf(
       if (saved.has(letters)) continue;
       omissions.push(`the dead letters of ${name}${letters === HIDDEN_TOPIC ? '' : `, which are in topic ${letters}`}`);
     }
+    omissions.push(...unlistedJobs(name, items.get(name) ?? [], trimmed));
     const steps = stepsTopicOf(name);
     if (known.has(steps) && !saved.has(steps)) omissions.push(`the steps of ${name}, which are in topic ${steps}`);
     for (const queue of inexactQueues) {
@@ -55,11 +59,47 @@ export async function omissionsOf(
     if (mirror !== undefined && mirror.isPromoted !== true) {
       omissions.push(`the queues and delayed records of ${name}, which is a copy that was not promoted`);
     }
+    if (known.get(name)?.id !== topic.id) continue;
+    omissions.push(...(await unknownStreamStarts(client, topic, end.topics[at]!)));
     // Without a majority, a partition may have no leader that knows its first offset.
-    if (known.get(name)?.id !== topic.id || end.withoutMajority === true) continue;
+    if (end.withoutMajority === true) continue;
     omissions.push(...(await recordsBeforeGaps(client, topic, end.topics[at]!)));
   }
   return omissions;
+}
+
+/** A dead job that the state does not list exists only as its letter, so redriven-jobs.ts cannot follow it. */
+function unlistedJobs(topic: string, items: readonly StateItem[], trimmed: ReadonlySet<string>): readonly string[] {
+  const letterTopics = letterTopicsIn(items);
+  return queuesWithUnlistedJobs(items).flatMap((queue) => {
+    const jobs = `any job of queue ${queue} of ${topic} that was redriven during the backup`;
+    const names = [...letterTopics.get(queue)!.keys()].filter((name) => trimmed.has(name));
+    return names.map((name) => `${jobs}, if its dead letter was then trimmed from ${name}`);
+  });
+}
+
+/** Only the replicas of a partition know where its streams begin. */
+async function unknownStreamStarts(
+  { admin }: Client,
+  { name, streams, streamsFrom }: SavedTopic,
+  saved: readonly SavedPartition[],
+): Promise<readonly string[]> {
+  if (streams !== true) return [];
+  const { partitions } = await admin.describeTopic(name);
+  return saved.flatMap(({ earliest, tail }, partition) => {
+    const planned = streamsFrom?.[partition] ?? 0;
+    if (Math.max(planned, earliest) >= tail || !mayBeginLater(partitions[partition]!, planned)) return [];
+    const start = `the offset at which the streams of ${name}/${partition} begin, if the topic was switched to them`;
+    return `${start}. An earlier record with the header ${MARKER_HEADER} may close or delete its stream in a restore`;
+  });
+}
+
+/** Whether the streams of a partition may begin after the planned offset. */
+function mayBeginLater({ state, tail, streamsFrom }: PartitionInfo, planned: number): boolean {
+  if (streamsFrom === undefined) return state === 'unknown' && planned === 0;
+  // If it does not know the offset, a lagging replica reports its tail, and a damaged one reports 0.
+  const mayBeLowerBound = streamsFrom === (state === 'damaged' ? 0 : tail);
+  return streamsFrom > planned || (streamsFrom === planned && mayBeLowerBound);
 }
 
 /** A promotion can leave a gap in a topic that otherwise has none. The saved records begin after it. */

@@ -62,7 +62,7 @@ export async function writePlan(
   const mayHaveDelayed = lacking.filter((name) => withDelayed.has(name));
   const state = { ...(hasSchedules && { hasSchedules }), ...(lacking.length > 0 && { lacking, mayHaveDelayed }) };
   const scope = selected.length === 0 && { hasAllTopics: true as const };
-  await writer.write({ kind: 'plan', plan: { clusterId, takenAtMs, ...scope, ...state, topics } });
+  await writer.write({ kind: 'plan', plan: { clusterId, takenAtMs, recordsTrims: true, ...scope, ...state, topics } });
   return gaps;
 }
 

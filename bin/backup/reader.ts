@@ -117,6 +117,8 @@ export interface Progress {
   readonly locations: (BlockLocation & { readonly firstOffset: number })[];
   /** End of the last gap between two blocks. A gap is only valid below the earliest saved offset. */
   readonly gapEnd: number;
+  /** End of the last gap between two blocks that were saved in ascending order, whatever has caused it. */
+  readonly skippedTo: number;
   /** Whether records were removed from within a batch. */
   readonly isThinned: boolean;
 }
@@ -234,7 +236,7 @@ export class BackupCheck {
     if (before !== undefined && firstOffset < before.nextOffset && !isBefore) {
       throw this.#error(position, `offset ${firstOffset} follows offset ${before.nextOffset}`);
     }
-    const hasGap = !isSparse && before !== undefined && firstOffset > before.nextOffset;
+    const hasGap = before !== undefined && firstOffset > before.nextOffset;
     const { locations = [] } = before ?? {};
     locations.push({ ...location, firstOffset });
     this.#progress.set(`${topic}/${partition}`, {
@@ -243,7 +245,8 @@ export class BackupCheck {
       bytes: (before?.bytes ?? 0) + batches.length,
       records: (before?.records ?? 0) + records,
       locations,
-      gapEnd: hasGap ? firstOffset : (before?.gapEnd ?? 0),
+      gapEnd: hasGap && !isSparse ? firstOffset : (before?.gapEnd ?? 0),
+      skippedTo: hasGap ? firstOffset : (before?.skippedTo ?? 0),
       isThinned,
     });
   }

@@ -9,9 +9,11 @@
  * If a majority of the nodes is lost, `withoutMajority` saves what the remaining nodes know to be committed. That may
  * be less than what was acknowledged, so the offsets are reported before any record is written.
  */
+import type { Tail, TopicInfo } from '../../src/client/index.ts';
 import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
+import { concurrently } from '../state/concurrently.ts';
 import type { Gap } from '../state/index.ts';
 import { Lookups } from '../state/lookups.ts';
 import type { Files } from './files.ts';
@@ -28,10 +30,11 @@ import {
   tailOf,
   writePlan,
 } from './plan.ts';
-import { isPartitionError, isRefusal } from './refusal.ts';
+import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
 import { type BackupSummary, readSummarizedItems, summaryOf } from './summary.ts';
+import { recordTrim, unexplainedGapEnd } from './unrecorded-trims.ts';
 import { BackupWriter, partialOf } from './writer.ts';
 
 export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer'> {
@@ -141,9 +144,10 @@ async function saveTopics(
   saving: SavingToFile,
   missing: Missing[],
 ): Promise<readonly (SavedPartition[] | undefined)[]> {
-  const { lookups, writer, withoutMajority, report } = saving;
+  const { writer, withoutMajority, report } = saving;
   const saved: (SavedPartition[] | undefined)[] = [];
   let pending = new Set(writer.plan.topics.map(({ name }) => name));
+  let withLetters = new Set<string>();
   for (let round = 0; pending.size > 0; round++) {
     const { clusterId, topics } = writer.plan;
     const atRisk = new Map<string, readonly SavedPartition[]>();
@@ -156,9 +160,13 @@ async function saveTopics(
       saved[at] = now;
     }
     if (missing.length > 0) break;
-    const catalog = new Map((await lookups.run('listTopics', {})).topics.map((topic) => [topic.name, topic]));
+    const catalog = await readCatalog(saving);
     // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
-    const withLetters = new Set(round < topics.length ? await prepareNewDeadLetters(saving, atRisk, catalog) : []);
+    const isChainOver = round >= topics.length;
+    for (const name of isChainOver ? withLetters : []) {
+      if (atRisk.has(name)) report.warn(`${name} is trimmed faster than it is saved, so dead jobs may be missing`);
+    }
+    withLetters = new Set(isChainOver ? [] : await prepareNewDeadLetters(saving, atRisk, catalog));
     pending = new Set(withLetters);
     for (const [at, topic] of topics.entries()) {
       const now = catalog.get(topic.name);
@@ -178,6 +186,18 @@ async function saveTopics(
     }
   }
   return saved;
+}
+
+/** The topics of the cluster by name. */
+async function readCatalog({ lookups, writer }: Saving): Promise<ReadonlyMap<string, TopicInfo>> {
+  const catalog = new Map((await lookups.run('listTopics', {})).topics.map((topic) => [topic.name, topic]));
+  // A list says where streams begin only for the replicas of the node that answers. A description asks the leaders.
+  const withStreams = writer.plan.topics.filter(({ name }) => catalog.get(name)?.streams === true);
+  await concurrently(withStreams, async ({ name }) => {
+    const info = await lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
+    if (info !== undefined) catalog.set(name, info);
+  });
+  return catalog;
 }
 
 /**
@@ -220,6 +240,8 @@ async function saveTopic(saving: Saving, at: number, missing: Missing[]): Promis
       const part = savedSoFar(writer, at, partition);
       if (withoutMajority) report.warn(`${what}: ${rangeWarning(part)}. ${error.message}`);
       else missing.push({ what, error });
+      const gapEnd = unexplainedGapEnd(writer, at, partition) ?? 0;
+      if (withoutMajority && gapEnd > part.earliest) report.warn(holeWarning(what, gapEnd));
       saved.push(part);
     }
     report.progress(`${name}: ${formatBytes(writer.bytes)}`);
@@ -239,8 +261,9 @@ async function saveOne(saving: Saving, topic: number, partition: number, wanted:
   }
   if (!mayHaveGaps(planned)) return await savePartition(client, writer, topic, partition, range);
   const beganMs = progress !== undefined ? writer.plan.takenAtMs : env.clock.nowMs();
-  const tailNow = async (): Promise<number> => (await client.topic(name).tail(partition, levelOf(saving))).offset;
-  const found = await saveCompacted(client, writer, topic, partition, range, tailNow);
+  const tailNow = (): Promise<Tail> => client.topic(name).tail(partition, levelOf(saving));
+  await recordTrim(writer, topic, partition, async () => (await tailNow()).earliest);
+  const found = await saveCompacted(client, writer, topic, partition, range, async () => (await tailNow()).offset);
   if (compaction !== undefined && found.hasNewGaps && env.clock.nowMs() - beganMs > compaction.tombstoneRetentionMs) {
     report.warn(
       `${name}/${partition}: the backup took longer than the tombstone retention of the topic, so it may contain keys ` +
@@ -253,6 +276,11 @@ async function saveOne(saving: Saving, topic: number, partition: number, wanted:
 function damageWarning(partition: string, { saved, damage }: SavedPart): string {
   const offset = damage?.details.offset ?? saved.tail;
   return `${partition}: offset ${groupDigits(offset)} is damaged on every running node; ${rangeWarning(saved)}`;
+}
+
+function holeWarning(partition: string, gapEnd: number): string {
+  const hole = `${partition} may lack trimmed records before offset ${groupDigits(gapEnd)}`;
+  return `${hole}, although it has earlier ones, because a version before 0.4.0 began this backup`;
 }
 
 function rangeWarning({ earliest, tail }: SavedPartition): string {

@@ -21,6 +21,7 @@ import {
   type ExportedQueue,
   isExact,
   isSpan,
+  type PartitionValue,
   QUEUES,
   queueItemsOfSummary,
   queuesIn,
@@ -230,6 +231,15 @@ export function queuesLackingLetters(
     });
   return queuesIn(items)
     .filter(lacksLetters)
+    .map(({ settings }) => settings.name);
+}
+
+/** The queues among the items of one topic that may have dead jobs without saying where their letters are. */
+export function queuesWithUnlistedJobs(items: readonly StateItem[]): readonly string[] {
+  const hasUnlisted = ({ exact, dead, firstOpen }: PartitionValue): boolean =>
+    exact === undefined ? firstOpen > 0 && dead?.length !== 0 : (exact.unscannedBelow ?? 0) > 0;
+  return queuesIn(items)
+    .filter(({ partitions }) => [...partitions.values()].some(hasUnlisted))
     .map(({ settings }) => settings.name);
 }
 

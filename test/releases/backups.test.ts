@@ -1,9 +1,10 @@
 /** Today's command line saves from, and restores into, a node of every release, and restores their own files. */
 // @module-tag slow
 import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
+import { readFile, rename, truncate } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
+import { readBlocks } from '../../bin/backup/reader.ts';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
@@ -26,9 +27,9 @@ async function startNode(version: Version): Promise<{ readonly client: Client; r
 }
 
 /** Saves a node with the command line of a release. @returns the format version of the file. */
-async function saveAsReleased(version: Version, address: string, path: string): Promise<number> {
+async function saveAsReleased(version: Version, address: string, path: string, ...flags: string[]): Promise<number> {
   const { executable } = await Released.build(version);
-  await promisify(execFile)(process.execPath, [executable, 'snapshot', 'save', path, '-s', address]);
+  await promisify(execFile)(process.execPath, [executable, 'snapshot', 'save', path, '-s', address, ...flags]);
   return (await readFile(path)).readUInt32LE(8);
 }
 
@@ -213,4 +214,39 @@ test.runIf(hasReleased)('a restore into a node of 0.3.0 counts the dead jobs tha
   await scene.restore('backup', { client });
   expect(await listOf(client.admin.listJobs('orders', 'mails', { state: 'dead' }))).toMatchObject([{ offset: 1 }]);
   expect(scene.lines).toContain('orders: queue mails lacks 1 dead job for which no dead letter was found.');
+});
+
+/** Leaves what 0.3.0 has written if it is killed just before the end block. */
+async function interruptReleased(address: string, path: string, ...flags: string[]): Promise<void> {
+  await saveAsReleased('0.3.0', address, path, ...flags);
+  await truncate(path, (await listOf(readBlocks(path))).at(-1)!.position);
+  await rename(path, `${path}.partial`);
+}
+
+test.runIf(hasReleased).each([
+  { settings: { streams: true }, hasLeader: true },
+  { settings: { compaction: {} }, hasLeader: true },
+  { settings: {}, hasLeader: true },
+  { settings: { streams: true }, hasLeader: false },
+  { settings: {}, hasLeader: false },
+] as const)('a trim in a partial file of 0.3.0 leaves no hole, or is named: %j', async ({ settings, hasLeader }) => {
+  await using scene = await Scene.start();
+  const { client, address } = await startNode('0.3.0');
+  await client.admin.createTopic({ name: 'orders', ...settings });
+  const orders = client.topic('orders', utf8);
+  // With a delayed record, each attempt of 0.3.0 reads the tail again.
+  const isPlain = Object.keys(settings).length === 0;
+  if (isPlain) await orders.appendLater({ key: 'ann', value: 'later' }, { afterMs: DAY_MS });
+  await orders.append({ key: 'saved', value: 'saved' });
+  await interruptReleased(address, scene.pathOf('backup'));
+  for (const value of ['trimmed', 'kept']) await orders.append({ key: value, value });
+  await client.admin.trim('orders', 2);
+  await interruptReleased(address, scene.pathOf('backup'), '--resume');
+  if (isPlain) await client.admin.enableStreams('orders');
+  const reader = hasLeader ? client : withoutLeaders(client, 'orders');
+  await scene.save('backup', { client: reader, resume: true, withoutMajority: !hasLeader });
+  await scene.restore();
+  const { records } = await scene.target.topic('orders', utf8).read();
+  expect(records.map(({ value }) => value)).toEqual(hasLeader ? ['kept'] : ['saved', 'kept']);
+  expect(scene.lines.join('\n').includes('orders/0 may lack trimmed records before offset 2')).toBe(!hasLeader);
 });

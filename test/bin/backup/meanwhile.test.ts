@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
 import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { historyOf, MARKER_HEADER } from '../../../src/protocol/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { withoutJobs, withoutLeaders } from './support/outages.ts';
@@ -739,3 +740,113 @@ test.each(['first attempt', 'revision'])(
     expect(await target.topic('chats').stream('a').info()).toEqual(await chats.stream('a').info());
   },
 );
+
+/** Switches `chats` to streams, after each of its streams got a record that looks like a marker. */
+async function switchChats(client: Client, partitions: number): Promise<void> {
+  await client.admin.createTopic({ name: 'chats', partitions, replicas: 1 });
+  const headers = { [MARKER_HEADER]: 'delete' };
+  const chats = client.topic('chats', utf8);
+  for (const key of 'abcdefgh')
+    await chats.appendBatch([
+      { key, value: key },
+      { key, value: '', headers },
+    ]);
+  await client.admin.enableStreams('chats');
+}
+
+/** A client for which the descriptions of these partitions are overwritten with `status`. */
+function withStatus(client: Client, partitions: readonly number[], status: object): Client {
+  const changed = (info: TopicInfo): object => ({
+    ...info,
+    partitions: info.partitions.map((one, at) => (partitions.includes(at) ? { ...one, ...status } : one)),
+  });
+  return intercepted(client, async (_, [operation], call) => {
+    if (operation === 'describeTopic') return changed((await call()) as TopicInfo);
+    if (operation !== 'listTopics') return await call();
+    return { topics: ((await call()) as { topics: TopicInfo[] }).topics.map(changed) };
+  });
+}
+
+const UNREPORTED = { state: 'unknown', tail: 0, streamsFrom: undefined } as const;
+
+test('--resume learns where the streams begin in partitions that its node does not host', async () => {
+  await using scene = await Scene.start();
+  await using cluster = await testBroker({ nodes: 3 });
+  const client = cluster.client();
+  await switchChats(client, 3);
+  await createJobs(client, ['a']);
+  const listed = (await listOf(client.admin.listTopics())).find(({ name }) => name === 'chats')!;
+  const remote = listed.partitions.filter(({ state }) => state === 'unknown').map(({ partition }) => partition);
+  const blind = withStatus(withoutLeaders(cluster.client(), 'chats'), remote, UNREPORTED);
+  await expect(scene.save('backup', { client: blind })).rejects.toThrow('not complete');
+  await scene.save('backup', { client, resume: true });
+  await scene.restore();
+  const { partitions } = await scene.target.admin.describeTopic('chats');
+  expect(partitions.map(({ streamsFrom = 0 }) => streamsFrom)).toEqual(partitions.map(({ tail }) => tail));
+});
+
+test.each([
+  { status: {}, isNamed: false },
+  { status: UNREPORTED, isNamed: true },
+  { status: { tail: 4, streamsFrom: 4 }, isNamed: true },
+])('a backup says if no node knows where the streams begin: %j', async ({ status, isNamed }) => {
+  await using scene = await Scene.start();
+  await switchChats(scene.source, 1);
+  await scene.source.topic('chats', utf8).stream('a').append('later');
+  await scene.save('backup', { client: withStatus(scene.eu.client(), [0], status), withoutMajority: true });
+  await scene.restore();
+  const { isDeleted = false } = await scene.target.topic('chats').stream('h').info();
+  expect(isDeleted).toBe(isNamed);
+  expect(scene.lines.join('\n').includes('the offset at which the streams of chats/0 begin')).toBe(isNamed);
+});
+
+test.each([
+  { kind: 'summary', isTrimmed: true },
+  { kind: 'summary', isTrimmed: false },
+  { kind: 'unscanned', isTrimmed: true },
+  { kind: 'unscanned', isTrimmed: false },
+])('a backup says if it may lack a redriven job that it does not list: %j', async ({ kind, isTrimmed }) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  if (kind === 'unscanned') {
+    // A queue that is restored before its dead letters finds them with its first redrive.
+    await source.admin.run('setRetention', { topic: 'orders', settled: true });
+    await scene.save('first');
+    for (const topic of ['orders', 'orders.dead']) await source.admin.deleteTopic(topic);
+    for (const topic of ['orders', 'orders.dead']) await scene.restore('first', { client: source, topics: [topic] });
+    await source.admin.run('setRetention', { topic: 'orders', settled: false });
+  }
+  const change = async (): Promise<void> => {
+    await source.admin.redriveQueue('orders', 'mails');
+    if (isTrimmed) await source.admin.trim('orders.dead', 1);
+  };
+  const reader = kind === 'summary' ? withoutJobs(scene.eu.client(), 'FORBIDDEN') : scene.eu.client();
+  await scene.save('backup', { client: beforeRead(reader, change, 'orders.dead') });
+  expect(await jobsIn(source)).toMatchObject([{ state: 'waiting' }]);
+  await scene.restore();
+  await target.admin.redriveQueue('orders', 'mails');
+  expect(await jobsIn(target)).toHaveLength(isTrimmed ? 0 : 1);
+  expect(scene.lines.join('\n').includes('any job of queue mails of orders that was redriven')).toBe(isTrimmed);
+});
+
+test('a backup warns if it stops following a job whose letters are trimmed again and again', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  let letters = 1;
+  const client = intercepted(scene.eu.client(), async (method, [topic], call) => {
+    if (method === 'readBatches' && topic === 'orders.dead') {
+      await source.admin.redriveQueue('orders', 'mails');
+      await work(source, 1, (job) => job.reject('still down'));
+      await source.admin.trim('orders.dead', letters++);
+    }
+    return await call();
+  });
+  await scene.save('backup', { client });
+  await scene.restore();
+  expect((await target.topic('orders.dead').read()).records).toEqual([]);
+  expect(scene.lines).toContain('orders.dead is trimmed faster than it is saved, so dead jobs may be missing');
+});
