@@ -8,6 +8,7 @@ import { concurrently, groupedBy } from './concurrently.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
 import type { StateItem } from './items.ts';
+import { Lookups } from './lookups.ts';
 
 export const GROUPS = 'groups';
 
@@ -57,7 +58,9 @@ export const groupsState: FeatureState<GroupValue> = {
     concurrently(
       groupedBy(ids, ({ key }) => decodeURIComponent(key)),
       async ([name, removed]) => {
-        const group = await admin.describeGroup(name).catch(ignoring('GROUP_NOT_FOUND'));
+        const group = await new Lookups({ admin })
+          .run('describeGroup', { group: name })
+          .catch(ignoring('GROUP_NOT_FOUND'));
         const isRemoved = (row: { readonly topic: string }): boolean =>
           removed.some(({ topic }) => topic === row.topic);
         if (group?.kind !== 'group' || !group.partitions.every(isRemoved)) return;

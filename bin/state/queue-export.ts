@@ -38,6 +38,9 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   const what = `${topic.name}: work queues`;
   // This finds the partitions without a leader at once, whereas their export would be retried until it times out.
   const info = await client.admin.describeQueue(topic.name, queue, { partial: true });
+  if (info.partitions.length + (info.missing?.length ?? 0) < topic.partitions.length) {
+    throw new LogError('NOT_YET', `The node that described queue "${queue}" has not learned of all its partitions.`);
+  }
   const refusals: LogError[] = [];
   const letterTopics = new Set<string>();
   await concurrently(info.partitions, ({ partition }) =>

@@ -5,6 +5,7 @@ import { concurrently, groupedBy } from './concurrently.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
+import { Lookups } from './lookups.ts';
 import { exportQueues } from './queue-export.ts';
 import { deleteQueue, importQueue, type QueueTarget } from './queue-import.ts';
 import { type ExportedQueue, isExact, type QueueValue, queuesIn, SETTLED_KEY } from './queue-items.ts';
@@ -64,7 +65,7 @@ async function setSettled(
   settled: boolean,
   condition: string | undefined,
 ): Promise<void> {
-  const info = await admin.describeTopic(topic);
+  const info = await new Lookups({ admin }).run('describeTopic', { topic });
   if ((info.retention.settled === true) === settled) return;
   const retention = { ...boundsOf(settingsOf(info)), ...(settled && { settled }) };
   await ifCopy(condition, (fields) => admin.run('setRetention', { topic, ...retention, ...fields }));
