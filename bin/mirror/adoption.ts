@@ -26,7 +26,7 @@ import {
 import { Lookups } from '../state/lookups.ts';
 import { firstDifference } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
-import { isCopy, isTooOld, tailOf } from './topics.ts';
+import { hasFinalStreamsFrom, isCopy, isTooOld, tailOf } from './topics.ts';
 
 export interface AdoptionParts {
   readonly source: Client;
@@ -85,8 +85,10 @@ export class Adoption {
     // An outdated description would start a finished takeover again, which clears the state.
     const copy = await new Lookups(target).run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
     if (copy === undefined) {
+      // A new copy replaces nothing, so it may rescue records from a source whose catalog has no leader.
+      const confirmed = await this.#confirm(topic).catch(ignoring('NO_LEADER'));
       await state.clear(name);
-      return { copy: await this.#create(topic), isResumed: false };
+      return { copy: await this.#create(confirmed ?? topic), isResumed: false };
     }
     if (copy.isPromoting === true) throw new Undecided(`Topic "${name}" is being promoted in the target.`, true);
     if (isCopy(copy)) {
@@ -98,7 +100,20 @@ export class Adoption {
         return { copy: await this.#mark(topic, false), isResumed: true };
       }
     }
-    return { copy: await this.#takeOver(topic, copy), isResumed: false };
+    return { copy: await this.#takeOver(await this.#confirm(topic), copy), isResumed: false };
+  }
+
+  /**
+   * Describes a topic of the source by its current catalog. An outdated history would give the copy wrong ids, and a
+   * takeover would clear its state.
+   * @throws LogError NOT_YET if the topic was replaced, promoted or made a copy since `polled`.
+   */
+  async #confirm(polled: TopicInfo): Promise<TopicInfo> {
+    const { id, name } = polled;
+    const topic = await new Lookups(this.#parts.source).run('describeTopic', { topic: name });
+    const isSameHistory = isSameTimeline(this.#historyOf(topic).at(-1)!, this.#historyOf(polled).at(-1)!);
+    if (topic.id === id && !isCopy(topic) && isSameHistory) return topic;
+    throw new LogError('NOT_YET', `A node of the source has given an outdated description of topic "${name}".`);
   }
 
   /** Deletes a copy, so that it is copied again. The operator must have agreed. */
@@ -219,6 +234,9 @@ export class Adoption {
     if (unknown !== undefined) {
       const what = `Partition ${unknown.partition} of topic "${name}" has no leader in the source`;
       throw new LogError('NO_LEADER', `${what}: where it begins is not known.`);
+    }
+    if (!(await hasFinalStreamsFrom(this.#parts.source, topic))) {
+      throw new LogError('NOT_YET', `The source has not confirmed where the streams of topic "${name}" begin.`);
     }
     const settings = settingsOf(topic);
     const { nodes } = await admin.cluster();

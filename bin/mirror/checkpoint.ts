@@ -10,7 +10,7 @@ export interface Checkpoint {
   readonly tails: readonly number[];
   /** The stored items that the source no longer had. */
   readonly vanished: readonly ItemId[];
-  /** Whether all state could be read. */
+  /** Whether all state could be read, and the copy had the settings of its source. */
   readonly isComplete: boolean;
 }
 

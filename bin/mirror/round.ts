@@ -31,7 +31,7 @@ import { type LetterProgress, progressOf } from './dead-letters.ts';
 import { type HeldExport, skipWarning } from './held-export.ts';
 import { hashOf, type LetterTails, nameOf } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
-import { currentTopicsOf, isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
+import { currentTopicsOf, hasSameRetention, isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
 
 export type RoundParts = Pick<
   TopicCopyParts,
@@ -144,7 +144,7 @@ export class Round {
     this.#inSource = await currentTopicsOf(source);
     expectSameCluster();
     for (const visit of this.#visits.values()) {
-      const { name, original, partitions, rounds } = visit.copy;
+      const { name, original, info, partitions, rounds } = visit.copy;
       const [now, found] = [this.#inSource.get(name), tails.get(name)!];
       // The next poll deals with a topic that was deleted or replaced.
       if (now?.id !== original.id) continue;
@@ -154,7 +154,9 @@ export class Round {
       visit.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
       rounds.problem = visit.problem ?? rounds.problem;
       if (failure !== undefined || now.partitions.length !== found.length) continue;
-      const start = { startedAtMs: this.#startedAtMs, request: this.#request, isComplete: gap === undefined };
+      // The polls apply changes of the settings, and may have missed one so far.
+      const isWhole = gap === undefined && hasSameRetention(now, info) && now.streams === info.streams;
+      const start = { startedAtMs: this.#startedAtMs, request: this.#request, isComplete: isWhole };
       visit.checkpoint = { ...start, tails: found as number[], vanished: this.#vanished(name) };
     }
   }

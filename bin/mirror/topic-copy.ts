@@ -3,9 +3,9 @@ import type { BatchAppender, PartitionInfo, TopicInfo } from '../../src/client/i
 import { historyOf, LogError } from '../../src/protocol/index.ts';
 import { CopyWriter } from '../backup/copy-writer.ts';
 import { emptyAs, erasedAs } from '../backup/fill-gaps.ts';
-import { isRefusal } from '../backup/refusal.ts';
-import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
+import { ignoring, isRefusal } from '../backup/refusal.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
+import { Lookups } from '../state/lookups.ts';
 import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
 import { FillingWriter, type Writer } from './filling-writer.ts';
 import { FollowedPartition } from './followed-partition.ts';
@@ -15,7 +15,7 @@ import { FILLER_PREFIX } from './records.ts';
 import type { Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
 import { TopicRounds } from './topic-rounds.ts';
-import { isCopy, isTooOld, tailOf } from './topics.ts';
+import { hasFinalStreamsFrom, hasSameRetention, isCopy, isTooOld, retentionOf } from './topics.ts';
 
 export interface TopicCopyParts extends AdoptionParts, Pick<PartitionCopyParts, 'slots'> {
   readonly env: MirrorEnv;
@@ -147,7 +147,9 @@ export class TopicCopy {
     if (this.#active !== undefined) await this.#startOverIfNeeded(topic, this.#active);
     this.#active ??= await this.#adopt(topic);
     const active = this.#active;
-    await this.#followSettings(active, topic);
+    // An outdated retention could make the topic delete records after its promotion.
+    const settings = hasSameRetention(topic, active.info) ? topic : await this.#confirmSource();
+    if (settings !== undefined) await this.#followSettings(active, settings);
     if (active !== this.#active) return;
     // Records before the start of the streams must not close or delete one, so the copy switches at the same offsets.
     const isSwitching = topic.streams === true && active.info.streams !== true;
@@ -176,6 +178,14 @@ export class TopicCopy {
     this.drop();
     // Following it could close a circle of copies, to which nobody can write.
     throw new Undecided(`Topic "${this.name}" is itself a copy in the source, of ${topic.mirror.source}.`, true);
+  }
+
+  /** @returns undefined if the catalog of the source has no leader, or the topic is no longer the adopted one. */
+  async #confirmSource(): Promise<TopicInfo | undefined> {
+    const { source, expectSameCluster } = this.#parts;
+    const topic = await new Lookups(source).run('describeTopic', { topic: this.name }).catch(ignoring('NO_LEADER'));
+    expectSameCluster();
+    return this.isSameSource(topic) ? topic : undefined;
   }
 
   /**
@@ -239,15 +249,10 @@ export class TopicCopy {
   }
 
   /** Whether every partition is copied up to the offset at which the streams of the source begin. */
-  async #hasReachedStreams({ name, partitions }: ActiveCopy, topic: TopicInfo): Promise<boolean> {
+  async #hasReachedStreams({ partitions }: ActiveCopy, topic: TopicInfo): Promise<boolean> {
     const isReached = ({ partition, state, streamsFrom = 0 }: PartitionInfo): boolean =>
       state === 'ok' && (partitions[partition]?.next ?? -1) >= streamsFrom;
-    if (!topic.partitions.every(isReached)) return false;
-    for (const { partition, tail, streamsFrom = 0 } of topic.partitions) {
-      // A replica that has not reached that offset reports its own tail instead.
-      if (streamsFrom === tail && (await tailOf(this.#parts.source, name, partition)) > tail) return false;
-    }
-    return true;
+    return topic.partitions.every(isReached) && (await hasFinalStreamsFrom(this.#parts.source, topic));
   }
 
   /** The retention of a copy has no effect until it is promoted. */
@@ -255,11 +260,11 @@ export class TopicCopy {
     const { target, mark } = this.#parts;
     const { admin } = target;
     const { name, info: copy } = active;
-    const [wanted, present] = [boundsOf(settingsOf(topic)), boundsOf(settingsOf(copy))];
+    const wanted = retentionOf(topic);
     const isSwitching = topic.streams === true && copy.streams !== true;
     // A topic without streams refuses `streamIdleMs`.
     const retention = JSON.stringify(wanted);
-    const isChanged = !isSwitching && retention !== JSON.stringify(present);
+    const isChanged = !isSwitching && !hasSameRetention(topic, copy);
     if ((this.#sentRetention ?? retention) !== retention) {
       // A late repetition of the earlier request could undo this change, unless a new session fences it.
       throw new LogError('PRODUCER_FENCED', `The retention of topic "${name}" has changed again.`);
@@ -281,7 +286,7 @@ export class TopicCopy {
     if (isSwitchDue) {
       await ifCopy(condition, (fields) => admin.run('enableStreams', { topic: name, ...fields }));
       this.drop();
-    } else active.info = { ...(await admin.describeTopic(name)), mirror: copy.mirror };
+    } else active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
   }
 }
 

@@ -1,7 +1,8 @@
 /** What the mirror and its commands ask a cluster about its topics. */
-import type { Client, MirrorMark, TopicInfo } from '../../src/client/index.ts';
+import type { Client, MirrorMark, RetentionSpec, TopicInfo } from '../../src/client/index.ts';
 import { isCovered, LogError } from '../../src/protocol/index.ts';
 import { ignoring } from '../backup/refusal.ts';
+import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
 import { concurrently } from '../state/concurrently.ts';
 import { Lookups } from '../state/lookups.ts';
 import { STATE_TOPIC } from './rows.ts';
@@ -17,6 +18,15 @@ export function isCopy(topic: TopicInfo): topic is Marked {
 /** Whether a mirror with these patterns copies a topic of its source. It skips copies, so that no circle can form. */
 export function isWanted(topic: TopicInfo, patterns: readonly string[]): boolean {
   return isCovered(patterns, topic.name) && topic.name !== STATE_TOPIC && !isCopy(topic);
+}
+
+/** The limits of retention, which a copy takes from its source. */
+export function retentionOf(topic: TopicInfo): RetentionSpec {
+  return boundsOf(settingsOf(topic));
+}
+
+export function hasSameRetention(a: TopicInfo, b: TopicInfo): boolean {
+  return JSON.stringify(retentionOf(a)) === JSON.stringify(retentionOf(b));
 }
 
 /**
@@ -65,6 +75,14 @@ export async function markedIn(client: Client, patterns: readonly string[]): Pro
 /** The tail of a partition, by a linearizable read. */
 export async function tailOf(client: Client, topic: string, partition: number): Promise<number> {
   return (await client.topic(topic).tail(partition)).offset;
+}
+
+/** False if `streamsFrom` may be too low, because a replica that has not reached it reports its own tail instead. */
+export async function hasFinalStreamsFrom(client: Client, { name, partitions }: TopicInfo): Promise<boolean> {
+  for (const { partition, tail, streamsFrom } of partitions) {
+    if (streamsFrom === tail && (await tailOf(client, name, partition)) > tail) return false;
+  }
+  return true;
 }
 
 /** The tails of all partitions of the topics, by topic. */

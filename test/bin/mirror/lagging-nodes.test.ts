@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, LogError, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
-import { MARKER_HEADER } from '../../../src/protocol/index.ts';
+import { type GroupInfo, MARKER_HEADER, type QueueInfo } from '../../../src/protocol/index.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
 
 let eu: Region;
@@ -108,4 +108,134 @@ test('promotes a copy that a lagging node describes as it was before a failback'
   await copy(us, eu, ['orders']);
   const lagging = describing(eu.client, () => before);
   expect(await eu.promote(['orders'], lagging)).toMatchObject([{ topic: 'orders' }]);
+});
+
+test('does not create a copy with the start of the streams that a lagging replica reports', async () => {
+  await us.admin.deleteTopic('orders');
+  await eu.client.topic('orders', utf8).append({ key: 'first', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+  await eu.admin.enableStreams('orders');
+  let answers = 0;
+  const source = (client: Client): Client =>
+    intercepted(client, async (method, [name], call) => {
+      const result = await call();
+      if ((method === 'run' ? name : method) !== 'describeTopic' || ++answers > 4) return result;
+      const topic = result as TopicInfo;
+      return { ...topic, partitions: [{ ...topic.partitions[0]!, tail: 1, streamsFrom: 1 }] };
+    });
+  await copy(eu, us, ['orders'], { source });
+  await us.promote();
+  expect(await listOf(us.admin.listStreams('orders'))).toMatchObject([{ stream: 'first' }]);
+});
+
+test.each(['exists', 'is new'])('ignores a history from before a failback if the copy %s', async (when) => {
+  const before = await eu.admin.describeTopic('orders');
+  await us.promote();
+  await copy(us, eu, ['orders']);
+  await eu.promote();
+  const id = await eu.appendLater('orders', 'later');
+  if (when === 'exists') await copy(eu, us, ['orders']);
+  else await us.admin.deleteTopic('orders');
+  const described = async () => (await listOf(us.admin.listTopics())).find(({ name }) => name === 'orders')?.timelines;
+  const timelines = await described();
+  {
+    let polls = 0;
+    const outdated = (): TopicInfo => {
+      polls += 1;
+      return before;
+    };
+    await using _mirror = new Mirror(eu, us, { source: (client) => describing(client, outdated) });
+    await until('a second poll', () => polls > 1);
+  }
+  expect(await described()).toEqual(timelines);
+  if (when === 'is new') await copy(eu, us, ['orders']);
+  await us.promote();
+  expect(await us.delayedIds('orders')).toEqual([id]);
+});
+
+test('creates a copy while the catalog of the source has no leader', async () => {
+  await us.admin.deleteTopic('orders');
+  await using _mirror = new Mirror(eu, us, { source: (client) => withoutCatalogLeader(client, () => true) });
+  await until('the record', async () => (await us.values('orders')).includes('a'));
+});
+
+test.each([false, true])('does not return to an outdated retention (catalog without a leader: %s)', async (isLost) => {
+  await eu.admin.setRetention('orders', { maxAgeMs: HOUR_MS });
+  await copy(eu, us, ['orders']);
+  await eu.append('orders', 'b');
+  const outdated = (topic: TopicInfo): TopicInfo => ({ ...topic, retention: { ...topic.retention, maxAgeMs: 1 } });
+  const source = (client: Client): Client =>
+    describing(
+      withoutCatalogLeader(client, () => isLost),
+      outdated,
+    );
+  await using _mirror = new Mirror(eu, us, { source });
+  await until('the record', async () => (await us.values('orders')).includes('b'));
+  expect((await us.admin.describeTopic('orders')).retention).toEqual({ maxAgeMs: HOUR_MS });
+});
+
+test.each(['retention', 'streams'])('completes no round while the polls miss a change of the %s', async (what) => {
+  const before = await eu.admin.describeTopic('orders');
+  const beforeMs = Date.now();
+  await (what === 'streams' ? eu.admin.enableStreams('orders') : eu.admin.setRetention('orders', { maxRecords: 9 }));
+  await using mirror = new Mirror(eu, us, { source: (client) => describing(client, () => before) });
+  const { state } = await mirror.requestRound();
+  const report = await until('a round', async () => {
+    await state.rows.refresh();
+    const found = state.reportOf('orders');
+    return (found?.progress[0]?.syncedAtMs ?? 0) > beforeMs && found;
+  });
+  expect(report.stateAtMs).toBeLessThanOrEqual(beforeMs);
+});
+
+test('keeps the retention when it promotes through a node that reports an earlier one', async () => {
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest' });
+  await eu.admin.setRetention('orders', { maxAgeMs: HOUR_MS, settled: true });
+  await copy(eu, us, ['orders']);
+  const lagging = describing(us.client, (topic) => ({ ...topic, retention: { ...topic.retention, maxAgeMs: 1 } }));
+  await us.promote(['*'], lagging);
+  expect((await us.admin.describeTopic('orders')).retention).toEqual({ maxAgeMs: HOUR_MS, settled: true });
+});
+
+test('keeps the state of a queue in a partition that the describing node has not learned of', async () => {
+  await eu.admin.setPartitions('orders', 2);
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await eu.client.topic('orders', utf8).append({ value: 'b', partition: 1 });
+  await eu.work('orders', 'mails', 2);
+  await copy(eu, us, ['orders']);
+  let answers = 0;
+  const source = (client: Client): Client =>
+    intercepted(client, async (method, _, call) => {
+      if (method !== 'describeQueue') return await call();
+      const queue = (await call()) as QueueInfo;
+      answers += 1;
+      return { ...queue, partitions: queue.partitions.slice(0, 1) };
+    });
+  {
+    await using mirror = new Mirror(eu, us, { source });
+    for (const round of [1, 2]) {
+      await mirror.requestRound();
+      await until('an export', () => answers >= round);
+    }
+  }
+  await us.promote();
+  const { partitions } = await us.admin.describeQueue('orders', 'mails');
+  expect(partitions.map(({ firstOpen }) => firstOpen)).toEqual([1, 1]);
+});
+
+test('keeps a group that also reads a topic of which a node of the target has not learned', async () => {
+  await eu.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
+  await copy(eu, us, ['orders']);
+  await us.admin.createTopic({ name: 'local' });
+  await us.append('local', 'a');
+  await us.admin.savePositions('billing', [{ topic: 'local', partition: 0, next: 1 }]);
+  await eu.admin.deleteGroup('billing');
+  const target = (client: Client): Client =>
+    intercepted(client, async (method, _, call) => {
+      if (method !== 'describeGroup') return await call();
+      const group = (await call()) as GroupInfo;
+      return { ...group, partitions: group.partitions.filter(({ topic }) => topic !== 'local') };
+    });
+  await copy(eu, us, ['orders'], { target });
+  const { partitions } = await us.admin.describeGroup('billing');
+  expect(partitions).toContainEqual(expect.objectContaining({ topic: 'local', next: 1 }));
 });
