@@ -80,7 +80,7 @@ export class KeyedCandidates extends Candidates {
   readonly #retrying = new Set<KeyState>();
   /** The number of due retries of all keys. */
   #retries = 0;
-  /** Keys to recheck at the next tick, because they may have become idle. */
+  /** Keys to recheck at the next tick. Every key that may be idle must get here, or it uses up the index forever. */
   readonly #touched = new Set<KeyState>();
   /** The log was trimmed, so records that blocked keys may be gone. */
   #isSweepDue = false;
@@ -172,7 +172,9 @@ export class KeyedCandidates extends Candidates {
   }
 
   protected override isKeyBlocked(offset: number): boolean {
-    return !this.#hasCapacity(this.#keyState(this.#keyHashOf(offset)));
+    const key = this.#keyState(this.#keyHashOf(offset));
+    this.#touched.add(key);
+    return !this.#hasCapacity(key);
   }
 
   protected override addDue(offset: number): void {
@@ -191,6 +193,7 @@ export class KeyedCandidates extends Candidates {
       const offset = this.#hasCapacity(key) ? key.retries?.shift() : undefined;
       if (offset === undefined) continue;
       this.#retries -= 1;
+      this.#touched.add(key);
       if (hasRetries(key)) this.#retrying.add(key);
       return offset;
     }
@@ -435,6 +438,7 @@ export class KeyedCandidates extends Candidates {
         continue;
       }
       nonJobs.push({ first: offset, last: offset });
+      this.#touched.add(key);
       const end = marker === 'delete' ? offset : firstLeftBy({ headers });
       const waiting = key.offsets.slice(key.at);
       key.offsets = waiting.filter((other) => other >= end);
