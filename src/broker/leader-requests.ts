@@ -82,13 +82,14 @@ export class LeaderRequests<Calls extends AnyCalls> {
     const { nodeId, routes, peers, env } = this.#parts;
     /** The error of an earlier attempt that may have had an effect. */
     let unknown: LogError | undefined;
+    let refusedBy: string | undefined;
     const leaderByMs = Math.min(deadlineMs, env.clock.monotonicMs() + leaderWaitMs);
     for (;;) {
       const nowMs = env.clock.monotonicMs();
       const leftMs = deadlineMs - nowMs;
       const leaderMs = unknown === undefined ? leaderByMs - nowMs : leftMs;
       if (leftMs <= 0 || (leaderMs <= 0 && routes.leader(groupId) === undefined)) {
-        throw unknown ?? routes.withoutLeader(groupId);
+        throw unknown ?? routes.withoutLeader(groupId, refusedBy);
       }
       await routes.waitForLeader(groupId, leaderMs);
       const leader = routes.leader(groupId);
@@ -107,6 +108,7 @@ export class LeaderRequests<Calls extends AnyCalls> {
         if (!LogError.is(error) || (error.outcome !== 'none' && !isRepeatable)) throw error;
         if (error.outcome !== 'none') unknown = error;
         if (error.code !== 'NOT_LEADER' && error.code !== 'CONNECTION' && error.code !== 'NO_LEADER') throw error;
+        refusedBy = error.code === 'NOT_LEADER' ? leader : undefined;
         await sleep(env.timers, RETRY_MS);
       }
     }

@@ -207,15 +207,21 @@ export class Routes {
     if (isOnlyOneBroken || this.#host.lostEntry(groupId)?.unreachable.length === 0) throw this.stoppage(route)!;
   }
 
-  /** The error for a request that waited in vain for the leader of this group. */
-  withoutLeader(groupId: number): LogError {
+  /**
+   * The error for a request that waited in vain for the leader of this group.
+   * @param refusedBy The node that has answered the last attempt with NOT_LEADER.
+   */
+  withoutLeader(groupId: number, refusedBy?: string): LogError {
     const { catalog } = this.#host;
     const topic = catalog.topicOfGroup(groupId);
     const placed = topic?.partitions.find((candidate) => candidate.groupId === groupId);
     if (topic === undefined || placed === undefined) return this.noLeader('The cluster has no majority at the moment.');
     const { partition, replicas } = placed;
-    const what = `Partition ${partition} of topic "${topic.name}" has no leader: a majority of its replicas must be up`;
-    return this.noLeader(`${what} (${replicas.join(', ')}).`, { topic: topic.name, partition });
+    const why =
+      refusedBy !== undefined && refusedBy === this.leader(groupId)
+        ? `is led by ${refusedBy}, which is not ready: its catalog may lag`
+        : `has no leader: a majority of its replicas must be up (${replicas.join(', ')})`;
+    return this.noLeader(`Partition ${partition} of topic "${topic.name}" ${why}.`, { topic: topic.name, partition });
   }
 
   /** The error for a read that found no replica. */
