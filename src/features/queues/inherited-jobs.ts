@@ -7,7 +7,8 @@ import type { Queue } from './machine/index.ts';
 
 export class InheritedJobs {
   readonly #queue: () => Queue | undefined;
-  readonly #all = new Set<number>();
+  /** The key hash of each job. A job that is redriven from another queue may have none in the state. */
+  readonly #all = new Map<number, number>();
   /** The offsets by key hash. They descend, unless the key is in #unsorted. */
   readonly #byKey = new Map<number, number[]>();
   readonly #unsorted = new Set<number>();
@@ -21,10 +22,14 @@ export class InheritedJobs {
   }
 
   add(offset: number, keyHash: number): void {
-    this.#all.add(offset);
+    this.#all.set(offset, keyHash);
     if (this.#byKey.has(keyHash)) this.#unsorted.add(keyHash);
     addTo(this.#byKey, keyHash, offset);
     if (this.#isLeased(offset)) addTo(this.#leased, keyHash, offset);
+  }
+
+  keyHashOf(offset: number): number | undefined {
+    return this.#all.get(offset);
   }
 
   /** Whether the new records of the key must wait. */

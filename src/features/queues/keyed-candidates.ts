@@ -487,7 +487,8 @@ export class KeyedCandidates extends Candidates {
 
   /** The key hash of an open record. It is 0 if the record has no key, or no rule has needed it. */
   #keyHashOf(offset: number): number {
-    return this.#loadedKeys.get(offset) ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
+    const known = this.#loadedKeys.get(offset) ?? this.#inherited.keyHashOf(offset);
+    return known ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
   }
 
   #claim({ keyHash, last }: KeyState): Pick<WantedRange, 'keyHash' | 'after'> {
@@ -510,6 +511,8 @@ export class KeyedCandidates extends Candidates {
 
   #mayDispatch(key: KeyState, queue: Queue): boolean {
     if (key.keyHash === 0) return true;
+    // Redriven jobs are unordered, and their key may be unknown when they are settled, so they must not block it.
+    if (key.last >= 0 && isRedriven(queue.find(key.last))) key.last = -1;
     const isNext = !this.#parts.rules.isOrdered || key.last < 0 || queue.isDecided(key.last);
     return isNext && !this.#inherited.blocks(key.keyHash) && this.#hasCapacity(key);
   }
@@ -568,6 +571,11 @@ export class KeyedCandidates extends Candidates {
 
 function hasRetries({ retries }: KeyState): boolean {
   return retries !== undefined && retries.length > 0;
+}
+
+/** Whether a job that was dispatched with a key hash has since come back from a dead letter, possibly without it. */
+function isRedriven(record: OpenRecord | undefined): boolean {
+  return record !== undefined && (record.copy !== undefined || record.keyHash === 0);
 }
 
 /** The number of offsets in one chunk of KeysByOffset. */

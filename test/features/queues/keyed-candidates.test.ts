@@ -3,30 +3,37 @@ import { describe, expect, test } from 'vitest';
 import { KeyedCandidates, type KeyedParts, type KeyRules } from '../../../src/features/queues/keyed-candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { WantedRange } from '../../../src/features/queues/machine/types.ts';
-import { crc32cPortable, encodeRecordBatch, QUEUE_AHEAD_MAX } from '../../../src/protocol/index.ts';
+import { BATCH_RECORDS_MAX, crc32cPortable, encodeRecordBatch, MARKER_HEADER, patchBatch, QUEUE_AHEAD_MAX } from '../../../src/protocol/index.ts';
 
 const GIVEN = QUEUE_AHEAD_MAX - 1;
 const RECORDS = 2 * GIVEN + 2;
 
-/** @param keys The keys of the records in the log. */
+/** @param keys The keys of the records in the log. A word after a space makes the record a marker. */
+function batchesOf(keys: readonly string[], from: number): readonly Uint8Array[] {
+  if (from >= keys.length) return [];
+  const records = keys.slice(from, from + BATCH_RECORDS_MAX).map((text) => {
+    const [key, marker] = text.split(' ').map((word) => Buffer.from(word));
+    if (marker === undefined) return { key, value: Buffer.from('x') };
+    return { key, value: Buffer.from(''), headers: [{ key: MARKER_HEADER, value: marker }] };
+  });
+  const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+  patchBatch(batch, from, 0);
+  return [batch, ...batchesOf(keys, from + records.length)];
+}
+
 async function candidatesOf(
   queue: Queue,
   keys: readonly string[],
   rules: KeyRules = { isOrdered: true, perKey: 0 },
   atYield: (candidates: KeyedCandidates) => Promise<void> | void = () => undefined,
 ): Promise<KeyedCandidates> {
-  const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-  const batch = (): Uint8Array => {
-    const records = keys.map((key) => ({ key: bytes(key), value: bytes('x') }));
-    return encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
-  };
   const reads = {
     get tail() {
       return keys.length;
     },
     earliest: 0,
     markersFrom: 0,
-    read: async () => ({ kind: 'batches', batches: [batch()], nextOffset: keys.length }),
+    read: async (from: number) => ({ kind: 'batches', batches: batchesOf(keys, from), nextOffset: keys.length }),
   };
   const candidates: KeyedCandidates = new KeyedCandidates({
     rules,
@@ -217,4 +224,60 @@ test('a sweep that has yielded does not forget the new state of a key', async ()
   candidates.tick(false, 0);
   ack(second);
   expect(lease()).toMatchObject([{ first: 2 }]);
+});
+
+describe('keys without jobs do not fill the index', { tags: 'slow' }, () => {
+  /** So many keys stop the read-ahead. */
+  const KEYS = 125_000;
+
+  test('after their streams were deleted', async () => {
+    const keys = Array.from({ length: KEYS }, (_, at) => `${at} delete`);
+    const candidates = await candidatesOf(new Queue('q', 1, 0), keys, { isOrdered: false, perKey: 0 });
+    candidates.tick(false, 0);
+    keys.push('a');
+    await candidates.readAhead();
+    expect(candidates.takeNew(1)).toMatchObject([{ first: KEYS }]);
+  });
+
+  test('after their due retries were dropped', async () => {
+    const queue = new Queue('q', 1, 0);
+    const keys: string[] = [];
+    const candidates = await candidatesOf(queue, keys, { isOrdered: false, perKey: 0 });
+    for (let offset = 0; offset < KEYS; offset += 1) {
+      const job = [{ first: offset, last: offset, keyHash: offset + 1, after: -1 }];
+      keys.push(`${offset}`);
+      queue.take('worker', job, 0, 1);
+      queue.settle(job, 1, { kind: 'retry', dueMs: 1 });
+      candidates.add(offset, 1);
+      candidates.count(0, 1);
+      const settled = candidates.settling(job);
+      queue.skip(job);
+      settled();
+      candidates.tick(false, 1);
+      candidates.takeRetry(1, () => true);
+    }
+    candidates.tick(false, 1);
+    keys.push('a');
+    await candidates.readAhead();
+    expect(candidates.takeNew(1)).toMatchObject([{ first: KEYS }]);
+  });
+});
+
+test('a dead job that is redriven and dropped at the same time does not block its key', async () => {
+  const queue = new Queue('q', 1, 0);
+  const candidates = await candidatesOf(queue, ['a', 'a'], { isOrdered: true, perKey: 1 });
+  const job = candidates.takeNew(1);
+  queue.take('worker', job, 1, 1);
+  candidates.finishDispatch(job, () => true);
+  queue.settle(job, 1, { kind: 'reject', reason: 'bad' });
+  const batch = { target: 1, epoch: 1, sequence: 0 };
+  queue.beginBatch(batch, job, 0, 2);
+  queue.delivered(batch, 0, job);
+  const dropped = candidates.settling(job);
+  queue.reopen(job, queue, 3);
+  const meanwhile = candidates.takeNew(1);
+  candidates.tick(false, 0);
+  queue.skip(job);
+  dropped();
+  expect([...meanwhile, ...candidates.takeNew(1)]).toMatchObject([{ first: 1, after: -1 }]);
 });

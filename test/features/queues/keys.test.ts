@@ -436,7 +436,8 @@ test('setQueue reports a partition whose leader has not seen the change', { tags
   const entry = cluster.broker(THREE.find((id) => id !== catalogLeader && id !== leader)!);
   cluster.disconnect(leader!, catalogLeader);
   const { missing } = await cluster.wait(entry.run('setQueue', { topic: 'mails', queue: 'send', order: 'key' }));
-  expect(missing?.map((each) => each.partition)).toContain(partition);
+  const reason = `Partition ${partition} of topic "mails" is led by ${leader}, which is not ready: its catalog may lag.`;
+  expect(missing).toContainEqual({ partition, reason });
 });
 
 test.each([
@@ -451,4 +452,43 @@ test.each([
   await orderByKey(cluster);
   await withSlowCommit(cluster, (on) => take(cluster, A, { on, settle: acked([a1!]) }));
   expect(await valuesForB(cluster, 2_000)).toEqual(['a2']);
+});
+
+describe('a job that is redriven from an unordered queue does not block its key forever', { tags: 'slow' }, () => {
+  /** Lets the job die in another queue, and redrives it into `send`. */
+  async function redriveFromOther(cluster: SimCluster, offset: number): Promise<void> {
+    const other = { topic: 'mails', queue: 'other' };
+    await cluster.wait(cluster.broker('n1').run('createQueue', other));
+    const { taken } = await cluster.wait(take(cluster, A, { queue: 'other', waitMs: 500 }));
+    const settle = [{ ...taken[0]!, first: offset, last: offset, how: 'reject' } as const];
+    await cluster.wait(take(cluster, A, { queue: 'other', settle, isLeaving: true }));
+    await cluster.time.advance(1_000);
+    const redriven = await cluster.wait(cluster.broker('n1').run('redriveQueue', { ...other, to: 'send' }));
+    expect(redriven.records).toBe(1);
+  }
+
+  test('if it was the last job of that key', async () => {
+    const cluster = await withQueue(0, { order: 'key', holdMs: 60_000 });
+    await appendKeyed(cluster, ['a1', 'a2']);
+    const first = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+    await cluster.wait(take(cluster, A, { settle: acked(first.taken), max: 0 }));
+    await redriveFromOther(cluster, 0);
+    const again = await cluster.wait(take(cluster, A));
+    await cluster.time.advance(1_000);
+    await cluster.wait(take(cluster, A, { settle: acked(again.taken), max: 0 }));
+    expect([...again.values, ...(await workThrough(cluster))]).toEqual(['a1', 'a2']);
+  });
+
+  test('if the leader had inherited it', async () => {
+    const cluster = await withQueue(0, { share: 'key', holdMs: 60_000 });
+    await appendKeyed(cluster, ['a1', 'a2', 'a3']);
+    const { taken } = await cluster.wait(take(cluster, A, { max: 2, waitMs: 500 }));
+    const [a1, a2] = [0, 1].map((offset) => ({ ...taken[0]!, first: offset, last: offset }));
+    await orderByKey(cluster);
+    await cluster.wait(take(cluster, B));
+    await cluster.wait(take(cluster, A, { held: [a1!], settle: acked([a2!]), max: 0 }));
+    await redriveFromOther(cluster, 1);
+    await cluster.wait(take(cluster, A, { settle: acked([a1!]), max: 0 }));
+    expect(await workThrough(cluster)).toEqual(['a2', 'a3']);
+  });
 });

@@ -45,6 +45,7 @@ export async function take(
   worker: string,
   options: {
     on?: string;
+    queue?: string;
     held?: readonly TakenRange[];
     settle?: readonly JobSettlement[];
     max?: number;
@@ -58,6 +59,7 @@ export async function take(
 ): Promise<Taken> {
   const {
     on = 'n1',
+    queue = 'send',
     held = [],
     settle = [],
     max = 10,
@@ -71,7 +73,7 @@ export async function take(
   const request = {
     topic: { name: 'mails' },
     partition,
-    queue: 'send',
+    queue,
     worker,
     held,
     settle,
