@@ -3,10 +3,19 @@
  * the queue may have been unordered before, or a dead job may have been redriven. They continue one at a time, oldest
  * first, and the new records of their key wait for all of them.
  */
-import type { Queue } from './machine/index.ts';
+import type { TopicLog } from '../../node/index.ts';
+import type { CandidatesParts } from './candidates.ts';
+import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
+
+export interface InheritedJobsParts extends Pick<CandidatesParts, 'queue' | 'nextTick'> {
+  readonly reads: TopicLog['reads'];
+}
+
+/** How many postponed jobs are visited between two yields. */
+const JOBS_AT_ONCE = 2_000;
 
 export class InheritedJobs {
-  readonly #queue: () => Queue | undefined;
+  readonly #parts: InheritedJobsParts;
   /** The key hash of each job. A job that is redriven from another queue may have none in the state. */
   readonly #all = new Map<number, number>();
   /** The offsets by key hash. They descend, unless the key is in #unsorted. */
@@ -16,12 +25,82 @@ export class InheritedJobs {
   readonly #leased = new Map<number, number[]>();
   /** The jobs whose retry is due, but must wait for another job of their key. */
   readonly #heldBack = new Set<number>();
+  /** Records that were dispatched before a rule needed their keys, and the key hashes that have been read for them. */
+  readonly #unkeyed = new Set<number>();
+  readonly #loadedKeys = new Map<number, number>();
+  /** The postponed jobs from this offset on are not inherited yet. Undefined if all are. */
+  #postponedFrom: number | undefined = 0;
+  #isLoading: boolean;
+  #isEnded = false;
 
-  constructor(queue: () => Queue | undefined) {
-    this.#queue = queue;
+  /** @param isOrdered An unordered queue inherits nothing. */
+  constructor(parts: InheritedJobsParts, isOrdered: boolean) {
+    this.#parts = parts;
+    this.#isLoading = isOrdered;
   }
 
-  add(offset: number, keyHash: number): void {
+  /** Whether load() has yet to succeed. Nothing may be dispatched meanwhile. */
+  get isLoading(): boolean {
+    return this.#isLoading;
+  }
+
+  end(): void {
+    this.#isEnded = true;
+  }
+
+  /** Finds the keys of the jobs that were dispatched earlier. @returns false if the log cannot be read now. */
+  async load(): Promise<boolean> {
+    if (this.#postponedFrom === 0) {
+      for (const [offset, { keyHash }] of this.#parts.queue()?.open ?? []) this.#inheritJob(offset, keyHash);
+    }
+    while (this.#postponedFrom !== undefined) await this.#inheritPostponed(this.#postponedFrom);
+    this.#isLoading = !(await this.#loadMissingKeys());
+    return !this.#isLoading;
+  }
+
+  async #inheritPostponed(from: number): Promise<void> {
+    await this.#parts.nextTick();
+    this.#postponedFrom = undefined;
+    let visits = 0;
+    for (const { offset, keyHash } of this.#parts.queue()?.postponed.from(from) ?? []) {
+      if (visits === JOBS_AT_ONCE) {
+        this.#postponedFrom = offset;
+        return;
+      }
+      visits += 1;
+      this.#inheritJob(offset, keyHash);
+    }
+  }
+
+  #inheritJob(offset: number, keyHash: number): void {
+    if (keyHash === 0) this.#unkeyed.add(offset);
+    else this.#add(offset, keyHash);
+  }
+
+  /**
+   * Reads the keys of records that were dispatched before the queue was ordered, so that the order covers them too.
+   * @returns false if the log cannot be read now.
+   */
+  async #loadMissingKeys(): Promise<boolean> {
+    for (const wanted of this.#unkeyed) {
+      if (this.#isEnded) return false;
+      const outcome = await this.#parts.reads.read(wanted, KEY_READ_BYTES);
+      if (outcome.kind === 'busy' || outcome.kind === 'closed') return false;
+      for (const batch of outcome.kind === 'batches' ? outcome.batches : []) {
+        await this.#parts.nextTick();
+        for (const { offset, keyHash } of keyedRecordsOf(batch)) {
+          if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
+          this.#loadedKeys.set(offset, keyHash);
+          this.#add(offset, keyHash);
+        }
+      }
+    }
+    // The remaining records are trimmed, erased or damaged, and must not block every key.
+    this.#unkeyed.clear();
+    return true;
+  }
+
+  #add(offset: number, keyHash: number): void {
     this.#all.set(offset, keyHash);
     if (this.#byKey.has(keyHash)) this.#unsorted.add(keyHash);
     addTo(this.#byKey, keyHash, offset);
@@ -29,7 +108,12 @@ export class InheritedJobs {
   }
 
   keyHashOf(offset: number): number | undefined {
-    return this.#all.get(offset);
+    return this.#loadedKeys.get(offset) ?? this.#all.get(offset);
+  }
+
+  /** The key hash of a job that was dispatched without one. It stays known after the job is settled. */
+  loadedKeyHashOf(offset: number): number | undefined {
+    return this.#loadedKeys.get(offset);
   }
 
   /** Whether the new records of the key must wait. */
@@ -63,7 +147,7 @@ export class InheritedJobs {
     const offsets = this.#byKey.get(keyHash);
     if (offsets === undefined) return undefined;
     if (this.#unsorted.delete(keyHash)) offsets.sort((a, b) => b - a);
-    while (offsets.length > 0 && this.#queue()?.isDecided(offsets.at(-1)!) === true) {
+    while (offsets.length > 0 && this.#parts.queue()?.isDecided(offsets.at(-1)!) === true) {
       const offset = offsets.pop()!;
       this.#all.delete(offset);
       this.#heldBack.delete(offset);
@@ -73,7 +157,7 @@ export class InheritedJobs {
   }
 
   #isLeased(offset: number): boolean {
-    return this.#queue()?.open.get(offset)?.worker !== undefined;
+    return this.#parts.queue()?.open.get(offset)?.worker !== undefined;
   }
 }
 

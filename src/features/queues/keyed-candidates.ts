@@ -8,20 +8,12 @@
  */
 import { Fifo } from '../../base/fifo.ts';
 import type { TopicLog } from '../../node/index.ts';
-import {
-  type DecodedHeader,
-  firstLeftBy,
-  hasPlainRecords,
-  LogError,
-  markerIn,
-  QUEUE_AHEAD_MAX,
-  readBatchHeader,
-  visitKeys,
-} from '../../protocol/index.ts';
+import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX } from '../../protocol/index.ts';
 import { Candidates, type CandidatesParts } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
-import { keyHashOf } from './key-hash.ts';
-import { type OffsetRange, type OpenRecord, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
+import type { OffsetRange, OpenRecord, Queue, WantedRange } from './machine/index.ts';
+import { OffsetMap } from './offset-map.ts';
+import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
 export interface KeyRules {
   readonly isOrdered: boolean;
@@ -48,20 +40,11 @@ interface KeyState {
   throttledUntilMs: number;
 }
 
-interface FoundRecord {
-  readonly offset: number;
-  readonly keyHash: number;
-  /** The headers of a record without a value, which may be a marker. Otherwise empty. */
-  readonly headers: readonly DecodedHeader[];
-}
-
 export interface KeyedParts extends CandidatesParts {
   readonly rules: KeyRules;
   readonly reads: TopicLog['reads'];
 }
 
-const NO_HEADERS: readonly DecodedHeader[] = [];
-const READ_BYTES = 256 * 1024;
 /** How many records are indexed, and how many keys visited, between two yields. */
 const RECORDS_AT_ONCE = 2_000;
 const KEYS_AT_ONCE = 5_000;
@@ -86,7 +69,7 @@ export class KeyedCandidates extends Candidates {
   #isSweepDue = false;
   #isSweeping = false;
   /** The key of each undispatched record. */
-  readonly #keysByOffset = new KeysByOffset();
+  readonly #keysByOffset = new OffsetMap<KeyState>();
   /** Records that are chosen but not leased yet. */
   readonly #chosen = new Map<number, KeyState>();
   /** The number of undispatched records in the index. */
@@ -100,25 +83,17 @@ export class KeyedCandidates extends Candidates {
   /** Keys that have used up their rate, in the order in which they may continue. */
   #throttled: KeyState[] = [];
   #nowMs = 0;
-  /** Records that were dispatched before a rule needed their keys, and the key hashes that have been read for them. */
-  readonly #unkeyed = new Set<number>();
-  readonly #loadedKeys = new Map<number, number>();
   readonly #inherited: InheritedJobs;
-  /** Whether the queue is ordered and #inherited is still incomplete. Nothing is dispatched meanwhile. */
-  #isInheriting: boolean;
-  /** The postponed jobs from this offset on are not inherited yet. Undefined if all are. */
-  #postponedFrom: number | undefined = 0;
 
   constructor(parts: KeyedParts) {
     super(parts);
     this.#parts = parts;
-    this.#inherited = new InheritedJobs(parts.queue);
-    this.#isInheriting = parts.rules.isOrdered;
+    this.#inherited = new InheritedJobs(parts, parts.rules.isOrdered);
   }
 
   override readAhead(): Promise<void> | undefined {
     const isFull = this.#indexed + this.#keys.size * RECORDS_PER_KEY >= INDEXED_MAX;
-    const hasMore = this.#isInheriting || (!isFull && this.#from() < this.#parts.reads.tail);
+    const hasMore = this.#inherited.isLoading || (!isFull && this.#from() < this.#parts.reads.tail);
     if (this.#reading === undefined && !this.#isEnded && hasMore) {
       this.#reading = this.#read().then((isRead) => {
         this.#reading = undefined;
@@ -162,7 +137,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   override takeRetry(nowMs: number, isWanted: (offset: number, record: OpenRecord) => boolean): number | undefined {
-    if (this.#isInheriting) return undefined;
+    if (this.#inherited.isLoading) return undefined;
     const offset = super.takeRetry(
       nowMs,
       (retry, record) => !this.#inherited.holdBack(retry, this.#keyHashOf(retry)) && isWanted(retry, record),
@@ -206,7 +181,7 @@ export class KeyedCandidates extends Candidates {
 
   protected override get isAtCapacity(): boolean {
     // A due job is filed under its key, which may not have been read yet.
-    return this.#isInheriting || this.#retrying.size >= RETRYING_MAX;
+    return this.#inherited.isLoading || this.#retrying.size >= RETRYING_MAX;
   }
 
   override takeNew(max: number): readonly WantedRange[] {
@@ -283,13 +258,13 @@ export class KeyedCandidates extends Candidates {
     const stored = offsets.map((offset) => this.#keyHashOf(offset));
     return () => {
       // The key of an inherited job may have been read while the command was being committed.
-      const keyHashes = new Set(offsets.map((offset, at) => this.#loadedKeys.get(offset) ?? stored[at]!));
+      const keyHashes = new Set(offsets.map((offset, at) => this.#inherited.loadedKeyHashOf(offset) ?? stored[at]!));
       for (const keyHash of keyHashes) this.#release(keyHash);
     };
   }
 
   override reserveKey(offset: number, record: OpenRecord): (() => void) | undefined {
-    const keyHash = this.#loadedKeys.get(offset) ?? record.keyHash;
+    const keyHash = this.#inherited.loadedKeyHashOf(offset) ?? record.keyHash;
     if (keyHash === 0 || this.#parts.rules.perKey === 0) return undefined;
     const key = this.#keyState(keyHash);
     key.removed += 1;
@@ -301,6 +276,7 @@ export class KeyedCandidates extends Candidates {
 
   override end(): void {
     this.#isEnded = true;
+    this.#inherited.end();
   }
 
   override tick(isTrimmed: boolean, nowMs: number): void {
@@ -350,9 +326,9 @@ export class KeyedCandidates extends Candidates {
 
   /** @returns whether there may be more. */
   async #read(): Promise<boolean> {
-    if (this.#isInheriting && !(await this.#inherit())) return false;
+    if (this.#inherited.isLoading && !(await this.#inherited.load())) return false;
     const from = this.#from();
-    const outcome = await this.#parts.reads.read(from, READ_BYTES);
+    const outcome = await this.#parts.reads.read(from, KEY_READ_BYTES);
     if (outcome.kind !== 'batches') return outcome.kind === 'trimmed';
     const nonJobs: OffsetRange[] = [];
     let next = from;
@@ -368,58 +344,6 @@ export class KeyedCandidates extends Candidates {
     return true;
   }
 
-  /** Finds the keys of the jobs that were dispatched earlier. @returns false if the log cannot be read now. */
-  async #inherit(): Promise<boolean> {
-    if (this.#postponedFrom === 0) {
-      for (const [offset, { keyHash }] of this.#parts.queue()?.open ?? []) this.#inheritJob(offset, keyHash);
-    }
-    while (this.#postponedFrom !== undefined) await this.#inheritPostponed(this.#postponedFrom);
-    this.#isInheriting = !(await this.#loadMissingKeys());
-    return !this.#isInheriting;
-  }
-
-  async #inheritPostponed(from: number): Promise<void> {
-    await this.#parts.nextTick();
-    this.#postponedFrom = undefined;
-    let visits = 0;
-    for (const { offset, keyHash } of this.#parts.queue()?.postponed.from(from) ?? []) {
-      if (visits === RECORDS_AT_ONCE) {
-        this.#postponedFrom = offset;
-        return;
-      }
-      visits += 1;
-      this.#inheritJob(offset, keyHash);
-    }
-  }
-
-  #inheritJob(offset: number, keyHash: number): void {
-    if (keyHash === 0) this.#unkeyed.add(offset);
-    else this.#inherited.add(offset, keyHash);
-  }
-
-  /**
-   * Reads the keys of records that were dispatched before the queue was ordered, so that the order covers them too.
-   * @returns false if the log cannot be read now.
-   */
-  async #loadMissingKeys(): Promise<boolean> {
-    for (const wanted of this.#unkeyed) {
-      if (this.#isEnded) return false;
-      const outcome = await this.#parts.reads.read(wanted, READ_BYTES);
-      if (outcome.kind === 'busy' || outcome.kind === 'closed') return false;
-      for (const batch of outcome.kind === 'batches' ? outcome.batches : []) {
-        await this.#parts.nextTick();
-        for (const { offset, keyHash } of this.#recordsOf(batch)) {
-          if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
-          this.#loadedKeys.set(offset, keyHash);
-          this.#inherited.add(offset, keyHash);
-        }
-      }
-    }
-    // The remaining records are trimmed, erased or damaged, and must not block every key.
-    this.#unkeyed.clear();
-    return true;
-  }
-
   async #indexBatch(
     batch: Uint8Array,
     from: number,
@@ -427,7 +351,7 @@ export class KeyedCandidates extends Candidates {
     advanceTo: (offset: number) => void,
   ): Promise<void> {
     await this.#parts.nextTick();
-    for (const [at, { offset, keyHash, headers }] of this.#recordsOf(batch).entries()) {
+    for (const [at, { offset, keyHash, headers }] of keyedRecordsOf(batch).entries()) {
       if (at % RECORDS_AT_ONCE === RECORDS_AT_ONCE - 1) await this.#parts.nextTick();
       advanceTo(offset);
       if (offset < from || this.#parts.queue()?.isDispatched(offset) !== false) continue;
@@ -448,27 +372,6 @@ export class KeyedCandidates extends Candidates {
     }
   }
 
-  /** Records that cannot be read have no key. */
-  #recordsOf(batch: Uint8Array): readonly FoundRecord[] {
-    try {
-      if (hasPlainRecords(batch)) {
-        const found: FoundRecord[] = [];
-        visitKeys(batch, (record) => {
-          const { offset, key } = record;
-          const headers = record.isTombstone ? record.headers : NO_HEADERS;
-          found.push({ offset, keyHash: keyHashOf(key), headers });
-        });
-        return found;
-      }
-    } catch (error) {
-      if (!LogError.is(error)) throw error;
-    }
-    const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
-    return offsetsOf([{ first: baseOffset, last: baseOffset + lastOffsetDelta }]).map((offset) => {
-      return { offset, keyHash: 0, headers: NO_HEADERS };
-    });
-  }
-
   #index(key: KeyState, offset: number): void {
     key.offsets.push(offset);
     this.#keysByOffset.set(offset, key);
@@ -487,8 +390,7 @@ export class KeyedCandidates extends Candidates {
 
   /** The key hash of an open record. It is 0 if the record has no key, or no rule has needed it. */
   #keyHashOf(offset: number): number {
-    const known = this.#loadedKeys.get(offset) ?? this.#inherited.keyHashOf(offset);
-    return known ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
+    return this.#inherited.keyHashOf(offset) ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
   }
 
   #claim({ keyHash, last }: KeyState): Pick<WantedRange, 'keyHash' | 'after'> {
@@ -576,32 +478,4 @@ function hasRetries({ retries }: KeyState): boolean {
 /** Whether a job that was dispatched with a key hash has since come back from a dead letter, possibly without it. */
 function isRedriven(record: OpenRecord | undefined): boolean {
   return record !== undefined && (record.copy !== undefined || record.keyHash === 0);
-}
-
-/** The number of offsets in one chunk of KeysByOffset. */
-const CHUNK_OFFSETS = 4_096;
-
-class KeysByOffset {
-  readonly #chunks = new Map<number, (KeyState | undefined)[]>();
-
-  get(offset: number): KeyState | undefined {
-    return this.#chunks.get(Math.floor(offset / CHUNK_OFFSETS))?.[offset % CHUNK_OFFSETS];
-  }
-
-  set(offset: number, key: KeyState): void {
-    const number = Math.floor(offset / CHUNK_OFFSETS);
-    let chunk = this.#chunks.get(number);
-    if (chunk === undefined) {
-      chunk = new Array<KeyState | undefined>(CHUNK_OFFSETS).fill(undefined);
-      this.#chunks.set(number, chunk);
-    }
-    chunk[offset % CHUNK_OFFSETS] = key;
-  }
-
-  forgetBelow(offset: number): void {
-    for (const number of this.#chunks.keys()) {
-      if ((number + 1) * CHUNK_OFFSETS > offset) return;
-      this.#chunks.delete(number);
-    }
-  }
 }

@@ -5,6 +5,7 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/queue-leader.ts';
 const KEYED = 'src/features/queues/keyed-candidates.ts';
+const INHERITED = 'src/features/queues/inherited-jobs.ts';
 const PRIORITIES = 'src/client/queue/prioritized-jobs.ts';
 const SENDER = 'src/broker/delivery.ts';
 
@@ -41,8 +42,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     mistake: 'A new leader does not know which records of a key are open, and gives out the next ones.',
     edits: [
       {
-        file: KEYED,
-        from: 'else this.#inherited.add(offset, keyHash);',
+        file: INHERITED,
+        from: 'else this.#add(offset, keyHash);',
         to: '',
       },
     ],
