@@ -3,7 +3,14 @@ import { describe, expect, test } from 'vitest';
 import { KeyedCandidates, type KeyedParts, type KeyRules } from '../../../src/features/queues/keyed-candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { WantedRange } from '../../../src/features/queues/machine/types.ts';
-import { BATCH_RECORDS_MAX, crc32cPortable, encodeRecordBatch, MARKER_HEADER, patchBatch, QUEUE_AHEAD_MAX } from '../../../src/protocol/index.ts';
+import {
+  BATCH_RECORDS_MAX,
+  crc32cPortable,
+  encodeRecordBatch,
+  MARKER_HEADER,
+  patchBatch,
+  QUEUE_AHEAD_MAX,
+} from '../../../src/protocol/index.ts';
 
 const GIVEN = QUEUE_AHEAD_MAX - 1;
 const RECORDS = 2 * GIVEN + 2;
@@ -270,7 +277,7 @@ test('a dead job that is redriven and dropped at the same time does not block it
   queue.take('worker', job, 1, 1);
   candidates.finishDispatch(job, () => true);
   queue.settle(job, 1, { kind: 'reject', reason: 'bad' });
-  const batch = { target: 1, epoch: 1, sequence: 0 };
+  const batch = { queue: 'q', target: 1, epoch: 1, sequence: 0 };
   queue.beginBatch(batch, job, 0, 2);
   queue.delivered(batch, 0, job);
   const dropped = candidates.settling(job);
