@@ -436,7 +436,8 @@ test('setQueue reports a partition whose leader has not seen the change', { tags
   const entry = cluster.broker(THREE.find((id) => id !== catalogLeader && id !== leader)!);
   cluster.disconnect(leader!, catalogLeader);
   const { missing } = await cluster.wait(entry.run('setQueue', { topic: 'mails', queue: 'send', order: 'key' }));
-  const reason = `Partition ${partition} of topic "mails" is led by ${leader}, which is not ready: its catalog may lag.`;
+  const why = `is led by ${leader}, which is not ready: its catalog may lag`;
+  const reason = `Partition ${partition} of topic "mails" ${why}.`;
   expect(missing).toContainEqual({ partition, reason });
 });
 
