@@ -443,7 +443,9 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       const leadership = this.#parts.leaders.get(groupId);
       const status = known.get(groupId) ?? (this.#parts.routes.isHosted(placed) ? this.statusOf(groupId) : undefined);
       // A lagging replica may not know where streams begin. Its tail is a lower bound, unless it has lost entries.
-      const switchedFrom = topic.streams && (status?.streamsFrom ?? (status?.isDamaged === true ? 0 : status?.tail));
+      const lowerBound =
+        status?.isDamaged === true ? (this.#parts.host.readable(groupId)?.streamsFromMin ?? 0) : status?.tail;
+      const switchedFrom = topic.streams && (status?.streamsFrom ?? lowerBound);
       const from = topic.wasSwitched === true ? switchedFrom : streamsFrom;
       return {
         partition,

@@ -6,6 +6,7 @@ import { readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
+import { MARKER_HEADER } from '../../src/protocol/index.ts';
 import { Scene } from '../bin/backup/support/scene.ts';
 import { IS_LONG } from '../support/amount.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
@@ -212,6 +213,41 @@ test.each(['before', 'after'])(
     await scene.restore();
     expect(await scene.target.topic(TOPIC).stream('ann').info()).toMatchObject({ isDeleted: true });
     expect((await scene.target.admin.describeTopic(TOPIC)).partitions).toMatchObject([{ streamsFrom: COUNT + 2 }]);
+  },
+  120_000,
+);
+
+test.each([false, true])(
+  'a backup keeps every stream if the switch to streams is damaged, as the last entry: %s',
+  async (isLast) => {
+    await using cluster = await filledCluster(1);
+    const node = cluster.nodes[0]!;
+    {
+      await using client = await connect(node.address);
+      const topic = client.topic(TOPIC, utf8);
+      await topic.append({ key: 'bob', value: 'kept' });
+      await topic.append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+      await client.admin.enableStreams(TOPIC);
+      if (!isLast) {
+        await topic.stream('ann').append('private');
+        await topic.stream('ann').delete();
+      }
+    }
+    await node.drain();
+    await flipAt((await segmentsOf(node)).at(-1)!, '"kind":"streams"');
+    node.start();
+    const consume = ['consume', TOPIC, '-o', '0', '-n', '1', '-s', node.address];
+    await eventually(async () => (await logdrive(consume)).code === 0, { what: 'a read', timeoutMs: 40_000 });
+    await using scene = await Scene.start();
+    const save = ['snapshot', 'save', scene.pathOf('backup'), '--without-majority', '-t', TOPIC, '-s', node.address];
+    const { stderr } = await logdriveOk(save);
+    await scene.restore();
+    const restored = scene.target.topic(TOPIC, utf8);
+    const { partitions } = await scene.target.admin.describeTopic(TOPIC);
+    expect(await restored.stream('bob').info()).not.toHaveProperty('isDeleted');
+    expect(partitions).toMatchObject([{ earliest: 0, streamsFrom: COUNT + 2 }]);
+    expect(stderr.includes(`the offset at which the streams of ${TOPIC}/0 begin`)).toBe(!isLast);
+    if (!isLast) expect(await restored.stream('ann').info()).toMatchObject({ isDeleted: true });
   },
   120_000,
 );

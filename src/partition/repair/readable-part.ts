@@ -15,6 +15,8 @@ export interface Replica {
   readonly reads: Reads;
   /** The offset at which the topic was switched to streams, if a readable entry says so. */
   readonly streamsFrom: Offset | undefined;
+  /** In a damaged log, a lower bound for that offset: where the replay stopped, unless the offset is known. */
+  readonly streamsFromMin?: Offset;
   readonly term: Term;
   readonly leader: string | undefined;
   readonly role: RaftStatus['role'];
@@ -29,7 +31,7 @@ export async function readablePart(
   { repair, timers }: Pick<ReadsParts, 'repair' | 'timers'>,
 ): Promise<Replica> {
   const appliedIndex = Math.max(state.appliedIndex, log.commitHint);
-  const { compactedByAll } = state;
+  const { compactedByAll, highWatermark: replayedTo } = state;
   const { logStart, highWatermark, streamsFrom } = await rangeOf(log, state, appliedIndex);
   const cache = new TailCache(new CacheBudget(0));
   const reads = new Reads({
@@ -39,7 +41,8 @@ export async function readablePart(
     timers,
     state: { logStart, highWatermark, appliedIndex, compactedByAll },
   });
-  return { reads, streamsFrom, term: log.hardState.term, leader: undefined, role: 'follower' };
+  const streamsFromMin = streamsFrom ?? replayedTo;
+  return { reads, streamsFrom, streamsFromMin, term: log.hardState.term, leader: undefined, role: 'follower' };
 }
 
 /** The offsets that readers see of a log that is committed up to `last`. Trims after the damage count too. */
