@@ -13,11 +13,13 @@ const NEVER_SAVED =
 
 /**
  * @param items The summarized items of the backup, by topic.
+ * @param atStart The topics as they were when the backup began. A resumed backup does not know them.
  */
 export async function omissionsOf(
   client: Client,
   { plan, end }: WholeBackup,
   items: ReadonlyMap<string, readonly StateItem[]>,
+  atStart: readonly TopicInfo[],
 ): Promise<readonly string[]> {
   const { admin } = client;
   const omissions = [NEVER_SAVED];
@@ -28,9 +30,10 @@ export async function omissionsOf(
     omissions.push(`the topics, groups and schedules on which user "${caller.name}" has no permission`);
   }
   const saved = new Set(plan.topics.map(({ name }) => name));
-  const trimmed = new Set(
-    plan.topics.filter((_, at) => end.topics[at]!.some(({ earliest }) => earliest > 0)).map(({ name }) => name),
-  );
+  const rangesAtStart = new Map(atStart.map(({ id, partitions }) => [id, partitions]));
+  const wasTrimmed = ({ id }: SavedTopic, at: number): boolean =>
+    end.topics[at]!.some(({ earliest }, partition) => earliest > (rangesAtStart.get(id)?.[partition]?.earliest ?? 0));
+  const trimmed = new Set(plan.topics.filter(wasTrimmed).map(({ name }) => name));
   const known = new Map<string, TopicInfo>();
   for await (const topic of admin.listTopics()) known.set(topic.name, topic);
   for (const [at, topic] of plan.topics.entries()) {
@@ -81,24 +84,27 @@ function unlistedJobs(topic: string, items: readonly StateItem[], trimmed: Reado
 /** Only the replicas of a partition know where its streams begin. */
 async function unknownStreamStarts(
   { admin }: Client,
-  { name, streams, streamsFrom }: SavedTopic,
+  { name, id, streams, streamsFrom }: SavedTopic,
   saved: readonly SavedPartition[],
 ): Promise<readonly string[]> {
   if (streams !== true) return [];
-  const { partitions } = await admin.describeTopic(name);
+  const info = await admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+  if (info?.id !== id) return [];
   return saved.flatMap(({ earliest, tail }, partition) => {
     const planned = streamsFrom?.[partition] ?? 0;
-    if (Math.max(planned, earliest) >= tail || !mayBeginLater(partitions[partition]!, planned)) return [];
+    if (Math.max(planned, earliest) >= tail || !mayBeginLater(info.partitions[partition], planned)) return [];
     const start = `the offset at which the streams of ${name}/${partition} begin, if the topic was switched to them`;
     return `${start}. An earlier record with the header ${MARKER_HEADER} may close or delete its stream in a restore`;
   });
 }
 
 /** Whether the streams of a partition may begin after the planned offset. */
-function mayBeginLater({ state, tail, streamsFrom }: PartitionInfo, planned: number): boolean {
+function mayBeginLater(partition: PartitionInfo | undefined, planned: number): boolean {
+  // A node whose catalog lags may not know the partition.
+  const { state = 'unknown', tail, streamsFrom } = partition ?? {};
   if (streamsFrom === undefined) return state === 'unknown' && planned === 0;
-  // If it does not know the offset, a lagging replica reports its tail, and a damaged one reports 0.
-  const mayBeLowerBound = streamsFrom === (state === 'damaged' ? 0 : tail);
+  // If it does not know the offset, a lagging replica reports its tail, and a damaged one the start of the damage.
+  const mayBeLowerBound = state === 'damaged' || streamsFrom === tail;
   return streamsFrom > planned || (streamsFrom === planned && mayBeLowerBound);
 }
 
@@ -112,7 +118,8 @@ async function recordsBeforeGaps(
   const omissions: string[] = [];
   for (const [partition, { earliest }] of saved.entries()) {
     if (earliest <= partitions[partition]!.earliest) continue;
-    if (earliest <= (await client.topic(name).tail(partition)).earliest) continue;
+    const now = await client.topic(name).tail(partition).catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND'));
+    if (now === undefined || earliest <= now.earliest) continue;
     omissions.push(`the records of ${name}/${partition} before the gap that ends at offset ${groupDigits(earliest)}`);
   }
   return omissions;

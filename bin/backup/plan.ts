@@ -37,13 +37,13 @@ const BLOCK_CHARS = 1024 * 1024;
 
 /**
  * @param selected The names of the topics. Empty selects all topics and the schedules.
- * @returns the state that could not be read.
+ * @returns the state that could not be read, and the topics as they were before their state was exported.
  */
 export async function writePlan(
   saving: Saving,
   clusterId: string,
   selected: readonly string[],
-): Promise<readonly Gap[]> {
+): Promise<{ readonly gaps: readonly Gap[]; readonly atStart: readonly TopicInfo[] }> {
   const { env, lookups, writer, report } = saving;
   const takenAtMs = env.clock.nowMs();
   const hasSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
@@ -63,7 +63,7 @@ export async function writePlan(
   const state = { ...(hasSchedules && { hasSchedules }), ...(lacking.length > 0 && { lacking, mayHaveDelayed }) };
   const scope = selected.length === 0 && { hasAllTopics: true as const };
   await writer.write({ kind: 'plan', plan: { clusterId, takenAtMs, recordsTrims: true, ...scope, ...state, topics } });
-  return gaps;
+  return { gaps, atStart: before };
 }
 
 /**

@@ -60,10 +60,13 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
   const writer = await openWriter(options, clusterId);
   const lookups = new Lookups(client, withoutMajority);
   const saving = { ...options, lookups, writer };
+  let atStart: readonly TopicInfo[] = [];
   try {
     if (resume) warnOfOtherTopics(saving);
     if (writer.check.end === undefined) {
-      const gaps = resume ? await completeState(saving) : await writePlan(saving, clusterId, topics);
+      let gaps: readonly Gap[];
+      if (resume) gaps = await completeState(saving);
+      else ({ gaps, atStart } = await writePlan(saving, clusterId, topics));
       await writer.write({ kind: 'end', end: await saveRecords(saving, gaps) });
     }
     await writer.finish();
@@ -77,7 +80,7 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
   const backup = { plan, end: check.end!, bytes, check };
   const items = await readSummarizedItems(path, backup, files);
   try {
-    const omissions = await omissionsOf(client, backup, items);
+    const omissions = await omissionsOf(client, backup, items, atStart);
     for (const omission of omissions) report.info(`not in this backup: ${omission}`);
   } catch (error) {
     if (!LogError.is(error)) throw error;
@@ -148,6 +151,8 @@ async function saveTopics(
   const saved: (SavedPartition[] | undefined)[] = [];
   let pending = new Set(writer.plan.topics.map(({ name }) => name));
   let withLetters = new Set<string>();
+  /** The number of consecutive rounds that saved dead letters. */
+  let chain = 0;
   for (let round = 0; pending.size > 0; round++) {
     const { clusterId, topics } = writer.plan;
     const atRisk = new Map<string, readonly SavedPartition[]>();
@@ -162,11 +167,11 @@ async function saveTopics(
     if (missing.length > 0) break;
     const catalog = await readCatalog(saving);
     // A dead-letter topic may have queues and trims of its own. No chain of such topics is longer than the plan.
-    const isChainOver = round >= topics.length;
-    for (const name of isChainOver ? withLetters : []) {
-      if (atRisk.has(name)) report.warn(`${name} is trimmed faster than it is saved, so dead jobs may be missing`);
+    chain = withLetters.size > 0 ? chain + 1 : 0;
+    for (const name of chain >= topics.length ? withLetters : []) {
+      if (atRisk.delete(name)) report.warn(`${name} is trimmed faster than it is saved, so dead jobs may be missing`);
     }
-    withLetters = new Set(isChainOver ? [] : await prepareNewDeadLetters(saving, atRisk, catalog));
+    withLetters = new Set(await prepareNewDeadLetters(saving, atRisk, catalog));
     pending = new Set(withLetters);
     for (const [at, topic] of topics.entries()) {
       const now = catalog.get(topic.name);

@@ -1,5 +1,6 @@
 /** The source changes between the plan of a backup and the end of its records. */
 // @module-tag slow
+import { existsSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
 import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
@@ -849,4 +850,72 @@ test('a backup warns if it stops following a job whose letters are trimmed again
   await scene.restore();
   expect((await target.topic('orders.dead').read()).records).toEqual([]);
   expect(scene.lines).toContain('orders.dead is trimmed faster than it is saved, so dead jobs may be missing');
+});
+
+test('revisions for added partitions do not keep a backup from saving new dead letters', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  const orders = source.topic('orders', utf8);
+  const grow = async (partitions: number, partition: number): Promise<void> => {
+    await source.admin.setPartitions('orders', partitions);
+    await orders.append({ value: 'done', partition });
+  };
+  const lose = async (): Promise<void> => {
+    await work(source, 3, (job) => job.value === 'a' && job.reject('down'));
+    await source.admin.trim('orders', 2, 0);
+  };
+  const changes = [() => grow(2, 1), () => grow(3, 0), lose];
+  const client = intercepted(scene.eu.client(), async (method, [topic], call) => {
+    if (method === 'readBatches' && topic === 'orders') await changes.shift()?.();
+    return await call();
+  });
+  await scene.save('backup', { client });
+  expect(changes).toEqual([]);
+  await scene.restore();
+  expect((await jobsIn(target)).filter(({ partition }) => partition === 0)).toMatchObject([{ offset: 0 }]);
+});
+
+test.each(['deleted', 'recreated'])('a topic that is %s after the end of a backup hides no omission', async (fate) => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await switchChats(source, 2);
+  for (const key of 'abcdefgh') await source.topic('chats', utf8).stream(key).append('later');
+  const client = intercepted(scene.eu.client(), async (method, _, call) => {
+    if (method === 'describeTopic' && existsSync(scene.pathOf('backup'))) {
+      await source.admin.deleteTopic('chats');
+      if (fate === 'recreated') await source.admin.createTopic({ name: 'chats' });
+    }
+    return await call();
+  });
+  await scene.save('backup', { client });
+  expect(scene.lines).toEqual([expect.stringContaining('not in this backup: users and issuers')]);
+});
+
+test('a trim of dead letters before a backup is not named', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await createJobs(source, ['a', 'b']);
+  await work(source, 2, (job) => job.reject('down'));
+  await source.admin.trim('orders.dead', 1);
+  await scene.save('backup', { client: withoutJobs(scene.eu.client(), 'FORBIDDEN') });
+  expect(scene.lines.join('\n')).not.toContain('redriven');
+});
+
+test('a backup of a healthy cluster names only what no backup contains', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await switchChats(source, 3);
+  await source.topic('chats', utf8).stream('a').append('later');
+  await source.admin.createTopic({ name: 'carts', streams: true, partitions: 2 });
+  await source.topic('carts', utf8).stream('a').append('first');
+  await createJobs(source, ['a', 'b']);
+  await work(source, 2, (job) => job.reject('down'));
+  await source.admin.trim('orders.dead', 1);
+  await scene.save();
+  expect(scene.lines).toEqual([expect.stringContaining('not in this backup: users and issuers')]);
+  await scene.restore();
+  scene.lines.length = 0;
+  await scene.save('again', { client: scene.target });
+  expect(scene.lines).toEqual([expect.stringContaining('not in this backup: users and issuers')]);
 });
