@@ -214,6 +214,8 @@ export class TopicCopy {
       throw error;
     });
     this.#isRefused = false;
+    // The queues that a takeover has noted must hold trims back from the first poll on.
+    await state.rows.refresh();
     const known = isResumed ? lastReport(state, info) : undefined;
     return { name, original, info, partitions: [], rounds: new TopicRounds(state.itemsOf(name), known), known };
   }

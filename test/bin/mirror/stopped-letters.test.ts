@@ -1,8 +1,12 @@
 /** A trim waits for a dead-letter topic that is not being copied, unless the target has the letters of the source. */
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { switchOver } from '../../../bin/mirror/switch.ts';
+import { TopicCopy } from '../../../bin/mirror/topic-copy.ts';
+import { clusterIdOf } from '../../../bin/mirror/topics.ts';
 import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
+import { Semaphore } from '../../../storage/index.ts';
 import { copy, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
@@ -56,6 +60,37 @@ test.each(['follows', 'overtakes'])('does not count letters that a failback disc
   }
   await eu.promote();
   expect(await eu.values('orders')).toEqual(['a', 'c', 'd', 'e']);
+});
+
+test('holds a trim from the first poll of a failback, although no round has refreshed the state', async () => {
+  await us.promote();
+  await rejectAndTrim(us);
+  const [sourceId, targetId] = [await clusterIdOf(us.client, 'source'), await clusterIdOf(eu.client, 'target')];
+  const parts = {
+    env: nodePlatform,
+    intervals: QUICK,
+    source: us.client,
+    target: eu.client,
+    topics: ['*'],
+    discarded: new Set<string>(),
+    mark: { source: 'source', clusterId: sourceId, epoch: 1 },
+    state: new MirrorState(stateRows(eu.client), sourceId),
+    receipts: new MirrorState(stateRows(us.client), targetId),
+    slots: { reads: new Semaphore(1), checks: new Semaphore(1) },
+    log: () => {},
+    expectSameCluster: () => {},
+  };
+  const topic = new TopicCopy(parts, 'orders');
+  // A trim that is not held is made before the second of these records is copied.
+  for (const value of ['b', 'c']) {
+    await us.append('orders', value);
+    await until('the record', async () => {
+      await topic.poll();
+      return (await eu.values('orders')).includes(value);
+    });
+  }
+  topic.drop();
+  expect(await eu.values('orders')).toEqual(['a', 'b', 'c']);
 });
 
 test('a repeated switch names a fenced topic that lacks letters, and succeeds once that is copied again', async () => {
