@@ -57,7 +57,7 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   );
   const deleted = refusals.find(({ code }) => code === 'QUEUE_NOT_FOUND');
   if (deleted !== undefined) throw deleted;
-  if (refusals.length > 0) await attempt(topic.name, what, () => exportSummary(context, info));
+  if (refusals.length > 0) await attempt(topic.name, what, () => exportSummary(context, settings, info));
   const historyIn = (name: string | false): readonly Timeline[] | undefined => {
     const letters = name === false ? undefined : catalog.get(name);
     return letters && historyOf(letters, clusterId);
@@ -129,8 +129,16 @@ async function exportPartition(
   return letterTopics;
 }
 
-async function exportSummary({ client, write }: ExportContext, info: QueueInfo): Promise<void> {
+/** @param settings The confirmed settings. `info` may come from a node whose catalog lags. */
+async function exportSummary(
+  { client, write }: ExportContext,
+  settings: QueueSettings,
+  info: QueueInfo,
+): Promise<void> {
   const { topic, name: queue, deadLetters } = info;
+  if (deadLetters !== settings.deadLetters) {
+    throw new LogError('NOT_YET', `The dead-letter topic of queue "${queue}" has just changed. Try again.`);
+  }
   const dead = await readDeadJobs(client, info);
   await write(
     info.partitions.map(({ partition, firstOpen }) =>
@@ -156,8 +164,8 @@ async function readDeadJobs({ admin }: Client, before: QueueInfo): Promise<reado
     const after = await admin.describeQueue(topic, queue);
     // A job that was redriven meanwhile lowers `firstOpen`.
     const isStable = partitions.every(({ firstOpen }, at) => {
-      const now = after.partitions[at]!;
-      return now.dead === offsets[at]!.length && now.firstOpen >= firstOpen;
+      const now = after.partitions[at];
+      return now?.dead === offsets[at]!.length && now.firstOpen >= firstOpen;
     });
     return isStable ? offsets : undefined;
   } catch (error) {
