@@ -77,10 +77,14 @@ export async function tailOf(client: Client, topic: string, partition: number): 
   return (await client.topic(topic).tail(partition)).offset;
 }
 
-/** False if `streamsFrom` may be too low, because a replica that has not reached it reports its own tail instead. */
+/**
+ * False if `streamsFrom` may be too low. A replica that has not reached it reports its own tail instead, or 0 if it is
+ * damaged. Only the answer of a leader has `storedBytes`.
+ */
 export async function hasFinalStreamsFrom(client: Client, { name, partitions }: TopicInfo): Promise<boolean> {
-  for (const { partition, tail, streamsFrom } of partitions) {
-    if (streamsFrom === tail && (await tailOf(client, name, partition)) > tail) return false;
+  for (const { partition, state, tail, streamsFrom, storedBytes } of partitions) {
+    const mayBeLow = streamsFrom === tail || (streamsFrom === 0 && state === 'damaged' && storedBytes === undefined);
+    if (mayBeLow && (await tailOf(client, name, partition)) > tail) return false;
   }
   return true;
 }
