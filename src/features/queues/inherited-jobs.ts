@@ -11,6 +11,12 @@ export interface InheritedJobsParts extends Pick<CandidatesParts, 'queue' | 'nex
   readonly reads: TopicLog['reads'];
 }
 
+/** The grant tells the lease from a later one of the same job, whose end may not release the key. */
+interface Lease {
+  readonly offset: number;
+  readonly grant: number;
+}
+
 /** How many postponed jobs are visited between two yields. */
 const JOBS_AT_ONCE = 2_000;
 
@@ -21,8 +27,8 @@ export class InheritedJobs {
   /** The offsets by key hash. They descend, unless the key is in #unsorted. */
   readonly #byKey = new Map<number, number[]>();
   readonly #unsorted = new Set<number>();
-  /** The offsets of the jobs that may still have their inherited leases, by key hash. */
-  readonly #leased = new Map<number, number[]>();
+  /** The inherited leases that may still last, by key hash. */
+  readonly #leases = new Map<number, Lease[]>();
   /** The jobs whose retry is due, but must wait for another job of their key. */
   readonly #heldBack = new Set<number>();
   /** Records that were dispatched before a rule needed their keys, and the key hashes that have been read for them. */
@@ -104,7 +110,8 @@ export class InheritedJobs {
     this.#all.set(offset, keyHash);
     if (this.#byKey.has(keyHash)) this.#unsorted.add(keyHash);
     addTo(this.#byKey, keyHash, offset);
-    if (this.#isLeased(offset)) addTo(this.#leased, keyHash, offset);
+    const record = this.#parts.queue()?.open.get(offset);
+    if (record?.worker !== undefined) addTo(this.#leases, keyHash, { offset, grant: record.grant });
   }
 
   keyHashOf(offset: number): number | undefined {
@@ -136,10 +143,10 @@ export class InheritedJobs {
 
   /** The key's oldest job, once no inherited lease is left. */
   #next(keyHash: number): number | undefined {
-    const leased = this.#leased.get(keyHash) ?? [];
-    while (leased.length > 0 && !this.#isLeased(leased.at(-1)!)) leased.pop();
-    if (leased.length > 0) return undefined;
-    this.#leased.delete(keyHash);
+    const leases = this.#leases.get(keyHash) ?? [];
+    while (leases.length > 0 && !this.#isHeld(leases.at(-1)!)) leases.pop();
+    if (leases.length > 0) return undefined;
+    this.#leases.delete(keyHash);
     return this.#oldest(keyHash);
   }
 
@@ -156,13 +163,14 @@ export class InheritedJobs {
     return offsets.at(-1);
   }
 
-  #isLeased(offset: number): boolean {
-    return this.#parts.queue()?.open.get(offset)?.worker !== undefined;
+  #isHeld({ offset, grant }: Lease): boolean {
+    const record = this.#parts.queue()?.open.get(offset);
+    return record?.worker !== undefined && record.grant === grant;
   }
 }
 
-function addTo(byKey: Map<number, number[]>, keyHash: number, offset: number): void {
-  const offsets = byKey.get(keyHash);
-  if (offsets === undefined) byKey.set(keyHash, [offset]);
-  else offsets.push(offset);
+function addTo<Item>(byKey: Map<number, Item[]>, keyHash: number, item: Item): void {
+  const items = byKey.get(keyHash);
+  if (items === undefined) byKey.set(keyHash, [item]);
+  else items.push(item);
 }

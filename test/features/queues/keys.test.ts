@@ -492,4 +492,23 @@ describe('a job that is redriven from an unordered queue does not block its key 
     await cluster.wait(take(cluster, A, { settle: acked([a1!]), max: 0 }));
     expect(await workThrough(cluster)).toEqual(['a2', 'a3']);
   });
+
+  test('if it is leased again while another inherited lease lasts', async () => {
+    const cluster = await withQueue(0, { share: 'key', holdMs: 60_000 });
+    await appendKeyed(cluster, ['a1', 'a2', 'a3', 'a4']);
+    const { taken } = await cluster.wait(take(cluster, A, { max: 3, waitMs: 500 }));
+    const [a1, a2, a3] = [0, 1, 2].map((offset) => ({ ...taken[0]!, first: offset, last: offset }));
+    await cluster.wait(take(cluster, A, { held: [a1!, a2!], settle: [{ ...a3!, how: 'return' }], max: 0 }));
+    await orderByKey(cluster);
+    await cluster.wait(take(cluster, B));
+    await cluster.wait(take(cluster, A, { held: [a2!], settle: acked([a1!]), max: 0 }));
+    await cluster.wait(take(cluster, B));
+    await redriveFromOther(cluster, 0);
+    const again = await cluster.wait(take(cluster, B));
+    await cluster.wait(take(cluster, A, { settle: acked([a2!]), max: 0 }));
+    const meanwhile = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
+    await cluster.wait(take(cluster, B, { settle: acked(again.taken), max: 0 }));
+    await cluster.wait(take(cluster, A, { settle: acked(meanwhile.taken), max: 0 }));
+    expect([...again.values, ...meanwhile.values, ...(await workThrough(cluster))]).toEqual(['a1', 'a3', 'a4']);
+  });
 });
