@@ -65,9 +65,11 @@ export class KeyedCandidates extends Candidates {
   #retries = 0;
   /** Keys to recheck at the next tick. Every key that may be idle must get here, or it uses up the index forever. */
   readonly #touched = new Set<KeyState>();
-  /** The log was trimmed, so records that blocked keys may be gone. */
+  /** All keys must be rechecked, because records that blocked them or filled the index may be gone. */
   #isSweepDue = false;
   #isSweeping = false;
+  /** Waiting jobs were dropped since the last sweep. Those of blocked keys still count toward the index. */
+  #hasDropped = false;
   /** The key of each undispatched record. */
   readonly #keysByOffset = new OffsetMap<KeyState>();
   /** Records that are chosen but not leased yet. */
@@ -92,8 +94,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   override readAhead(): Promise<void> | undefined {
-    const isFull = this.#indexed + this.#keys.size * RECORDS_PER_KEY >= INDEXED_MAX;
-    const hasMore = this.#inherited.isLoading || (!isFull && this.#from() < this.#parts.reads.tail);
+    const hasMore = this.#inherited.isLoading || (!this.#isIndexFull && this.#from() < this.#parts.reads.tail);
     if (this.#reading === undefined && !this.#isEnded && hasMore) {
       this.#reading = this.#read().then((isRead) => {
         this.#reading = undefined;
@@ -102,6 +103,10 @@ export class KeyedCandidates extends Candidates {
       });
     }
     return this.#hasNew ? undefined : this.#reading;
+  }
+
+  get #isIndexFull(): boolean {
+    return this.#indexed + this.#keys.size * RECORDS_PER_KEY >= INDEXED_MAX;
   }
 
   /** An estimate, because some ready keys may have no records left. */
@@ -256,7 +261,9 @@ export class KeyedCandidates extends Candidates {
   override settling(ranges: readonly OffsetRange[]): () => void {
     const offsets = ranges.flatMap((range) => this.#parts.queue()?.unsettledIn(range) ?? []);
     const stored = offsets.map((offset) => this.#keyHashOf(offset));
+    const hasWaiting = ranges.some(({ first }) => this.#parts.queue()?.isDispatched(first) === false);
     return () => {
+      this.#hasDropped ||= hasWaiting;
       // The key of an inherited job may have been read while the command was being committed.
       const keyHashes = new Set(offsets.map((offset, at) => this.#inherited.loadedKeyHashOf(offset) ?? stored[at]!));
       for (const keyHash of keyHashes) this.#release(keyHash);
@@ -287,13 +294,14 @@ export class KeyedCandidates extends Candidates {
     const touched = [...this.#touched];
     this.#touched.clear();
     for (const key of touched) this.#recheck(key, queue);
-    this.#isSweepDue ||= isTrimmed;
+    this.#isSweepDue ||= isTrimmed || (this.#hasDropped && this.#isIndexFull);
     if (this.#isSweepDue && !this.#isSweeping) void this.#sweep();
     this.#keysByOffset.forgetBelow(queue.next);
   }
 
   async #sweep(): Promise<void> {
     this.#isSweepDue = false;
+    this.#hasDropped = false;
     this.#isSweeping = true;
     let visits = 0;
     for (const key of this.#keys.values()) {

@@ -288,3 +288,45 @@ test('a dead job that is redriven and dropped at the same time does not block it
   dropped();
   expect([...meanwhile, ...candidates.takeNew(1)]).toMatchObject([{ first: 1, after: -1 }]);
 });
+
+test('the dropped jobs of a blocked key do not fill the index', { tags: 'slow' }, async () => {
+  /** So many records stop the read-ahead. */
+  const FLOOD = 4_000_000;
+  const BATCH = 1_000;
+  const [flood] = batchesOf(new Array<string>(BATCH).fill('a'), 0);
+  const [other] = batchesOf(['b'], 0);
+  const read = async (from: number) => {
+    const [batch, count] = from < FLOOD ? [flood!, BATCH] : [other!, 1];
+    patchBatch(batch, from, 0);
+    return { kind: 'batches', batches: [batch], nextOffset: from + count };
+  };
+  const queue = new Queue('q', 1, 0);
+  const candidates = new KeyedCandidates({
+    rules: { isOrdered: true, perKey: 1 },
+    reads: { tail: FLOOD + 1, earliest: 0, markersFrom: 0, read } as unknown as KeyedParts['reads'],
+    nextTick: async () => undefined,
+    queue: () => queue,
+    found: () => undefined,
+  });
+  // Reads and sweeps need only microtasks here, so they end before the next event-loop tick.
+  const tick = async (): Promise<void> => {
+    candidates.tick(false, 0);
+    await setImmediate();
+    candidates.readAhead();
+    await setImmediate();
+  };
+  await tick();
+  const job = candidates.takeNew(1);
+  queue.take('worker', job, 1, 1);
+  candidates.finishDispatch(job, () => true);
+  queue.settle(job, 1, { kind: 'postpone', dueMs: 3_600_000 });
+  await tick();
+  expect(candidates.takeNew(1)).toEqual([]);
+  await tick();
+  const waiting = [{ first: 1, last: FLOOD - 1 }];
+  const dropped = candidates.settling(waiting);
+  queue.skip(waiting);
+  dropped();
+  await tick();
+  expect(candidates.takeNew(1)).toMatchObject([{ first: FLOOD }]);
+});
