@@ -90,20 +90,20 @@ export class StreamIndex {
 
   /** Loads the files. The caller then appends the log's records that come after them. */
   async load(logStart: Offset): Promise<void> {
-    await this.#files.each(async (file) => {
-      const creates = await file.creates();
-      return (run) => this.#load(run, creates, logStart, run.start);
-    });
     await this.#files.eachTrim((trim) => {
       this.#trims.settle(trim);
       this.#deletions.push(trim.offset);
+    });
+    await this.#files.each(async (file) => {
+      const creates = await file.creates();
+      return (run) => this.#load(run, creates, logStart, run.start);
     });
     this.#deletions.sort((a, b) => a - b);
   }
 
   /**
-   * Loads a run from one of its entries on. Files of 0.3.0 do not list their create markers, so the log is read for a
-   * marker that may have restarted a closed stream, because everything before it was trimmed.
+   * Loads a run from one of its entries on. Files do not identify clear markers, nor do those of 0.3.0 list their
+   * create markers, so the log is read for a marker that may have restarted a closed stream.
    * @param creates See IndexFile.creates().
    * @param firstMark The exact mark of the first entry, if it was read from the log.
    */
@@ -117,12 +117,14 @@ export class StreamIndex {
       const offset = offsetOf(words[at]!, from);
       const exact = at === start ? firstMark : undefined;
       const mark = exact ?? markIn(words[at]!, creates);
-      const mayRestart = isKnown && row.isClosed && mark === MARKS.other && row.last < logStart && offset >= logStart;
+      const isClosed = isKnown && row.isClosed;
+      const isReused = isClosed && showsReuse(row, offset, this.#trims.firstOf(hash));
+      const mayRestart = isClosed && mark === MARKS.other && (isReused || row.last < logStart) && offset >= logStart;
       if (mayRestart && exact === undefined) {
         this.#table.set(hash, row);
         return this.#files.markAt(offset).then((read) => this.#load(run, creates, logStart, at, read ?? mark));
       }
-      follow(row, isKnown, offset, mark);
+      follow(row, isKnown, offset, isReused && mark === MARKS.clear ? MARKS.create : mark);
       if (mark === MARKS.delete) this.#deletions.push(offset);
       isKnown = true;
     }
@@ -181,7 +183,8 @@ export class StreamIndex {
         for (; copied < trims.length && trims[copied]!.offset < before; copied += 1) this.#addTrim(trims[copied]!);
       };
       range.visit(from, to, (offset, a, b, mark) => {
-        copyTrims(offset);
+        // A clear marker is a trim and an entry, in this order.
+        copyTrims(offset + 1);
         hash.a = a;
         hash.b = b;
         this.#add(offset, hash, mark);
@@ -201,10 +204,12 @@ export class StreamIndex {
     const isKnown = this.#table.get(hash, row);
     const range = this.#rangeOf(offset);
     range.add(offset, hash, isKnown ? row.last : undefined, mark);
-    if (isFirst(row, isKnown, mark) || mark === MARKS.close) {
+    const mayRestart = mark === MARKS.clear && isKnown && row.isClosed;
+    const effect = mayRestart && showsReuse(row, offset, this.#trims.at(offset, hash)!.first) ? MARKS.create : mark;
+    if (isFirst(row, isKnown, effect) || mark === MARKS.close) {
       this.#before.set(offset, isKnown ? { ...row } : undefined);
     }
-    follow(row, isKnown, offset, mark);
+    follow(row, isKnown, offset, effect);
     if (mark === MARKS.delete) this.#deletions.push(offset);
     this.#hasClosed ||= row.isClosed;
     this.#table.set(hash, row);
@@ -286,9 +291,7 @@ export class StreamIndex {
     hashKey(this.#secret, key, this.#hash);
     if (!this.#table.get(this.#hash, row) || !this.#goBack(row, end) || row.last < logStart) return undefined;
     const clearing = this.#trims.at(row.last, this.#hash);
-    if (clearing === undefined) return { ...row, version: row.last };
-    // Only an open stream is cleared. If its records are gone, the row may have the state of a closed predecessor.
-    return { ...row, isClosed: false, version: clearing.first - 1 };
+    return { ...row, version: clearing === undefined ? row.last : clearing.first - 1 };
   }
 
   /** Whether the stream has or may have a marker after an offset. Only records in memory are examined. */
@@ -310,6 +313,12 @@ export class StreamIndex {
   firstOf(key: Uint8Array): Offset {
     hashKey(this.#secret, key, this.#hash);
     return this.#trims.firstOf(this.#hash);
+  }
+
+  /** The offset of the marker that set firstOf(), if the name was trimmed. */
+  lastTrimOf(key: Uint8Array): Offset | undefined {
+    hashKey(this.#secret, key, this.#hash);
+    return this.#trims.lastOf(this.#hash);
   }
 
   /**
@@ -661,6 +670,15 @@ function markIn(word: number, creates: Uint32Array): Mark {
   const mark = markOf(word);
   const distance = offsetOf(word, 0);
   return mark === MARKS.other && creates[countBelow(creates, distance)] === distance ? MARKS.create : mark;
+}
+
+/**
+ * Whether a trim hides a record between a closed stream's last entry and the marker at `offset`. The name was then
+ * used again after retention removed that stream, and erasing has left only the marker to show it.
+ * @param first The first offset that the trim keeps, which directly follows a record.
+ */
+function showsReuse({ last }: StreamRow, offset: Offset, first: Offset): boolean {
+  return last < first - 1 && first <= offset;
 }
 
 /** Updates a stream's row for one more record. */

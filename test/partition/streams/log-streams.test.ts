@@ -423,7 +423,7 @@ describe('a stream that follows another one of its name in an index file', () =>
   }
 
   /** Commits a marker that trims the stream after the entry `previous`, and erases the hidden records. */
-  async function trimAndErase(replica: Replica, previous: LogEntry, marker: string, before: number): Promise<void> {
+  async function trimAndErase(replica: Replica, previous: LogEntry, marker: string, before: number): Promise<LogEntry> {
     const headers = [
       { key: MARKER_HEADER, value: Buffer.from(marker) },
       { key: TRIM_HEADER, value: Buffer.from(`${before}`) },
@@ -434,11 +434,13 @@ describe('a stream that follows another one of its name in an index file', () =>
       crc32c: crc32cPortable,
     });
     patchBatch(payload, after.nextOffset!, 1);
-    replica.feed(entriesAfter(after, { payload, values: [''] }), { previous, commit: previous.header.index + 1 });
+    const entry = entriesAfter(after, { payload, values: [''] })[0]!;
+    replica.feed([entry], { previous, commit: entry.header.index });
     await replica.settle(50);
     const policy = { eraseMs: 0, tombstoneRetentionMs: 0 };
     const run = { policy, map: new KeyMap(24 * 1024), nowMs: 1, pace: async () => undefined };
     expect(await replica.wait(replica.partition.cleaner.run(run))).toMatchObject({ kind: 'done' });
+    return entry;
   }
 
   test('keeps its create marker when it is trimmed and erased, also with a file of 0.3.0', async () => {
@@ -475,9 +477,29 @@ describe('a stream that follows another one of its name in an index file', () =>
     const retention = logTrimOf(closed, 1);
     const reused = entryOf(retention, [['a', 'trimmed']]);
     replica.feed([closed, retention, reused], { commit: 3 });
-    await trimAndErase(replica, reused, 'clear', 5);
+    const cleared = await trimAndErase(replica, reused, 'clear', 5);
     await restart(replica);
-    expect(replica.partition.reads.streamRow(name)).toMatchObject({ version: 4, isClosed: false });
+    const { reads } = replica.partition;
+    expect(reads.streamRow(name)).toMatchObject({ first: 5, version: 4, isClosed: false });
+
+    // The next records continue that stream, also once its clear marker is in a file.
+    replica.feed([entryOf(cleared, [['a', 'next'], ...others])], { previous: cleared, commit: 5 });
+    await replica.settle(50);
+    expect(reads.streamRow(name)).toMatchObject({ first: 5, version: 6, isClosed: false });
+    await restart(replica);
+    expect(replica.partition.reads.streamRow(name)).toMatchObject({ first: 5, version: 6, isClosed: false });
+    await replica.close();
+  });
+
+  test('is not implied by a clear marker that a producer appends to a closed stream, as in 0.3.0', async () => {
+    const replica = await open();
+    const rows = ['trimmed', CLOSE].map((value): Row => ['a', value]);
+    const closed = entryOf(undefined, rows);
+    replica.feed([closed], { commit: 1 });
+    await trimAndErase(replica, closed, 'clear', 1);
+    expect(replica.partition.reads.streamRow(name)).toMatchObject({ isClosed: true });
+    await restart(replica);
+    expect(replica.partition.reads.streamRow(name)).toMatchObject({ isClosed: true });
     await replica.close();
   });
 });
