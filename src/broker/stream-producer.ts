@@ -54,11 +54,11 @@ async function tryAppend(log: Log, append: ProducerAppend): Promise<AppendResult
   if (chain === undefined) return undefined;
   const last = chain.at(-1);
   // The stream is read after the chain: if it does not have a request that was seen there, it never will.
-  const began = last && (await log.streamEnds(topic, stream))?.began;
+  const ends = last && (await log.streamEnds(topic, stream));
   // A batch that was sent to another node must not be changed by the next attempt.
   const batch = new Uint8Array(request.batch);
-  if (last !== undefined && began !== undefined && began <= last.offset) {
-    const ifVersion = request.ifVersion ?? { began };
+  if (last !== undefined && ends !== undefined && (ends.origin ?? ends.began) <= last.offset) {
+    const ifVersion = request.ifVersion ?? { began: ends.began };
     return await log.append({ ...request, batch, producer: tupleOf(append, last.id), ifVersion }).catch((error) => {
       if (request.ifVersion === undefined && LogError.is(error) && error.code === 'VERSION_CONFLICT') return undefined;
       throw error;

@@ -378,6 +378,15 @@ export class Reads {
   }
 
   /**
+   * Returns the marker that last trimmed the stream that began at an offset, or undefined if there is none.
+   * @throws LogError See streamRecord().
+   */
+  async lastTrim(name: Uint8Array, began: Offset): Promise<StreamRecord | undefined> {
+    const offset = this.#parts.streams!.lastTrimOf(name);
+    return offset === undefined || offset < began ? undefined : await this.streamRecord(name, offset);
+  }
+
+  /**
    * Reads the batch that contains the first of the offsets. A large batch is read only in the parts that contain these
    * records.
    * @param isAll Whether the stream has no further records after these.

@@ -22,6 +22,8 @@ export function markerIn(headers: readonly DecodedHeader[]): string | undefined 
  * record of the stream. If nothing is left, the marker is `clear`, and stands for the last record, whose version stays.
  */
 export const TRIM_HEADER = 'before';
+/** The header of a trim marker that preserves StreamEnds.origin. Releases up to 0.3.0 neither write nor read it. */
+export const STREAM_ORIGIN_HEADER = 'stream-origin';
 
 /** The first offset that a trim marker leaves; 0 if its header is missing or is not an offset. */
 export function firstLeftBy({ headers }: Pick<DecodedRecord, 'headers'>): number {
@@ -35,7 +37,7 @@ export const FORK = 'fork';
 /** A header of the first record of a fork: its source, as idOfSource() names it. */
 export const SOURCE = 'stream-source';
 
-/** The last `Stream-Seq` of a Durable Stream, in its last record. */
+/** The last `Stream-Seq` of a Durable Stream, in its last record and in the markers that trim it. */
 export const SEQUENCE_HEADER = 'stream-seq';
 /** The marker before the first record with that header, and before the next one after records of other programs. */
 export const SEQUENCE_MARKER = 'sequence';
@@ -79,8 +81,10 @@ export type HeaderTexts = Readonly<Record<string, string>>;
 /** Where a stream begins and ends, and what its first and its last record say beside their values. */
 export interface StreamEnds {
   readonly partition: number;
-  /** The offset of its first record. */
+  /** The offset of its first record. Without a create marker, it may move forward once trimmed records are erased. */
   readonly began: number;
+  /** The offset of the first record that the stream ever had, if `began` has moved past it. */
+  readonly origin?: number | undefined;
   /** The offset of its last record, which is committed. */
   readonly version: number;
   readonly isClosed: boolean;

@@ -5,7 +5,10 @@ import {
   decodeRecords,
   encodeRecordBatch,
   MARKER_HEADER,
+  type NewRecord,
   type RecordHeader,
+  SEQUENCE_HEADER,
+  SEQUENCE_MARKER,
   type StreamInfo,
 } from '../../src/protocol/index.ts';
 import type { Disk } from '../../storage/index.ts';
@@ -308,4 +311,88 @@ test('a reader of a stream rests while its replica gets entries without erased r
   for (const other of ['n1', 'n2']) cluster.connect('n3', other);
   const { batches } = await cluster.wait(read);
   expect(batches.flatMap((batch) => decodeRecords(batch)).map(({ offset }) => offset)).toEqual([1, 3]);
+});
+
+describe('after a trim, erasing and a restart', { tags: 'slow' }, () => {
+  const STREAM = 'ann';
+  const target = { topic: TOPIC.name, stream: STREAM };
+  const header = (key: string, text: string): RecordHeader => ({ key, value: Buffer.from(text) });
+  const marker = (kind: string): NewRecord => ({ value: Buffer.of(), headers: [header(MARKER_HEADER, kind)] });
+  const plain: NewRecord = { value: Buffer.from('value') };
+  const sequenced = (sequence: string): NewRecord => ({ ...plain, headers: [header(SEQUENCE_HEADER, sequence)] });
+
+  async function oneNode(): Promise<SimCluster> {
+    const cluster = await started(['n1'], OPTIONS);
+    await cluster.wait(cluster.broker('n1').run('createTopic', { ...TOPIC, streams: true }));
+    return cluster;
+  }
+
+  /** Appends records, as the request of a producer if there is a sequence. */
+  function write(cluster: SimCluster, records: readonly NewRecord[], sequence?: number) {
+    const keyed = records.map((record) => ({ ...record, key: Buffer.from(STREAM) }));
+    const batch = encodeRecordBatch(keyed, { nowMs: 1, crc32c: crc32cPortable });
+    const producer = sequence === undefined ? undefined : { id: 'a'.repeat(32), epoch: 0, sequence };
+    const request = { topic: TOPIC, partition: 0, batch, producer, redirect: false, isOwn: true };
+    return cluster.wait(cluster.broker('n1').append({ ...request, sequencedStream: STREAM }));
+  }
+
+  async function trimEraseAndRestart(cluster: SimCluster, before: number): Promise<void> {
+    await cluster.wait(cluster.broker('n1').run('trimStream', { ...target, before }));
+    while ((await run(cluster, 'describeStream', STREAM, 'n1')).erased !== true) await cluster.time.advance(500);
+    await cluster.crash('n1');
+    await cluster.start('n1');
+    await cluster.ready();
+  }
+
+  test.each([
+    ['some records', [2]],
+    ['all records', [4]],
+    ['some records, then more', [2, 3]],
+    ['some records, then all', [2, 4]],
+  ])('of %s, a producer continues its sequence', async (_, trims) => {
+    const cluster = await oneNode();
+    for (const sequence of [0, 1]) await write(cluster, [plain], sequence);
+    await write(cluster, [plain, plain]);
+    for (const before of trims) await trimEraseAndRestart(cluster, before);
+    for (const sequence of [0, 1]) expect(await write(cluster, [plain], sequence)).toMatchObject({ isDuplicate: true });
+    expect(await write(cluster, [plain], 2)).toMatchObject({ isDuplicate: false });
+  });
+
+  test('of the next stream with that name, a producer starts at 0 again', async () => {
+    const cluster = await oneNode();
+    await write(cluster, [plain], 0);
+    await cluster.wait(cluster.broker('n1').run('trimStream', { ...target, before: 1 }));
+    await run(cluster, 'deleteStream', STREAM, 'n1');
+    const { baseOffset } = await write(cluster, [plain, plain]);
+    expect(await failure(write(cluster, [plain], 1))).toMatchObject({ code: 'SEQUENCE_GAP' });
+    await trimEraseAndRestart(cluster, baseOffset! + 1);
+    expect(await write(cluster, [plain], 0)).toMatchObject({ isDuplicate: false });
+  });
+
+  test.each([
+    ['the sequence marker', [3]],
+    ['every record with a Stream-Seq', [4]],
+    ['all records', [6]],
+    ['those records, then more', [4, 5]],
+  ])('of %s, a Durable Stream keeps its last Stream-Seq', async (_, trims) => {
+    const cluster = await oneNode();
+    const lastSequence = async (): Promise<string | undefined> =>
+      (await cluster.wait(cluster.broker('n1').streamEnds(TOPIC.name, STREAM, true)))?.last[SEQUENCE_HEADER];
+    await write(cluster, [marker('create'), marker(SEQUENCE_MARKER), sequenced('1'), sequenced('2'), plain, plain]);
+    for (const before of trims) await trimEraseAndRestart(cluster, before);
+    expect(await lastSequence()).toBe('2');
+    await write(cluster, [plain]);
+    expect(await lastSequence()).toBe('2');
+    await write(cluster, [marker(SEQUENCE_MARKER), sequenced('3'), plain]);
+    expect(await lastSequence()).toBe('3');
+  });
+
+  test('a Stream-Seq that continues without a marker replaces the one that the trim saw', async () => {
+    const cluster = await oneNode();
+    await write(cluster, [marker('create'), marker(SEQUENCE_MARKER), sequenced('1'), sequenced('2')]);
+    await trimEraseAndRestart(cluster, 3);
+    await write(cluster, [sequenced('3'), plain]);
+    const ends = await cluster.wait(cluster.broker('n1').streamEnds(TOPIC.name, STREAM, true));
+    expect(ends?.last[SEQUENCE_HEADER]).toBe('3');
+  });
 });

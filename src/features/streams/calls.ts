@@ -112,6 +112,7 @@ export const STREAM_CALLS: StreamCalls = defineCalls(ROWS, {
   }),
   ends: having<Ends>({
     began: isCount,
+    origin: optional(isCount),
     version: isCount,
     isClosed: isFlag,
     writtenAtMs: isCount,

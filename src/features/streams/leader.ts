@@ -6,10 +6,12 @@ import { type CallServer, serveCalls } from '../../cluster/index.ts';
 import { waitPast } from '../../node/index.ts';
 import type { KnownStream, Partition, Replica, StreamMarkers } from '../../partition/index.ts';
 import {
+  type HeaderTexts,
   LogError,
   markerOf,
   SEQUENCE_HEADER,
   SEQUENCE_MARKER,
+  STREAM_ORIGIN_HEADER,
   STREAMS_PER_PAGE_MAX,
   statedBy,
 } from '../../protocol/index.ts';
@@ -118,10 +120,16 @@ export async function endsOf(
   }
   const began = first?.record.offset ?? row.first;
   const stated = statedBy(last.record);
-  const sequence =
-    findsSequence && stated[SEQUENCE_HEADER] === undefined ? await lastSequence(reads, name, row) : undefined;
+  const lacksSequence = findsSequence && stated[SEQUENCE_HEADER] === undefined;
+  // Erasing keeps a create marker, so a stream that has one still begins at its origin.
+  const isCreated = first !== undefined && markerOf(first.record) === 'create';
+  const trim = lacksSequence || !isCreated ? await reads.lastTrim(name, began) : undefined;
+  const preserved = trim === undefined ? {} : statedBy(trim.record);
+  const origin = Number(preserved[STREAM_ORIGIN_HEADER]);
+  const sequence = lacksSequence ? await lastSequence(reads, name, row, preserved) : undefined;
   return {
     began,
+    ...(Number.isInteger(origin) && origin >= 0 && origin < began && { origin }),
     version,
     isClosed,
     first: first && statedBy(first.record),
@@ -130,18 +138,27 @@ export async function endsOf(
   };
 }
 
-/** Finds the last Stream-Seq when records without one follow it. The search ends at the announcing marker. */
-async function lastSequence(reads: Replica['reads'], name: Uint8Array, row: KnownStream): Promise<string | undefined> {
-  let announced: number | undefined;
-  for (let before: number | undefined = row.last + 1; before !== undefined && announced === undefined; ) {
+/**
+ * Finds the last Stream-Seq when records without one follow it. The search ends at the announcing marker, or at the
+ * trimmed records if the trim preserved their sequence.
+ * @param preserved The headers of the stream's last trim marker.
+ */
+async function lastSequence(
+  reads: Replica['reads'],
+  name: Uint8Array,
+  row: KnownStream,
+  { [SEQUENCE_HEADER]: preserved }: HeaderTexts,
+): Promise<string | undefined> {
+  let from = preserved === undefined ? undefined : reads.earliestOf(name);
+  for (let before: number | undefined = row.last + 1; before !== undefined && from === undefined; ) {
     const page: StreamMarkers = await reads.streamMarkers(name, row, before, MARKERS_PER_PAGE);
-    announced = page.markers.findLast((record) => markerOf(record) === SEQUENCE_MARKER)?.offset;
+    from = page.markers.findLast((record) => markerOf(record) === SEQUENCE_MARKER)?.offset;
     before = page.next;
   }
-  if (announced === undefined) return undefined;
-  for await (const { record } of reads.streamBackwards(name, row, announced)) {
+  if (from === undefined) return undefined;
+  for await (const { record } of reads.streamBackwards(name, row, from)) {
     const sequence = statedBy(record)[SEQUENCE_HEADER];
     if (sequence !== undefined) return sequence;
   }
-  return undefined;
+  return preserved;
 }

@@ -22,9 +22,11 @@ import {
   type NewRecord,
   partitionOfKey,
   type ResultOf,
+  SEQUENCE_HEADER,
   SOURCE,
   STREAM_NAME_BYTES_MAX,
   STREAM_OPERATIONS,
+  STREAM_ORIGIN_HEADER,
   type StreamEnds,
   type StreamInfo,
   TRIM_HEADER,
@@ -117,23 +119,27 @@ export class Streams implements Feature {
     }
   }
 
-  /** A marker that hides the last record is conditional, so that it cannot hide a newer one. */
+  /**
+   * The marker is conditional, because it describes one stream and must not land in the next one of that name. If it
+   * hides the last record, it must not hide a newer one either.
+   */
   async trimStream({ topic, stream, before, ifVersion }: FieldsOf<'trimStream'>): Promise<StreamInfo> {
     const { groupId } = this.#partitionOf(topic, stream);
     for (let isDone = false; !isDone; ) {
-      const ends = await this.streamEnds(topic, stream);
+      const ends = await this.streamEnds(topic, stream, true);
       if (ends === undefined) throw noStream(topic, stream);
       expectVersion(stream, ends, ifVersion);
       const { trim } = await this.#ask('plan-trim', { groupId, stream, trimBefore: before });
       if (trim === undefined) break;
+      // The trim hides records that were appended meanwhile, so `ends` may lack their Stream-Seq.
+      if (trim.first > ends.version + 1) continue;
       if (await this.hasForks(topic, stream, ends.began)) {
         const what = `Stream ${JSON.stringify(stream)} has forks, which are read through it.`;
         throw new LogError('HAS_FORKS', what, { details: { topic } });
       }
       const texts = { [MARKER_HEADER]: trim.isAll ? 'clear' : 'trim', [TRIM_HEADER]: `${trim.first}` };
-      // A Durable Stream continues from the headers of its last record.
-      const kept = trim.isAll && ends.first?.[MARKER_HEADER] === 'create' ? ends.last : {};
-      isDone = await this.mark(topic, stream, { ...kept, ...texts }, trim.isAll ? ends.version : ifVersion);
+      const condition = trim.isAll ? ends.version : (ifVersion ?? { began: ends.began });
+      isDone = await this.mark(topic, stream, { ...preservedByTrim(ends, trim.isAll), ...texts }, condition);
     }
     return this.describeStream({ topic, stream });
   }
@@ -266,4 +272,13 @@ function expectVersion(stream: string, { version }: { readonly version: number }
 
 export function noStream(topic: string, stream: string): LogError {
   return new LogError('NOT_FOUND', `Topic "${topic}" has no stream ${JSON.stringify(stream)}.`, { details: { topic } });
+}
+
+/** Returns the headers with which a trim marker preserves what erasing the hidden records would lose. */
+function preservedByTrim({ began, origin = began, first, last }: StreamEnds, isAll: boolean): HeaderTexts {
+  if (first?.[MARKER_HEADER] !== 'create') return { [STREAM_ORIGIN_HEADER]: `${origin}` };
+  // A Durable Stream continues from the headers of its last record, which a clear marker replaces.
+  if (isAll) return last;
+  const sequence = last[SEQUENCE_HEADER];
+  return sequence === undefined ? {} : { [SEQUENCE_HEADER]: sequence };
 }
