@@ -77,13 +77,12 @@ export async function tailOf(client: Client, topic: string, partition: number): 
   return (await client.topic(topic).tail(partition)).offset;
 }
 
-/**
- * False if `streamsFrom` may be too low. A replica that has not reached it reports its own tail instead, or 0 if it is
- * damaged. Only the answer of a leader has `storedBytes`.
- */
+/** False if `streamsFrom` may be too low, because the replica that reported it lags or is damaged. */
 export async function hasFinalStreamsFrom(client: Client, { name, partitions }: TopicInfo): Promise<boolean> {
-  for (const { partition, state, tail, streamsFrom, storedBytes } of partitions) {
-    const mayBeLow = streamsFrom === tail || (streamsFrom === 0 && state === 'damaged' && storedBytes === undefined);
+  for (const { partition, tail, streamsFrom, isStreamsFromFinal } of partitions) {
+    if (isStreamsFromFinal === false) return false;
+    // A node before 0.4.0 reports the tail of such a replica instead, and does not say so.
+    const mayBeLow = isStreamsFromFinal === undefined && streamsFrom === tail;
     if (mayBeLow && (await tailOf(client, name, partition)) > tail) return false;
   }
   return true;

@@ -447,6 +447,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         status?.isDamaged === true ? (this.#parts.host.readable(groupId)?.streamsFromMin ?? 0) : status?.tail;
       const switchedFrom = topic.streams && (status?.streamsFrom ?? lowerBound);
       const from = topic.wasSwitched === true ? switchedFrom : streamsFrom;
+      const isStreamsFromFinal = topic.wasSwitched !== true || status?.streamsFrom !== undefined;
       return {
         partition,
         leader: leadership?.leader,
@@ -456,7 +457,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         earliest: status?.earliest ?? 0,
         tail: status?.tail ?? 0,
         state: status === undefined ? 'unknown' : status.isDamaged ? 'damaged' : 'ok',
-        ...(from !== undefined && { streamsFrom: from }),
+        ...(from !== undefined && { streamsFrom: from, isStreamsFromFinal }),
       };
     });
     const { name, id, retention, compaction, streams, mirror, timelines, isPromoting } = topic;

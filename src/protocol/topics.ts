@@ -32,6 +32,8 @@ export interface PartitionInfo {
   readonly state: 'ok' | 'damaged' | 'unknown';
   /** The offset at which the topic was switched to streams. Earlier records cannot close or delete a stream. */
   readonly streamsFrom?: number;
+  /** False if `streamsFrom` is only a lower bound. Absent before 0.4.0. */
+  readonly isStreamsFromFinal?: boolean;
   /** Size of the leader's replica before packing, as retention counts it. Only describeTopic() reports it. */
   readonly storedBytes?: number;
   /** Size of that replica on disk. Both are absent when no leader answered, or one before 0.4.0. */
