@@ -252,8 +252,8 @@ export class TopicCopy {
 
   /** Whether every partition is copied up to the offset at which the streams of the source begin. */
   async #hasReachedStreams({ partitions }: ActiveCopy, topic: TopicInfo): Promise<boolean> {
-    const isReached = ({ partition, state, streamsFrom = 0 }: PartitionInfo): boolean =>
-      state === 'ok' && (partitions[partition]?.next ?? -1) >= streamsFrom;
+    const isReached = ({ partition, state, streamsFrom = 0, isStreamsFromFinal }: PartitionInfo): boolean =>
+      (isStreamsFromFinal ?? state === 'ok') && (partitions[partition]?.next ?? -1) >= streamsFrom;
     return topic.partitions.every(isReached) && (await hasFinalStreamsFrom(this.#parts.source, topic));
   }
 

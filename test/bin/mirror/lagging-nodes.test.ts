@@ -54,9 +54,21 @@ test('does not enable streams early because the polled replica lags', async () =
   await eu.admin.enableStreams('orders');
   const outdated = (topic: TopicInfo): TopicInfo => ({
     ...topic,
-    partitions: [{ ...topic.partitions[0]!, tail: 1, streamsFrom: 1 }],
+    partitions: [{ ...topic.partitions[0]!, tail: 1, streamsFrom: 1, isStreamsFromFinal: false }],
   });
   expect(await promotedStreams(outdated)).toEqual(['first']);
+});
+
+test('enables streams although the leader of the source has damage in records that are already copied', async () => {
+  await eu.admin.enableStreams('orders');
+  await eu.client.topic('orders', utf8).stream('second').append('b');
+  const damaged = (topic: TopicInfo): TopicInfo => ({
+    ...topic,
+    partitions: [{ ...topic.partitions[0]!, state: 'damaged' }],
+  });
+  await using _mirror = new Mirror(eu, us, { source: (client) => describing(client, damaged) });
+  await until('the record', async () => (await us.values('orders')).includes('b'));
+  expect(await us.admin.describeTopic('orders')).toMatchObject({ streams: true, partitions: [{ streamsFrom: 1 }] });
 });
 
 test('copies the records after a trim while the catalog of the source has no leader', async () => {
@@ -112,9 +124,11 @@ test('promotes a copy that a lagging node describes as it was before a failback'
 });
 
 test.each([
-  { state: 'ok', streamsFrom: 1 },
-  { state: 'damaged', streamsFrom: 0 },
-])('does not create a copy with the start of the streams of a lagging replica that is $state', async (replica) => {
+  { state: 'ok', streamsFrom: 1, isStreamsFromFinal: false },
+  { state: 'damaged', streamsFrom: 0, isStreamsFromFinal: false },
+  // A node of version 0.3.0 gives this answer.
+  { state: 'ok', streamsFrom: 1, isStreamsFromFinal: undefined },
+])('does not create a copy with the start of the streams of a lagging replica: %j', async (replica) => {
   await us.admin.deleteTopic('orders');
   await eu.client.topic('orders', utf8).append({ key: 'first', value: '', headers: { [MARKER_HEADER]: 'delete' } });
   await eu.admin.enableStreams('orders');
