@@ -142,6 +142,14 @@ export class Candidates {
     return undefined;
   }
 
+  /**
+   * Chooses a job that the caller of takeRetry() had set aside.
+   * @returns false if its key is blocked by now, in which case the job is a candidate again.
+   */
+  tryChoose(_offset: number): boolean {
+    return true;
+  }
+
   /** Takes up to `max` new records. */
   takeNew(max: number, tail: number): readonly WantedRange[] {
     const ranges: { first: number; last: number; keyHash: 0; after: -1 }[] = [];

@@ -287,14 +287,14 @@ export class Dispatcher {
   #takeRetries(id: string, max: number, { maxDeliveries, holdMs }: CatalogQueue): readonly WantedRange[] {
     const nowMs = this.#context.env.clock.nowMs();
     const isWanted = (offset: number, record: OpenRecord): boolean => {
-      if (record.deliveries < maxDeliveries) return !this.#poisonJobs.add(offset, record);
+      if (record.deliveries < maxDeliveries) return this.#poisonJobs.admit(id, holdMs, offset, record);
       this.#rejectExhausted(offset, record);
       return false;
     };
-    const poisonJob = (): number | undefined => this.#poisonJobs.take(id, holdMs);
+    const tryChoose = (offset: number): boolean => this.candidates.tryChoose(offset);
     const jobs: WantedRange[] = [];
     while (jobs.length < max) {
-      const offset = poisonJob() ?? this.candidates.takeRetry(nowMs, isWanted) ?? poisonJob();
+      const offset = this.#poisonJobs.take(id, holdMs, tryChoose) ?? this.candidates.takeRetry(nowMs, isWanted);
       if (offset === undefined) break;
       jobs.push({ first: offset, last: offset, keyHash: this.#log.state?.find(offset)?.keyHash ?? 0, after: -1 });
     }

@@ -151,6 +151,13 @@ export class KeyedCandidates extends Candidates {
     return offset;
   }
 
+  override tryChoose(offset: number): boolean {
+    const isBlocked = this.isKeyBlocked(offset);
+    if (isBlocked) this.addDue(offset);
+    else this.#choose(offset, this.#keyState(this.#keyHashOf(offset)));
+    return !isBlocked;
+  }
+
   protected override isKeyBlocked(offset: number): boolean {
     const key = this.#keyState(this.#keyHashOf(offset));
     this.#touched.add(key);

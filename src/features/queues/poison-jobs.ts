@@ -51,11 +51,13 @@ export class PoisonJobs {
     return this.#waiting.length === 0;
   }
 
-  /** @returns whether the job is suspected, in which case it waits here from now on. */
-  add(offset: number, record: OpenRecord): boolean {
-    if (!isSuspected(record, this.#parts.deliveriesMax())) return false;
-    this.#waiting.push({ offset, record });
-    return true;
+  /** @returns whether the worker gets this job. If not, the job is suspected, and waits here from now on. */
+  admit(worker: string, leaseMs: number, offset: number, record: OpenRecord): boolean {
+    if (!isSuspected(record, this.#parts.deliveriesMax())) return true;
+    const isAdmitted = this.mayGoTo(worker, leaseMs);
+    if (isAdmitted) this.#beginTrial(worker, offset);
+    else this.#waiting.push({ offset, record });
+    return isAdmitted;
   }
 
   /** Whether the worker runs no suspected job, or has run it for a whole lease period. */
@@ -65,8 +67,11 @@ export class PoisonJobs {
     return trial.isDispatched && this.#parts.queue()?.open.get(trial.offset)?.worker !== worker;
   }
 
-  /** @returns the next suspected job for this worker, or undefined if it may have none. */
-  take(worker: string, leaseMs: number): number | undefined {
+  /**
+   * @param tryChoose If it returns false, the job is passed over, and the caller is responsible for it.
+   * @returns the next suspected job for this worker, or undefined if it may have none.
+   */
+  take(worker: string, leaseMs: number, tryChoose: (offset: number) => boolean): number | undefined {
     while (this.mayGoTo(worker, leaseMs)) {
       const next = this.#waiting.shift();
       if (next === undefined) return undefined;
@@ -74,10 +79,15 @@ export class PoisonJobs {
       // The lost worker may have settled the job after all.
       const now = this.#parts.queue()?.find(offset);
       if (now?.grant !== record.grant || now.worker !== undefined || now.dueMs !== record.dueMs) continue;
-      this.#trials.set(worker, { offset, sinceMs: this.#parts.nowMs(), isDispatched: false });
+      if (!tryChoose(offset)) continue;
+      this.#beginTrial(worker, offset);
       return offset;
     }
     return undefined;
+  }
+
+  #beginTrial(worker: string, offset: number): void {
+    this.#trials.set(worker, { offset, sinceMs: this.#parts.nowMs(), isDispatched: false });
   }
 
   /** Reports which of the jobs chosen for this worker were leased. */

@@ -368,6 +368,63 @@ test('a partition that is added waits for a removed job that still runs in an ol
   expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual(['a2']);
 });
 
+describe('a poison job obeys the rules of its key', () => {
+  const C = 'c'.repeat(32);
+
+  /** Worker A dies with these jobs, which have one delivery left. */
+  async function withPoisonJobs(texts: readonly string[], settings: object): Promise<SimCluster> {
+    const cluster = await withQueue(0, { ...settings, maxDeliveries: 2 });
+    await appendKeyed(cluster, texts);
+    expect((await cluster.wait(take(cluster, A, { waitMs: 500 }))).values).toEqual(texts);
+    await cluster.time.advance(3_000);
+    return cluster;
+  }
+
+  test('it uses up ratePerKey', async () => {
+    const cluster = await withPoisonJobs(['a1'], { ratePerKey: 1 });
+    expect(await valuesForB(cluster, 0)).toEqual(['a1']);
+    await appendKeyed(cluster, ['a2']);
+    expect((await cluster.wait(take(cluster, C, { waitMs: 500 }))).values).toEqual([]);
+    expect((await cluster.wait(take(cluster, C, { waitMs: 1_000 }))).values).toEqual(['a2']);
+  });
+
+  test('it keeps its turn among the retries of its key', async () => {
+    const cluster = await withQueue(0, { perKey: 1, maxDeliveries: 2 });
+    await appendKeyed(cluster, ['a1', 'a2']);
+    const { taken } = await cluster.wait(take(cluster, B, { waitMs: 500 }));
+    await cluster.wait(take(cluster, B, { settle: [{ ...taken[0]!, how: 'retry', delayMs: 4_000 }], max: 0 }));
+    expect((await cluster.wait(take(cluster, A, { waitMs: 500 }))).values).toEqual(['a2']);
+    await cluster.time.advance(3_000);
+    await cluster.wait(take(cluster, C, { max: 0 }));
+    await cluster.time.advance(2_000);
+    expect(await workThrough(cluster)).toEqual(['a2', 'a1']);
+  });
+
+  /** Worker B runs the poison job b1, so a1 must wait for another worker, and B gets a2 instead. */
+  async function withOvertakenJob(settings: object): Promise<[SimCluster, Taken['taken']]> {
+    const cluster = await withPoisonJobs(['b1', 'a1'], settings);
+    const first = await cluster.wait(take(cluster, B));
+    await appendKeyed(cluster, ['a2']);
+    const second = await cluster.wait(take(cluster, B, { held: first.taken, waitMs: 500 }));
+    expect([first.values, second.values]).toEqual([['b1'], ['a2']]);
+    return [cluster, second.taken];
+  }
+
+  test('it waits for ratePerKey', async () => {
+    const [cluster] = await withOvertakenJob({ ratePerKey: 1 });
+    expect((await cluster.wait(take(cluster, C, { waitMs: 500 }))).values).toEqual([]);
+    expect((await cluster.wait(take(cluster, C, { waitMs: 1_000 }))).values).toEqual(['a1']);
+  });
+
+  test('it waits for a dropped job that still runs', async () => {
+    const [cluster, a2] = await withOvertakenJob({ perKey: 1 });
+    await cluster.wait(REMOVALS.dropped(cluster));
+    expect((await cluster.wait(take(cluster, C, { waitMs: 500 }))).values).toEqual([]);
+    await cluster.wait(take(cluster, B, { settle: acked(a2), max: 0 }));
+    expect((await cluster.wait(take(cluster, C, { waitMs: 500 }))).values).toEqual(['a1']);
+  });
+});
+
 async function orderByKey(cluster: SimCluster): Promise<void> {
   await cluster.wait(cluster.broker('n1').run('setQueue', { topic: 'mails', queue: 'send', order: 'key' }));
   await cluster.time.advance(500);
