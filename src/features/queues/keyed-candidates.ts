@@ -11,7 +11,7 @@ import type { TopicLog } from '../../node/index.ts';
 import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX } from '../../protocol/index.ts';
 import { Candidates, type CandidatesParts } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
-import type { OffsetRange, OpenRecord, Queue, WantedRange } from './machine/index.ts';
+import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from './machine/index.ts';
 import { OffsetMap } from './offset-map.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
@@ -268,7 +268,7 @@ export class KeyedCandidates extends Candidates {
   override settling(ranges: readonly OffsetRange[]): () => void {
     const offsets = ranges.flatMap((range) => this.#parts.queue()?.unsettledIn(range) ?? []);
     const stored = offsets.map((offset) => this.#keyHashOf(offset));
-    const hasWaiting = ranges.some(({ first }) => this.#parts.queue()?.isDispatched(first) === false);
+    const hasWaiting = countOf(ranges) > offsets.length;
     return () => {
       this.#hasDropped ||= hasWaiting;
       // The key of an inherited job may have been read while the command was being committed.
@@ -325,11 +325,13 @@ export class KeyedCandidates extends Candidates {
     // The state may have been forgotten since the check was scheduled. The key may even have a new one.
     if (this.#keys.get(key.keyHash) !== key) return;
     this.#resumeInherited(key.keyHash);
+    // This also removes dropped and trimmed records from the index, which must not wait until the key has capacity.
+    const hasNew = this.#firstOf(key, queue) !== undefined;
     // #release() schedules another check when the key has capacity again.
     if (!this.#hasCapacity(key)) return;
     const mayDispatch = this.#mayDispatch(key, queue);
     if (mayDispatch || hasRetries(key)) this.#markReady(key);
-    const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && this.#firstOf(key, queue) === undefined;
+    const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew;
     if (!isIdle || !mayDispatch) return;
     this.#keys.delete(key.keyHash);
     this.#ready.delete(key);

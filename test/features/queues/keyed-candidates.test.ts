@@ -289,7 +289,7 @@ test('a dead job that is redriven and dropped at the same time does not block it
   expect([...meanwhile, ...candidates.takeNew(1)]).toMatchObject([{ first: 1, after: -1 }]);
 });
 
-test('the dropped jobs of a blocked key do not fill the index', { tags: 'slow' }, async () => {
+test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the index', { tags: 'slow' }, async (state) => {
   /** So many records stop the read-ahead. */
   const FLOOD = 4_000_000;
   const BATCH = 1_000;
@@ -319,10 +319,13 @@ test('the dropped jobs of a blocked key do not fill the index', { tags: 'slow' }
   const job = candidates.takeNew(1);
   queue.take('worker', job, 1, 1);
   candidates.finishDispatch(job, () => true);
-  queue.settle(job, 1, { kind: 'postpone', dueMs: 3_600_000 });
+  if (state === 'postponed') queue.settle(job, 1, { kind: 'postpone', dueMs: 3_600_000 });
   await tick();
   expect(candidates.takeNew(1)).toEqual([]);
   await tick();
+  // A job whose retry is due is waiting too, so a range can start with a dispatched record.
+  queue.take('lost', [{ first: 1, last: 1, keyHash: 0, after: -1 }], 1, 2);
+  queue.lose('lost');
   const waiting = [{ first: 1, last: FLOOD - 1 }];
   const dropped = candidates.settling(waiting);
   queue.skip(waiting);
