@@ -919,3 +919,23 @@ test('a backup of a healthy cluster names only what no backup contains', async (
   await scene.save('again', { client: scene.target });
   expect(scene.lines).toEqual([expect.stringContaining('not in this backup: users and issuers')]);
 });
+
+test('a backup ends although partitions are added while dead letters are trimmed again and again', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await createJobs(source, ['a']);
+  await work(source, 1, (job) => job.reject('down'));
+  let letters = 1;
+  const client = intercepted(scene.eu.client(), async (method, [topic], call) => {
+    if (method === 'readBatches' && topic === 'orders.dead') {
+      expect(letters).toBeLessThan(20);
+      await source.admin.redriveQueue('orders', 'mails');
+      await work(source, 1, (job) => job.reject('still down'));
+      await source.admin.trim('orders.dead', letters++);
+      if (letters <= 5) await source.admin.setPartitions('orders', letters);
+    }
+    return await call();
+  });
+  await scene.save('backup', { client });
+  expect(scene.lines).toContain('orders.dead is trimmed faster than it is saved, so dead jobs may be missing');
+});
