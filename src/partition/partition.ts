@@ -304,6 +304,11 @@ export class Partition implements Replica {
     return this.#state.streamsFrom;
   }
 
+  /** A lower bound for that offset. Damage to entries that are already applied does not lower it. */
+  get streamsFromMin(): Offset {
+    return this.streamsFrom ?? this.reads.tail;
+  }
+
   /** What the log, committed or not, says of one sequence number of a producer. */
   checkProducer(producer: ProducerTuple): ProducerVerdict {
     return this.#state.producers.check(producer, 1);

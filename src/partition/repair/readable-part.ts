@@ -15,8 +15,8 @@ export interface Replica {
   readonly reads: Reads;
   /** The offset at which the topic was switched to streams, if a readable entry says so. */
   readonly streamsFrom: Offset | undefined;
-  /** In a damaged log, a lower bound for that offset: where the replay stopped, unless the offset is known. */
-  readonly streamsFromMin?: Offset;
+  /** A lower bound for that offset: the end of the applied records, unless the offset is known. */
+  readonly streamsFromMin: Offset;
   readonly term: Term;
   readonly leader: string | undefined;
   readonly role: RaftStatus['role'];

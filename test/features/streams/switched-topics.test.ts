@@ -13,6 +13,7 @@ import {
 } from '../../../src/protocol/index.ts';
 import { failure, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
+import { damageFile, segmentsOf } from '../../broker/support/files.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 
 afterEach(crashAll);
@@ -152,6 +153,33 @@ describe('a topic that is switched to streams', () => {
     await append(cluster, [{ stream: 'a', value: 'a3' }]);
     const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: TOPIC }));
     expect(partitions).toMatchObject([{ streamsFrom: 6 }]);
+  });
+
+  test('begins no earlier than the tail of a damaged replica that missed the switch', { tags: 'slow' }, async () => {
+    const cluster = await started(THREE, { segmentBytes: 65_536, cacheBytesMax: 1 });
+    await cluster.createTopic(TOPIC);
+    // The first topic with streams needs every node.
+    await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'other', streams: true }));
+    const { catalogLeader } = cluster.broker('n1').cluster();
+    const leader = THREE.findLast((id) => id !== catalogLeader)!;
+    const lagging = THREE.find((id) => id !== catalogLeader && id !== leader)!;
+    await cluster.wait(cluster.broker(leader).run('transferLeader', { topic: TOPIC, partition: 0, to: leader }));
+    for (let at = 0; at < 20; at += 1) await append(cluster, [{ stream: 'a', value: 'x'.repeat(6_000) }]);
+    await append(cluster, [{ stream: 'a', marker: 'delete' }]);
+    await cluster.time.advance(500);
+    // The replica still receives the catalog, but no entries of the partition.
+    cluster.cut.add(`${leader}>${lagging}`).add(`${lagging}>${leader}`);
+    await enable(cluster, leader);
+    await cluster.time.advance(500);
+    // Now no peer can repair it.
+    cluster.cut.add(`${lagging}>${catalogLeader}`);
+    await damageFile(cluster, lagging, (await segmentsOf(cluster, lagging, '/data/logs/0000000001'))[0]!, 23_500);
+    const all = { topic: { name: TOPIC }, partition: 0, start: { kind: 'offset', offset: 3 }, level: 'any' } as const;
+    await failure(cluster.wait(cluster.broker(lagging).read({ ...all, bytesMax: 100_000, waitMs: 0 })));
+    expect(await cluster.wait(cluster.broker(lagging).run('describeTopic', { topic: TOPIC }))).toMatchObject({
+      streams: true,
+      partitions: [{ state: 'damaged', tail: 21, streamsFrom: 21 }],
+    });
   });
 
   test('has its streams on a node that was away, and gets a snapshot in place of old records', async () => {
