@@ -101,11 +101,11 @@ async function unknownStreamStarts(
 /** Whether the streams of a partition may begin after the planned offset. */
 function mayBeginLater(partition: PartitionInfo | undefined, planned: number): boolean {
   // A node whose catalog lags may not know the partition.
-  const { state = 'unknown', tail, streamsFrom } = partition ?? {};
+  const { state = 'unknown', tail, streamsFrom, isStreamsFromFinal } = partition ?? {};
   if (streamsFrom === undefined) return state === 'unknown' && planned === 0;
-  // If it does not know the offset, a lagging replica reports its tail, and a damaged one the start of the damage.
-  const mayBeLowerBound = state === 'damaged' || streamsFrom === tail;
-  return streamsFrom > planned || (streamsFrom === planned && mayBeLowerBound);
+  // A node before 0.4.0 does not say whether it knows the offset, and reports its tail if it does not.
+  const isFinal = isStreamsFromFinal ?? streamsFrom !== tail;
+  return streamsFrom > planned || (streamsFrom === planned && !isFinal);
 }
 
 /** A promotion can leave a gap in a topic that otherwise has none. The saved records begin after it. */

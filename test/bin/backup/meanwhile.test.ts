@@ -939,3 +939,20 @@ test('a backup ends although partitions are added while dead letters are trimmed
   await scene.save('backup', { client });
   expect(scene.lines).toContain('orders.dead is trimmed faster than it is saved, so dead jobs may be missing');
 });
+
+test.each([
+  { status: { state: 'damaged' }, isNamed: false },
+  { status: { state: 'damaged', isStreamsFromFinal: false }, isNamed: true },
+  { status: { tail: 16, isStreamsFromFinal: undefined }, isNamed: true },
+])('a backup doubts the start of the streams only if the source does: %j', async ({ status, isNamed }) => {
+  await using scene = await Scene.start();
+  await switchChats(scene.source, 1);
+  await scene.source.topic('chats', utf8).stream('a').append('later');
+  const client = intercepted(scene.eu.client(), async (method, _, call) => {
+    if (method !== 'describeTopic') return await call();
+    const info = (await call()) as TopicInfo;
+    return { ...info, partitions: [{ ...info.partitions[0], ...status }] };
+  });
+  await scene.save('backup', { client });
+  expect(scene.lines.join('\n').includes('the offset at which the streams of chats/0 begin')).toBe(isNamed);
+});
