@@ -98,14 +98,14 @@ async function unknownStreamStarts(
   });
 }
 
-/** Whether the streams of a partition may begin after the planned offset. */
+/** Whether the streams of a partition may begin after the planned offset, which may itself be a lower bound. */
 function mayBeginLater(partition: PartitionInfo | undefined, planned: number): boolean {
   // A node whose catalog lags may not know the partition.
   const { state = 'unknown', tail, streamsFrom, isStreamsFromFinal } = partition ?? {};
-  if (streamsFrom === undefined) return state === 'unknown' && planned === 0;
+  if (streamsFrom === undefined) return state === 'unknown';
   // A node before 0.4.0 does not say whether it knows the offset, and reports its tail if it does not.
   const isFinal = isStreamsFromFinal ?? streamsFrom !== tail;
-  return streamsFrom > planned || (streamsFrom === planned && !isFinal);
+  return !isFinal || streamsFrom > planned;
 }
 
 /** A promotion can leave a gap in a topic that otherwise has none. The saved records begin after it. */

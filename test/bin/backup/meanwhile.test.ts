@@ -956,3 +956,22 @@ test.each([
   await scene.save('backup', { client });
   expect(scene.lines.join('\n').includes('the offset at which the streams of chats/0 begin')).toBe(isNamed);
 });
+
+test.each([{ state: 'damaged', tail: 0, streamsFrom: 0, isStreamsFromFinal: false }, UNREPORTED])(
+  'a backup doubts a planned lower bound of the streams if the source knows less afterward: %j',
+  async (status) => {
+    await using scene = await Scene.start();
+    await switchChats(scene.source, 1);
+    const damaged = withStatus(scene.eu.client(), [0], { state: 'damaged', streamsFrom: 4, isStreamsFromFinal: false });
+    const client = intercepted(damaged, async (method, _, call) => {
+      if (method !== 'describeTopic') return await call();
+      const info = (await call()) as TopicInfo;
+      return { ...info, partitions: [{ ...info.partitions[0], ...status }] };
+    });
+    await scene.save('backup', { client, withoutMajority: true });
+    await scene.restore();
+    expect((await scene.target.admin.describeTopic('chats')).partitions).toMatchObject([{ streamsFrom: 4 }]);
+    expect(await scene.target.topic('chats').stream('h').info()).toMatchObject({ isDeleted: true });
+    expect(scene.lines.join('\n')).toContain('the offset at which the streams of chats/0 begin');
+  },
+);
