@@ -129,7 +129,9 @@ export class Adoption {
   }
 
   async #takeOver(topic: TopicInfo, copy: TopicInfo): Promise<TopicInfo> {
-    const { target, mark, state, receipts } = this.#parts;
+    const { source, target, mark, state, receipts } = this.#parts;
+    await expectKnownStarts(source, topic, 'source');
+    await expectKnownStarts(target, copy, 'target');
     await this.#expectConsent(topic, copy);
     await state.clear(copy.name);
     if (isCopy(copy)) await target.admin.setMirror(copy.name, this.#markOf(topic));
@@ -160,7 +162,7 @@ export class Adoption {
       copy.partitions.map(({ partition }) => this.#forkIn(topic, copy, partition, forkOf(own, history, partition))),
     );
     const diverged = forks.filter(({ common, targetTail }) => targetTail > common);
-    const mismatch = mismatchOf(topic, copy, forkOf(own, history, 0) !== undefined);
+    const mismatch = mismatchOf(topic, copy, forks, forkOf(own, history, 0) !== undefined);
     const unreceived = await this.#unreceived(name);
     const isPromoted = mirror?.isPromoted === true;
     // A source that was promoted after this topic has its timeline. Any other source would undo the promotion.
@@ -230,14 +232,7 @@ export class Adoption {
   async #create(topic: TopicInfo): Promise<TopicInfo> {
     const { admin } = this.#parts.target;
     const { name, partitions } = topic;
-    const unknown = partitions.find(({ state }) => state === 'unknown');
-    if (unknown !== undefined) {
-      const what = `Partition ${unknown.partition} of topic "${name}" has no leader in the source`;
-      throw new LogError('NO_LEADER', `${what}: where it begins is not known.`);
-    }
-    if (!(await hasFinalStreamsFrom(this.#parts.source, topic))) {
-      throw new LogError('NOT_YET', `The source has not confirmed where the streams of topic "${name}" begin.`);
-    }
+    await expectKnownStarts(this.#parts.source, topic, 'source');
     const settings = settingsOf(topic);
     const { nodes } = await admin.cluster();
     const firstOffsets = partitions.map(({ earliest }) => earliest);
@@ -294,11 +289,24 @@ export class Adoption {
   }
 }
 
+/** @throws LogError unless the description says where each partition and its streams begin. */
+async function expectKnownStarts(client: Client, topic: TopicInfo, side: 'source' | 'target'): Promise<void> {
+  const { name, partitions } = topic;
+  const unknown = partitions.find(({ state }) => state === 'unknown');
+  if (unknown !== undefined) {
+    const what = `Partition ${unknown.partition} of topic "${name}" has no leader in the ${side}`;
+    throw new LogError('NO_LEADER', `${what}: where it begins is not known.`);
+  }
+  if (!(await hasFinalStreamsFrom(client, topic))) {
+    throw new LogError('NOT_YET', `The ${side} has not confirmed where the streams of topic "${name}" begin.`);
+  }
+}
+
 /**
  * Why the topic of the target cannot hold the records of the source, if so.
  * @param isRelated The topics have a timeline in common. The copy then follows added partitions and enabled streams.
  */
-function mismatchOf(topic: TopicInfo, copy: TopicInfo, isRelated: boolean): string | undefined {
+function mismatchOf(topic: TopicInfo, copy: TopicInfo, forks: readonly Fork[], isRelated: boolean): string | undefined {
   const differs = (what: string): string => `differs from its source in the target: ${what}`;
   const [there, here] = [topic.partitions.length, copy.partitions.length];
   const canGrow = isRelated && copy.streams !== true && copy.compaction === undefined;
@@ -309,13 +317,22 @@ function mismatchOf(topic: TopicInfo, copy: TopicInfo, isRelated: boolean): stri
   if (copy.streams !== topic.streams && (copy.streams === true || !isRelated)) {
     return differs(copy.streams === true ? 'it has streams' : 'it has no streams');
   }
-  if (isRelated) return undefined;
+  if (isRelated) {
+    // A copy whose streams begin earlier would take plain records that it has yet to receive for markers.
+    const isEarly = ({ partition, common }: Fork): boolean =>
+      streamsFromOf(topic, partition) > Math.max(streamsFromOf(copy, partition), common);
+    return copy.streams === true && forks.some(isEarly) ? differs('its streams begin at an earlier offset') : undefined;
+  }
   for (const { partition, earliest, streamsFrom = 0 } of copy.partitions) {
     const original = topic.partitions[partition]!;
     if (earliest > original.earliest) return differs(`partition ${partition} begins at a later offset`);
     if (streamsFrom !== (original.streamsFrom ?? 0)) return differs('its streams begin at another offset');
   }
   return undefined;
+}
+
+function streamsFromOf({ partitions }: TopicInfo, partition: number): number {
+  return partitions[partition]!.streamsFrom ?? 0;
 }
 
 function placesOf(forks: readonly Fork[]): string {

@@ -2,8 +2,9 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { switchOver } from '../../../bin/mirror/switch.ts';
-import { nodePlatform, utf8 } from '../../../src/client/index.ts';
-import { copy, Death, intercepted, Mirror, QUICK, Region, until } from './support.ts';
+import { type Client, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
+import { MARKER_HEADER } from '../../../src/protocol/index.ts';
+import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -50,6 +51,41 @@ test('needs no flag and keeps the records if nothing lies above the fork, in bot
   const [first, second] = await Promise.all([eu, us].map(({ admin }) => admin.describeTopic('orders')));
   expect([first!.id, first!.partitions.length, first!.timelines!.length]).toEqual([id, 2, 3]);
   expect(second!.timelines).toEqual(first!.timelines);
+});
+
+test('keeps a stream although the first cluster was switched to streams at an earlier offset', async () => {
+  await eu.admin.createTopic({ name: 'chats' });
+  await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
+  await failOver('chats');
+  await eu.admin.enableStreams('chats');
+  await us.client.topic('chats', utf8).append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+  await us.admin.enableStreams('chats');
+  await copy(us, eu, ['chats'], { discarded: ['chats/0:1-1'] });
+  await eu.promote();
+  expect(await until('the streams', () => listOf(eu.admin.listStreams('chats')))).toMatchObject([{ stream: 'bob' }]);
+});
+
+test('needs no flag if the streams of the promoted copy begin later, within the common records', async () => {
+  await eu.admin.createTopic({ name: 'chats' });
+  await copy(eu, us, ['chats']);
+  await eu.admin.enableStreams('chats');
+  await eu.client.topic('chats', utf8).stream('bob').append('a');
+  // The polled node has not learned of the streams, so the copy passes their start.
+  const source = (client: Client): Client =>
+    intercepted(client, async (method, _, call) => {
+      if (method !== 'describeTopic') return await call();
+      const { streams: _streams, partitions, ...topic } = (await call()) as TopicInfo;
+      const plain = partitions.map(({ streamsFrom: _from, isStreamsFromFinal: _final, ...partition }) => partition);
+      return { ...topic, partitions: plain };
+    });
+  {
+    await using _mirror = new Mirror(eu, us, { source });
+    await until('the record', async () => (await us.values('chats')).length === 1);
+  }
+  await us.promote();
+  await us.admin.enableStreams('chats');
+  await copy(us, eu, ['chats']);
+  expect(await eu.admin.describeTopic('chats')).toMatchObject({ partitions: [{ streamsFrom: 0, tail: 1 }] });
 });
 
 test.each(['source is trimmed', 'copy starts over'])(

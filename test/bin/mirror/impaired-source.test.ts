@@ -29,39 +29,48 @@ async function damage(dataDir: string, ...texts: readonly string[]): Promise<() 
   throw new Error('No segment has the texts.');
 }
 
-test('keeps a stream although a damaged replica reports too early a start of the streams', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1 });
-  const node = cluster.nodes[0]!;
-  {
-    await using client = await connect(node.address);
-    await client.admin.createTopic({ name: 'chats' });
-    const topic = client.topic('chats', utf8);
-    for (const value of ['first', 'damaged value']) await topic.append({ key: 'bob', value });
-    await topic.append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
-    await client.admin.enableStreams('chats');
-    await topic.stream('ann').append('last');
-  }
-  await node.drain();
-  const repair = await damage(node.dataDir, 'damaged value', '"kind":"streams"');
-  node.start();
-  await using eu = regionAt(node.address);
-  await using us = await Region.start();
-  await until('the damage', async () => {
-    const { partitions } = await eu.admin.describeTopic('chats');
-    return expect(partitions).toMatchObject([{ state: 'damaged', streamsFrom: 1, tail: 4 }]) ?? true;
-  });
-  {
-    await using mirror = new Mirror(eu, us);
-    await until('an attempt', () => mirror.log.includes('has not confirmed') || mirror.lag().has('chats'));
-  }
-  await node.kill();
-  await repair();
-  node.start();
-  await copy(eu, us, ['chats']);
-  await us.promote();
-  const streams = await until('the streams', () => listOf(us.admin.listStreams('chats')));
-  expect(streams.map(({ stream }) => stream)).toEqual(['ann', 'bob']);
-}, 120_000);
+test.each([
+  { target: 'has no topic', damaged: 'damaged value', streamsFrom: 1 },
+  { target: 'has an empty topic', damaged: 'first value', streamsFrom: 0 },
+])(
+  'keeps a stream although a damaged replica reports too early a start of the streams: the target $target',
+  { timeout: 120_000 },
+  async ({ target, damaged, streamsFrom }) => {
+    await using cluster = await TestCluster.create({ nodes: 1 });
+    const node = cluster.nodes[0]!;
+    {
+      await using client = await connect(node.address);
+      await client.admin.createTopic({ name: 'chats' });
+      const topic = client.topic('chats', utf8);
+      for (const value of ['first value', 'damaged value']) await topic.append({ key: 'bob', value });
+      await topic.append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+      await client.admin.enableStreams('chats');
+      await topic.stream('ann').append('last');
+    }
+    await node.drain();
+    const repair = await damage(node.dataDir, damaged, '"kind":"streams"');
+    node.start();
+    await using eu = regionAt(node.address);
+    await using us = await Region.start();
+    if (target === 'has an empty topic') await us.admin.createTopic({ name: 'chats', streams: true });
+    await until('the damage', async () => {
+      const { partitions } = await eu.admin.describeTopic('chats');
+      return expect(partitions).toMatchObject([{ state: 'damaged', streamsFrom, tail: 4 }]) ?? true;
+    });
+    {
+      await using mirror = new Mirror(eu, us);
+      const isCopy = async () => (await us.admin.describeTopic('chats')).mirror !== undefined;
+      await until('an attempt', () => mirror.log.includes('has not confirmed') || isCopy());
+    }
+    await node.kill();
+    await repair();
+    node.start();
+    await copy(eu, us, ['chats'], { discarded: ['chats/0:0-0'] });
+    await us.promote();
+    const streams = await until('the streams', () => listOf(us.admin.listStreams('chats')));
+    expect(streams.map(({ stream }) => stream)).toEqual(['ann', 'bob']);
+  },
+);
 
 test('copies the other partitions of a topic whose empty partition has no leader', async () => {
   await using broker = await testBroker({ nodes: 3, listen: true });
