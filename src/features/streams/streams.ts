@@ -125,20 +125,25 @@ export class Streams implements Feature {
    */
   async trimStream({ topic, stream, before, ifVersion }: FieldsOf<'trimStream'>): Promise<StreamInfo> {
     const { groupId } = this.#partitionOf(topic, stream);
+    let lastVersion: number | undefined;
     for (let isDone = false; !isDone; ) {
       const ends = await this.streamEnds(topic, stream, true);
       if (ends === undefined) throw noStream(topic, stream);
       expectVersion(stream, ends, ifVersion);
       const { trim } = await this.#ask('plan-trim', { groupId, stream, trimBefore: before });
       if (trim === undefined) break;
-      // The trim hides records that were appended meanwhile, so `ends` may lack their Stream-Seq.
-      if (trim.first > ends.version + 1) continue;
+      const [isRetry, isUnchanged] = [lastVersion !== undefined, lastVersion === ends.version];
+      lastVersion = ends.version;
+      // `ends` lacks the Stream-Seq of hidden records that were appended meanwhile. A retry sees them all, because a
+      // plan requires that the log has reached `before`.
+      if (!isRetry && trim.first > ends.version + 1) continue;
       if (await this.hasForks(topic, stream, ends.began)) {
         const what = `Stream ${JSON.stringify(stream)} has forks, which are read through it.`;
         throw new LogError('HAS_FORKS', what, { details: { topic } });
       }
       const texts = { [MARKER_HEADER]: trim.isAll ? 'clear' : 'trim', [TRIM_HEADER]: `${trim.first}` };
-      const condition = trim.isAll ? ends.version : (ifVersion ?? { began: ends.began });
+      // An index that does not know where the stream began refuses `began` every time, but it knows the version.
+      const condition = trim.isAll || isUnchanged ? ends.version : (ifVersion ?? { began: ends.began });
       isDone = await this.mark(topic, stream, { ...preservedByTrim(ends, trim.isAll), ...texts }, condition);
     }
     return this.describeStream({ topic, stream });
