@@ -24,7 +24,7 @@ import {
   type StateItem,
 } from '../state/index.ts';
 import { Lookups } from '../state/lookups.ts';
-import { firstDifference } from './records.ts';
+import { firstDifference, firstMarker } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
 import { hasFinalStreamsFrom, isCopy, isTooOld, tailOf } from './topics.ts';
 
@@ -72,6 +72,8 @@ export class Adoption {
   readonly #parts: AdoptionParts;
   /** The offsets up to which records were compared and found equal, so that a retry does not read them again. */
   readonly #compared = new Map<string, number>();
+  /** The offsets up to which ranges were searched without finding a marker, for the same purpose. */
+  readonly #searched = new Map<string, number>();
 
   constructor(parts: AdoptionParts) {
     this.#parts = parts;
@@ -162,7 +164,8 @@ export class Adoption {
       copy.partitions.map(({ partition }) => this.#forkIn(topic, copy, partition, forkOf(own, history, partition))),
     );
     const diverged = forks.filter(({ common, targetTail }) => targetTail > common);
-    const mismatch = mismatchOf(topic, copy, forks, forkOf(own, history, 0) !== undefined);
+    const isRelated = forkOf(own, history, 0) !== undefined;
+    const mismatch = mismatchOf(topic, copy, isRelated) ?? (await this.#markerMismatch(topic, copy, forks, isRelated));
     const unreceived = await this.#unreceived(name);
     const isPromoted = mirror?.isPromoted === true;
     // A source that was promoted after this topic has its timeline. Any other source would undo the promotion.
@@ -205,6 +208,31 @@ export class Adoption {
     const common = await firstDifference({ source, target, topic: name, partition }, from, end);
     this.#compared.set(key, common);
     return { partition, common, sourceTail, targetTail };
+  }
+
+  /** Finds a record that only one side would take for a marker, because their streams begin at different offsets. */
+  async #markerMismatch(
+    topic: TopicInfo,
+    copy: TopicInfo,
+    forks: readonly Fork[],
+    isRelated: boolean,
+  ): Promise<string | undefined> {
+    const { source, target } = this.#parts;
+    // A topic that has diverged is created again anyway.
+    if (copy.streams !== true || forks.some(({ common, targetTail }) => targetTail > common)) return undefined;
+    for (const { partition, common, sourceTail } of forks) {
+      const [here, there] = [streamsFromOf(copy, partition), streamsFromOf(topic, partition)];
+      // In a related topic, only the records that it has yet to receive matter.
+      const [from, to] = isRelated ? [Math.max(here, common), there] : [Math.min(here, there), Math.max(here, there)];
+      if (from >= to) continue;
+      const key = `${topic.id} ${partition} ${from} ${to}`;
+      const pair = { source, target, topic: topic.name, partition };
+      // A record that is not appended yet may become such a marker.
+      const searched = await firstMarker(pair, this.#searched.get(key) ?? from, Math.min(to, sourceTail));
+      this.#searched.set(key, Math.max(from, searched));
+      if (searched < to) return differs('its streams begin at another offset');
+    }
+    return undefined;
   }
 
   /** The ids of the delayed records in the target that the source is not known to have received. */
@@ -306,8 +334,7 @@ async function expectKnownStarts(client: Client, topic: TopicInfo, side: 'source
  * Why the topic of the target cannot hold the records of the source, if so.
  * @param isRelated The topics have a timeline in common. The copy then follows added partitions and enabled streams.
  */
-function mismatchOf(topic: TopicInfo, copy: TopicInfo, forks: readonly Fork[], isRelated: boolean): string | undefined {
-  const differs = (what: string): string => `differs from its source in the target: ${what}`;
+function mismatchOf(topic: TopicInfo, copy: TopicInfo, isRelated: boolean): string | undefined {
   const [there, here] = [topic.partitions.length, copy.partitions.length];
   const canGrow = isRelated && copy.streams !== true && copy.compaction === undefined;
   if (here > there || (here < there && !canGrow)) return differs(`it has ${here} partitions, not ${there}`);
@@ -317,18 +344,13 @@ function mismatchOf(topic: TopicInfo, copy: TopicInfo, forks: readonly Fork[], i
   if (copy.streams !== topic.streams && (copy.streams === true || !isRelated)) {
     return differs(copy.streams === true ? 'it has streams' : 'it has no streams');
   }
-  if (isRelated) {
-    // A copy whose streams begin earlier would take plain records that it has yet to receive for markers.
-    const isEarly = ({ partition, common }: Fork): boolean =>
-      streamsFromOf(topic, partition) > Math.max(streamsFromOf(copy, partition), common);
-    return copy.streams === true && forks.some(isEarly) ? differs('its streams begin at an earlier offset') : undefined;
-  }
-  for (const { partition, earliest, streamsFrom = 0 } of copy.partitions) {
-    const original = topic.partitions[partition]!;
-    if (earliest > original.earliest) return differs(`partition ${partition} begins at a later offset`);
-    if (streamsFrom !== (original.streamsFrom ?? 0)) return differs('its streams begin at another offset');
-  }
-  return undefined;
+  if (isRelated) return undefined;
+  const late = copy.partitions.find(({ partition, earliest }) => earliest > topic.partitions[partition]!.earliest);
+  return late && differs(`partition ${late.partition} begins at a later offset`);
+}
+
+function differs(what: string): string {
+  return `differs from its source in the target: ${what}`;
 }
 
 function streamsFromOf({ partitions }: TopicInfo, partition: number): number {

@@ -6,6 +6,7 @@ import {
   decodeRecords,
   hasPlainRecords,
   LogError,
+  MARKER_HEADER,
   readBatchHeader,
 } from '../../src/protocol/index.ts';
 import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
@@ -106,6 +107,16 @@ export async function firstDifference(pair: Pair, from: number, to: number): Pro
       return Math.min(own?.offset ?? to, original?.offset ?? to);
     }
   }
+}
+
+/** The offset of the source's first record in `from` to `to` that has the header of a stream marker, or `to`. */
+export async function firstMarker(pair: Pair, from: number, to: number): Promise<number> {
+  if (from >= to) return to;
+  for await (const { offset, headers } of recordsOf(pair.source, pair, from)) {
+    if (offset >= to) break;
+    if (headers.some(({ key }) => key === MARKER_HEADER)) return offset;
+  }
+  return to;
 }
 
 /**

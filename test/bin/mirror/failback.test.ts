@@ -65,6 +65,21 @@ test('keeps a stream although the first cluster was switched to streams at an ea
   expect(await until('the streams', () => listOf(eu.admin.listStreams('chats')))).toMatchObject([{ stream: 'bob' }]);
 });
 
+test('needs no flag if the streams begin at different offsets, but no marker lies between them', async () => {
+  await eu.admin.createTopic({ name: 'chats' });
+  await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
+  await failOver('chats');
+  await eu.admin.enableStreams('chats');
+  const topic = us.client.topic('chats', utf8);
+  await topic.append({ key: 'ann', value: 'b' });
+  await topic.append({ value: 'no key' });
+  await us.admin.enableStreams('chats');
+  await topic.append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+  await copy(us, eu, ['chats']);
+  await eu.promote();
+  expect(await until('the streams', () => listOf(eu.admin.listStreams('chats')))).toMatchObject([{ stream: 'ann' }]);
+});
+
 test('needs no flag if the streams of the promoted copy begin later, within the common records', async () => {
   await eu.admin.createTopic({ name: 'chats' });
   await copy(eu, us, ['chats']);

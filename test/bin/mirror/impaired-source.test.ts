@@ -72,6 +72,36 @@ test.each([
   },
 );
 
+test('fails back without a flag once a damaged target knows where its streams begin', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1 });
+  const node = cluster.nodes[0]!;
+  await using us = await Region.start();
+  {
+    await using eu = regionAt(node.address);
+    await eu.admin.createTopic({ name: 'chats' });
+    await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'damaged value' });
+    await eu.admin.enableStreams('chats');
+    await eu.client.topic('chats', utf8).stream('ann').append('last');
+    await copy(eu, us, ['chats']);
+  }
+  await node.drain();
+  await us.promote();
+  const repair = await damage(node.dataDir, 'damaged value', '"kind":"streams"');
+  node.start();
+  await using eu = regionAt(node.address);
+  await until('the damage', async () => (await eu.admin.describeTopic('chats')).partitions[0]!.state === 'damaged');
+  {
+    await using mirror = new Mirror(us, eu);
+    await mirror.logged('The target has not confirmed');
+  }
+  expect((await eu.admin.describeTopic('chats')).mirror).toBeUndefined();
+  await node.kill();
+  await repair();
+  node.start();
+  await copy(us, eu, ['chats']);
+  expect(await eu.values('chats')).toEqual(['damaged value', 'last']);
+}, 120_000);
+
 test('copies the other partitions of a topic whose empty partition has no leader', async () => {
   await using broker = await testBroker({ nodes: 3, listen: true });
   const client = broker.client();

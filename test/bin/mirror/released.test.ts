@@ -92,6 +92,20 @@ describe.runIf(hasReleased)('earlier releases', () => {
     expect(await mirror.flags()).toEqual(['orders/0:3-4']);
   });
 
+  test('a failback between clusters of 0.3.0 needs no flag although their streams begin at other offsets', async () => {
+    await using eu = await startReleased('0.3.0');
+    await using us = await startReleased('0.3.0');
+    await eu.admin.createTopic({ name: 'chats' });
+    await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
+    await copy(eu, us, ['chats']);
+    await us.promote();
+    await eu.admin.enableStreams('chats');
+    await us.client.topic('chats', utf8).append({ key: 'bob', value: 'b' });
+    await us.admin.enableStreams('chats');
+    await copy(us, eu, ['chats']);
+    expect(await eu.values('chats')).toEqual(['a', 'b']);
+  });
+
   test.each(['0.2.0', '0.3.0'] as const)('a source of %s is copied', async (version) => {
     await using eu = await startReleased(version);
     await using us = await Region.start();
