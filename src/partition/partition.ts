@@ -68,6 +68,8 @@ export class Partition implements Replica {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** The monotonic time until which the topic is expected to get streams. */
   #switchingUntilMs = 0;
+  /** The pending proposal of streams. A second entry would pass for their start if the first were damaged. */
+  #beginning: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   /** The number of uncommitted entries that will free disk space. */
   #freeing = 0;
@@ -326,7 +328,10 @@ export class Partition implements Replica {
 
   /** Leader: enables streams on an existing topic by appending a control entry. One such entry is enough. */
   beginStreams(): void {
-    if (this.#streams.followed === undefined) void this.#proposeControl(encodeControl({ kind: 'streams' }), false);
+    if (this.#streams.followed !== undefined) return;
+    this.#beginning ??= this.#proposeControl(encodeControl({ kind: 'streams' }), false).then(() => {
+      this.#beginning = undefined;
+    });
   }
 
   get role(): RaftStatus['role'] {

@@ -758,6 +758,18 @@ describe('the log of a topic that is switched', () => {
     await replica.close();
   });
 
+  test('gets one entry that begins the streams, although the first is still queued at the next attempt', async () => {
+    const replica = await Replica.open({ voters: ['n1'] });
+    await replica.lead();
+    const { lastIndex } = replica.partition.status;
+    replica.partition.beginStreams();
+    const appended = append(replica, [['a', 'a0']]);
+    replica.partition.beginStreams();
+    await replica.wait(appended);
+    expect(replica.partition.status.lastIndex).toBe(lastIndex + 2);
+    await replica.close();
+  });
+
   test('is followed without its streams when the node has no memory for them', async () => {
     const replica = await Replica.open({ streamSpan: 4, voters: ['n1'] });
     await replica.lead();
