@@ -325,6 +325,8 @@ async function expectKnownStarts(client: Client, topic: TopicInfo, side: 'source
     const what = `Partition ${unknown.partition} of topic "${name}" has no leader in the ${side}`;
     throw new LogError('NO_LEADER', `${what}: where it begins is not known.`);
   }
+  // A copy follows an unfinished switch of its source. One in the target would take effect after the comparison.
+  if (side === 'source' && topic.streams !== true) return;
   if (!(await hasFinalStreamsFrom(client, topic))) {
     throw new LogError('NOT_YET', `The ${side} has not confirmed where the streams of topic "${name}" begin.`);
   }

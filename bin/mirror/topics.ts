@@ -77,7 +77,7 @@ export async function tailOf(client: Client, topic: string, partition: number): 
   return (await client.topic(topic).tail(partition)).offset;
 }
 
-/** False if `streamsFrom` may be too low, because the replica that reported it lags or is damaged. */
+/** False if a switch to streams is unfinished, or a lagging or damaged replica may have reported too low a start. */
 export async function hasFinalStreamsFrom(client: Client, { name, partitions }: TopicInfo): Promise<boolean> {
   for (const { partition, tail, streamsFrom, isStreamsFromFinal } of partitions) {
     if (isStreamsFromFinal === false) return false;

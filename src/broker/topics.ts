@@ -458,6 +458,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         tail: status?.tail ?? 0,
         state: status === undefined ? 'unknown' : status.isDamaged ? 'damaged' : 'ok',
         ...(from !== undefined && { streamsFrom: from, isStreamsFromFinal }),
+        ...(topic.wasSwitched === true && topic.streams !== true && { isStreamsFromFinal: false }),
       };
     });
     const { name, id, retention, compaction, streams, mirror, timelines, isPromoting } = topic;

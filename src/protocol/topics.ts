@@ -32,7 +32,7 @@ export interface PartitionInfo {
   readonly state: 'ok' | 'damaged' | 'unknown';
   /** The offset at which the topic was switched to streams. Earlier records cannot close or delete a stream. */
   readonly streamsFrom?: number;
-  /** False if `streamsFrom` is only a lower bound. Absent before 0.4.0. */
+  /** False if `streamsFrom` is only a lower bound, or the switch is unfinished. Absent before 0.4.0. */
   readonly isStreamsFromFinal?: boolean;
   /** Size of the leader's replica before packing, as retention counts it. Only describeTopic() reports it. */
   readonly storedBytes?: number;

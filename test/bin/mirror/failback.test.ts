@@ -65,6 +65,22 @@ test('keeps a stream although the first cluster was switched to streams at an ea
   expect(await until('the streams', () => listOf(eu.admin.listStreams('chats')))).toMatchObject([{ stream: 'bob' }]);
 });
 
+test('waits for an unfinished switch to streams in the first cluster before it compares', async () => {
+  await eu.admin.createTopic({ name: 'chats' });
+  await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
+  await failOver('chats');
+  await us.client.topic('chats', utf8).append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+  await us.admin.enableStreams('chats');
+  const switched = eu.admin.enableStreams('chats');
+  await until('the start of the switch', async () => {
+    await expect(eu.admin.setPartitions('chats', 1)).rejects.toThrow('has streams');
+    return true;
+  });
+  await using mirror = new Mirror(us, eu);
+  await switched;
+  expect(await mirror.flags()).toEqual(['chats/0:1-1']);
+});
+
 test('needs no flag if the streams begin at different offsets, but no marker lies between them', async () => {
   await eu.admin.createTopic({ name: 'chats' });
   await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
