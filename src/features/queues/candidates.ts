@@ -105,9 +105,10 @@ export class Candidates {
 
   /** Alternates between the two lists, so that a returned job does not wait behind a large backlog of due ones. */
   #takeFree(): number | undefined {
-    this.#favorsDue = !this.#favorsDue;
-    if (this.#favorsDue) return this.takeDue() ?? this.#takeReturned();
-    return this.#takeReturned() ?? this.takeDue();
+    const due = this.#favorsDue ? this.takeDue() : undefined;
+    const returned = due === undefined ? this.#takeReturned() : undefined;
+    this.#favorsDue = returned !== undefined;
+    return due ?? returned ?? this.takeDue();
   }
 
   #takeReturned(): number | undefined {

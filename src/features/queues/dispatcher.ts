@@ -56,7 +56,7 @@ export class Dispatcher {
   readonly #reader: RangeReader;
   readonly #poisonJobs: PoisonJobs;
   readonly #rate: RateLimit;
-  /** Whether new jobs get the spare handler when the number of free handlers is odd. It alternates. */
+  /** Whether new jobs get the spare handler when the number of free handlers is odd. */
   #favorsNew = false;
   /** The long polls, oldest first: the function that wakes each one, and the id of its worker. */
   readonly #polls = new Map<() => void, string>();
@@ -272,7 +272,6 @@ export class Dispatcher {
    */
   #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue): readonly WantedRange[] {
     if (max <= 0) return [];
-    this.#favorsNew = !this.#favorsNew;
     const half = Math.floor((freeHandlers + (this.#favorsNew ? 0 : 1)) / 2);
     const retries = this.#takeRetries(id, half, settings);
     // The worker decides which job starts last, so nothing is prefetched beside a job that may be on its last delivery.
@@ -280,6 +279,9 @@ export class Dispatcher {
     const left = (mayPrefetch ? max : freeHandlers) - retries.length;
     const fresh = this.#isFull() ? [] : this.candidates.takeNew(left, this.#queue.log.reads.tail);
     const more = this.#takeRetries(id, freeHandlers - retries.length - countOf(fresh), settings);
+    // The kind that got fewer jobs is favored next. A turn must not be lost on a request that finds its key blocked.
+    const retrySurplus = retries.length + more.length - countOf(fresh);
+    if (retrySurplus !== 0) this.#favorsNew = retrySurplus > 0;
     return [...retries, ...fresh, ...more].sort((a, b) => a.first - b.first);
   }
 

@@ -368,6 +368,24 @@ test('a partition that is added waits for a removed job that still runs in an ol
   expect((await cluster.wait(take(cluster, B, inNew))).values).toEqual(['a2']);
 });
 
+test.each([0, 1])('a retry does not wait for the backlog of its key, after %i other jobs', async (others) => {
+  const cluster = await withQueue(0, { perKey: 1 });
+  await appendKeyed(cluster, ['a1', 'b1'].slice(0, 1 + others));
+  const { taken } = await cluster.wait(take(cluster, A, { max: 1, waitMs: 500 }));
+  if (others > 0) await cluster.wait(take(cluster, B, { waitMs: 500 }));
+  await cluster.wait(take(cluster, A, { settle: [{ ...taken[0]!, how: 'return' }], max: 0 }));
+  await appendKeyed(cluster, ['a2', 'a3', 'a4']);
+  const values: string[] = [];
+  let settle = acked([]);
+  // Every second request finds the key blocked by the job that it settles.
+  while (values.length < 2) {
+    const next = await cluster.wait(take(cluster, A, { settle, max: 1, waitMs: 500 }));
+    values.push(...next.values);
+    settle = acked(next.taken);
+  }
+  expect(values.toSorted()).toEqual(['a1', 'a2']);
+});
+
 describe('a poison job obeys the rules of its key', () => {
   const C = 'c'.repeat(32);
 
