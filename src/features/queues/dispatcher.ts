@@ -288,12 +288,15 @@ export class Dispatcher {
   /** Takes jobs that were dispatched or chosen before, and are free again. */
   #takeRetries(id: string, max: number, { maxDeliveries, holdMs }: CatalogQueue): readonly WantedRange[] {
     const nowMs = this.#context.env.clock.nowMs();
-    const isWanted = (offset: number, record: OpenRecord): boolean => {
-      if (record.deliveries < maxDeliveries) return this.#poisonJobs.admit(id, holdMs, offset, record);
-      this.#rejectExhausted(offset, record);
-      return false;
+    const rejectIfExhausted = (offset: number, record: OpenRecord): boolean => {
+      const isExhausted = record.deliveries >= maxDeliveries;
+      if (isExhausted) this.#rejectExhausted(offset, record);
+      return isExhausted;
     };
-    const tryChoose = (offset: number): boolean => this.candidates.tryChoose(offset);
+    const isWanted = (offset: number, record: OpenRecord): boolean =>
+      !rejectIfExhausted(offset, record) && this.#poisonJobs.admit(id, holdMs, offset, record);
+    const tryChoose = (offset: number, record: OpenRecord): boolean =>
+      !rejectIfExhausted(offset, record) && this.candidates.tryChoose(offset);
     const jobs: WantedRange[] = [];
     while (jobs.length < max) {
       const offset = this.#poisonJobs.take(id, holdMs, tryChoose) ?? this.candidates.takeRetry(nowMs, isWanted);

@@ -71,7 +71,11 @@ export class PoisonJobs {
    * @param tryChoose If it returns false, the job is passed over, and the caller is responsible for it.
    * @returns the next suspected job for this worker, or undefined if it may have none.
    */
-  take(worker: string, leaseMs: number, tryChoose: (offset: number) => boolean): number | undefined {
+  take(
+    worker: string,
+    leaseMs: number,
+    tryChoose: (offset: number, record: OpenRecord) => boolean,
+  ): number | undefined {
     while (this.mayGoTo(worker, leaseMs)) {
       const next = this.#waiting.shift();
       if (next === undefined) return undefined;
@@ -79,7 +83,7 @@ export class PoisonJobs {
       // The lost worker may have settled the job after all.
       const now = this.#parts.queue()?.find(offset);
       if (now?.grant !== record.grant || now.worker !== undefined || now.dueMs !== record.dueMs) continue;
-      if (!tryChoose(offset)) continue;
+      if (!tryChoose(offset, now)) continue;
       this.#beginTrial(worker, offset);
       return offset;
     }

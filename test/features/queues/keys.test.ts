@@ -434,6 +434,16 @@ describe('a poison job obeys the rules of its key', () => {
     expect((await cluster.wait(take(cluster, C, { waitMs: 1_000 }))).values).toEqual(['a1']);
   });
 
+  test('it is rejected if maxDeliveries is lowered while it waits for a worker', async () => {
+    const [cluster] = await withOvertakenJob({ share: 'key' });
+    const queue = { topic: 'mails', queue: 'send' };
+    await cluster.wait(cluster.broker('n1').run('setQueue', { ...queue, maxDeliveries: 1 }));
+    await cluster.time.advance(300);
+    expect((await cluster.wait(take(cluster, C, { waitMs: 500 }))).values).toEqual([]);
+    const info = await cluster.wait(cluster.broker('n1').run('describeQueue', queue));
+    expect(info).toMatchObject({ partitions: [{ waiting: 0, dead: 1 }] });
+  });
+
   test('it waits for a dropped job that still runs', async () => {
     const [cluster, a2] = await withOvertakenJob({ perKey: 1 });
     await cluster.wait(REMOVALS.dropped(cluster));
