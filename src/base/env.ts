@@ -8,8 +8,8 @@
 /** The source of time. Neither call may block. */
 export interface Clock {
   /**
-   * Wall-clock time in ms since the epoch. May jump in either direction; it is used as data (append times), never for
-   * ordering.
+   * Wall-clock time in whole ms since the epoch. May jump in either direction; it is used as data (append times), never
+   * for ordering.
    */
   nowMs(): number;
   /** Monotonic time in ms from an arbitrary start. Never goes back; used for every deadline and duration. */

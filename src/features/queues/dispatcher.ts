@@ -220,7 +220,7 @@ export class Dispatcher {
     this.#dueTimer?.cancel();
     const { nextDueMs = 0 } = this.candidates;
     // A job that is already due is waiting for the rate limit, and needs no timer.
-    if (nextDueMs > nowMs) this.#dueTimer = timers.after(nextDueMs - nowMs, () => this.wake());
+    if (nextDueMs > nowMs) this.#dueTimer = timers.after(Math.ceil(nextDueMs - nowMs), () => this.wake());
   }
 
   #nextToWake(nowMs: number): (() => void) | undefined {
