@@ -107,8 +107,9 @@ export class Candidates {
   #takeFree(): number | undefined {
     const due = this.#favorsDue ? this.takeDue() : undefined;
     const returned = due === undefined ? this.#takeReturned() : undefined;
-    this.#favorsDue = returned !== undefined;
-    return due ?? returned ?? this.takeDue();
+    const offset = due ?? returned ?? this.takeDue();
+    if (offset !== undefined) this.#favorsDue = returned !== undefined;
+    return offset;
   }
 
   #takeReturned(): number | undefined {
