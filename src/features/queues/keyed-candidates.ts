@@ -8,7 +8,7 @@
  */
 import { Fifo } from '../../base/fifo.ts';
 import type { TopicLog } from '../../node/index.ts';
-import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX } from '../../protocol/index.ts';
+import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX, QUEUE_OPEN_MAX } from '../../protocol/index.ts';
 import { Candidates, type CandidatesParts } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from './machine/index.ts';
@@ -38,6 +38,8 @@ interface KeyState {
   retries: Fifo<number> | undefined;
   /** The per-key rate allows no dispatch before this time. */
   throttledUntilMs: number;
+  /** Whether the key's last chosen job was a retry. New jobs and retries take turns at the key's last free slot. */
+  favorsNew: boolean;
 }
 
 export interface KeyedParts extends CandidatesParts {
@@ -147,21 +149,21 @@ export class KeyedCandidates extends Candidates {
       nowMs,
       (retry, record) => !this.#inherited.holdBack(retry, this.#keyHashOf(retry)) && isWanted(retry, record),
     );
-    if (offset !== undefined) this.#choose(offset, this.#keyState(this.#keyHashOf(offset)));
+    if (offset !== undefined) this.#chooseRetry(offset);
     return offset;
   }
 
   override tryChoose(offset: number): boolean {
     const isBlocked = this.isKeyBlocked(offset);
     if (isBlocked) this.addDue(offset);
-    else this.#choose(offset, this.#keyState(this.#keyHashOf(offset)));
+    else this.#chooseRetry(offset);
     return !isBlocked;
   }
 
   protected override isKeyBlocked(offset: number): boolean {
     const key = this.#keyState(this.#keyHashOf(offset));
     this.#touched.add(key);
-    return !this.#hasCapacity(key);
+    return !this.#hasCapacity(key) || this.#yieldToNew(key);
   }
 
   protected override addDue(offset: number): void {
@@ -177,7 +179,7 @@ export class KeyedCandidates extends Candidates {
     for (const key of this.#retrying) {
       this.#retrying.delete(key);
       // #release() adds a blocked key again when it has capacity.
-      const offset = this.#hasCapacity(key) ? key.retries?.shift() : undefined;
+      const offset = this.#hasCapacity(key) && !this.#yieldToNew(key) ? key.retries?.shift() : undefined;
       if (offset === undefined) continue;
       this.#retries -= 1;
       this.#touched.add(key);
@@ -203,10 +205,11 @@ export class KeyedCandidates extends Candidates {
     const chosen: WantedRange[] = [];
     for (const key of isLimited ? this.#oldest(queue, max) : this.#next()) {
       const offset = this.#firstOf(key, queue);
-      if (offset === undefined || !this.#mayDispatch(key, queue)) continue;
+      if (offset === undefined || !this.#mayDispatch(key, queue) || this.#yieldToRetry(key)) continue;
       chosen.push({ first: offset, last: offset, ...this.#claim(key) });
       key.at += 1;
       key.last = offset;
+      key.favorsNew = false;
       this.#indexed -= 1;
       this.#choose(offset, key);
       this.#ready.add(key);
@@ -399,7 +402,17 @@ export class KeyedCandidates extends Candidates {
   #keyState(keyHash: number): KeyState {
     let key = this.#keys.get(keyHash);
     if (key === undefined) {
-      key = { keyHash, offsets: [], at: 0, last: -1, chosen: 0, removed: 0, retries: undefined, throttledUntilMs: 0 };
+      key = {
+        keyHash,
+        offsets: [],
+        at: 0,
+        last: -1,
+        chosen: 0,
+        removed: 0,
+        retries: undefined,
+        throttledUntilMs: 0,
+        favorsNew: false,
+      };
       this.#keys.set(keyHash, key);
     }
     return key;
@@ -436,12 +449,44 @@ export class KeyedCandidates extends Candidates {
     return isNext && !this.#inherited.blocks(key.keyHash) && this.#hasCapacity(key);
   }
 
-  #hasCapacity({ keyHash, chosen, removed, throttledUntilMs }: KeyState): boolean {
-    const { perKey } = this.#parts.rules;
-    if (throttledUntilMs > this.#nowMs) return false;
-    return (
-      keyHash === 0 || perKey === 0 || (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) + chosen + removed < perKey
-    );
+  #hasCapacity(key: KeyState): boolean {
+    return this.#freeSlots(key) > 0;
+  }
+
+  /** How many jobs of the key may be chosen now. */
+  #freeSlots({ keyHash, chosen, removed, throttledUntilMs }: KeyState): number {
+    const { perKey, ratePerKey } = this.#parts.rules;
+    if (keyHash === 0) return Number.POSITIVE_INFINITY;
+    if (throttledUntilMs > this.#nowMs) return 0;
+    const byRate = ratePerKey === undefined ? Number.POSITIVE_INFINITY : 1;
+    if (perKey === 0) return byRate;
+    return Math.min(byRate, perKey - (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) - chosen - removed);
+  }
+
+  /** Leaves the key's last free slot to a new job that has the turn and may run. @returns whether it did. */
+  #yieldToNew(key: KeyState): boolean {
+    const queue = this.#parts.queue();
+    if (!key.favorsNew || queue === undefined || this.#freeSlots(key) !== 1) return false;
+    // At these limits, new jobs may have to wait until retries are settled.
+    if (queue.open.size >= QUEUE_OPEN_MAX || queue.ahead.runCount >= QUEUE_AHEAD_MAX) return false;
+    if (this.#firstOf(key, queue) === undefined || !this.#mayDispatch(key, queue)) return false;
+    this.#ready.add(key);
+    // The next tick offers the retry again, in case the new job is dropped meanwhile.
+    this.#touched.add(key);
+    return true;
+  }
+
+  /** Leaves the key's last free slot to a due retry, if it has the turn. @returns whether it did. */
+  #yieldToRetry(key: KeyState): boolean {
+    if (key.favorsNew || !hasRetries(key) || this.#freeSlots(key) !== 1) return false;
+    this.#retrying.add(key);
+    return true;
+  }
+
+  #chooseRetry(offset: number): void {
+    const key = this.#keyState(this.#keyHashOf(offset));
+    key.favorsNew = true;
+    this.#choose(offset, key);
   }
 
   /** Marks a record of the key as chosen for a worker. */

@@ -108,16 +108,16 @@ describe('a key whose job is postponed', () => {
 
 test('a job that is due twice counts once against the limit of its key', async () => {
   const queue = new Queue('q', 1, 0);
-  const candidates = await candidatesOf(queue, ['a', 'a', 'a'], { isOrdered: false, perKey: 2 });
+  const candidates = await candidatesOf(queue, ['a', 'a', 'a', 'a'], { isOrdered: false, perKey: 3 });
   const chosen = candidates.takeNew(1);
-  queue.take('worker', chosen, 2, 1);
+  queue.take('worker', chosen, 3, 1);
   candidates.finishDispatch(chosen, () => true);
   queue.settle(chosen, 1, { kind: 'retry', dueMs: 5_000 });
   for (let time = 0; time < 2; time += 1) candidates.add(0, 5_000);
   expect(candidates.count(3, 5_000)).toBeGreaterThan(0);
   expect([0, 1].map(() => candidates.takeRetry(5_000, () => true))).toEqual([0, 0]);
   candidates.finishDispatch([...chosen, ...chosen], () => true);
-  expect(candidates.takeNew(3)).toHaveLength(2);
+  expect(candidates.takeNew(4)).toHaveLength(3);
 });
 
 test('there is nothing to give out while the last job of a key runs', async () => {

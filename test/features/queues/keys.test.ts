@@ -1,7 +1,7 @@
 /** Work queues that dispatch records by key. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { ReadScheduler } from '../../../src/api/index.ts';
-import { crc32cPortable, encodeRecordBatch, MARKER_HEADER } from '../../../src/protocol/index.ts';
+import { crc32cPortable, encodeRecordBatch, type JobSettlement, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { takeJobs } from '../../../src/server/http/take.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -386,6 +386,98 @@ test.each([0, 1])('a retry does not wait for the backlog of its key, after %i ot
   expect(values.toSorted()).toEqual(['a1', 'a2']);
 });
 
+/** Runs `count` jobs one at a time. As in a real worker, the request that settles a job also asks for the next. */
+async function runJobs(
+  cluster: SimCluster,
+  count: number,
+  max: number,
+  howOf: (value: string) => Pick<JobSettlement, 'how' | 'delayMs'>,
+): Promise<string[]> {
+  const values: string[] = [];
+  let settle: JobSettlement[] = [];
+  while (values.length < count) {
+    const next = await cluster.wait(take(cluster, A, { settle, max, waitMs: 1_500 }));
+    expect(next.values.length + settle.length).toBeGreaterThan(0);
+    values.push(...next.values);
+    settle = next.taken.map((job, at) => ({ ...job, ...howOf(next.values[at]!) }));
+  }
+  return values;
+}
+
+/** Appends these jobs and postpones them. They are due when this returns. */
+async function makeDue(cluster: SimCluster, texts: readonly string[]): Promise<void> {
+  await appendKeyed(cluster, texts);
+  for (const text of texts) {
+    const { taken, values } = await cluster.wait(take(cluster, B, { max: 1, waitMs: 500 }));
+    expect(values).toEqual([text]);
+    await cluster.wait(take(cluster, B, { settle: [{ ...taken[0]!, how: 'retry', delayMs: 1_000 }], max: 0 }));
+  }
+  await cluster.time.advance(1_100);
+}
+
+test('a due job does not wait for a job of its key that is returned again and again', async () => {
+  const cluster = await withQueue(0, { perKey: 1 });
+  await appendKeyed(cluster, ['a1', 'a2']);
+  const first = await cluster.wait(take(cluster, B, { waitMs: 500 }));
+  await cluster.wait(take(cluster, B, { settle: [{ ...first.taken[0]!, how: 'retry', delayMs: 500 }], max: 0 }));
+  const second = await cluster.wait(take(cluster, B, { waitMs: 500 }));
+  await cluster.time.advance(600);
+  await cluster.wait(take(cluster, B, { settle: [{ ...second.taken[0]!, how: 'return' }], max: 0 }));
+  expect(await runJobs(cluster, 8, 1, () => ({ how: 'return' }))).toContain('a1');
+});
+
+test.each([1, 10])('a new job does not wait for the retries of its key, with %i handlers', async (handlers) => {
+  const cluster = await withQueue(0, { perKey: 1 });
+  await makeDue(cluster, ['a1', 'a2', 'a3', 'a4']);
+  await appendKeyed(cluster, ['a5']);
+  expect(await runJobs(cluster, 4, handlers, () => ({ how: 'ack' }))).toContain('a5');
+});
+
+test('a job that keeps being postponed does not use up the whole rate of its key', async () => {
+  const cluster = await withQueue(0, { ratePerKey: 2 });
+  await appendKeyed(cluster, ['a1', 'a2']);
+  expect(await runJobs(cluster, 8, 10, () => ({ how: 'return', delayMs: 100 }))).toContain('a2');
+});
+
+test('a retry does not wait for the backlog of its key while another key has retries', async () => {
+  const cluster = await withQueue(0, { perKey: 1 });
+  await makeDue(cluster, ['b1', 'b2', 'b3', 'b4', 'b5', 'b6']);
+  await appendKeyed(cluster, ['a1', 'a2', 'a3', 'a4', 'a5', 'a6']);
+  const values = await runJobs(cluster, 10, 1, (value) =>
+    value === 'a1' ? { how: 'retry', delayMs: 1 } : { how: 'ack' },
+  );
+  expect(values.filter((value) => value === 'a1').length, values.join()).toBeGreaterThan(1);
+});
+
+test('a retry that has left its turn to a new job runs if that job is dropped', async () => {
+  const cluster = await withQueue(0, { perKey: 1 });
+  await makeDue(cluster, ['a1', 'a2']);
+  const first = await cluster.wait(take(cluster, A, { max: 1 }));
+  await appendKeyed(cluster, ['b1', 'c1', 'd1', 'a3']);
+  expect((await cluster.wait(take(cluster, B, { max: 1, waitMs: 500 }))).values).toEqual(['b1']);
+  await cluster.wait(take(cluster, A, { settle: acked(first.taken), max: 0 }));
+  expect((await cluster.wait(take(cluster, 'c'.repeat(32), { max: 1 }))).values).toEqual(['c1']);
+  const queue = { topic: 'mails', queue: 'send' };
+  const { jobs } = await cluster.wait(cluster.broker('n1').run('listJobs', { ...queue, state: 'waiting' }));
+  await cluster.wait(cluster.broker('n1').run('dropJobs', { ...queue, job: jobs.at(-1)!.job }));
+  expect((await workThrough(cluster)).toSorted()).toEqual(['a2', 'd1']);
+});
+
+test('a key with many free slots fills them all in one request, with retries and new jobs', async () => {
+  const cluster = await withQueue(0, { perKey: 6 });
+  await makeDue(cluster, ['a1', 'a2', 'a3', 'a4']);
+  await appendKeyed(cluster, ['a5', 'a6', 'a7', 'a8']);
+  expect((await cluster.wait(take(cluster, A, { max: 6 }))).values).toHaveLength(6);
+});
+
+test('a rate by key whose interval is not a whole number of milliseconds is kept', async () => {
+  const cluster = await withQueue(0, { ratePerKey: 3 });
+  await appendKeyed(cluster, ['a1', 'a2', 'a3', 'a4']);
+  const startMs = cluster.time.nowMs;
+  expect(await runJobs(cluster, 4, 1, () => ({ how: 'ack' }))).toEqual(['a1', 'a2', 'a3', 'a4']);
+  expect(cluster.time.nowMs - startMs).toBeGreaterThanOrEqual(1_000);
+});
+
 describe('a poison job obeys the rules of its key', () => {
   const C = 'c'.repeat(32);
 
@@ -442,6 +534,23 @@ describe('a poison job obeys the rules of its key', () => {
     expect((await cluster.wait(take(cluster, C, { waitMs: 500 }))).values).toEqual([]);
     const info = await cluster.wait(cluster.broker('n1').run('describeQueue', queue));
     expect(info).toMatchObject({ partitions: [{ waiting: 0, dead: 1 }] });
+  });
+
+  test.each([false, true])('its rejection unblocks its ordered key; already rejected: %s', async (isRejected) => {
+    const cluster = await withQueue(0, { order: 'key', maxDeliveries: 2 });
+    await appendKeyed(cluster, ['b1', 'a1', 'a2']);
+    const lost = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+    await cluster.time.advance(3_000);
+    expect((await cluster.wait(take(cluster, B))).values).toEqual(['b1']);
+    const queue = { topic: 'mails', queue: 'send' };
+    await cluster.wait(cluster.broker('n1').run('setQueue', { ...queue, maxDeliveries: 1 }));
+    await cluster.time.advance(300);
+    const settle = [{ ...lost.taken[0]!, first: 1, last: 1, how: 'reject' } as const];
+    if (isRejected) await cluster.wait(take(cluster, A, { settle, max: 0 }));
+    expect((await cluster.wait(take(cluster, C, { waitMs: 500 }))).values).toEqual(['a2']);
+    await cluster.time.advance(300);
+    const info = await cluster.wait(cluster.broker('n1').run('describeQueue', queue));
+    expect(info).toMatchObject({ partitions: [{ waiting: 0, leaving: 0, dead: 1 }] });
   });
 
   test('it waits for a dropped job that still runs', async () => {

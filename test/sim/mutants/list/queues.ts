@@ -71,6 +71,6 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     id: 'removed-job-frees-its-key',
     mistake: 'The next job of a key starts while one that was trimmed or dropped is still running.',
     test: 'test/features/queues/keys.test.ts',
-    edits: [{ file: KEYED, from: 'chosen + removed < perKey', to: 'chosen + 0 * removed < perKey' }],
+    edits: [{ file: KEYED, from: '- chosen - removed', to: '- chosen - 0 * removed' }],
   },
 ];
