@@ -5,7 +5,7 @@
  *   1. Check what would be lost, and stop unless all of it was named.
  *   2. Make the topic a copy, but leave it its own history. Now nobody can append, and a mirror that finds the
  *      histories different knows that the remaining steps are still to be done.
- *   3. Check again, because applications could write until step 2.
+ *   3. Check again, because applications could write, add partitions and enable streams until step 2.
  *   4. Move the delayed records into the mirror's state, where they wait for a promotion.
  *   5. Give the topic the history of its source. If it has records above the fork, create it again instead.
  */
@@ -139,7 +139,10 @@ export class Adoption {
     if (isCopy(copy)) await target.admin.setMirror(copy.name, this.#markOf(topic));
     const isFenced = isCopy(copy) || (await this.#tryMark(topic, historyOf(copy, receipts.clusterId), true));
     const conditions = new Map(isFenced ? [[copy.name, copyCondition(copy, mark.epoch)]] : []);
-    const isReplaced = await this.#expectConsent(topic, copy);
+    const fenced = await new Lookups(target).run('describeTopic', { topic: copy.name });
+    await expectKnownStarts(target, fenced, 'target');
+    // The flags name the promotion that the fence has just replaced with this mirror's mark.
+    const isReplaced = await this.#expectConsent(topic, { ...fenced, mirror: copy.mirror });
     const delayed = await this.#export(copy.name, (items) => {
       // Queues and groups stay in place. They are noted, so that a round removes those that the source deleted.
       const received = items.filter((item) => receipts.wasReceived(item));
@@ -223,7 +226,7 @@ export class Adoption {
     for (const { partition, common, sourceTail } of forks) {
       const [here, there] = [streamsFromOf(copy, partition), streamsFromOf(topic, partition)];
       // In a related topic, only the records that it has yet to receive matter.
-      const [from, to] = isRelated ? [Math.max(here, common), there] : [Math.min(here, there), Math.max(here, there)];
+      const [from, to] = [Math.max(Math.min(here, there), isRelated ? common : 0), Math.max(here, there)];
       if (from >= to) continue;
       const key = `${topic.id} ${partition} ${from} ${to}`;
       const pair = { source, target, topic: topic.name, partition };

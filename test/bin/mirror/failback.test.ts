@@ -2,6 +2,7 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { switchOver } from '../../../bin/mirror/switch.ts';
+import { tailOf } from '../../../bin/mirror/topics.ts';
 import { type Client, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
@@ -79,6 +80,56 @@ test('waits for an unfinished switch to streams in the first cluster before it c
   await using mirror = new Mirror(us, eu);
   await switched;
   expect(await mirror.flags()).toEqual(['chats/0:1-1']);
+});
+
+/** Runs `change` once, just before the mirror fences the topic. */
+function beforeFence(change: () => Promise<unknown>): (client: Client) => Client {
+  let changed: Promise<unknown> | undefined;
+  return (client) =>
+    intercepted(client, async (method, _, call) => {
+      if (method === 'setMirror') changed ??= change();
+      await changed;
+      return await call();
+    });
+}
+
+test('notices a switch to streams just before the fence', async () => {
+  await eu.admin.createTopic({ name: 'chats' });
+  await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
+  await failOver('chats');
+  await us.client.topic('chats', utf8).append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+  await us.admin.enableStreams('chats');
+  await using mirror = new Mirror(us, eu, { target: beforeFence(() => eu.admin.enableStreams('chats')) });
+  await until(
+    'a flag or a copy',
+    async () => mirror.log.includes('--discard-from') || (await tailOf(eu.client, 'chats', 0)) > 1,
+  );
+  expect(await until('the streams', () => listOf(eu.admin.listStreams('chats')))).toMatchObject([{ stream: 'bob' }]);
+  expect(await mirror.flags()).toEqual(['chats/0:1-1']);
+});
+
+test('asks before it copies a marker to a related topic whose streams begin after its tail', async () => {
+  // These are a copy that was promoted before it reached the start of its streams, and a restore of that topic.
+  const mirror = { source: 'lost', clusterId: 'lost', topicId: 1000, epoch: 1 };
+  const spec = { name: 'chats', streams: true, mirror } as const;
+  await eu.admin.createTopic({
+    ...spec,
+    streamsFrom: [5],
+    timelines: [{ clusterId: 'lost', number: 1000, firstOffsets: [] }],
+  });
+  const { timelines } = await eu.admin.promoteTopic('chats');
+  await us.admin.createTopic({ ...spec, timelines: timelines! });
+  await us.admin.promoteTopic('chats');
+  const stream = us.client.topic('chats', utf8).stream('bob');
+  await stream.append('a');
+  await stream.delete();
+  await using running = new Mirror(us, eu);
+  await until(
+    'a flag or a copy',
+    async () => running.log.includes('--discard-from') || (await tailOf(eu.client, 'chats', 0)) > 1,
+  );
+  expect(await until('the streams', () => listOf(eu.admin.listStreams('chats')))).toEqual([]);
+  expect(await running.flags()).toEqual(['chats/0:0-0@1']);
 });
 
 test('needs no flag if the streams begin at different offsets, but no marker lies between them', async () => {
