@@ -198,7 +198,9 @@ export class PartitionCopy {
     if (hasStreams || !batches.some(({ bytes }) => mayHaveMarkers(bytes))) return Number.POSITIVE_INFINITY;
     const { id, streams, partitions } = await new Lookups(source).run('describeTopic', { topic });
     this.#parts.expectSource(id);
-    return streams === true ? (partitions[partition]!.streamsFrom ?? 0) : Number.POSITIVE_INFINITY;
+    const { streamsFrom = 0, isStreamsFromFinal } = partitions[partition]!;
+    // During an unfinished switch, markers may count already, from an offset that is not reported yet.
+    return streams === true || isStreamsFromFinal === false ? streamsFrom : Number.POSITIVE_INFINITY;
   }
 
   /**

@@ -145,6 +145,34 @@ test.each([
   expect(await listOf(us.admin.listStreams('orders'))).toMatchObject([{ stream: 'first' }]);
 });
 
+test('holds a marker back while the switch of its source to streams is unfinished', async () => {
+  await eu.admin.enableStreams('orders');
+  const topic = eu.client.topic('orders', utf8);
+  await topic.append({ key: 'bob', value: 'a' });
+  await topic.append({ key: 'bob', value: '', headers: { [MARKER_HEADER]: 'delete' } });
+  let [isUnfinished, reads] = [true, 0];
+  // The log has begun its streams, and the catalog has not completed the switch yet.
+  const source = (client: Client): Client =>
+    intercepted(client, async (method, [name], call) => {
+      const result = await call();
+      if (method === 'readBatches') reads += 1;
+      if ((method === 'run' ? name : method) !== 'describeTopic' || !isUnfinished) return result;
+      const { streams: _streams, partitions, ...info } = result as TopicInfo;
+      const plain = partitions.map(({ streamsFrom: _from, ...one }) => ({ ...one, isStreamsFromFinal: false }));
+      return { ...info, partitions: plain };
+    });
+  const { offset: tail } = await topic.tail();
+  const isCopied = async (): Promise<boolean> => (await us.client.topic('orders').tail()).offset === tail;
+  {
+    await using _mirror = new Mirror(eu, us, { source });
+    await until('several reads or a copy', async () => reads > 3 || (await isCopied()));
+    isUnfinished = false;
+    await until('the streams', async () => (await us.admin.describeTopic('orders')).streams);
+    await until('the marker', isCopied);
+  }
+  expect(await until('the streams', () => listOf(us.admin.listStreams('orders')))).toMatchObject([{ stream: 'first' }]);
+});
+
 test.each(['exists', 'is new'])('ignores a history from before a failback if the copy %s', async (when) => {
   const before = await eu.admin.describeTopic('orders');
   await us.promote();
