@@ -254,6 +254,12 @@ class Promotion {
       if (partitions.some(({ partition }) => state.isUnchecked(name, partition))) {
         warn(`${name}: the mirror may have missed tombstones, so the topic may have keys that were deleted.`);
       }
+      for (const [partition, tail] of this.#tails.get(name)!.entries()) {
+        const { streamsFrom = 0 } = partitions[partition]!;
+        if (streamsFrom <= tail) continue;
+        const what = `${name}/${partition}: its streams begin at offset ${streamsFrom}, after its tail ${tail}`;
+        warn(`${what}. Until the tail gets there, closing, trimming or deleting a stream has no effect.`);
+      }
       const letters = state.missingLettersOf(name);
       if (letters !== undefined) warn(`${name}: ${skipWarning(letters)}`);
       for (const needed of this.#dependenciesOf(topic)) {

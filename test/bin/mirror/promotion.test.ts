@@ -261,3 +261,17 @@ test('warns of steps that stay a copy', async () => {
   await us.promote(['orders']);
   expect(us.warnings).toContainEqual(expect.stringContaining('orders.steps, which stays a copy'));
 });
+
+test('warns if the copy ends before the offset at which its streams begin', async () => {
+  await eu.admin.createTopic({ name: 'chats' });
+  await eu.append('chats', 'a', 'b');
+  await eu.admin.enableStreams('chats');
+  {
+    await using _mirror = new Mirror(eu, us, { source: withoutRecords('chats', () => true) });
+    await until('the copy', () => us.admin.describeTopic('chats'));
+  }
+  await us.promote();
+  expect(us.warnings).toContainEqual(
+    expect.stringContaining('chats/0: its streams begin at offset 2, after its tail 0'),
+  );
+});
