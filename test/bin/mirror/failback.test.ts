@@ -93,6 +93,22 @@ function beforeFence(change: () => Promise<unknown>): (client: Client) => Client
     });
 }
 
+test('asks before it deletes a partition that was added just before the fence', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await failOver('orders');
+  await eu.append('orders', 'named');
+  const target = beforeFence(async () => {
+    // The region's own client may cache the old number of partitions.
+    await using client = eu.connect();
+    await client.admin.setPartitions('orders', 2);
+    await client.topic('orders', utf8).append({ value: 'not named', partition: 1 });
+  });
+  await using mirror = new Mirror(us, eu, { target, discarded: ['orders/0:0-1'] });
+  await until('a flag or a copy', async () => mirror.log.includes('--discard-from') || !(await eu.values('orders'))[0]);
+  expect((await eu.admin.describeTopic('orders')).partitions).toMatchObject([{ tail: 1 }, { tail: 1 }]);
+  expect(await mirror.flags()).toEqual(['orders/0:0-1', 'orders/1:0-1']);
+});
+
 test('notices a switch to streams just before the fence', async () => {
   await eu.admin.createTopic({ name: 'chats' });
   await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
