@@ -26,7 +26,7 @@ import {
 import { Lookups } from '../state/lookups.ts';
 import { firstDifference, firstMarker } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
-import { hasFinalStreamsFrom, isCopy, isTooOld, tailOf } from './topics.ts';
+import { hasFinalStreamsFrom, isCopy, isTooOld, onlyThisCopy, tailOf } from './topics.ts';
 
 export interface AdoptionParts {
   readonly source: Client;
@@ -99,7 +99,7 @@ export class Adoption {
       }
       // A copy that was made by version 0.3.0, or below feature level 10, has no history.
       if (copy.timelines === undefined || isSameTimeline(copy.timelines.at(-1)!, this.#historyOf(topic).at(-1)!)) {
-        return { copy: await this.#mark(topic, false), isResumed: true };
+        return { copy: await this.#mark(topic, copy, false), isResumed: true };
       }
     }
     return { copy: await this.#takeOver(await this.#confirm(topic), copy), isResumed: false };
@@ -122,7 +122,7 @@ export class Adoption {
   async startOver(topic: TopicInfo, copy: TopicInfo): Promise<void> {
     const { target, mark } = this.#parts;
     // A target before 0.4.0 ignores the condition of the deletion, but refuses this call if the topic was promoted.
-    await target.admin.setMirror(copy.name, this.#markOf(topic));
+    await target.admin.setMirror(copy.name, this.#markOf(topic), onlyThisCopy(copy));
     await this.#delete(copy, copyCondition(copy, mark.epoch));
   }
 
@@ -136,10 +136,10 @@ export class Adoption {
     await expectKnownStarts(target, copy, 'target');
     await this.#expectConsent(topic, copy);
     await state.clear(copy.name);
-    if (isCopy(copy)) await target.admin.setMirror(copy.name, this.#markOf(topic));
-    const isFenced = isCopy(copy) || (await this.#tryMark(topic, historyOf(copy, receipts.clusterId), true));
+    if (isCopy(copy)) await target.admin.setMirror(copy.name, this.#markOf(topic), onlyThisCopy(copy));
+    const isFenced = isCopy(copy) || (await this.#tryMark(topic, copy, historyOf(copy, receipts.clusterId), true));
     const conditions = new Map(isFenced ? [[copy.name, copyCondition(copy, mark.epoch)]] : []);
-    const fenced = await new Lookups(target).run('describeTopic', { topic: copy.name });
+    const fenced = await this.#describeAgain(copy);
     await expectKnownStarts(target, fenced, 'target');
     // The flags name the promotion that the fence has just replaced with this mirror's mark.
     const isReplaced = await this.#expectConsent(topic, { ...fenced, mirror: copy.mirror });
@@ -153,7 +153,7 @@ export class Adoption {
       return await this.#create(topic);
     }
     await removeState(target, delayed, conditions);
-    return await this.#mark(topic, !isFenced);
+    return await this.#mark(topic, copy, !isFenced);
   }
 
   /**
@@ -282,19 +282,26 @@ export class Adoption {
   }
 
   /** Makes the topic a copy for this mirror's epoch, with the history of its source if the target can store one. */
-  async #mark(topic: TopicInfo, again: boolean): Promise<TopicInfo> {
+  async #mark(topic: TopicInfo, copy: TopicInfo, again: boolean): Promise<TopicInfo> {
     const { target } = this.#parts;
     const mirror = this.#markOf(topic);
-    const isMarked = await this.#tryMark(topic, this.#historyOf(topic), again);
+    const isMarked = await this.#tryMark(topic, copy, this.#historyOf(topic), again);
     if (!isMarked) await target.admin.setMirror(topic.name, mirror, { again });
     // An earlier mirror could change the settings until now.
-    return { ...(await new Lookups(target).run('describeTopic', { topic: topic.name })), mirror };
+    return { ...(await this.#describeAgain(copy)), mirror };
+  }
+
+  /** @throws LogError TOPIC_NOT_FOUND if the topic of the target was deleted or replaced. */
+  async #describeAgain({ id, name }: TopicInfo): Promise<TopicInfo> {
+    const copy = await new Lookups(this.#parts.target).run('describeTopic', { topic: name });
+    if (copy.id === id) return copy;
+    throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted in the target, and created again.`);
   }
 
   /** @returns false if the target is below feature level 10. Nothing has changed then. */
-  async #tryMark(topic: TopicInfo, timelines: readonly Timeline[], again: boolean): Promise<boolean> {
+  async #tryMark(topic: TopicInfo, copy: TopicInfo, timelines: readonly Timeline[], again: boolean): Promise<boolean> {
     try {
-      await this.#parts.target.admin.setMirror(topic.name, this.#markOf(topic), { again, timelines });
+      await this.#parts.target.admin.setMirror(topic.name, this.#markOf(topic), { again, timelines, topicId: copy.id });
       return true;
     } catch (error) {
       await this.#expectNoTimelines(error);

@@ -30,7 +30,7 @@ import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legac
 import { type Rows, STATE_TOPIC } from './rows.ts';
 import { MirrorState, stateRows } from './state.ts';
 import { INTERVALS, type MirrorEnv } from './timing.ts';
-import { currentTopicsOf, isCopy, type Marked, markedAmong, tailsOf } from './topics.ts';
+import { currentTopicsOf, isCopy, type Marked, markedAmong, onlyThisCopy, tailsOf } from './topics.ts';
 
 export interface PromotionParts {
   readonly env: MirrorEnv;
@@ -125,9 +125,10 @@ async function fence(target: Client, state: MirrorState, topic: Marked): Promise
  * A description may come from a node that has not learned of a promotion, and step 1 would then replace queues that are
  * in use. Setting the same mark again changes nothing, but the leader of the catalog has to accept it.
  */
-async function isStillCopy({ admin }: Client, { name, mirror }: Marked): Promise<boolean> {
+async function isStillCopy({ admin }: Client, topic: Marked): Promise<boolean> {
+  const { name, mirror } = topic;
   try {
-    await admin.setMirror(name, mirror);
+    await admin.setMirror(name, mirror, onlyThisCopy(topic));
   } catch (error) {
     if (!isRefusal(error, 'FORBIDDEN', 'PRODUCER_FENCED')) throw error;
     if (error.code === 'PRODUCER_FENCED') return true;

@@ -15,7 +15,7 @@ import { FILLER_PREFIX } from './records.ts';
 import type { Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
 import { TopicRounds } from './topic-rounds.ts';
-import { hasFinalStreamsFrom, hasSameRetention, isCopy, isTooOld, retentionOf } from './topics.ts';
+import { hasFinalStreamsFrom, hasSameRetention, isCopy, isTooOld, onlyThisCopy, retentionOf } from './topics.ts';
 
 export interface TopicCopyParts extends AdoptionParts, Pick<PartitionCopyParts, 'slots'> {
   readonly env: MirrorEnv;
@@ -275,7 +275,7 @@ export class TopicCopy {
     const isSwitchDue = isSwitching && (await this.#hasReachedStreams(active, topic));
     if (!isGrown && !isChanged && !isSwitchDue) return;
     // A target before 0.4.0 ignores the condition, but refuses this call if the topic was promoted.
-    await admin.setMirror(name, copy.mirror!);
+    await admin.setMirror(name, copy.mirror!, onlyThisCopy(copy));
     const condition = copyCondition(copy, mark.epoch);
     if (isGrown) {
       const grown = { topic: name, partitions: topic.partitions.length };

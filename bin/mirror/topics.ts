@@ -15,6 +15,14 @@ export function isCopy(topic: TopicInfo): topic is Marked {
   return topic.mirror !== undefined && topic.mirror.isPromoted !== true;
 }
 
+/**
+ * The options that keep setMirror() from marking a topic that has replaced this copy. They need feature level 10, which
+ * a history proves.
+ */
+export function onlyThisCopy({ id, timelines }: TopicInfo): { readonly topicId?: number } {
+  return timelines === undefined ? {} : { topicId: id };
+}
+
 /** Whether a mirror with these patterns copies a topic of its source. It skips copies, so that no circle can form. */
 export function isWanted(topic: TopicInfo, patterns: readonly string[]): boolean {
   return isCovered(patterns, topic.name) && topic.name !== STATE_TOPIC && !isCopy(topic);

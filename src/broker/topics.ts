@@ -209,12 +209,13 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { topic, retention };
   }
 
-  async setMirror({ topic, mirror, again, timelines }: FieldsOf<'setMirror'>): Promise<object> {
+  async setMirror({ topic, mirror, again, timelines, topicId }: FieldsOf<'setMirror'>): Promise<object> {
     this.#parts.routes.expectMember();
     if (timelines !== undefined && mirror.isPromoted === true) {
       throw invalid('Only a copy takes the timelines of its source. To promote it, use promoteTopic.');
     }
-    const outcome = await this.change({ kind: 'set-mirror', name: topic, mirror, again, timelines }, this.#deadline());
+    const command = { kind: 'set-mirror', name: topic, mirror, again, timelines, topicId } as const;
+    const outcome = await this.change(command, this.#deadline());
     if (outcome === 'changed') {
       // The command line of 0.3.0 promotes a copy that has a history.
       await this.promoteTopic({ topic });

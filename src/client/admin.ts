@@ -187,6 +187,8 @@ export interface SetMirrorOptions extends AdminCallOptions {
   readonly again?: boolean;
   /** The history of the source. Needs feature level 10. */
   readonly timelines?: readonly Timeline[] | undefined;
+  /** The id that the topic must have. Needs feature level 10. */
+  readonly topicId?: number | undefined;
 }
 
 export interface PromoteOptions extends AdminCallOptions {
@@ -578,8 +580,9 @@ export class ClientAdmin implements Admin {
   }
 
   async setMirror(topic: string, mirror: MirrorMark, options: SetMirrorOptions = {}): Promise<void> {
-    const { again, timelines, ...call } = options;
-    await requiringNewFields(['timelines'], this.#run('setMirror', { topic, mirror, again, timelines }, call));
+    const { again, timelines, topicId, ...call } = options;
+    const fields = { topic, mirror, again, timelines, topicId };
+    await requiringNewFields(['timelines', 'topicId'], this.#run('setMirror', fields, call));
   }
 
   async promoteTopic(name: string, options: PromoteOptions = {}): Promise<TopicInfo> {

@@ -220,7 +220,7 @@ export const TOPIC_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'manage',
-    fields: { topic: 'text', mirror: 'mirror', again: 'flag?', timelines: 'timelines?' },
+    fields: { topic: 'text', mirror: 'mirror', again: 'flag?', timelines: 'timelines?', topicId: 'count?' },
     result: 'done',
     level: 9,
   },

@@ -79,6 +79,15 @@ test('every command that stores a history needs level 10, and the others do not'
   expect(commands.map(levelNeededBy)).toEqual([0, 9, 10, 10, 10, 10]);
 });
 
+test('a mark for one topic id needs level 10, and leaves any other topic of that name alone', () => {
+  const us = new Cluster('us');
+  us.apply(CREATE);
+  const set = { kind: 'set-mirror', name: 't', mirror: MARK, topicId: us.topic.id } as const;
+  expect(levelNeededBy(set)).toBe(10);
+  expect([us.apply({ ...set, topicId: set.topicId + 1 }), us.topic.mirror]).toEqual(['not-found', undefined]);
+  expect([us.apply(set), us.topic.mirror]).toEqual(['done', MARK]);
+});
+
 test('a copy never gets the number of one of its timelines as its id', () => {
   const us = new Cluster('us');
   const create = { ...CREATE, mirror: MARK, timelines: [{ ...FIRST, number: 2 }] };

@@ -598,6 +598,7 @@ export function levelNeededBy(command: CatalogCommand): number {
   // An older node would drop these fields, and its catalog would diverge.
   if (hasBalancingFields(command)) return BALANCING_LEVEL;
   if ('timelines' in command && command.timelines !== undefined) return TIMELINES_LEVEL;
+  if (command.kind === 'set-mirror' && command.topicId !== undefined) return TIMELINES_LEVEL;
   if (command.kind === 'create-topic' && command.streams === true) return 5;
   if (command.kind === 'create-internal-topic' && command.streams === true) return 8;
   if ('retention' in command && command.retention.streamIdleMs !== undefined) return 5;

@@ -16,6 +16,8 @@ export type CopyCommand =
       readonly again?: boolean | undefined;
       /** Replaces the history. Needs TIMELINES_LEVEL. */
       readonly timelines?: readonly Timeline[] | undefined;
+      /** The id that the topic must have. Needs TIMELINES_LEVEL. */
+      readonly topicId?: number | undefined;
     }
   /** The first step of a promotion: nobody may write, so that the tails stay where they are. */
   | { readonly kind: 'fence-mirror'; readonly topicId: number }
@@ -61,7 +63,8 @@ function setMirror(
   topic: CatalogTopic,
   command: Extract<CopyCommand, { kind: 'set-mirror' }>,
 ): CatalogTopic | CatalogOutcome {
-  const { mirror, again, timelines = topic.timelines } = command;
+  const { mirror, again, timelines = topic.timelines, topicId = topic.id } = command;
+  if (topicId !== topic.id) return 'not-found';
   const { isPromoted, epoch = 0, clusterId } = topic.mirror ?? {};
   if (mirror.isPromoted === true) {
     // New records would continue the timeline of the source, and get the ids of records that were lost.

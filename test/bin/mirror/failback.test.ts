@@ -109,6 +109,40 @@ test('asks before it deletes a partition that was added just before the fence', 
   expect(await mirror.flags()).toEqual(['orders/0:0-1', 'orders/1:0-1']);
 });
 
+async function recreateOrders(): Promise<void> {
+  // The region's own client may cache the old topic.
+  await using client = eu.connect();
+  await client.admin.deleteTopic('orders');
+  await client.admin.createTopic({ name: 'orders' });
+  await client.topic('orders', utf8).append({ value: 'never copied' });
+}
+
+test('does not apply new settings of the source to a topic that has replaced the copy', async () => {
+  await us.admin.createTopic({ name: 'orders' });
+  // A new copy is created with its mark, so the first setMirror() precedes the change of its settings.
+  await using mirror = new Mirror(us, eu, { target: beforeFence(recreateOrders) });
+  await mirror.round('orders');
+  await us.admin.setPartitions('orders', 2);
+  expect(await mirror.flags()).toEqual(['orders/0:0-1']);
+  expect((await eu.admin.describeTopic('orders')).mirror).toBeUndefined();
+});
+
+test('keeps the records of a topic that is recreated just before the fence', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'a');
+  await failOver('orders');
+  await us.append('orders', 'b');
+  await us.admin.trim('orders', 1);
+  await using mirror = new Mirror(us, eu, { target: beforeFence(recreateOrders) });
+  const partition = async () => (await eu.admin.describeTopic('orders')).partitions[0]!;
+  await until(
+    'a flag or a trim',
+    async () => mirror.log.includes('--discard-from') || (await partition()).earliest > 0,
+  );
+  expect(await partition()).toMatchObject({ earliest: 0, tail: 1 });
+  expect(await mirror.flags()).toEqual(['orders/0:0-1']);
+});
+
 test('notices a switch to streams just before the fence', async () => {
   await eu.admin.createTopic({ name: 'chats' });
   await eu.client.topic('chats', utf8).append({ key: 'bob', value: 'a' });
