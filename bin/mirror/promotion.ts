@@ -116,7 +116,7 @@ async function fence(target: Client, state: MirrorState, topic: Marked): Promise
   // Below that level, the mirror goes on after a promotion that was interrupted in step 2.
   if (isCopied && state.promotionOf(name) !== undefined) await state.setPromotion(name, undefined);
   const fenced = await target.admin
-    .run('promoteTopic', { topic: name, fenceOnly: true })
+    .run('promoteTopic', { topic: name, fenceOnly: true, topicId: topic.id })
     .catch(ignoring('UNSUPPORTED'));
   return isCopied || (fenced?.isPromoting === true && !hasPromotion(state, name));
 }
@@ -280,7 +280,7 @@ class Promotion {
     this.#signal?.throwIfAborted();
     await state.setPromotion(name, tails);
     try {
-      const { timelines } = await admin.promoteTopic(name);
+      const { timelines } = await admin.promoteTopic(name, { topicId: topic.id });
       this.#tails.set(name, timelines?.at(-1)?.firstOffsets ?? tails);
     } catch (error) {
       // Below feature level 10 a topic has no timelines.

@@ -36,7 +36,8 @@ export async function promote(parts: PromotionParts, fields: FieldsOf<'promoteTo
   const { topic, forgetSource, fenceOnly } = fields;
   if (fenceOnly === true && forgetSource === true) throw new LogError('INVALID', 'fenceOnly excludes forgetSource.');
   const { id: topicId } = parts.topic();
-  let outcome = await parts.change({ kind: 'fence-mirror', topicId });
+  const isReplaced = fields.topicId !== undefined && fields.topicId !== topicId;
+  let outcome = isReplaced ? 'not-found' : await parts.change({ kind: 'fence-mirror', topicId });
   if (outcome === 'done') {
     const firstOffsets = await Promise.all(parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId)));
     if (fenceOnly === true) return;

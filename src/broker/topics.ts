@@ -218,7 +218,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const outcome = await this.change(command, this.#deadline());
     if (outcome === 'changed') {
       // The command line of 0.3.0 promotes a copy that has a history.
-      await this.promoteTopic({ topic });
+      await this.promoteTopic({ topic, topicId });
       return { topic, mirror };
     }
     if (outcome === 'not-found') throw topicNotFound(topic);

@@ -194,6 +194,8 @@ export interface SetMirrorOptions extends AdminCallOptions {
 export interface PromoteOptions extends AdminCallOptions {
   /** Removes `mirror` from the topic, as a restore does. */
   readonly forgetSource?: boolean;
+  /** The id that the topic must have. */
+  readonly topicId?: number | undefined;
 }
 
 export interface OverviewOptions extends AdminCallOptions {
@@ -586,8 +588,8 @@ export class ClientAdmin implements Admin {
   }
 
   async promoteTopic(name: string, options: PromoteOptions = {}): Promise<TopicInfo> {
-    const { forgetSource, ...call } = options;
-    const topic = await this.#run('promoteTopic', { topic: name, forgetSource }, call);
+    const { forgetSource, topicId, ...call } = options;
+    const topic = await this.#run('promoteTopic', { topic: name, forgetSource, topicId }, call);
     this.#directory.learn(topic);
     return topic;
   }

@@ -229,7 +229,7 @@ export const TOPIC_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'manage',
-    fields: { topic: 'text', forgetSource: 'flag?', fenceOnly: 'flag?' },
+    fields: { topic: 'text', forgetSource: 'flag?', fenceOnly: 'flag?', topicId: 'count?' },
     result: 'topic',
     level: 10,
   },

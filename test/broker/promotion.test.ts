@@ -1,6 +1,13 @@
 /** A promotion starts its timeline exactly where the copy ends, whatever is under way or fails. */
 import { afterEach, expect, test } from 'vitest';
-import { crc32cPortable, encodeRecordBatch, LogError, patchBatch, type TopicInfo } from '../../src/protocol/index.ts';
+import {
+  crc32cPortable,
+  encodeRecordBatch,
+  type FieldsOf,
+  LogError,
+  patchBatch,
+  type TopicInfo,
+} from '../../src/protocol/index.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
@@ -10,7 +17,7 @@ afterEach(crashAll);
 const MARK = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
 const TIMELINES = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
 const TOPIC = { topic: 'orders' };
-const PROMOTE = { ...TOPIC, forgetSource: false, fenceOnly: false };
+const PROMOTE: FieldsOf<'promoteTopic'> = { ...TOPIC, forgetSource: false, fenceOnly: false };
 
 async function withCopy(spec: { readonly partitions?: number; readonly replicas?: number } = {}): Promise<SimCluster> {
   const cluster = await started(THREE);
@@ -87,6 +94,31 @@ test('the promotion of 0.3.0 starts a timeline too if the copy has a history', a
   await cluster.wait(append(cluster, 'n1', 0));
   await cluster.wait(cluster.broker('n1').run('setMirror', { ...TOPIC, mirror: { ...MARK, isPromoted: true } }));
   expect((await describeOn(cluster, 'n1')).timelines![1]).toMatchObject({ firstOffsets: [1] });
+});
+
+test('a promotion for the id of another topic changes neither topic', async () => {
+  const cluster = await withCopy();
+  const broker = cluster.broker('n1');
+  await cluster.wait(broker.run('createTopic', { name: 'other', mirror: MARK, timelines: TIMELINES }));
+  const { id } = await cluster.wait(broker.run('describeTopic', { topic: 'other' }));
+  const error = await cluster.wait(failure(broker.run('promoteTopic', { ...PROMOTE, topicId: id })));
+  expect(error.code).toBe('TOPIC_NOT_FOUND');
+  const { topics } = await cluster.wait(broker.run('listTopics', {}));
+  expect(topics.map(({ mirror, isPromoting }) => ({ mirror, isPromoting }))).toEqual([
+    { mirror: MARK },
+    { mirror: MARK },
+  ]);
+});
+
+test('a copy with a history is marked and promoted by its id while a node is down', async () => {
+  const cluster = await withCopy();
+  const { id: topicId } = await describeOn(cluster, 'n1');
+  await cluster.crash('n3');
+  await cluster.time.advance(5_000);
+  const broker = cluster.broker('n1');
+  await cluster.wait(broker.run('setMirror', { ...TOPIC, mirror: { ...MARK, epoch: 2 }, topicId }));
+  const { mirror } = await cluster.wait(broker.run('promoteTopic', { ...PROMOTE, topicId }));
+  expect(mirror).toEqual({ ...MARK, epoch: 2, isPromoted: true });
 });
 
 test('a restored topic keeps its history, and forgets its source', async () => {

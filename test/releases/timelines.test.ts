@@ -13,12 +13,14 @@ test.runIf(hasReleased)('a node of 0.3.0 refuses a history as UNSUPPORTED', { ta
   await using broker = await testing.testBroker({ listen: true });
   await using client = await connect(broker.url!);
   const { admin } = client;
-  await admin.createTopic({ name: 'orders' });
+  const { id } = await admin.createTopic({ name: 'orders' });
   await admin.setMirror('orders', mirror);
   const calls = [
     () => admin.createTopic({ name: 'copy', mirror, timelines }),
     () => admin.setMirror('orders', mirror, { timelines }),
+    () => admin.setMirror('orders', mirror, { topicId: id }),
     () => admin.promoteTopic('orders'),
+    () => admin.promoteTopic('orders', { topicId: id }),
   ];
   for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   expect(await listOf(admin.listTopics())).toMatchObject([{ name: 'orders', mirror }]);

@@ -57,6 +57,28 @@ test('leaves the queues alone if a node still describes the promoted topic as a 
   expect(await us.work('orders', 'mails', 1)).toEqual(['b']);
 });
 
+test.each(['fence', 'release'])('leaves a copy alone that has replaced its topic before the %s', async (step) => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await eu.append('orders', 'a', 'b');
+  await eu.work('orders', 'mails', 1);
+  await copy(eu, us, ['orders']);
+  const target = intercepted(us.client, async (method, [name], call) => {
+    if (step === 'fence' ? method === 'run' && name === 'promoteTopic' : method === 'promoteTopic') {
+      await us.admin.deleteTopic('orders');
+      await copy(eu, us, ['orders']);
+    }
+    return await call();
+  });
+  const [outcome] = await Promise.allSettled([us.promote(['orders'], target)]);
+  const { mirror, isPromoting } = await us.admin.describeTopic('orders');
+  await us.promote(['orders']);
+  expect(await us.queues('orders')).toEqual(['mails']);
+  expect(await us.work('orders', 'mails', 1)).toEqual(['b']);
+  expect([mirror!.isPromoted, isPromoting]).toEqual([undefined, undefined]);
+  expect(outcome).toMatchObject({ reason: { code: 'TOPIC_NOT_FOUND' } });
+});
+
 test('forgets a canceled record in one round, and a delivered one only when the copy has it', async () => {
   await eu.admin.createTopic({ name: 'reminders' });
   const canceled = await eu.appendLater('reminders', 'canceled');
