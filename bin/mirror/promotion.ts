@@ -99,18 +99,22 @@ async function promoteAlone(parts: PromotionParts, signal: AbortSignal | undefin
   const rows = stateRows(target, (_, topic) => topic === SCHEDULES_TOPIC || isCovered(patterns, topic));
   const [inTarget] = await Promise.all([currentTopicsOf(target), rows.refresh()]);
   const marked = markedAmong(inTarget.values(), patterns);
-  const copies = new Set<Marked>();
+  const copies = new Map<string, Marked>();
   await concurrently(marked.filter(isCopy), async (topic) => {
-    if (await fence(target, stateOf(rows, topic), topic)) copies.add(topic);
+    const copy = await fence(target, stateOf(rows, topic), topic);
+    if (copy !== undefined) copies.set(topic.name, copy);
   });
   const isUnfinished = (topic: Marked): boolean => topic.isPromoting ?? hasPromotion(stateOf(rows, topic), topic.name);
-  const topics = marked.filter((topic) => copies.has(topic) || isUnfinished(topic));
+  const topics = marked.flatMap((topic) => copies.get(topic.name) ?? (isUnfinished(topic) ? topic : []));
   if (topics.length === 0) return [];
-  return await new Promotion(parts, rows, topics, signal).run(topics.filter((one) => copies.has(one)));
+  return await new Promotion(parts, rows, topics, signal).run(topics.filter(({ name }) => copies.has(name)));
 }
 
-/** Stops the mirror of a topic, unless the target is below feature level 10. @returns whether step 1 is still due. */
-async function fence(target: Client, state: MirrorState, topic: Marked): Promise<boolean> {
+/**
+ * Stops the mirror of a topic, unless the target is below feature level 10.
+ * @returns the topic with the partitions that the mirror has added until then, or undefined if step 1 is done.
+ */
+async function fence(target: Client, state: MirrorState, topic: Marked): Promise<Marked | undefined> {
   const { name } = topic;
   const isCopied = await isStillCopy(target, topic);
   // Below that level, the mirror goes on after a promotion that was interrupted in step 2.
@@ -118,7 +122,8 @@ async function fence(target: Client, state: MirrorState, topic: Marked): Promise
   const fenced = await target.admin
     .run('promoteTopic', { topic: name, fenceOnly: true, topicId: topic.id })
     .catch(ignoring('UNSUPPORTED'));
-  return isCopied || (fenced?.isPromoting === true && !hasPromotion(state, name));
+  const isDue = isCopied || (fenced?.isPromoting === true && !hasPromotion(state, name));
+  return isDue ? { ...topic, partitions: (fenced ?? topic).partitions } : undefined;
 }
 
 /**

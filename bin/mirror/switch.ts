@@ -41,10 +41,17 @@ export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[
   const promoted = await promote({ ...parts, topics: names });
   const originals = [...(await currentTopicsOf(source)).values()].filter(({ name }) => names.includes(name));
   const tails = await tailsOf(source, originals);
-  return promoted.map((one) => ({
-    ...one,
-    partitions: one.partitions.map((found) => ({ ...found, sourceTail: tails.get(one.topic)?.[found.partition] })),
-  }));
+  return promoted.map((one) => withSourceTails(one, tails.get(one.topic) ?? []));
+}
+
+/** Partitions that the source has added during the promotion are listed too, with nothing copied. */
+function withSourceTails(promoted: Promoted, tails: readonly number[]): Promoted {
+  const length = Math.max(promoted.partitions.length, tails.length);
+  const partitions = Array.from({ length }, (_, partition) => {
+    const { copied = 0, timestampMs } = promoted.partitions[partition] ?? {};
+    return { partition, copied, timestampMs, sourceTail: tails[partition] };
+  });
+  return { ...promoted, partitions };
 }
 
 interface PromotedCopy {

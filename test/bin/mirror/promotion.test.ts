@@ -79,6 +79,23 @@ test.each(['fence', 'release'])('leaves a copy alone that has replaced its topic
   expect(outcome).toMatchObject({ reason: { code: 'TOPIC_NOT_FOUND' } });
 });
 
+test('imports the jobs of a partition that the mirror has added just before the fence', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await copy(eu, us, ['orders']);
+  const target = intercepted(us.client, async (method, [name], call) => {
+    if (method === 'run' && name === 'promoteTopic') {
+      await eu.admin.setPartitions('orders', 2);
+      for (const value of ['done', 'open']) await eu.client.topic('orders', utf8).append({ value, partition: 1 });
+      await eu.work('orders', 'mails', 1);
+      await copy(eu, us, ['orders']);
+    }
+    return await call();
+  });
+  await us.promote(['orders'], target);
+  expect(await us.work('orders', 'mails', 1)).toEqual(['open']);
+});
+
 test('forgets a canceled record in one round, and a delivered one only when the copy has it', async () => {
   await eu.admin.createTopic({ name: 'reminders' });
   const canceled = await eu.appendLater('reminders', 'canceled');

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type SwitchParts, switchOver } from '../../../bin/mirror/switch.ts';
-import { type Client, nodePlatform } from '../../../src/client/index.ts';
+import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
 import { copy, intercepted, Mirror, QUICK, Region, withLaggingCatalog } from './support.ts';
 
@@ -166,4 +166,17 @@ test('reports a record that the source got during the promotion', async () => {
     return result;
   });
   expect(await run({ target })).toMatchObject([{ partitions: [{ copied: 0, sourceTail: 1 }] }]);
+});
+
+test('reports a record in a partition that the source got during the promotion', async () => {
+  await using _mirror = new Mirror(eu, us);
+  const target = intercepted(us.client, async (method, _, call) => {
+    const result = await call();
+    if (method !== 'promoteTopic') return result;
+    await eu.admin.setPartitions('orders', 2);
+    await eu.client.topic('orders', utf8).append({ value: 'too late', partition: 1 });
+    return result;
+  });
+  const partitions = [{ sourceTail: 0 }, { partition: 1, copied: 0, sourceTail: 1 }];
+  expect(await run({ target })).toMatchObject([{ partitions }]);
 });
