@@ -12,7 +12,7 @@
  */
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client, Lock } from '../../src/client/index.ts';
-import { isCovered, SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
+import { isCovered, LogError, SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
 import { ignoring, isRefusal } from '../backup/refusal.ts';
 import { concurrently } from '../state/concurrently.ts';
 import {
@@ -24,6 +24,7 @@ import {
   importState,
   type StateItem,
 } from '../state/index.ts';
+import { Lookups } from '../state/lookups.ts';
 import { hasLetters } from './dead-letters.ts';
 import { skipWarning } from './held-export.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';
@@ -37,6 +38,8 @@ export interface PromotionParts {
   readonly target: Client;
   /** Names of topics. One that ends with `*` is a prefix. */
   readonly topics: readonly string[];
+  /** The ids that topics must have in the target, by name. Nothing is promoted if one is missing or has another id. */
+  readonly topicIds?: ReadonlyMap<string, number>;
   warn(line: string): void;
 }
 
@@ -95,9 +98,10 @@ async function acquireLock({ env, target, warn }: PromotionParts): Promise<Lock 
 
 /** @param signal Aborts when the lock is lost. */
 async function promoteAlone(parts: PromotionParts, signal: AbortSignal | undefined): Promise<readonly Promoted[]> {
-  const { target, topics: patterns } = parts;
+  const { target, topics: patterns, topicIds = [] } = parts;
   const rows = stateRows(target, (_, topic) => topic === SCHEDULES_TOPIC || isCovered(patterns, topic));
   const [inTarget] = await Promise.all([currentTopicsOf(target), rows.refresh()]);
+  for (const [name, id] of topicIds) if (inTarget.get(name)?.id !== id) throw deletedMeanwhile(name);
   const marked = markedAmong(inTarget.values(), patterns);
   const copies = new Map<string, Marked>();
   await concurrently(marked.filter(isCopy), async (topic) => {
@@ -143,6 +147,11 @@ async function isStillCopy({ admin }: Client, topic: Marked): Promise<boolean> {
     return false;
   }
   return true;
+}
+
+function deletedMeanwhile(topic: string): LogError {
+  const message = `Topic "${topic}" was deleted in the target while the command ran. Run the command again.`;
+  return new LogError('TOPIC_NOT_FOUND', message, { details: { topic } });
 }
 
 function stateOf(rows: Rows, { mirror }: Marked): MirrorState {
@@ -295,6 +304,12 @@ class Promotion {
     }
   }
 
+  /** Steps 3 and 4 find the topic and its state by name, so they must stop if another topic has taken that name. */
+  async #expectSameTopic({ name, id }: Marked): Promise<void> {
+    const current = await new Lookups(this.#parts.target).run('describeTopic', { topic: name });
+    if (current.id !== id) throw deletedMeanwhile(name);
+  }
+
   /** @returns the number of delayed records. */
   async #activate(topic: Marked): Promise<number> {
     const state = stateOf(this.#rows, topic);
@@ -302,6 +317,7 @@ class Promotion {
     let records = 0;
     for (let at = 0; at < delayed.length; at += SLICE_ITEMS) {
       const slice = delayed.slice(at, at + SLICE_ITEMS);
+      await this.#expectSameTopic(topic);
       this.#signal?.throwIfAborted();
       records += (await this.#import(() => state.load(slice))).get(topic.name)?.delayed ?? 0;
       await state.markReceived(slice);
@@ -344,6 +360,7 @@ class Promotion {
   async #finish(topic: Marked): Promise<void> {
     const { name } = topic;
     const state = stateOf(this.#rows, topic);
+    await this.#expectSameTopic(topic);
     await state.markReceived(state.itemsOf(name).filter(({ feature }) => feature !== DELAYED));
     await state.writeReports(new Map([[name, undefined]]));
     await state.setPromotion(name, undefined);

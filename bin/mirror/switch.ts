@@ -20,7 +20,7 @@ import { MirrorState, stateRows } from './state.ts';
 import type { Intervals } from './timing.ts';
 import { clusterIdOf, currentTopicsOf, isCopy, isWanted, startsOf, tailsOf } from './topics.ts';
 
-export interface SwitchParts extends PromotionParts {
+export interface SwitchParts extends Omit<PromotionParts, 'topicIds'> {
   readonly intervals: Intervals;
   readonly source: Client;
   /** How long to wait for the mirror and for the last appends. */
@@ -37,9 +37,9 @@ export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[
   const { source, target } = parts;
   const [sourceId, targetId] = [await clusterIdOf(source, 'source'), await clusterIdOf(target, 'target')];
   if (sourceId === targetId) throw new UsageError('--from and --to are the same cluster');
-  const names = await new Drain(parts, sourceId).run();
-  const promoted = await promote({ ...parts, topics: names });
-  const originals = [...(await currentTopicsOf(source)).values()].filter(({ name }) => names.includes(name));
+  const topicIds = await new Drain(parts, sourceId).run();
+  const promoted = await promote({ ...parts, topics: [...topicIds.keys()], topicIds });
+  const originals = [...(await currentTopicsOf(source)).values()].filter(({ name }) => topicIds.has(name));
   const tails = await tailsOf(source, originals);
   return promoted.map((one) => withSourceTails(one, tails.get(one.topic) ?? []));
 }
@@ -60,8 +60,6 @@ interface PromotedCopy {
 }
 
 interface Selection {
-  /** All topics of the switch. */
-  readonly names: readonly string[];
   /** The copies that are not promoted yet, as the source describes them. */
   readonly open: readonly TopicInfo[];
   /** The copies whose promotion has begun and has not finished. */
@@ -76,6 +74,8 @@ class Drain {
   readonly #state: MirrorState;
   readonly #deadlineMs: number;
   #reason: string | undefined;
+  /** The ids of the copies that the current attempt has found complete or promoted, by name. */
+  #readyIds = new Map<string, number>();
 
   constructor(parts: SwitchParts, sourceId: string) {
     this.#parts = parts;
@@ -83,14 +83,15 @@ class Drain {
     this.#deadlineMs = parts.env.clock.monotonicMs() + parts.timeoutMs;
   }
 
-  /** @returns the names of the topics to promote. */
-  async run(): Promise<readonly string[]> {
+  /** @returns the ids of the topics to promote, by name. */
+  async run(): Promise<ReadonlyMap<string, number>> {
     const { source } = this.#parts;
     await this.#state.rows.refresh();
     let starts: ReadonlyMap<string, readonly number[]> | undefined;
     for (;;) {
-      const { names, open, interrupted, done } = await this.#select();
-      if (open.length === 0) return names;
+      const { open, interrupted, done } = await this.#select();
+      this.#readyIds = new Map([...interrupted, ...done].map(({ promoted }) => [promoted.name, promoted.id]));
+      if (open.length === 0) return this.#readyIds;
       await this.#expectNothingLeft(done);
       const before = await tailsOf(source, open);
       // The first offsets are read again only after an append, because retention keeps trimming the source.
@@ -106,7 +107,7 @@ class Drain {
         busy === undefined
           ? await this.#missingTrim(open, starts, interrupted)
           : `Topic "${busy}" is still being appended to in the source.`;
-      if (reason === undefined) return names;
+      if (reason === undefined) return this.#readyIds;
       if (busy !== undefined) starts = undefined;
       await this.#wait(reason);
     }
@@ -125,7 +126,7 @@ class Drain {
       ({ promoted }) => promoted.isPromoting === true || hasPromotion(this.#state, promoted.name),
     );
     const done = others.filter((one) => !interrupted.includes(one));
-    return { names: wanted.map(({ name }) => name), open, interrupted, done };
+    return { open, interrupted, done };
   }
 
   /** A topic that was promoted for a drill lacks what the source has appended since. */
@@ -154,7 +155,10 @@ class Drain {
       const copy = inTarget.get(name);
       const isOwn = copy !== undefined && isCopy(copy) && copy.mirror.clusterId === this.#state.clusterId;
       const report = isOwn ? lastReport(this.#state, copy) : this.#state.reportOf(name);
-      if (isOwn && copy.mirror.topicId === id && (report?.answered ?? -1) >= request) continue;
+      if (isOwn && copy.mirror.topicId === id && (report?.answered ?? -1) >= request) {
+        this.#readyIds.set(name, copy.id);
+        continue;
+      }
       const why = report?.problem ?? 'A mirror of version 0.4.0 or later must be running for it.';
       return `Topic "${name}" ${isOwn ? 'is not completely copied yet' : 'has no copy in the target'}. ${why}`;
     }

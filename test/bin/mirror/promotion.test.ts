@@ -79,6 +79,40 @@ test.each(['fence', 'release'])('leaves a copy alone that has replaced its topic
   expect(outcome).toMatchObject({ reason: { code: 'TOPIC_NOT_FOUND' } });
 });
 
+test('keeps the state of a copy that has replaced its topic after the release', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });
+  await eu.append('orders', 'a');
+  await copy(eu, us, ['orders']);
+  const target = intercepted(us.client, async (method, _, call) => {
+    const result = await call();
+    if (method !== 'promoteTopic') return result;
+    await us.admin.deleteTopic('orders');
+    await copy(eu, us, ['orders']);
+    return result;
+  });
+  const [outcome] = await Promise.allSettled([us.promote(['orders'], target)]);
+  await us.promote(['orders']);
+  expect(await us.queues('orders')).toEqual(['mails']);
+  expect(outcome).toMatchObject({ reason: { code: 'TOPIC_NOT_FOUND' } });
+});
+
+test('imports no delayed record into an ordinary topic that has replaced the promoted one', async () => {
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.appendLater('orders', 'old');
+  await copy(eu, us, ['orders']);
+  const target = intercepted(us.client, async (method, _, call) => {
+    const result = await call();
+    if (method !== 'promoteTopic') return result;
+    await us.admin.deleteTopic('orders');
+    await us.admin.createTopic({ name: 'orders' });
+    return result;
+  });
+  const [outcome] = await Promise.allSettled([us.promote(['orders'], target)]);
+  expect(await us.delayedIds('orders')).toEqual([]);
+  expect(outcome).toMatchObject({ reason: { code: 'TOPIC_NOT_FOUND' } });
+});
+
 test('imports the jobs of a partition that the mirror has added just before the fence', async () => {
   await eu.admin.createTopic({ name: 'orders' });
   await eu.admin.ensureQueue({ topic: 'orders', name: 'mails', from: 'earliest', deadLetters: false });

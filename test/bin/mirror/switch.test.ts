@@ -2,9 +2,9 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type SwitchParts, switchOver } from '../../../bin/mirror/switch.ts';
-import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type Client, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
-import { copy, intercepted, Mirror, QUICK, Region, withLaggingCatalog } from './support.ts';
+import { copy, intercepted, Mirror, QUICK, Region, until, withLaggingCatalog } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -179,4 +179,30 @@ test('reports a record in a partition that the source got during the promotion',
   });
   const partitions = [{ sourceTail: 0 }, { partition: 1, copied: 0, sourceTail: 1 }];
   expect(await run({ target })).toMatchObject([{ partitions }]);
+});
+
+test.each(['deleted', 'replaced'])('promotes nothing if a copy is %s while it waits for the lock', async (fate) => {
+  await eu.admin.createTopic({ name: 'other' });
+  await eu.appendLater('orders', 'kept');
+  await using first = new Mirror(eu, us);
+  await using target = us.connect();
+  const lock = target.lock.bind(target);
+  target.lock = async (name, options) => {
+    await first[Symbol.asyncDispose]();
+    await us.admin.deleteTopic('orders');
+    if (fate === 'replaced') {
+      // This mirror creates the copy again, but never gets to its delayed record.
+      const source = (client: Client): Client =>
+        intercepted(client, (_, [operation], call) =>
+          operation === 'listLater' ? Promise.reject(new LogError('TIMEOUT')) : call(),
+        );
+      await using _second = new Mirror(eu, us, { source });
+      await until('the new copy', () => us.admin.describeTopic('orders'));
+    }
+    return await lock(name, options);
+  };
+  await expect(run({ target })).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+  expect(await isPromoted('other')).toBe(false);
+  await using _mirror = new Mirror(eu, us);
+  expect(await run({})).toMatchObject([{ topic: 'orders', waiting: 1 }, { topic: 'other' }]);
 });
