@@ -467,9 +467,10 @@ export class KeyedCandidates extends Candidates {
   #yieldToNew(key: KeyState): boolean {
     const queue = this.#parts.queue();
     if (!key.favorsNew || queue === undefined || this.#freeSlots(key) !== 1) return false;
-    // At these limits, new jobs may have to wait until retries are settled.
-    if (queue.open.size >= QUEUE_OPEN_MAX || queue.ahead.runCount >= QUEUE_AHEAD_MAX) return false;
-    if (this.#firstOf(key, queue) === undefined || !this.#mayDispatch(key, queue)) return false;
+    const offset = this.#firstOf(key, queue);
+    if (offset === undefined || queue.open.size >= QUEUE_OPEN_MAX || !this.#mayDispatch(key, queue)) return false;
+    // With too many gaps, only the oldest record is certain to be chosen.
+    if (queue.ahead.runCount >= QUEUE_AHEAD_MAX && offset !== queue.next) return false;
     this.#ready.add(key);
     // The next tick offers the retry again, in case the new job is dropped meanwhile.
     this.#touched.add(key);

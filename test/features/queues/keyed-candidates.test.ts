@@ -74,6 +74,28 @@ test('with too many gaps a key that has a job holds back its next one', { tags: 
   expect(candidates.has(RECORDS, 0, false)).toBe(false);
 });
 
+test('with too many gaps, an endless retry does not keep the oldest record waiting', { tags: 'slow' }, async () => {
+  const runs = QUEUE_AHEAD_MAX + 10;
+  const queue = new Queue('q', 1, 0);
+  queue.skip(Array.from({ length: runs }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
+  const keys = new Array<string>(2 * runs).fill('a');
+  const candidates = await candidatesOf(queue, keys, { isOrdered: false, perKey: 0, ratePerKey: 1 });
+  const [endless] = candidates.takeNew(1);
+  const offsets: number[] = [];
+  let job = [endless!];
+  for (let second = 1; second <= 4; second += 1) {
+    queue.take('worker', job, 0, second);
+    candidates.finishDispatch(job, () => true);
+    queue.settle(job, second, { kind: job[0] === endless ? 'return' : 'ack' });
+    if (job[0] === endless) candidates.add(0);
+    candidates.count(keys.length, second * 1_000);
+    // For a worker with several free handlers, the dispatcher chooses retries first.
+    job = candidates.takeRetry(second * 1_000, () => true) === undefined ? [...candidates.takeNew(1)] : [endless!];
+    offsets.push(job[0]!.first);
+  }
+  expect(offsets).toEqual([0, 2, 0, 4]);
+});
+
 describe('a key whose job is postponed', () => {
   const held = async (): Promise<{ readonly queue: Queue; readonly candidates: KeyedCandidates }> => {
     const queue = new Queue('q', 1, 0);
