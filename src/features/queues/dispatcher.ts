@@ -58,6 +58,11 @@ export class Dispatcher {
   readonly #rate: RateLimit;
   /** Whether new jobs get the spare handler when the number of free handlers is odd. */
   #favorsNew = false;
+  /**
+   * How many jobs fitted in the last response, if not all did. The highest offsets are left out, so the next dispatch
+   * chooses no more than that. Otherwise, the backlog of one key would displace the later keys every time.
+   */
+  #fitted: number | undefined;
   /** The long polls, oldest first: the function that wakes each one, and the id of its worker. */
   readonly #polls = new Map<() => void, string>();
   #watch: { cancel(): void } | undefined;
@@ -239,7 +244,8 @@ export class Dispatcher {
     // The available jobs are spread over the polling workers, so that a few jobs run on as many workers.
     const count = this.candidates.count(log.reads.tail, this.#context.env.clock.nowMs());
     const fairShare = Math.max(1, Math.ceil(count / (this.#polls.size + 1)));
-    const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
+    const limit = Math.min(recordsMax, fairShare, this.#fitted ?? recordsMax);
+    const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(limit, this.#allowed());
     const freeHandlers = Math.max(0, Math.min(max, recordsMax - prefetch));
     const chosen = this.#choose(worker.id, freeHandlers, max, settings);
     if (chosen.length === 0) return NOTHING;
@@ -247,6 +253,8 @@ export class Dispatcher {
     let taken: readonly TakenRange[] = [];
     try {
       const found = await this.#reader.read(chosen, bytesMax);
+      const fitted = countOf(found.ranges);
+      this.#fitted = rules !== undefined && fitted > 0 && fitted < countOf(chosen) ? fitted : undefined;
       if (found.erased.length > 0) await this.skip(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;

@@ -61,6 +61,8 @@ export class KeyedCandidates extends Candidates {
   readonly #keys = new Map<number, KeyState>();
   /** Keys that may have a new record to dispatch, in round-robin order. */
   readonly #ready = new Set<KeyState>();
+  /** Keys whose chosen record was left out of a response. They have not had their turn, so they go first. */
+  readonly #leftOut = new Set<KeyState>();
   /** Keys with a due retry, in round-robin order. */
   readonly #retrying = new Set<KeyState>();
   /** The number of due retries of all keys. */
@@ -222,12 +224,15 @@ export class KeyedCandidates extends Candidates {
   /** The ready keys, round robin. A key that is still ready after its turn goes to the end. */
   *#next(): Generator<KeyState> {
     let visits = 0;
-    for (const key of this.#ready) {
-      if (visits === KEYS_AT_ONCE) return;
-      visits += 1;
-      this.#ready.delete(key);
-      this.#touched.add(key);
-      yield key;
+    for (const keys of [this.#leftOut, this.#ready]) {
+      for (const key of keys) {
+        if (visits === KEYS_AT_ONCE) return;
+        visits += 1;
+        this.#leftOut.delete(key);
+        this.#ready.delete(key);
+        this.#touched.add(key);
+        yield key;
+      }
     }
   }
 
@@ -245,6 +250,8 @@ export class KeyedCandidates extends Candidates {
   }
 
   override finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
+    // If nothing was leased, a record may be unreadable, and its key must not stay ahead of the others.
+    const isAnyLeased = ranges.some(({ first }) => isDispatched(first));
     // Records are put back in reverse, which restores their order.
     for (const { first: offset, after } of ranges.toReversed()) {
       const key = this.#chosen.get(offset);
@@ -263,6 +270,7 @@ export class KeyedCandidates extends Candidates {
       }
       key.offsets.splice(key.at, 0, offset);
       key.last = after;
+      if (isAnyLeased) this.#leftOut.add(key);
       this.#indexed += 1;
       this.#ready.add(key);
     }
@@ -337,6 +345,7 @@ export class KeyedCandidates extends Candidates {
     const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew;
     if (!isIdle || !mayDispatch) return;
     this.#keys.delete(key.keyHash);
+    this.#leftOut.delete(key);
     this.#ready.delete(key);
   }
 

@@ -478,6 +478,46 @@ test('a rate by key whose interval is not a whole number of milliseconds is kept
   expect(cluster.time.nowMs - startMs).toBeGreaterThanOrEqual(1_000);
 });
 
+describe('when the chosen jobs do not fit in one response', { tags: 'slow' }, () => {
+  const large = (key: string): string => key.padEnd(1_000, '.');
+
+  /** Asks for six jobs at a time, of which three fit. @returns the keys of at least `count` jobs. */
+  async function keysOfNextJobs(cluster: SimCluster, count: number): Promise<string[]> {
+    const keys: string[] = [];
+    while (keys.length < count) {
+      const { taken, values } = await cluster.wait(take(cluster, A, { max: 6, bytesMax: 3_500, waitMs: 1_500 }));
+      expect(values).not.toEqual([]);
+      keys.push(...values.map((value) => value[0]!));
+      await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
+    }
+    return keys;
+  }
+
+  test.each([
+    ['ab', { share: 'key' }],
+    ['abcdefghi', { share: 'key' }],
+    ['abcdef', { order: 'key' }],
+    ['abcdef', { ratePerKey: 1 }],
+  ])('the keys %s still take turns, with %j', async (keys, settings) => {
+    const cluster = await withQueue(0, { ...settings, paused: true });
+    for (const key of keys) for (let left = 6; left > 0; left -= 1) await appendKeyed(cluster, [large(key)]);
+    await cluster.wait(cluster.broker('n1').run('setQueue', { topic: 'mails', queue: 'send', paused: false }));
+    await cluster.time.advance(1_000);
+    expect(new Set(await keysOfNextJobs(cluster, 3 * keys.length))).toEqual(new Set(keys));
+  });
+
+  test('a new job does not wait for the retries of another key', async () => {
+    const cluster = await withQueue(0, { share: 'key' });
+    for (let left = 12; left > 0; left -= 1) await appendKeyed(cluster, [large('a')]);
+    const { taken, values } = await cluster.wait(take(cluster, B, { max: 12, waitMs: 500 }));
+    expect(values).toHaveLength(12);
+    await cluster.wait(take(cluster, B, { settle: taken.map((jobs) => ({ ...jobs, how: 'return' })), max: 0 }));
+    await appendKeyed(cluster, [large('b')]);
+    await cluster.time.advance(300);
+    expect(await keysOfNextJobs(cluster, 9)).toContain('b');
+  });
+});
+
 describe('a poison job obeys the rules of its key', () => {
   const C = 'c'.repeat(32);
 

@@ -49,6 +49,7 @@ export async function take(
     held?: readonly TakenRange[];
     settle?: readonly JobSettlement[];
     max?: number;
+    bytesMax?: number;
     waitMs?: number;
     isLeaving?: boolean;
     ahead?: number;
@@ -63,6 +64,7 @@ export async function take(
     held = [],
     settle = [],
     max = 10,
+    bytesMax = 1_000_000,
     waitMs = 0,
     isLeaving = false,
     ahead,
@@ -78,7 +80,7 @@ export async function take(
     held,
     settle,
     recordsMax: max,
-    bytesMax: 1_000_000,
+    bytesMax,
     waitMs,
     isLeaving,
     ahead,
