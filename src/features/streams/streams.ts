@@ -142,7 +142,7 @@ export class Streams implements Feature {
         throw new LogError('HAS_FORKS', what, { details: { topic } });
       }
       const texts = { [MARKER_HEADER]: trim.isAll ? 'clear' : 'trim', [TRIM_HEADER]: `${trim.first}` };
-      // An index that does not know where the stream began refuses `began` every time, but it knows the version.
+      // A leader of 0.3.0 refuses `began` every time if its index lacks the stream's start, but it knows the version.
       const condition = trim.isAll || isUnchanged ? ends.version : (ifVersion ?? { began: ends.began });
       isDone = await this.mark(topic, stream, { ...preservedByTrim(ends, trim.isAll), ...texts }, condition);
     }

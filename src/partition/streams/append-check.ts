@@ -67,8 +67,9 @@ export function refusalOf(
   const row = streams.row(name, logStart);
   const actual = row === undefined || row.isDeleted ? undefined : row.version;
   if (typeof wanted === 'object') {
-    // The start of a stream may be known wrongly if it was trimmed, or lies too far back to fit into the row.
-    const isSame = actual !== undefined && (row!.first === wanted.began || row!.first < logStart);
+    // The start of a stream may be known wrongly if it was trimmed. One that is too far back to fit into the row reads
+    // as 0, and a stream that really began at 0 has no predecessor to be confused with.
+    const isSame = actual !== undefined && (row!.first === wanted.began || row!.first < Math.max(logStart, 1));
     if (isSame && (wanted.marked === undefined || !streams.isMarkedAfter(name, wanted.marked))) return undefined;
   } else if (actual === (wanted === 'new' ? undefined : wanted)) return undefined;
   return { refusal: { kind: 'version', actual }, by: row?.last };

@@ -1,7 +1,6 @@
 /** trimStream() while the stream changes between the steps of the call. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Streams } from '../../../src/features/streams/streams.ts';
-import { StreamIndex } from '../../../src/partition/streams/stream-index.ts';
 import {
   crc32cPortable,
   decodeRecords,
@@ -118,16 +117,12 @@ test("a trim completes if a producer's clear marker left records after the strea
   expect(await stream.trim({ before: 3 })).toMatchObject({ earliest: 3, records: 1 });
 });
 
-test('a trim completes if the index does not know where the stream began', async () => {
-  const stream = await streamOf();
-  await stream.cluster.wait(stream.append([PLAIN], 'bob'));
-  await stream.cluster.wait(stream.append([marker('create'), PLAIN, PLAIN]));
-  // The index reports 0 for a start that lies too far back to fit into the row.
-  const { row } = StreamIndex.prototype;
-  const far = vi.spyOn(StreamIndex.prototype, 'row').mockImplementation(function (this: StreamIndex, ...args) {
-    const found = row.apply(this, args);
-    return found && { ...found, first: 0 };
+test('a trim completes if a leader of 0.3.0 does not know where the stream began', async () => {
+  const stream = await streamOf(marker('create'), PLAIN, PLAIN);
+  const { mark } = Streams.prototype;
+  const old = vi.spyOn(Streams.prototype, 'mark').mockImplementation(async function (this: Streams, ...args) {
+    return typeof args[3] !== 'object' && (await mark.apply(this, args));
   });
-  onTestFinished(() => far.mockRestore());
-  expect(await stream.trim({ before: 3 })).toMatchObject({ earliest: 3, records: 1 });
+  onTestFinished(() => old.mockRestore());
+  expect(await stream.trim({ before: 2 })).toMatchObject({ earliest: 2, records: 1 });
 });
