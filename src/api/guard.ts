@@ -48,6 +48,7 @@ import type { QuotaRate } from './access/quotas.ts';
 import { visibleStates } from './access/schedule-errors.ts';
 import { admitScheduleState } from './access/schedule-states.ts';
 import { VISIBLE, withoutTopic } from './access/visible-results.ts';
+import { AppendOrder } from './append-order.ts';
 import type { BrokerApi } from './broker-api.ts';
 import type { ApiContext } from './context.ts';
 import { GuardedReader } from './guarded-reader.ts';
@@ -85,6 +86,7 @@ export class Guard implements BrokerApi {
   readonly #context: ApiContext;
   readonly #operations: OperationTable;
   readonly #permissions: Permissions;
+  readonly #appendOrder = new AppendOrder();
 
   constructor(context: ApiContext, operations: OperationTable, principal: Principal) {
     this.caller = { ...principal.identity, inflightBytes: 0 };
@@ -174,12 +176,24 @@ export class Guard implements BrokerApi {
 
   async #append(request: AppendRequest): Promise<AppendResult> {
     const permissions = this.#permissions;
-    const { features, usages, isStopping } = this.#context;
+    const { admission, features, latest, usages, isStopping } = this.#context;
     const { topic } = request;
-    permissions.expect(NEEDED.append, { topics: [topic], streams: () => streamsIn(request.batch) });
+    const resources = { topics: [topic], streams: () => streamsIn(request.batch) };
+    permissions.expect(NEEDED.append, resources);
     const isTrusted = request.isOwn === true || permissions.principal.rights.admin === true;
     // A mirror needs `manage`, which permits every header.
     const isUnchecked = isTrusted || request.mirrorEpoch !== undefined;
+    const needsCatalog = !isUnchecked && permissions.needsCurrentCatalog(topic, request.batch);
+    if (needsCatalog || this.#appendOrder.hasWaiting) {
+      admission.admit(this.caller, request.batch.byteLength);
+      try {
+        await this.#appendOrder.turn(needsCatalog ? latest.expectCurrent() : undefined);
+      } finally {
+        admission.release(this.caller, request.batch.byteLength);
+      }
+      // The caller's permissions may have changed meanwhile.
+      permissions.expect(NEEDED.append, resources);
+    }
     const batch = isUnchecked ? request.batch : permissions.allowedBatch(topic, request.batch, features.queues);
     permissions.quota?.use('requestsPerSecond', 1);
     permissions.quota?.use('appendBytesPerSecond', request.batch.byteLength);

@@ -48,6 +48,15 @@ export class LatestCatalog {
     }
   }
 
+  /**
+   * Catches up before a permission check that a stale catalog could pass, which confirmed() would never notice.
+   * @throws LogError NO_LEADER
+   */
+  async expectCurrent(): Promise<void> {
+    if (await this.#catchUp()) return;
+    throw this.#parts.routes.noLeader("This node's catalog may be out of date, and a permission depends on it.");
+  }
+
   /** @returns whether the catalog now has every change that was committed before the call. */
   async #catchUp(): Promise<boolean> {
     const { env, routes, levels } = this.#parts;

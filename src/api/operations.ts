@@ -65,7 +65,7 @@ export function operationTable(context: ApiContext, featureHandlers: readonly Op
 }
 
 function rulesOf(context: ApiContext): Rules {
-  const { access, nodes, overviews } = context;
+  const { access, latest, nodes, overviews } = context;
   const { queues, later } = context.features;
   // These change a group without naming its topics. A group also answers to the name of a lock.
   const changesGroup = {
@@ -119,6 +119,10 @@ function rulesOf(context: ApiContext): Rules {
     },
     findJobs: { hiddenTopic },
     importJobs: {
+      // The queue may have another dead-letter topic than this node knows.
+      authorize: async (_, { principal }) => {
+        if (principal.rights.admin !== true) await latest.expectCurrent();
+      },
       hiddenTopic,
       handle: (fields, _signal, caller) => {
         expectMayImport(fields, queues.find(fields.topic, fields.queue)?.deadLetters ?? false, caller);
@@ -276,18 +280,19 @@ async function listStreams(
 
 /** Checks the prepared records as if the caller appended them to their topics. */
 function prepare(
-  { features }: ApiContext,
+  { features, latest }: ApiContext,
   fields: FieldsOf<'prepare'>,
   caller: Permissions,
 ): Promise<ResultOf<'prepare'>> {
   caller.quota?.use('requestsPerSecond', 1);
   return features.later.outboxes.prepare(fields, undefined, {
     expectVisible: (name) => caller.expect('find', { topics: [{ name }] }),
-    allowed: ({ topic, batch }) => {
+    allowed: async ({ topic, batch }) => {
       caller.expect('append', { topics: [topic], streams: () => streamsIn(batch) });
       if (caller.isLimitedToSchedules(topic)) throw deferredStateError();
       caller.quota?.use('appendBytesPerSecond', batch.byteLength);
       if (caller.principal.rights.admin === true) return batch;
+      if (caller.needsCurrentCatalog(topic, batch)) await latest.expectCurrent();
       return caller.allowedBatch(topic, batch, features.queues);
     },
   });

@@ -27,7 +27,7 @@ import {
 import type { Audit } from './audit.ts';
 import type { Principal } from './principal.ts';
 import type { Quotas, UserQuota } from './quotas.ts';
-import { allowedBatch } from './reserved-headers.ts';
+import { allowedBatch, hasReservedHeader } from './reserved-headers.ts';
 import { digestOf } from './tokens.ts';
 
 /** What a request is about. */
@@ -178,6 +178,11 @@ export class Permissions {
   isLimitedToSchedules(ref: TopicRef): boolean {
     if (this.principal.rights.admin === true) return false;
     return ('name' in ref ? ref.name : this.#context.routes.nameOf(ref.id)) === SCHEDULES_TOPIC;
+  }
+
+  /** Whether allowedBatch() could pass this batch only because this node's catalog lacks a new queue or setting. */
+  needsCurrentCatalog(ref: TopicRef, batch: Uint8Array): boolean {
+    return hasReservedHeader(batch) && !this.mayManage(ref);
   }
 
   /**

@@ -6,17 +6,21 @@
 import { crc32c } from '../../partition/index.ts';
 import {
   checkProducedBatch,
+  DEAD_LETTER_HEADER,
   type DecodedRecord,
   decodeRecords,
   encodeRecordBatch,
   GONE_HEADER,
   hasPlainRecords,
   markerOf,
+  ORIGIN_HEADER,
+  QUEUE_HEADER,
 } from '../../protocol/index.ts';
 
 const PREFIX = 'logdrive';
 /** These markers are reserved in every topic, because it may get streams later. */
 const DELETIONS = ['delete', 'trim', 'clear'];
+const OF_QUEUES = [DEAD_LETTER_HEADER, ORIGIN_HEADER, QUEUE_HEADER];
 
 export interface HeaderRules {
   readonly hasStreams: boolean;
@@ -29,8 +33,7 @@ export interface HeaderRules {
  * @param rulesOf Called only for the few batches that may have reserved headers.
  */
 export function allowedBatch(batch: Uint8Array, rulesOf: () => HeaderRules): Uint8Array | undefined {
-  const mayHaveReserved = Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(PREFIX);
-  if (!mayHaveReserved || !hasPlainRecords(batch)) return batch;
+  if (!mayHaveReserved(batch)) return batch;
   const { hasStreams, ofNodes } = rulesOf();
   const records = decodeRecords(batch);
   if (records.some((record) => isReservedMarker(record, hasStreams))) return undefined;
@@ -41,6 +44,17 @@ export function allowedBatch(batch: Uint8Array, rulesOf: () => HeaderRules): Uin
     return { ...record, headers: record.headers.filter(({ key }) => !ofNodes.includes(key)) };
   });
   return encodeRecordBatch(allowed, { nowMs: 0, crc32c, isStored: true });
+}
+
+/** Whether a record has a header that is reserved in some topics: those with streams, queues or dead letters. */
+export function hasReservedHeader(batch: Uint8Array): boolean {
+  const isReserved = (record: DecodedRecord): boolean =>
+    isReservedMarker(record, true) || record.headers.some(({ key }) => OF_QUEUES.includes(key));
+  return mayHaveReserved(batch) && decodeRecords(batch).some(isReserved);
+}
+
+function mayHaveReserved(batch: Uint8Array): boolean {
+  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(PREFIX) && hasPlainRecords(batch);
 }
 
 function isReservedMarker(record: DecodedRecord, hasStreams: boolean): boolean {

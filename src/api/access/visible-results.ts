@@ -17,6 +17,9 @@ import {
 
 type QueueOperation = 'createQueue' | 'setQueue' | 'listQueues' | 'describeQueue' | 'getJob' | 'exportJobs';
 
+/** Matches the names of topics in an error message. */
+const TOPIC_NAMES = /(?<=topic ")[^"]*/gi;
+
 export const VISIBLE: {
   readonly [Name in OperationsWith<'find' | 'listed' | 'inspect'> | QueueOperation]: (
     result: ResultOf<Name>,
@@ -87,11 +90,15 @@ function visibleTopic(topic: TopicInfo, rights: Rights): TopicInfo {
 }
 
 function visibleQueue(queue: QueueInfo, rights: Rights): QueueInfo {
-  if (!isHidden(queue, rights)) return queue;
-  // The reason is an error about the dead-letter topic, and may name it.
+  const hasHidden = isHidden(queue, rights);
+  // A reason is an error about the dead-letter topic. It comes from a leader, which may know a newer one.
+  const isRevealing = (reason: string): boolean =>
+    hasHidden || reason.match(TOPIC_NAMES)?.some((deadLetters) => isHidden({ ...queue, deadLetters }, rights)) === true;
   const stopped = 'the dead-letter topic does not accept them';
-  const partitions = queue.partitions.map((row) => (row.stopped === undefined ? row : { ...row, stopped }));
-  return { ...queue, deadLetters: HIDDEN_TOPIC, partitions };
+  const partitions = queue.partitions.map((row) =>
+    row.stopped && isRevealing(row.stopped) ? { ...row, stopped } : row,
+  );
+  return { ...queue, ...(hasHidden && { deadLetters: HIDDEN_TOPIC }), partitions };
 }
 
 /** Whether the caller may not know the dead-letter topic. The default name follows from that of the queue's topic. */
@@ -102,7 +109,7 @@ export function isHidden({ topic, deadLetters }: Pick<QueueInfo, 'topic' | 'dead
 /** Replaces the name of a hidden topic in the message and the details of an error. */
 export function withoutTopic(error: unknown, topic: string): unknown {
   if (!LogError.is(error)) return error;
-  const message = error.message.replace(/(?<=topic ")[^"]*/gi, (name) => (name === topic ? HIDDEN_TOPIC : name));
+  const message = error.message.replace(TOPIC_NAMES, (name) => (name === topic ? HIDDEN_TOPIC : name));
   const details = error.details.topic === topic ? { ...error.details, topic: HIDDEN_TOPIC } : error.details;
   return new LogError(error.code, message, { outcome: error.outcome, details, cause: error });
 }

@@ -1,0 +1,154 @@
+/** A permission check that depends on a setting of a topic does not pass because this node's catalog lags. */
+import { afterEach, expect, test } from 'vitest';
+import type { AppendResult, BrokerApi } from '../../src/api/index.ts';
+import {
+  crc32cPortable,
+  DEAD_LETTER_HEADER,
+  decodeRecords,
+  encodeRecordBatch,
+  GONE_HEADER,
+  type HeaderTexts,
+  MARKER_HEADER,
+  ORIGIN_HEADER,
+  type ProducerTuple,
+  QUEUE_HEADER,
+} from '../../src/protocol/index.ts';
+import { failure, PRODUCER, started, THREE } from '../broker/support/clients.ts';
+import { crashAll } from '../broker/support/endings.ts';
+
+afterEach(crashAll);
+
+const WHERE = { topic: { name: 'orders' }, partition: 0 };
+const QUEUE = { topic: 'orders', queue: 'mails' };
+const SLOW = { tags: 'slow' };
+
+/** Starts a cluster in which the user `shop` is logged in at a node that leads neither the catalog nor `orders`. */
+async function sceneWith(rights: object) {
+  const cluster = await started(THREE);
+  const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
+  const [current, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
+  const admin = cluster.broker(current);
+  const run = (name: string, fields: Record<string, unknown>): Promise<object> => cluster.wait(admin.run(name, fields));
+  // The first use of a feature needs every node.
+  await run('createTopic', { name: 'first', streams: true });
+  await run('createQueue', { topic: 'first', queue: 'first', deadLetters: false });
+  await run('createTopic', { name: 'orders' });
+  await run('transferLeader', { topic: 'orders', partition: 0, to: current });
+  await run('setUser', { user: 'root', admin: true });
+  await run('setUser', { user: 'shop', ...rights });
+  const { token } = await cluster.wait(admin.run('createToken', { user: 'shop' }));
+  const credential = { address: '10.0.0.1', protocol: 'http', isForwarded: false, token } as const;
+  return {
+    cluster,
+    admin,
+    run,
+    shop: await cluster.wait(Promise.resolve(cluster.broker(lagging).login(credential))),
+    /** From now on the user's node learns of no change to the catalog, but it still reaches the leader of `orders`. */
+    async lag(): Promise<void> {
+      await cluster.wait(cluster.broker(lagging).run('listTopics', { linearizable: true }));
+      cluster.disconnect(lagging, catalogLeader);
+    },
+    async reconnect(): Promise<void> {
+      cluster.connect(lagging, catalogLeader);
+      await cluster.ready();
+    },
+    /** Returns the names of the headers of each record in `orders`. */
+    async storedHeaders(): Promise<string[][]> {
+      const read = { ...WHERE, start: { kind: 'earliest' }, bytesMax: 1e6, waitMs: 0, level: 'linearizable' } as const;
+      const { batches } = await cluster.wait(admin.read(read));
+      return batches.flatMap((batch) => decodeRecords(batch)).map(({ headers }) => headers.map(({ key }) => key));
+    },
+  };
+}
+
+function append(api: BrokerApi, texts: HeaderTexts, producer?: ProducerTuple): Promise<AppendResult> {
+  const headers = Object.entries(texts).map(([key, text]) => ({ key, value: Buffer.from(text) }));
+  const record = { key: Buffer.from('ann'), value: Buffer.from(MARKER_HEADER in texts ? '' : 'value'), headers };
+  const batch = encodeRecordBatch([record], { nowMs: 1, crc32c: crc32cPortable });
+  return api.append({ ...WHERE, batch, producer, redirect: false });
+}
+
+test('a user who may only append deletes no stream of a topic that has just got streams', SLOW, async () => {
+  const { cluster, admin, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'] });
+  await lag();
+  await run('enableStreams', { topic: 'orders' });
+  await cluster.wait(append(admin, { [MARKER_HEADER]: 'create' }));
+  const deletion = () => cluster.wait(failure(append(shop, { [MARKER_HEADER]: 'close', [GONE_HEADER]: 'true' })));
+  expect(await deletion()).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
+  await reconnect();
+  expect(await deletion()).toMatchObject({ code: 'FORBIDDEN' });
+  expect(await storedHeaders()).toEqual([[MARKER_HEADER]]);
+});
+
+test.each([
+  [ORIGIN_HEADER, QUEUE],
+  [QUEUE_HEADER, QUEUE],
+  [DEAD_LETTER_HEADER, { topic: 'first', queue: 'second', deadLetters: 'orders' }],
+])('a user who may only append stores no header %s once a queue reserves it', SLOW, async (header, queue) => {
+  const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'] });
+  await run('transferLeader', { topic: 'first', partition: 0, to: cluster.broker('n1').cluster().catalogLeader });
+  await lag();
+  await run('createQueue', { deadLetters: false, ...queue });
+  const [forged, plain] = [append(shop, { [header]: '1-0-0', a: '' }), append(shop, { b: '' })];
+  expect(await cluster.wait(failure(forged))).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
+  // Other records do not need the catalog's leader.
+  await cluster.wait(plain);
+  await reconnect();
+  await cluster.wait(append(shop, { [header]: '1-0-0', a: '' }));
+  expect(await storedHeaders()).toEqual([['b'], ['a']]);
+});
+
+test('appends keep their order while some wait for the catalog', SLOW, async () => {
+  const { cluster, shop, storedHeaders } = await sceneWith({ append: ['orders'] });
+  const names = ['a', ORIGIN_HEADER, 'b', 'c', DEAD_LETTER_HEADER, 'd'];
+  const appends = names.map((name, sequence) => append(shop, { [name]: '' }, { id: PRODUCER, epoch: 0, sequence }));
+  await cluster.wait(Promise.all(appends));
+  expect(await storedHeaders()).toEqual(names.map((name) => [name]));
+  expect(shop.caller.inflightBytes).toBe(0);
+});
+
+test('a user who may only append prepares no header that a new queue reserves', SLOW, async () => {
+  const { cluster, run, shop, lag, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
+  const records = [{ topic: 'orders', value: 'value', headers: { [ORIGIN_HEADER]: '1-0-0' } }];
+  await run('prepare', { outbox: 'first', records });
+  await lag();
+  await run('createQueue', { ...QUEUE, deadLetters: false });
+  // The lagging node reaches the leaders of some of these outboxes.
+  const outboxes = ['a', 'b', 'c', 'd', 'e', 'f'];
+  const commits = outboxes.map(async (outbox) => {
+    const { id } = await shop.run('prepare', { outbox, records });
+    await shop.run('decide', { outbox, id, verdict: 'commit', waitMs: 1_000 });
+  });
+  await cluster.wait(Promise.allSettled(commits));
+  expect(await storedHeaders()).toEqual([]);
+});
+
+test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', SLOW, async () => {
+  const { cluster, admin, run, shop, lag, reconnect } = await sceneWith({ manage: ['orders'], read: ['orders'] });
+  await cluster.wait(append(admin, {}));
+  await run('createQueue', { ...QUEUE, deadLetters: false, paused: true, originalPartitions: 1 });
+  await lag();
+  await run('setQueue', { ...QUEUE, deadLetters: 'secret' });
+  const jobs = [{ offset: 0, state: 'rejected', timeMs: 0, deliveries: 0, losses: 0 }];
+  const imported = () => cluster.wait(failure(shop.run('importJobs', { ...QUEUE, partition: 0, jobs })));
+  expect(await imported()).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
+  await reconnect();
+  expect(await imported()).toMatchObject({ code: 'FORBIDDEN' });
+});
+
+test('a stalled queue does not reveal the hidden dead-letter topic that it has just got', SLOW, async () => {
+  const { cluster, admin, run, shop, lag } = await sceneWith({ read: ['orders'] });
+  await cluster.wait(append(admin, {}));
+  await run('createQueue', { ...QUEUE, deadLetters: false });
+  await lag();
+  await run('setQueue', { ...QUEUE, deadLetters: 'secret' });
+  await run('deleteTopic', { topic: 'secret' });
+  const take = { ...WHERE, queue: 'mails', worker: PRODUCER, held: [], bytesMax: 1_000, waitMs: 0, isLeaving: false };
+  const { taken } = await cluster.wait(admin.take({ ...take, settle: [], recordsMax: 1 }));
+  await cluster.wait(admin.take({ ...take, settle: [{ ...taken[0]!, how: 'reject' }], recordsMax: 0 }));
+  await cluster.time.advance(1_000);
+  const reasonFor = async (api: BrokerApi) =>
+    (await cluster.wait(api.run<'describeQueue'>('describeQueue', QUEUE))).partitions[0]?.stopped;
+  expect(await reasonFor(admin)).toContain('secret');
+  expect(await reasonFor(shop)).toBe('the dead-letter topic does not accept them');
+});
