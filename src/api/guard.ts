@@ -194,7 +194,10 @@ export class Guard implements BrokerApi {
       // The caller's permissions may have changed meanwhile.
       permissions.expect(NEEDED.append, resources);
     }
-    const batch = isUnchecked ? request.batch : permissions.allowedBatch(topic, request.batch, features.queues);
+    const isDeferred = request.later !== undefined;
+    const batch = isUnchecked
+      ? request.batch
+      : permissions.allowedBatch(topic, request.batch, features.queues, isDeferred);
     permissions.quota?.use('requestsPerSecond', 1);
     permissions.quota?.use('appendBytesPerSecond', request.batch.byteLength);
     if (request.mirrorEpoch !== undefined) permissions.expect('manage', { topics: [topic] });

@@ -293,7 +293,7 @@ function prepare(
       caller.quota?.use('appendBytesPerSecond', batch.byteLength);
       if (caller.principal.rights.admin === true) return batch;
       if (caller.needsCurrentCatalog(topic, batch)) await latest.expectCurrent();
-      return caller.allowedBatch(topic, batch, features.queues);
+      return caller.allowedBatch(topic, batch, features.queues, true);
     },
   });
 }

@@ -1,4 +1,7 @@
-/** A permission check that depends on a setting of a topic does not pass because this node's catalog lags. */
+/**
+ * A permission check that depends on a setting of a topic does not pass because this node's catalog lags,
+ * or because the setting changes while a record is deferred.
+ */
 import { afterEach, expect, test } from 'vitest';
 import type { AppendResult, BrokerApi } from '../../src/api/index.ts';
 import {
@@ -61,11 +64,14 @@ async function sceneWith(rights: object) {
   };
 }
 
-function append(api: BrokerApi, texts: HeaderTexts, producer?: ProducerTuple): Promise<AppendResult> {
+function batchWith(texts: HeaderTexts): Uint8Array {
   const headers = Object.entries(texts).map(([key, text]) => ({ key, value: Buffer.from(text) }));
   const record = { key: Buffer.from('ann'), value: Buffer.from(MARKER_HEADER in texts ? '' : 'value'), headers };
-  const batch = encodeRecordBatch([record], { nowMs: 1, crc32c: crc32cPortable });
-  return api.append({ ...WHERE, batch, producer, redirect: false });
+  return encodeRecordBatch([record], { nowMs: 1, crc32c: crc32cPortable });
+}
+
+function append(api: BrokerApi, texts: HeaderTexts, producer?: ProducerTuple): Promise<AppendResult> {
+  return api.append({ ...WHERE, batch: batchWith(texts), producer, redirect: false });
 }
 
 test('a user who may only append deletes no stream of a topic that has just got streams', SLOW, async () => {
@@ -78,6 +84,22 @@ test('a user who may only append deletes no stream of a topic that has just got 
   await reconnect();
   expect(await deletion()).toMatchObject({ code: 'FORBIDDEN' });
   expect(await storedHeaders()).toEqual([[MARKER_HEADER]]);
+});
+
+test.each([
+  [{ [MARKER_HEADER]: 'close', [GONE_HEADER]: 'true' }, [GONE_HEADER]],
+  [{ [MARKER_HEADER]: 'create' }, []],
+  [{ [MARKER_HEADER]: 'close' }, [MARKER_HEADER]],
+])('a user who may only append defers %j past the switch to streams as %j', SLOW, async (headers, stored) => {
+  const { cluster, run, shop, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
+  const request = { ...WHERE, batch: batchWith(headers), producer: undefined, redirect: false };
+  await cluster.wait(shop.append({ ...request, later: { delayMs: 60_000 } }));
+  const records = [{ topic: 'orders', key: 'bob', value: '', headers }];
+  const { id } = await cluster.wait(shop.run('prepare', { outbox: 'shop', records }));
+  await run('enableStreams', { topic: 'orders' });
+  await cluster.wait(shop.run('decide', { outbox: 'shop', id, verdict: 'commit', waitMs: 1_000 }));
+  await cluster.time.advance(62_000);
+  expect(await storedHeaders()).toEqual([stored, stored]);
 });
 
 test.each([

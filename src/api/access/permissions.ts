@@ -193,11 +193,12 @@ export class Permissions {
     ref: TopicRef,
     batch: Uint8Array,
     reserved: { headersOfNodes(topic: CatalogTopic): readonly string[] },
+    isDeferred: boolean,
   ): Uint8Array {
     const allowed = allowedBatch(batch, () => {
       const topic = this.#context.routes.topic(ref);
       const hasStreams = topic.streams === true || topic.wasSwitched === true;
-      return { hasStreams, ofNodes: reserved.headersOfNodes(topic) };
+      return { hasStreams, ofNodes: reserved.headersOfNodes(topic), isDeferred };
     });
     if (allowed === batch || this.mayManage(ref)) return batch;
     if (allowed !== undefined) return allowed;

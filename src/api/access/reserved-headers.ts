@@ -1,7 +1,7 @@
 /**
  * Reserved headers make a node act on a record: they end a stream, or mark a dead letter that can be redriven. A user
  * who may only append can at most close a stream. Dead-letter headers are stripped rather than refused, because
- * programs copy them along with all other headers.
+ * programs copy them along with all other headers. So are deferred markers that only a topic with streams reserves.
  */
 import { crc32c } from '../../partition/index.ts';
 import {
@@ -12,6 +12,7 @@ import {
   encodeRecordBatch,
   GONE_HEADER,
   hasPlainRecords,
+  MARKER_HEADER,
   markerOf,
   ORIGIN_HEADER,
   QUEUE_HEADER,
@@ -26,6 +27,8 @@ export interface HeaderRules {
   readonly hasStreams: boolean;
   /** Headers that the node alone writes into the topic. */
   readonly ofNodes: readonly string[];
+  /** The batch is delayed or prepared, so the topic may have streams when it arrives. */
+  readonly isDeferred: boolean;
 }
 
 /**
@@ -34,14 +37,16 @@ export interface HeaderRules {
  */
 export function allowedBatch(batch: Uint8Array, rulesOf: () => HeaderRules): Uint8Array | undefined {
   if (!mayHaveReserved(batch)) return batch;
-  const { hasStreams, ofNodes } = rulesOf();
+  const { hasStreams, ofNodes, isDeferred } = rulesOf();
   const records = decodeRecords(batch);
   if (records.some((record) => isReservedMarker(record, hasStreams))) return undefined;
-  if (!records.some(({ headers }) => headers.some(({ key }) => ofNodes.includes(key)))) return batch;
+  const isStripped = (record: DecodedRecord, key: string): boolean =>
+    ofNodes.includes(key) || (isDeferred && key === MARKER_HEADER && isReservedMarker(record, true));
+  if (!records.some((record) => record.headers.some(({ key }) => isStripped(record, key)))) return batch;
   // Otherwise a damaged batch would get a valid checksum.
   checkProducedBatch(batch, { batchBytesMax: Number.POSITIVE_INFINITY }, crc32c);
   const allowed = records.map((record) => {
-    return { ...record, headers: record.headers.filter(({ key }) => !ofNodes.includes(key)) };
+    return { ...record, headers: record.headers.filter(({ key }) => !isStripped(record, key)) };
   });
   return encodeRecordBatch(allowed, { nowMs: 0, crc32c, isStored: true });
 }
