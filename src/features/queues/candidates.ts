@@ -21,6 +21,8 @@ const JOBS_AT_ONCE = 2_000;
 
 export class Candidates {
   readonly #parts: CandidatesParts;
+  /** Retries that were left out of a response. They have not had their turn, so they go first. */
+  readonly #leftOut = new Fifo<number>();
   /** Jobs that a worker has returned or lost. */
   readonly #returned = new Fifo<number>();
   /** Jobs whose delay has ended. */
@@ -83,7 +85,11 @@ export class Candidates {
   }
 
   protected get freeCount(): number {
-    return this.#returned.length + this.dueCount;
+    return this.#leftOut.length + this.#returned.length + this.dueCount;
+  }
+
+  protected addLeftOut(offset: number): void {
+    this.#leftOut.push(offset);
   }
 
   protected get dueCount(): number {
@@ -105,15 +111,17 @@ export class Candidates {
 
   /** Alternates between the two lists, so that a returned job does not wait behind a large backlog of due ones. */
   #takeFree(): number | undefined {
+    const leftOut = this.#takeUnblocked(this.#leftOut);
+    if (leftOut !== undefined) return leftOut;
     const due = this.#favorsDue ? this.takeDue() : undefined;
-    const returned = due === undefined ? this.#takeReturned() : undefined;
+    const returned = due === undefined ? this.#takeUnblocked(this.#returned) : undefined;
     const offset = due ?? returned ?? this.takeDue();
     if (offset !== undefined) this.#favorsDue = returned !== undefined;
     return offset;
   }
 
-  #takeReturned(): number | undefined {
-    for (let offset = this.#returned.shift(); offset !== undefined; offset = this.#returned.shift()) {
+  #takeUnblocked(jobs: Fifo<number>): number | undefined {
+    for (let offset = jobs.shift(); offset !== undefined; offset = jobs.shift()) {
       if (!this.isKeyBlocked(offset)) return offset;
       this.addDue(offset);
     }

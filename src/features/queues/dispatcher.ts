@@ -29,7 +29,7 @@ import {
 } from './machine/index.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
-import { RangeReader } from './range-reader.ts';
+import { type RangeRead, RangeReader } from './range-reader.ts';
 import { RateLimit } from './rate.ts';
 import type { Worker } from './worker.ts';
 
@@ -58,11 +58,6 @@ export class Dispatcher {
   readonly #rate: RateLimit;
   /** Whether new jobs get the spare handler when the number of free handlers is odd. */
   #favorsNew = false;
-  /**
-   * How many jobs fitted in the last response, if not all did. The highest offsets are left out, so the next dispatch
-   * chooses no more than that. Otherwise, the backlog of one key would displace the later keys every time.
-   */
-  #fitted: number | undefined;
   /** The long polls, oldest first: the function that wakes each one, and the id of its worker. */
   readonly #polls = new Map<() => void, string>();
   #watch: { cancel(): void } | undefined;
@@ -244,17 +239,14 @@ export class Dispatcher {
     // The available jobs are spread over the polling workers, so that a few jobs run on as many workers.
     const count = this.candidates.count(log.reads.tail, this.#context.env.clock.nowMs());
     const fairShare = Math.max(1, Math.ceil(count / (this.#polls.size + 1)));
-    const limit = Math.min(recordsMax, fairShare, this.#fitted ?? recordsMax);
-    const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(limit, this.#allowed());
+    const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
     const freeHandlers = Math.max(0, Math.min(max, recordsMax - prefetch));
     const chosen = this.#choose(worker.id, freeHandlers, max, settings);
     if (chosen.length === 0) return NOTHING;
     this.#rate.use(countOf(chosen));
     let taken: readonly TakenRange[] = [];
     try {
-      const found = await this.#reader.read(chosen, bytesMax);
-      const fitted = countOf(found.ranges);
-      this.#fitted = rules !== undefined && fitted > 0 && fitted < countOf(chosen) ? fitted : undefined;
+      const found = await this.#read(chosen, bytesMax);
       if (found.erased.length > 0) await this.skip(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;
@@ -275,8 +267,24 @@ export class Dispatcher {
   }
 
   /**
-   * Chooses up to `max` jobs, in log order. New jobs and retries each get half of the free handlers, so that neither
-   * starves the other after an outage. Only new jobs with more than one delivery left are prefetched.
+   * Reads as many of the chosen jobs as fit. The reader leaves out the highest offsets, which would let the backlog of
+   * one key displace the later keys every time. With key rules, the jobs whose turn is last are left out instead.
+   */
+  async #read(chosen: readonly WantedRange[], bytesMax: number): Promise<RangeRead> {
+    const found = await this.#reader.read(inLogOrder(chosen), bytesMax);
+    if (this.#queue.rules === undefined || !found.isFull || found.ranges.length === 0) return found;
+    const first = chosen.slice(0, countOf(found.ranges));
+    // If the last job that fits is a retry, a new job has the next turn.
+    this.#favorsNew = this.#log.state?.isDispatched(first.at(-1)!.first) === true;
+    const inTurn = await this.#read(first, bytesMax);
+    // An unreadable record must not hold back those that were read.
+    return inTurn.ranges.length + inTurn.erased.length > 0 ? inTurn : found;
+  }
+
+  /**
+   * Chooses up to `max` jobs: in the order of their turns if the queue has key rules, and otherwise in log order. New
+   * jobs and retries each get half of the free handlers, so that neither starves the other after an outage. Only new
+   * jobs with more than one delivery left are prefetched.
    */
   #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue): readonly WantedRange[] {
     if (max <= 0) return [];
@@ -287,10 +295,12 @@ export class Dispatcher {
     const left = (mayPrefetch ? max : freeHandlers) - retries.length;
     const fresh = this.#isFull() ? [] : this.candidates.takeNew(left, this.#queue.log.reads.tail);
     const more = this.#takeRetries(id, freeHandlers - retries.length - countOf(fresh), settings);
+    const old = [...retries, ...more];
+    const inTurn = this.#favorsNew ? interleave(fresh, old) : interleave(old, fresh);
     // The kind that got fewer jobs is favored next. A turn must not be lost on a request that finds its key blocked.
-    const retrySurplus = retries.length + more.length - countOf(fresh);
+    const retrySurplus = old.length - countOf(fresh);
     if (retrySurplus !== 0) this.#favorsNew = retrySurplus > 0;
-    return [...retries, ...fresh, ...more].sort((a, b) => a.first - b.first);
+    return this.#queue.rules === undefined ? inLogOrder(inTurn) : inTurn;
   }
 
   /** Takes jobs that were dispatched or chosen before, and are free again. */
@@ -378,4 +388,12 @@ export class Dispatcher {
   #allowed(): number {
     return this.#barrier !== undefined || this.#log.settings?.paused === true ? 0 : this.#rate.allowed;
   }
+}
+
+function inLogOrder(ranges: readonly WantedRange[]): readonly WantedRange[] {
+  return ranges.toSorted((a, b) => a.first - b.first);
+}
+
+function interleave<T>(first: readonly T[], second: readonly T[]): readonly T[] {
+  return [...first.flatMap((item, at) => [item, ...second.slice(at, at + 1)]), ...second.slice(first.length)];
 }

@@ -38,6 +38,8 @@ interface KeyState {
   retries: Fifo<number> | undefined;
   /** The per-key rate allows no dispatch before this time. */
   throttledUntilMs: number;
+  /** The offset of the job that last used the per-key rate. */
+  throttledBy: number;
   /** Whether the key's last chosen job was a retry. New jobs and retries take turns at the key's last free slot. */
   favorsNew: boolean;
 }
@@ -252,8 +254,9 @@ export class KeyedCandidates extends Candidates {
   override finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
     // If nothing was leased, a record may be unreadable, and its key must not stay ahead of the others.
     const isAnyLeased = ranges.some(({ first }) => isDispatched(first));
-    // Records are put back in reverse, which restores their order.
-    for (const { first: offset, after } of ranges.toReversed()) {
+    const unleased: (WantedRange & { readonly key: KeyState })[] = [];
+    for (const range of ranges) {
+      const { first: offset } = range;
       const key = this.#chosen.get(offset);
       if (key === undefined) {
         if (!isDispatched(offset)) this.add(offset);
@@ -263,17 +266,30 @@ export class KeyedCandidates extends Candidates {
       key.chosen -= 1;
       this.#touched.add(key);
       if (isDispatched(offset)) continue;
-      if (this.#parts.queue()?.isDispatched(offset) !== false) {
-        // This is a retry.
-        this.add(offset);
-        continue;
-      }
+      const isRetry = this.#parts.queue()?.isDispatched(offset) !== false;
+      if (!isRetry) unleased.push({ ...range, key });
+      if (isAnyLeased) this.#keepTurn(key, offset, isRetry);
+      else if (isRetry) this.add(offset);
+    }
+    // Records are put back in reverse, which restores their order.
+    for (const { first: offset, after, key } of unleased.toReversed()) {
       key.offsets.splice(key.at, 0, offset);
       key.last = after;
-      if (isAnyLeased) this.#leftOut.add(key);
       this.#indexed += 1;
       this.#ready.add(key);
     }
+  }
+
+  /** Lets a job that was left out of a response go first, and refunds its slot of the per-key rate. */
+  #keepTurn(key: KeyState, offset: number, isRetry: boolean): void {
+    if (key.throttledUntilMs > 0 && key.throttledBy === offset) {
+      key.throttledUntilMs = 0;
+      this.#throttled.splice(this.#throttled.lastIndexOf(key), 1);
+    }
+    key.favorsNew = !isRetry;
+    if (isRetry) this.addLeftOut(offset);
+    else this.#leftOut.add(key);
+    this.#release(key.keyHash);
   }
 
   override settling(ranges: readonly OffsetRange[]): () => void {
@@ -420,6 +436,7 @@ export class KeyedCandidates extends Candidates {
         removed: 0,
         retries: undefined,
         throttledUntilMs: 0,
+        throttledBy: -1,
         favorsNew: false,
       };
       this.#keys.set(keyHash, key);
@@ -507,6 +524,7 @@ export class KeyedCandidates extends Candidates {
     const { ratePerKey } = this.#parts.rules;
     if (ratePerKey === undefined || key.keyHash === 0) return;
     key.throttledUntilMs = this.#nowMs + 1_000 / ratePerKey;
+    key.throttledBy = offset;
     this.#throttled.push(key);
   }
 

@@ -9,6 +9,8 @@ export interface RangeRead {
   readonly batches: readonly Uint8Array[];
   /** The offsets in `batches`: as many of the requested ones as fit. */
   readonly ranges: readonly OffsetRange[];
+  /** Whether records were left out because they did not fit. */
+  readonly isFull: boolean;
   /** Offsets whose records were erased. */
   readonly erased: readonly OffsetRange[];
   /** The complete offset gaps that the read has encountered. In a mirror, one gap may span billions of offsets. */
@@ -50,6 +52,7 @@ export class RangeReader {
     const erased: OffsetRange[] = [];
     const gaps: OffsetRange[] = [];
     let bytes = 0;
+    let isFull = false;
     let left = ranges;
     while (left.length > 0 && bytes < bytesMax) {
       const { first: head, last: headLast } = left[0]!;
@@ -85,7 +88,8 @@ export class RangeReader {
       }
       if (inside.length > 0) {
         const part = batch.records(inside, crc32c);
-        if (batches.length > 0 && bytes + part.length > bytesMax) break;
+        isFull = batches.length > 0 && bytes + part.length > bytesMax;
+        if (isFull) break;
         batches.push(part);
         bytes += part.length;
         found.push(...inside);
@@ -96,7 +100,8 @@ export class RangeReader {
           ? [{ first: end + 1, last: rest.last }, ...left.slice(at + 1)]
           : left.slice(at);
     }
-    return { batches, ranges: found, erased, gaps };
+    isFull ||= left.length > 0 && bytes >= bytesMax;
+    return { batches, ranges: found, isFull, erased, gaps };
   }
 
   #cached(offset: number): IndexedBatch | undefined {

@@ -481,11 +481,11 @@ test('a rate by key whose interval is not a whole number of milliseconds is kept
 describe('when the chosen jobs do not fit in one response', { tags: 'slow' }, () => {
   const large = (key: string): string => key.padEnd(1_000, '.');
 
-  /** Asks for six jobs at a time, of which three fit. @returns the keys of at least `count` jobs. */
-  async function keysOfNextJobs(cluster: SimCluster, count: number): Promise<string[]> {
+  /** By default, asks for six jobs at a time, of which three fit. @returns the keys of at least `count` jobs. */
+  async function keysOfNextJobs(cluster: SimCluster, count: number, max = 6, bytesMax = 3_500): Promise<string[]> {
     const keys: string[] = [];
     while (keys.length < count) {
-      const { taken, values } = await cluster.wait(take(cluster, A, { max: 6, bytesMax: 3_500, waitMs: 1_500 }));
+      const { taken, values } = await cluster.wait(take(cluster, A, { max, bytesMax, waitMs: 1_500 }));
       expect(values).not.toEqual([]);
       keys.push(...values.map((value) => value[0]!));
       await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
@@ -504,6 +504,31 @@ describe('when the chosen jobs do not fit in one response', { tags: 'slow' }, ()
     await cluster.wait(cluster.broker('n1').run('setQueue', { topic: 'mails', queue: 'send', paused: false }));
     await cluster.time.advance(1_000);
     expect(new Set(await keysOfNextJobs(cluster, 3 * keys.length))).toEqual(new Set(keys));
+  });
+
+  test.each([
+    ['abc', { share: 'key' }, 6, 1_500],
+    ['abcdefghi', { order: 'key' }, 9, 3_500],
+    ['abcdefghi', { ratePerKey: 1 }, 9, 3_500],
+  ])('each of the keys %s gets one job per round if few fit, with %j', async (keys, settings, max, bytesMax) => {
+    const cluster = await withQueue(0, { ...settings, paused: true });
+    for (const key of keys) for (let left = 6; left > 0; left -= 1) await appendKeyed(cluster, [large(key)]);
+    await cluster.wait(cluster.broker('n1').run('setQueue', { topic: 'mails', queue: 'send', paused: false }));
+    await cluster.time.advance(1_000);
+    const served = await keysOfNextJobs(cluster, 3 * keys.length, max, bytesMax);
+    expect(served.toSorted().join('')).toBe([...keys].map((key) => key.repeat(3)).join(''));
+  });
+
+  test.each([5, 6])('due retries and new jobs of all keys take turns if one of %i fits', async (max) => {
+    const cluster = await withQueue(0, { share: 'key', backoffMs: [100] });
+    for (const key of 'abc') for (let left = 8; left > 0; left -= 1) await appendKeyed(cluster, [large(key)]);
+    await cluster.time.advance(300);
+    const { taken, values } = await cluster.wait(take(cluster, B, { max: 24, waitMs: 500 }));
+    expect(values).toHaveLength(24);
+    await cluster.wait(take(cluster, B, { settle: taken.map((jobs) => ({ ...jobs, how: 'retry' })), max: 0 }));
+    for (let left = 8; left > 0; left -= 1) await appendKeyed(cluster, [large('d')]);
+    await cluster.time.advance(1_000);
+    expect((await keysOfNextJobs(cluster, 12, max, 1_500)).toSorted().join('')).toBe('aabbccdddddd');
   });
 
   test('a new job does not wait for the retries of another key', async () => {
