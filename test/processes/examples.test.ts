@@ -180,11 +180,12 @@ example('page.html', async () => {
   try {
     const page = await browser.newPage();
     await page.goto(`${origin}/docs/examples/page.html?server=ws://${cluster.nodes[0]!.address}`);
-    const orders = (): Promise<number> => page.locator('li').count();
-    await eventually(async () => (await orders()) >= 10, { what: 'the last orders' });
-    const before = await orders();
+    await eventually(async () => (await page.locator('li').count()) >= 10, { what: 'the last orders' });
+    // Orders of the other partition may still be arriving. Only the page uses the time as the id of an order.
+    const ownOrders = (): Promise<number> => page.locator('li', { hasText: /order \d{13}$/ }).count();
+    expect(await ownOrders()).toBe(0);
     await page.click('button');
-    await eventually(async () => (await orders()) === before + 1, { what: 'the new order' });
+    await eventually(async () => (await ownOrders()) === 1, { what: 'the new order' });
   } finally {
     await browser.close();
   }
