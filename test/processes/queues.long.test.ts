@@ -28,6 +28,7 @@ test('100,000 jobs are each settled once while workers and leaders are killed', 
 test('no job is delivered twice when all nodes and workers are restarted in turn', async () => {
   await using scene = await QueueScene.create(cluster, 'rolling', 6, { holdMs: 30_000 });
   const team = Array.from({ length: 3 }, () => scene.start({ workMs: 5 }));
+  await scene.started(team.length);
   for (const [at, node] of cluster.nodes.entries()) {
     const working = scene.busy(team[at]!);
     await scene.append(500);

@@ -34,6 +34,7 @@ export async function workThroughKills(
   { records, workers, kills }: Omit<QueueJob, 'partitions'>,
 ): Promise<QueueReport> {
   const team = Array.from({ length: workers }, () => scene.start({ concurrency: CONCURRENCY }));
+  await scene.started(workers);
   const steps = 2 * kills;
   let down: TestNode | undefined;
   for (let step = 0; step < steps; step++) {

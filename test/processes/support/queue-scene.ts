@@ -77,6 +77,13 @@ export class QueueScene implements AsyncDisposable {
     });
   }
 
+  /** Waits until so many workers ask for jobs. Otherwise the first ones may finish all before the last has started. */
+  async started(workers: number): Promise<void> {
+    const haveStarted = async (): Promise<boolean> =>
+      (await this.client.admin.describeQueue(this.name, this.name)).workers >= workers;
+    await eventually(haveStarted, { what: `${workers} workers of ${this.name} to start`, timeoutMs: 40_000 });
+  }
+
   /** Waits until the worker has begun some more jobs. */
   async busy(run: WorkerProcess, jobs = 50): Promise<void> {
     const target = run.look().deliveries.length + jobs;
