@@ -110,8 +110,9 @@ async function moreAcks(writers: readonly Writer[], count: number, when: string)
   });
 }
 
-async function leaderOf(client: Client, topic: string): Promise<string | undefined> {
-  return (await client.admin.describeTopic(topic)).partitions[0]?.leader;
+/** Waits until a leader is named. A node knows none just after its restart, or while the leadership is transferred. */
+function leaderOf(client: Client, topic: string): Promise<string> {
+  return eventually(async () => (await client.admin.describeTopic(topic)).partitions[0]?.leader, { what: 'a leader' });
 }
 
 test('rolling restart: appends continue, and no record is lost, duplicated or moved', async () => {
@@ -122,10 +123,10 @@ test('rolling restart: appends continue, and no record is lost, duplicated or mo
   const tail = tailing(topic, history);
   // One waits for each ack, one keeps many in flight, because they fail differently.
   const writers = [new Writer('a', topic, history, 1), new Writer('b', topic, history, 32)];
-  const leaders = new Set<string | undefined>();
+  // Every node is stopped, so the leader is, at least once.
   for (const id of cluster.ids) {
     await moreAcks(writers, 20, 'while all nodes are up');
-    leaders.add(await leaderOf(client, 't'));
+    expect(cluster.ids).toContain(await leaderOf(client, 't'));
     await cluster.stopNode(id);
     await moreAcks(writers, 20, `while ${id} is stopped`);
     await cluster.startNode(id);
@@ -133,8 +134,6 @@ test('rolling restart: appends continue, and no record is lost, duplicated or mo
   }
   await moreAcks(writers, 20, 'at the end');
   await Promise.all(writers.map((writer) => writer.stop()));
-  // Every node was stopped, so the leader was, at least once.
-  expect(leaders.has(undefined)).toBe(false);
   expect(writers.map(({ failures }) => failures)).toEqual([[], []]);
   const { offset: count } = await topic.tail();
   await eventually(() => tail.records.length >= count || tail.failure() !== undefined, { what: 'the consumer' });
@@ -179,10 +178,10 @@ test('draining a node: producers and consumers use other nodes, without an error
   const writer = new Writer('w', topic, history, 8);
   await moreAcks([writer], 50, 'before the drain');
   const leader = await leaderOf(client, 't');
-  await cluster.node(leader!).drain();
+  await cluster.node(leader).drain();
   await moreAcks([writer], 50, 'while the old leader drains');
   expect(await leaderOf(client, 't')).not.toBe(leader);
-  await cluster.stopNode(leader!);
+  await cluster.stopNode(leader);
   await moreAcks([writer], 50, 'after it stopped');
   await writer.stop();
   expect(writer.failures).toEqual([]);

@@ -26,6 +26,9 @@ const SMALL_SEGMENTS = [
 ];
 const LINES = Array.from({ length: COUNT }, (_, at) => `line-${at}-${'abcdefgh'.repeat(12)}\n`).join('');
 
+/** A node that knows no leader of a partition, or gets no answer from it, reports the offsets of its own replica. */
+const UNTIL_LED = { timeout: 15_000 };
+
 interface PartitionAnswer {
   readonly earliest: number;
   readonly tail: number;
@@ -88,7 +91,7 @@ describe('snapshot save and restore', () => {
       [TOPIC, 1],
       ['keyed', 3],
     ] as const) {
-      expect(await partitionsOf(target, topic)).toEqual(await partitionsOf(source, topic));
+      await expect.poll(() => partitionsOf(target, topic), UNTIL_LED).toEqual(await partitionsOf(source, topic));
       for (let partition = 0; partition < partitions; partition++) {
         expect(await recordsOf(target, topic, partition)).toBe(await recordsOf(source, topic, partition));
       }
@@ -102,7 +105,7 @@ describe('snapshot save and restore', () => {
     await logdriveOk(['produce', TOPIC, '-s', target.servers], { stdin: 'one more\n' });
     for (const node of target.nodes) await node.drain();
     await target.start();
-    expect(await partitionsOf(target, TOPIC)).toEqual([{ earliest: TRIMMED, tail: COUNT + 1 }]);
+    await expect.poll(() => partitionsOf(target, TOPIC), UNTIL_LED).toEqual([{ earliest: TRIMMED, tail: COUNT + 1 }]);
     for (const node of target.nodes) {
       const last = await logdriveOk(['consume', TOPIC, '-o', String(COUNT), '-n', '1', '-s', node.address]);
       expect(last.stdout.toString(), node.id).toBe('one more\n');
@@ -286,8 +289,11 @@ describe('work queues', () => {
       else if (end === 'retry') await job!.retry();
       else if (end === 'reject') await job!.reject('no address');
     }
-    const isRejected = async (): Promise<boolean> => (await client.topic(`${TOPIC}.dead`).tail(0)).offset === 2;
-    await eventually(isRejected, { what: 'the dead letters' });
+    // The queue counts a job as dead only some time after its dead letter can be read.
+    const isRejected = async (): Promise<boolean> =>
+      (await client.admin.describeQueue(TOPIC, 'mails')).partitions[1]!.dead === 2;
+    await eventually(isRejected, { what: 'the dead jobs' });
+    expect((await client.topic(`${TOPIC}.dead`).tail(0)).offset).toBe(2);
     // One of them is handled after all.
     expect(await client.admin.redriveQueue(TOPIC, 'mails', { offset: 0 })).toBe(1);
     for (let isDone = false; !isDone; ) {

@@ -51,6 +51,8 @@ function summarized(client: Client): Client {
 /** Waits for rounds that `orders` takes part in, even if that topic does not complete them. */
 async function rounds(mirror: Mirror, count = 1): Promise<void> {
   await until('the copies', () => TOPICS.every((topic) => mirror.lag().has(topic)));
+  // The first request may be answered by a round that chose its topics before they were all adopted.
+  await mirror.round('other');
   for (let round = 0; round < count; round++) await mirror.round('other');
 }
 

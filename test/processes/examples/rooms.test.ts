@@ -62,10 +62,12 @@ test('a client whose server is killed keeps its rooms, and misses nothing', asyn
   const saying = setInterval(() => writer.emit('say', said % 5 === 4 ? 'cellar' : 'kitchen', said++), 10);
   await eventually(() => seen.length > 20, { what: 'the first texts' });
   const gone = once(reader as never, 'disconnect');
+  // The client may be back before the end of the process is reported.
+  const back = once(reader as never, 'connect');
   target = other;
   await servers.stop(one, 'SIGKILL');
   await gone;
-  await once(reader as never, 'connect');
+  await back;
   expect([reader.recovered, reader.id]).toEqual([true, id]);
 
   const before = seen.length;
