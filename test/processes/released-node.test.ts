@@ -8,7 +8,7 @@ import { sdkVerbs } from '../contract/verbs-sdk.ts';
 import { TOPIC_CASES } from '../contract/verbs-topics.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased } from '../support/released.ts';
-import { TestCluster } from './support/test-cluster.ts';
+import { STEADY_LEADERS, TestCluster } from './support/test-cluster.ts';
 
 // It knows no operations by name: what the two do alike stays as it was.
 describe.runIf(hasReleased)("today's client towards a node of 0.1.0", () => {
@@ -59,7 +59,7 @@ test.runIf(hasReleased)("a node of 0.3.0 forwards appends in a cluster of today'
 });
 
 test.runIf(hasReleased)('conditions and producer headers on a stream hold when a node of 0.3.0 leads it', async () => {
-  await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
+  await using cluster = await TestCluster.create({ released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
   await using client = await connect(cluster.servers.split(','));
   await client.admin.createTopic({ name: 'chats', streams: true });
   await client.admin.transferLeader('chats', 0, 'n3');

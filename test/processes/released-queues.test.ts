@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import { connect, Reject, utf8 } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased } from '../support/released.ts';
-import { TestCluster } from './support/test-cluster.ts';
+import { STEADY_LEADERS, TestCluster } from './support/test-cluster.ts';
 
 test.runIf(hasReleased)(
   'queues are changed, created again and redriven beside a node of 0.3.0',
   async () => {
-    await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
+    await using cluster = await TestCluster.create({ released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
     await using client = await connect(cluster.node('n1').address, { discover: false });
     const { admin } = client;
     const orders = client.topic('orders', utf8);

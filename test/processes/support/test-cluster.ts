@@ -21,6 +21,9 @@ export interface TestClusterOptions {
   readonly released?: Readonly<Record<string, Version>>;
 }
 
+/** Flags for tests that need a chosen node to stay the leader: a stall of three seconds starts no election. */
+export const STEADY_LEADERS: readonly string[] = ['--raft-election-ms-min', '3500', '--raft-election-ms-max', '5000'];
+
 /** A busy machine needs ten times as long as an idle one. */
 const READY_MS = 45_000;
 
