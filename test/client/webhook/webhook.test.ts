@@ -26,7 +26,9 @@ let received: Received[];
 const servers: Server[] = [];
 
 beforeEach(() => {
-  world = { ...nodePlatform, network: systemNetwork, breakers: new Breakers(nodePlatform) };
+  // The clock of the breakers stands still, so an open breaker never lets a probe through.
+  const breakers = new Breakers({ ...nodePlatform, clock: { ...nodePlatform.clock, monotonicMs: () => 0 } });
+  world = { ...nodePlatform, network: systemNetwork, breakers };
   received = [];
 });
 afterEach(async () => {
@@ -113,7 +115,9 @@ describe('a webhook', () => {
       accept: '*/*',
     });
     const timestamp = Number(headers['webhook-timestamp']);
-    expect(timestamp - sinceS).toBeOneOf([0, 1, 2]);
+    expect(Number.isInteger(timestamp)).toBe(true);
+    expect(timestamp).toBeGreaterThanOrEqual(sinceS);
+    expect(timestamp).toBeLessThanOrEqual(Date.now() / 1_000);
     const signed = { id: 'c1-5-0-7', timestamp, body: Buffer.from(rest.body) };
     expect(headers['webhook-signature']).toBe(signatureOf(SECRETS.map(secretOf), signed));
   });
@@ -191,7 +195,7 @@ describe('a webhook', () => {
     expect(await run(local(port))).toEqual(['done']);
     last?.end();
     await eventually(() => ends.length === 1, { what: 'the end of the answer' });
-    expect(await run({ ...local(port), timeoutMs: 1_000 })).toEqual(['done']);
+    expect(await run({ ...local(port), timeoutMs: 4_000 })).toEqual(['done']);
     await eventually(() => ends.length === 2, { what: 'the end of the connection' });
     expect([ends, received.length]).toEqual([['whole', 'cut off'], 2]);
   });

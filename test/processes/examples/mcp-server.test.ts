@@ -1,5 +1,6 @@
 /** docs/examples/mcp-server.mjs with the client of the SDK, over connections that break. */
 import { randomUUID } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 import { Client } from '@modelcontextprotocol/sdk/client/index.js';
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/sdk/client/streamableHttp.js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -22,13 +23,17 @@ afterAll(async () => {
   await broker.stop();
 });
 
-/** Fails after so many chunks, as a lost connection does. */
-function cutAfter(response: Response, chunks: number): Response {
-  let left = chunks;
+/** Fails after so many events, as a lost connection does. After a stall, a single chunk may hold all of them. */
+function cutAfter(response: Response, events: number): Response {
+  let left = events;
   const cut = new TransformStream<Uint8Array, Uint8Array>({
-    transform(chunk, controller) {
-      if (left-- > 0) controller.enqueue(chunk);
-      else controller.error(new TypeError('the network is gone'));
+    async transform(chunk, controller) {
+      for (const event of `${Buffer.from(chunk)}`.split(/(?<=\n\n)/)) {
+        if (left-- === 0) throw new TypeError('the network is gone');
+        controller.enqueue(Buffer.from(event));
+        // A failure would discard an event that the client has not read yet.
+        await setImmediate();
+      }
     },
   });
   return new Response(response.body?.pipeThrough(cut), response);
@@ -42,7 +47,7 @@ test('a client whose connections break gets each message once, from another proc
       const isResumed = init?.method === 'GET' && new Headers(init.headers).has('last-event-id');
       const response = await fetch(`http://localhost:${isResumed ? other : one}/mcp`, init);
       if (isResumed) resumed.push(response.status);
-      return response.headers.get('content-type') === 'text/event-stream' ? cutAfter(response, 9) : response;
+      return response.headers.get('content-type') === 'text/event-stream' ? cutAfter(response, 15) : response;
     },
   });
   const client = new Client({ name: 'test', version: '1' });
