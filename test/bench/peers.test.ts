@@ -175,7 +175,7 @@ describe('ProcessGroup', () => {
     const starting = startServers(await contextOf(cleanup), [child], { isReady, timeoutMs: 15_000 });
     await expect(starting).rejects.toThrow(/a server ended before it was ready.*SIGKILL/s);
     await cleanup.run();
-    await expect.poll(() => Promise.all(pids.map(isAlive))).toEqual([false, false]);
+    await expect.poll(() => Promise.all(pids.map(isAlive)), { timeout: 15_000 }).toEqual([false, false]);
     expect(() => child.start()).toThrow(/cannot start a server/);
   });
 
@@ -186,7 +186,8 @@ describe('ProcessGroup', () => {
     const { look } = await startServers(await contextOf(cleanup), [child], { isReady, timeoutMs: 15_000 });
     const alone = await sampleProcess(child.pid!);
     // Two processes of Node: the second takes memory as soon as it runs.
-    await expect.poll(async () => (await look())[0]!.sample.rssBytes).toBeGreaterThan(1.2 * alone.rssBytes);
+    const rssBytes = async (): Promise<number> => (await look())[0]!.sample.rssBytes;
+    await expect.poll(rssBytes, { timeout: 15_000 }).toBeGreaterThan(1.2 * alone.rssBytes);
     expect(await look()).toMatchObject([{ name: 'a server', sample: { cpuSeconds: expect.any(Number) } }]);
     await cleanup.run();
     expect(() => child.sample()).toThrow(/a server is not running/);

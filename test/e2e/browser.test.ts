@@ -21,6 +21,9 @@ const executablePath = findChromium();
 const SKIPPED = 'skipped: there is no Chromium at the usual places nor at LOGDRIVE_CHROMIUM';
 if (executablePath === undefined) process.stderr.write(`test/e2e/browser.test.ts ${SKIPPED}\n`);
 
+/** A session or lease of this length outlasts a stall of the browser or of the test. */
+const LEASE_MS = 5_000;
+
 /** State of the page, from page.js. */
 interface PageState {
   readonly records: readonly (readonly [offset: number, value: string])[];
@@ -121,8 +124,8 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     await client.admin.createTopic({ name: 'work', partitions: 4 });
     const page = await open(friend);
     await eventually(async () => (await stateOf(page)).isCaughtUp, { what: 'the page to catch up' });
-    await page.evaluate('void globalThis.consume("work")');
-    const program = client.topic('work', utf8).subscribe({ group: 'work', sessionMs: 2_000 });
+    await page.evaluate(`void globalThis.consume('work', ${LEASE_MS})`);
+    const program = client.topic('work', utf8).subscribe({ group: 'work', sessionMs: LEASE_MS });
     const seen: string[] = [];
     const reading = (async () => {
       for await (const { value } of program) seen.push(value);
@@ -155,7 +158,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
   test('works on a queue beside a program, which gets the jobs of the page when that is closed', async () => {
     const name = 'mails';
     await client.admin.createTopic({ name, partitions: 2 });
-    await client.admin.ensureQueue({ topic: name, name, holdMs: 1_000 });
+    await client.admin.ensureQueue({ topic: name, name, holdMs: LEASE_MS });
     const page = await open(friend);
     await eventually(async () => (await stateOf(page)).isCaughtUp, { what: 'the page to catch up' });
     await page.evaluate(`globalThis.work('${name}')`);

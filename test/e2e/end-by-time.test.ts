@@ -102,9 +102,12 @@ describe('a time in the past', () => {
 });
 
 describe('a time in the future', () => {
+  /** An append that follows the start of a read precedes its end, even if the process stalls. */
+  const AHEAD_MS = 4_000;
+
   test('ends a subscription, also without new records', { tags: 'slow' }, async () => {
     const { topic } = await twoDays('future');
-    const timestamp = Date.now() + 2_000;
+    const timestamp = Date.now() + AHEAD_MS;
     const reading = valuesOf(topic.subscribe({ to: { timestamp } }));
     await topic.append({ value: 'e', partition: 0 });
     expect(await reading).toEqual(['a', 'a', 'b', 'b', 'c', 'c', 'd', 'd', 'e']);
@@ -113,7 +116,7 @@ describe('a time in the future', () => {
 
   test('ends an event stream and a waiting read', { tags: 'slow' }, async () => {
     await twoDays('stream');
-    const until = Date.now() + 2_000;
+    const until = Date.now() + AHEAD_MS;
     const waiting = fetch(recordsUrl('stream', `until=${until}&offset=latest&waitMs=20000`));
     const events = await fetch(recordsUrl('stream', `until=${until}`), { headers: { accept: 'text/event-stream' } });
     await client.topic('stream', utf8).append({ value: 'e', partition: 1 });

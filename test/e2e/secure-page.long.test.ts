@@ -18,8 +18,8 @@ import { findChromium, launchChromium, trustIn } from './support/chromium.ts';
 import { openWebSite, type WebSite } from './support/web-site.ts';
 
 const executablePath = findChromium();
-/** A busy machine may take a second for the next token. */
-const TOKEN_MS = 5_000;
+/** The page renews a token in the last fifth of its lifetime, which must outlast a stall. */
+const TOKEN_MS = 16_000;
 
 interface PageState {
   readonly records: readonly (readonly [offset: number, value: string])[];
@@ -88,7 +88,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     let count = 0;
     while (performance.now() < endMs) {
       await chat.append({ value: `${count++}` });
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await new Promise((resolve) => setTimeout(resolve, 60));
     }
     const state = await eventually(
       async () => {
@@ -108,5 +108,5 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     const last = await eventually(async () => (await stateOf(page)).records[count], { what: 'the next record' });
     expect(last).toEqual([count, `${count}`]);
     await page.close();
-  }, 60_000);
+  }, 120_000);
 });

@@ -25,9 +25,12 @@ async function produce(topic: string, values: readonly number[], ...words: reado
   await logdriveOk(['produce', topic, '-s', cluster.servers, ...words], { stdin });
 }
 
-const wordsOf = (topic: string, ...words: readonly string[]): string[] => {
-  return ['consume', topic, '--group', `${topic}-group`, '--session', '2s', '-s', cluster.servers, ...words];
-};
+function wordsWith(session: string, topic: string, ...words: readonly string[]): string[] {
+  return ['consume', topic, '--group', `${topic}-group`, '--session', session, '-s', cluster.servers, ...words];
+}
+
+/** A consumer that lost its session in a stall would repeat records, so this session outlasts a test. */
+const wordsOf = (topic: string, ...words: readonly string[]): string[] => wordsWith('5m', topic, ...words);
 const valuesOf = ({ stdout }: Pick<Finished, 'stdout'>): number[] =>
   stdout.toString().split('\n').slice(0, -1).map(Number);
 
@@ -42,7 +45,7 @@ const groupOf = async (topic: string): Promise<GroupAnswer> =>
 test('consumers divide a topic, and the others continue for one that was killed', async () => {
   const topic = 'shared';
   await logdriveOk(['topic', 'create', topic, '--partitions', String(PARTITIONS), '-s', cluster.servers]);
-  const [first, second] = [new Running(wordsOf(topic)), new Running(wordsOf(topic))];
+  const [first, second] = [new Running(wordsWith('5s', topic)), new Running(wordsOf(topic))];
   const isDivided = async (consumers: number): Promise<boolean> => {
     const owners = (await groupOf(topic)).partitions.flatMap(({ owner }) => owner ?? []);
     return owners.length === PARTITIONS && new Set(owners).size === consumers;

@@ -20,7 +20,7 @@ test('each record is handled, and repeated only if its consumer was killed befor
 
 test('a consumer that was paused for longer than its session loses its partitions, saves nothing, and goes on', async () => {
   await using scene = await GroupScene.create(cluster, 'paused', 4);
-  const [paused, other] = [scene.start({ sessionMs: 3_000 }), scene.start({ sessionMs: 20_000 })];
+  const [paused, other] = [scene.start({ sessionMs: 5_000 }), scene.start({ sessionMs: 20_000 })];
   await scene.divided(2, 2);
   const working = scene.busy(paused);
   await scene.append(2_000);

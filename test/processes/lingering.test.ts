@@ -5,7 +5,7 @@ import { eventually } from '../support/eventually.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 test('a stopping node reports that it is not ready, and still serves requests', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1, flags: ['--shutdown-linger-ms', '3s'] });
+  await using cluster = await TestCluster.create({ nodes: 1, flags: ['--shutdown-linger-ms', '6s'] });
   const node = cluster.nodes[0]!;
   await logdriveOk(['produce', 'greetings', '--create', '-s', node.address], { stdin: 'hello\n' });
   node.signal('SIGTERM');

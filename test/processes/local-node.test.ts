@@ -45,10 +45,10 @@ test('the owner of the data creates the first administrator, who goes on with a 
 test('all commands take --data-dir, and the variable of the node where nothing else is named', async () => {
   await logdriveOk(['produce', 'orders', '--create', '--data-dir', node.dataDir], { stdin: 'one\n' });
   expect(textOf(await run('consume', 'orders', '-o', 'earliest', '-e'))).toBe('0 one\n');
-  const inContainer = (more: RunOptions['env'] = {}): Promise<Finished> =>
-    logdrive(['topic', 'ls', '--timeout', '1s'], { env: { LOGDRIVE_DATA_DIR: node.dataDir, ...more } });
+  const inContainer = (more: RunOptions['env'] = {}, ...flags: string[]): Promise<Finished> =>
+    logdrive(['topic', 'ls', ...flags], { env: { LOGDRIVE_DATA_DIR: node.dataDir, ...more } });
   expect(textOf(await inContainer())).toMatch(/^0 TOPIC.*\norders/);
-  expect((await inContainer({ LOGDRIVE_SERVER: '127.0.0.1:1' })).code).toBe(3);
+  expect((await inContainer({ LOGDRIVE_SERVER: '127.0.0.1:1' }, '--timeout', '1s')).code).toBe(3);
   expect(textOf(await run('topic', 'ls', '-s', 'n1'))).toMatch(/^2 .*omit --server/);
 });
 

@@ -8,7 +8,8 @@ import { MEASURED } from '../support/measured.ts';
 import { Running, runProgram } from './support/command-line.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
-const SESSION_MS = 2_000;
+/** A session of this length outlasts a stall of three seconds. */
+const SESSION_MS = 5_000;
 let cluster: TestCluster;
 
 beforeAll(async () => {

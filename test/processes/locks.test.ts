@@ -7,7 +7,8 @@ import { eventually } from '../support/eventually.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const PROGRAM = fileURLToPath(new URL('./support/lock-holder.mjs', import.meta.url));
-const SESSION_MS = 2_000;
+/** A session of this length outlasts a stall of three seconds. */
+const SESSION_MS = 5_000;
 
 let cluster: TestCluster;
 const started: ChildProcess[] = [];

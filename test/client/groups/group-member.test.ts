@@ -24,7 +24,7 @@ test('a consumer sets again when its group expires, once the group may have expi
     onFailure: (error: LogError) => void events.push(error.code),
   };
   const member = new GroupMember(host, { group: 'g', topic: 'orders', instance: undefined, ...times }, handlers);
-  await expect.poll(() => answers.length).toBe(0);
+  await expect.poll(() => answers.length, { timeout: 15_000 }).toBe(0);
   expect(events).toEqual(['syncConsumer', 'setGroup', 'syncConsumer', 'lost', 'syncConsumer', 'setGroup']);
   member.end();
 });

@@ -183,18 +183,22 @@ describe('workers', () => {
   test('return what they did not begin', { tags: 'slow' }, async () => {
     const topic = await queueWith(30, {}, 1);
     const begun: string[] = [];
+    let finish!: () => void;
+    const finished = new Promise<void>((resolve) => (finish = resolve));
     const slow = connect()
       .topic(topic, utf8)
       .queue('send')
       .work(
         async (job) => {
           begun.push(job.value);
-          await new Promise((resolve) => setTimeout(resolve, 100));
+          await finished;
         },
         { concurrency: 5 },
       );
     await until(() => begun.length === 5, 'it has begun some');
-    await slow.drain();
+    const drained = slow.drain();
+    finish();
+    await drained;
     const seen: string[] = [];
     const worker = connect()
       .topic(topic, utf8)
@@ -206,7 +210,9 @@ describe('workers', () => {
   });
 
   test('are replaced when they die, and notice when they lose a job', { tags: 'slow' }, async () => {
-    const topic = await queueWith(1, { holdMs: 1_000 }, 1);
+    // The lease outlasts a stall of the process, so the first worker gets the job only once.
+    const holdMs = 5_000;
+    const topic = await queueWith(1, { holdMs }, 1);
     const dying = connect();
     let signal: AbortSignal | undefined;
     void dying
@@ -223,7 +229,7 @@ describe('workers', () => {
       .queue('send')
       .work((job) => void seen.push(job.deliveries));
     await dying.close();
-    await until(() => seen.length === 1, 'another worker has it', 4_000);
+    await until(() => seen.length === 1, 'another worker has it', 4 * holdMs);
     expect(seen).toEqual([2]);
     await worker.drain();
   });

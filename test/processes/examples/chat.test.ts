@@ -53,7 +53,8 @@ let servers: ServerProcesses;
 beforeAll(async () => {
   broker = await testBroker({ listen: true });
   ports = await freePorts(2);
-  servers = new ServerProcesses('chat.mjs', { LOGDRIVE_SERVER: broker.url, WORD_MS: '50' });
+  // An answer takes five seconds, so it is still being written after a stall of the test or of the other server.
+  servers = new ServerProcesses('chat.mjs', { LOGDRIVE_SERVER: broker.url, WORD_MS: '100' });
   await Promise.all(ports.map((port) => servers.start(port)));
 });
 afterAll(async () => {

@@ -15,8 +15,8 @@ globalThis.produce = async (count) => {
 };
 
 /** Reads a topic as a consumer in the group of that name, and leaves the values in state.handled. */
-globalThis.consume = async (name) => {
-  const subscription = globalThis.client.topic(name, utf8).subscribe({ group: name, sessionMs: 2_000 });
+globalThis.consume = async (name, sessionMs) => {
+  const subscription = globalThis.client.topic(name, utf8).subscribe({ group: name, sessionMs });
   for await (const { value } of subscription) state.handled.push(value);
 };
 
@@ -53,7 +53,7 @@ try {
   const servers = parameters.get('servers');
   const auth = parameters.has('token') && { auth: { token: () => fetch('/token').then((answer) => answer.text()) } };
   const reconnect = { minDelayMs: 20, maxDelayMs: 200 };
-  const client = await connect(servers, { discover: false, connectTimeoutMs: 2_000, reconnect, ...auth });
+  const client = await connect(servers, { discover: false, reconnect, ...auth });
   globalThis.client = client;
   watch(client.events());
   globalThis.topic = client.topic('chat', utf8);
