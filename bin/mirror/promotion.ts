@@ -245,6 +245,7 @@ class Promotion {
         warn(`${what}. ${why} Trim them when their jobs are done, and before a redrive.`);
         continue;
       }
+      await this.#expectSameTopic(topic);
       // Below feature level 10 the mirror is not fenced yet, and the copy accepts only its epoch.
       await target.admin.trim(name, before, partition).catch((error: unknown) => {
         if (!isRefusal(error, 'FORBIDDEN')) throw error;
@@ -304,7 +305,7 @@ class Promotion {
     }
   }
 
-  /** Steps 3 and 4 find the topic and its state by name, so they must stop if another topic has taken that name. */
+  /** Trims and steps 3 and 4 find the topic and its state by name, so they must stop if another topic has that name. */
   async #expectSameTopic({ name, id }: Marked): Promise<void> {
     const current = await new Lookups(this.#parts.target).run('describeTopic', { topic: name });
     if (current.id !== id) throw deletedMeanwhile(name);

@@ -85,15 +85,34 @@ test('trims such a gap once the dead letters are copied', async () => {
   expect([...(await us.work('orders', 'mails', 3))].sort()).toEqual(['a', 'b', 'c']);
 });
 
-test('lets a promotion trim the gap if the dead letters have arrived', async () => {
+/** Leaves a copy that has the gap and its dead letters, but is not trimmed yet. */
+async function copyWithoutTrim(): Promise<void> {
   await overtake();
   const target = (client: Client): Client =>
     intercepted(client, (method, _, call) => (method === 'trim' ? Promise.reject(new LogError('TIMEOUT')) : call()));
-  {
-    await using _mirror = new Mirror(eu, us, { target });
-    await until('the record after the gap', async () => (await us.values('orders')).includes('c'));
-    await until('the dead letters', async () => (await us.values('orders.dead')).length === 2);
-  }
+  await using _mirror = new Mirror(eu, us, { target });
+  await until('the record after the gap', async () => (await us.values('orders')).includes('c'));
+  await until('the dead letters', async () => (await us.values('orders.dead')).length === 2);
+}
+
+test('does not let a promotion trim a topic that has replaced the copy', async () => {
+  await copyWithoutTrim();
+  const target = intercepted(us.client, async (method, [operation, fields], call) => {
+    const result = await call();
+    if (method !== 'run' || operation !== 'promoteTopic' || (fields as { topic: string }).topic !== 'orders')
+      return result;
+    await us.admin.deleteTopic('orders');
+    await us.admin.createTopic({ name: 'orders' });
+    await us.append('orders', 'x', 'y', 'z');
+    return result;
+  });
+  const [outcome] = await Promise.allSettled([us.promote(['*'], target)]);
+  expect(await us.values('orders')).toEqual(['x', 'y', 'z']);
+  expect(outcome).toMatchObject({ reason: { code: 'TOPIC_NOT_FOUND' } });
+});
+
+test('lets a promotion trim the gap if the dead letters have arrived', async () => {
+  await copyWithoutTrim();
   await us.promote();
   await expect(us.client.topic('orders').read({ from: { offset: 0 } })).rejects.toMatchObject({ code: 'TRIMMED' });
   expect(await us.admin.redriveQueue('orders', 'mails')).toBe(2);
