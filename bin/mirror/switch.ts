@@ -44,6 +44,17 @@ export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[
   return promoted.map((one) => withSourceTails(one, tails.get(one.topic) ?? []));
 }
 
+/** Names the topics that have records in the source, but were created there too late for a switch to promote them. */
+export async function missedTopics(parts: Pick<SwitchParts, 'source' | 'target' | 'topics'>): Promise<string[]> {
+  const { source, target, topics: patterns } = parts;
+  const [originals, inTarget] = await Promise.all([currentTopicsOf(source), currentTopicsOf(target)]);
+  const missed = [...originals.values()].filter((topic) => {
+    const mirror = inTarget.get(topic.name)?.mirror;
+    return isWanted(topic, patterns) && (mirror?.isPromoted !== true || mirror.topicId !== topic.id);
+  });
+  return [...(await tailsOf(source, missed))].flatMap(([name, tails]) => (tails.some((tail) => tail > 0) ? name : []));
+}
+
 /** Partitions that the source has added during the promotion are listed too, with nothing copied. */
 function withSourceTails(promoted: Promoted, tails: readonly number[]): Promoted {
   const length = Math.max(promoted.partitions.length, tails.length);

@@ -206,3 +206,18 @@ test.each(['deleted', 'replaced'])('promotes nothing if a copy is %s while it wa
   await using _mirror = new Mirror(eu, us);
   expect(await run({})).toMatchObject([{ topic: 'orders', waiting: 1 }, { topic: 'other' }]);
 });
+
+test.each(['new', 'orders'])('fails if the source creates topic %s while it waits for the lock', async (name) => {
+  await eu.append('orders', 'a');
+  await using _mirror = new Mirror(eu, us);
+  const lock = await us.client.lock('logdrive-mirror.promotion');
+  const running = command(eu, us);
+  await until('the switch', async () => (await us.admin.describeGroup(lock.name)).consumers.length === 2);
+  if (name === 'orders') await eu.admin.deleteTopic(name);
+  await eu.admin.createTopic({ name });
+  await eu.append(name, 'too late');
+  await lock.release();
+  const { code, stdout, stderr } = await running;
+  expect(stdout.toString()).toContain('orders is promoted');
+  expect([code, stderr]).toEqual([1, expect.stringContaining(`${name}: the source has created this topic`)]);
+});
