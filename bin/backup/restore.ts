@@ -10,7 +10,7 @@ import { historyOf, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.t
 import { UsageError } from '../cli/exit.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently } from '../state/concurrently.ts';
-import { type Imported, importState, type Stage, type StateItem, summaryOfItems } from '../state/index.ts';
+import { copyCondition, type Imported, importState, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { Files } from './files.ts';
 import { BackupFile, verifyBackup, type WholeBackup } from './reader.ts';
 import { ignoring } from './refusal.ts';
@@ -36,6 +36,13 @@ interface Restoring extends RestoreOptions {
   readonly nodes: number;
 }
 
+interface CreatedTopic {
+  readonly id: number;
+  /** False below feature level 10. */
+  readonly isCopy: boolean;
+  readonly partitions: readonly RestoredPartition[];
+}
+
 /** The mirror epoch can be constant, because no mirror competes with a restore. */
 const MIRROR_EPOCH = 1;
 
@@ -50,7 +57,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<BackupSumm
   });
   const { nodes } = await client.admin.cluster();
   const restoring = { ...options, backup, file: await BackupFile.open(path, files), nodes: nodes.length };
-  const created = new Map<string, readonly RestoredPartition[]>();
+  const created = new Map<string, CreatedTopic>();
   let imported: ReadonlyMap<string, Imported>;
   try {
     for (const [name, at] of selected) {
@@ -120,7 +127,7 @@ async function takesDeadLetters({ admin }: Client, name: string): Promise<boolea
   return isFound;
 }
 
-async function createTopic(restoring: Restoring, at: number): Promise<readonly RestoredPartition[]> {
+async function createTopic(restoring: Restoring, at: number): Promise<CreatedTopic> {
   const { client, backup, file, nodes } = restoring;
   const { clusterId, topics } = backup.plan;
   const topic = topics[at]!;
@@ -128,7 +135,7 @@ async function createTopic(restoring: Restoring, at: number): Promise<readonly R
   const streamsFrom = topic.streamsFrom?.map((from, partition) =>
     Math.min(from, backup.end.topics[at]![partition]!.tail),
   );
-  const create = async (mirrorEpoch: number | undefined): Promise<readonly RestoredPartition[]> => {
+  const create = async (mirrorEpoch: number | undefined): Promise<CreatedTopic> => {
     const partitions = partitionsOf(file, backup, at, mirrorEpoch);
     const firstOffsets = partitions.map(({ firstOffset }) => firstOffset);
     const spec = specOf(
@@ -138,8 +145,8 @@ async function createTopic(restoring: Restoring, at: number): Promise<readonly R
     );
     const mirror = { source: 'a backup that is being restored', clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
     const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
-    await client.admin.createTopic({ ...spec, ...copy });
-    return partitions;
+    const { id } = await client.admin.createTopic({ ...spec, ...copy });
+    return { id, isCopy: mirrorEpoch !== undefined, partitions };
   };
   return (await create(MIRROR_EPOCH).catch(ignoring('UNSUPPORTED'))) ?? (await create(undefined));
 }
@@ -147,9 +154,9 @@ async function createTopic(restoring: Restoring, at: number): Promise<readonly R
 /** @returns the groups, queues and schedules that were restored. */
 async function fill(
   { client, file, backup, topics: selected, report }: Restoring,
-  created: ReadonlyMap<string, readonly RestoredPartition[]>,
+  created: ReadonlyMap<string, CreatedTopic>,
 ): Promise<ReadonlyMap<string, Imported>> {
-  const partitions = [...created.values()].flat();
+  const partitions = [...created.values()].flatMap((topic) => topic.partitions);
   for (const partition of partitions) {
     report.progress(`loading ${partition.topic.name}/${partition.partition}`);
     await load(client, partition);
@@ -158,18 +165,20 @@ async function fill(
     report.progress(`verifying ${partition.topic.name}/${partition.partition}`);
     await verify(client, partition);
   }
-  const tails = new Map([...created].map(([name, all]) => [name, all.map(({ saved }) => saved.tail)]));
+  const tails = new Map([...created].map(([name, topic]) => [name, topic.partitions.map(({ saved }) => saved.tail)]));
   const wantsSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
   async function* items(): AsyncGenerator<StateItem> {
     for await (const item of savedItems(file, backup)) if (wantsSchedules || item.topic !== SCHEDULES_TOPIC) yield item;
   }
-  const importStage = (stage: Stage): Promise<ReadonlyMap<string, Imported>> =>
-    importState({ client, stage, tails, keepsPositions: true, warn: (line) => report.warn(line) }, items());
-  const prepared = await importStage('prepare');
-  await concurrently(created, async ([name, [first]]) => {
-    if (first!.mirrorEpoch !== undefined) await client.admin.promoteTopic(name, { forgetSource: true });
+  const options = { client, tails, keepsPositions: true, warn: (line: string) => report.warn(line) };
+  // The ids keep the import and the promotion away from a topic that has replaced one of the copies.
+  const copies = [...created].filter(([, { isCopy }]) => isCopy);
+  const conditions = new Map(copies.map(([name, topic]) => [name, copyCondition(topic)]));
+  const prepared = await importState({ ...options, stage: 'prepare', conditions }, items());
+  await concurrently(copies, async ([name, { id }]) => {
+    await client.admin.promoteTopic(name, { forgetSource: true, topicId: id });
   });
-  const activated = await importStage('activate');
+  const activated = await importState({ ...options, stage: 'activate' }, items());
   for (const [name, { delayed }] of activated) {
     if (delayed > 0) report.info(`${name}: ${countOf(delayed, 'delayed record')}`);
   }
@@ -178,11 +187,11 @@ async function fill(
 
 function warnOfIds(
   report: Report,
-  created: ReadonlyMap<string, readonly RestoredPartition[]>,
+  created: ReadonlyMap<string, CreatedTopic>,
   hasQueues: (topic: string) => boolean,
 ): void {
   const withJobs = [...created].filter(([name]) => hasQueues(name));
-  const renamed = withJobs.filter(([, [first]]) => first!.mirrorEpoch === undefined).map(([name]) => name);
+  const renamed = withJobs.filter(([, { isCopy }]) => !isCopy).map(([name]) => name);
   if (renamed.length > 0) {
     const why = 'Keeping them needs every node running with version 0.4.0.';
     report.warn(`the jobs of ${renamed.join(', ')} have new ids, so their steps run again. ${why}`);

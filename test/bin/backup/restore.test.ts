@@ -7,6 +7,7 @@ import { type Client, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { intercepted } from '../mirror/support.ts';
 import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
 describe('work queues', () => {
@@ -335,4 +336,42 @@ test('a source with a node down saves each job, and such a target says that it r
   await scene.restore('backup', { client: target, replicas: 2 });
   expect(scene.lines.join('\n')).toMatch(/continues at its oldest unsettled job[\s\S]*the jobs of orders have new ids/);
   expect((await work(target, 2)).sort()).toEqual(['done', 'postponed']);
+});
+
+describe('a topic that has replaced the restored one', () => {
+  /** Restores `orders`, and replaces it just before the first call of a method or operation. */
+  async function restoreReplaced(scene: Scene, step: string, replace: () => Promise<unknown>): Promise<unknown> {
+    await scene.save();
+    let replaced: Promise<unknown> | undefined;
+    const client = intercepted(scene.target, async (method, [first], call) => {
+      if ((method === 'run' ? first : method) === step) {
+        replaced ??= scene.target.admin.deleteTopic('orders').then(replace);
+        await replaced;
+      }
+      return await call();
+    });
+    return await scene.restore('backup', { client, topics: ['orders'] }).catch((error: unknown) => error);
+  }
+
+  test('is not promoted', async () => {
+    await using scene = await Scene.start();
+    const { admin } = scene.target;
+    await scene.source.admin.createTopic({ name: 'orders' });
+    const mirror = { source: 'other', clusterId: 'a'.repeat(32), topicId: 1, epoch: 1 };
+    const outcome = await restoreReplaced(scene, 'promoteTopic', async () => {
+      await admin.createTopic({ name: 'orders' });
+      await admin.setMirror('orders', mirror);
+    });
+    expect((await admin.describeTopic('orders')).mirror).toEqual(mirror);
+    expect(outcome).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+  });
+
+  test('keeps its queues', async () => {
+    await using scene = await Scene.start();
+    await createJobs(scene.source, ['old']);
+    await work(scene.source, 1);
+    const outcome = await restoreReplaced(scene, 'deleteQueue', () => createJobs(scene.target, ['new']));
+    expect(await jobsIn(scene.target)).toMatchObject([{ offset: 0, state: 'waiting' }]);
+    expect(outcome).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+  });
 });
