@@ -145,6 +145,21 @@ test('a user who may only append prepares no header that a new queue reserves', 
   expect(await storedHeaders()).toEqual([]);
 });
 
+test('records that wait for the catalog are prepared for the topic that was recreated', SLOW, async () => {
+  const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
+  const records = [{ topic: 'orders', value: 'value', headers: { [ORIGIN_HEADER]: '1-0-0' } }];
+  await run('prepare', { outbox: 'shop', records });
+  await lag();
+  await run('deleteTopic', { topic: 'orders' });
+  await run('createTopic', { name: 'orders' });
+  const prepared = shop.run('prepare', { outbox: 'shop', records });
+  await reconnect();
+  const { id } = await cluster.wait(prepared);
+  await run('decide', { outbox: 'shop', id, verdict: 'commit' });
+  await cluster.time.advance(2_000);
+  expect(await storedHeaders()).toEqual([[ORIGIN_HEADER]]);
+});
+
 test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', SLOW, async () => {
   const { cluster, admin, run, shop, lag, reconnect } = await sceneWith({ manage: ['orders'], read: ['orders'] });
   await cluster.wait(append(admin, {}));

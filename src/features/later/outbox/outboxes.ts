@@ -169,8 +169,9 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
       const topic = this.#context.host.catalog.topicOfGroup(target)!;
       const encoded = encodeRecordBatch(group, { nowMs: env.clock.nowMs(), crc32c });
       const batch = (await permissions?.allowed({ topic: { name: topic.name }, batch: encoded })) ?? encoded;
-      const partition = topic.partitions.find(({ groupId }) => groupId === target)!;
-      checkDeferredBatch({ topic, partition }, batch, { batchBytesMax });
+      const { partition } = topic.partitions.find(({ groupId }) => groupId === target)!;
+      // The permission check may have waited for the catalog, and so revealed that the topic was deleted or recreated.
+      checkDeferredBatch(routes.partition({ id: topic.id }, partition), batch, { batchBytesMax });
       return { target, batch };
     });
     return Promise.all(parts);
