@@ -269,14 +269,15 @@ export class Dispatcher {
   /**
    * Reads as many of the chosen jobs as fit. The reader leaves out the highest offsets, which would let the backlog of
    * one key displace the later keys every time. With key rules, the jobs whose turn is last are left out instead.
+   * @param nextMax The job limit of the next read. It halves, or a large job could cost one read per small job.
    */
-  async #read(chosen: readonly WantedRange[], bytesMax: number): Promise<RangeRead> {
+  async #read(chosen: readonly WantedRange[], bytesMax: number, nextMax = chosen.length): Promise<RangeRead> {
     const found = await this.#reader.read(inLogOrder(chosen), bytesMax);
     if (this.#queue.rules === undefined || !found.isFull || found.ranges.length === 0) return found;
-    const first = chosen.slice(0, countOf(found.ranges));
+    const first = chosen.slice(0, Math.min(countOf(found.ranges), nextMax));
     // If the last job that fits is a retry, a new job has the next turn.
     this.#favorsNew = this.#log.state?.isDispatched(first.at(-1)!.first) === true;
-    const inTurn = await this.#read(first, bytesMax);
+    const inTurn = await this.#read(first, bytesMax, Math.ceil(first.length / 2));
     // An unreadable record must not hold back those that were read.
     return inTurn.ranges.length + inTurn.erased.length > 0 ? inTurn : found;
   }

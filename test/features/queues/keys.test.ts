@@ -1,6 +1,7 @@
 /** Work queues that dispatch records by key. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ReadScheduler } from '../../../src/api/index.ts';
+import { RangeReader } from '../../../src/features/queues/range-reader.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { takeJobs } from '../../../src/server/http/take.ts';
 import { THREE } from '../../broker/support/clients.ts';
@@ -529,6 +530,37 @@ describe('when the chosen jobs do not fit in one response', { tags: 'slow' }, ()
     for (let left = 8; left > 0; left -= 1) await appendKeyed(cluster, [large('d')]);
     await cluster.time.advance(1_000);
     expect((await keysOfNextJobs(cluster, 12, max, 1_500)).toSorted().join('')).toBe('aabbccdddddd');
+  });
+
+  test('an unreadable job whose turn is first holds back no earlier job, and keeps its turn', async () => {
+    const cluster = await withQueue(0, { share: 'key' });
+    for (const key of 'aaaaab') await appendKeyed(cluster, [large(key)]);
+    await cluster.time.advance(300);
+    expect(await keysOfNextJobs(cluster, 1, 6, 1_500)).toEqual(['a']);
+    const { read } = RangeReader.prototype;
+    const damaged = vi.spyOn(RangeReader.prototype, 'read');
+    onTestFinished(() => damaged.mockRestore());
+    damaged.mockImplementation(function (this: RangeReader, ranges, bytesMax) {
+      const readable = ranges.filter(({ first }) => first < 5);
+      return read.call(this, readable, bytesMax);
+    });
+    const { taken } = await cluster.wait(take(cluster, B, { max: 6, bytesMax: 1_500 }));
+    expect(taken).toMatchObject([{ first: 1, last: 1 }]);
+    damaged.mockRestore();
+    expect(await keysOfNextJobs(cluster, 4, 6, 1_500)).toEqual([...'baaa']);
+  });
+
+  test('a large job after many small ones costs only a few reads', async () => {
+    const cluster = await withQueue(0, { share: 'key' });
+    for (let left = 100; left > 0; left -= 1) await appendKeyed(cluster, new Array<string>(10).fill('a'.repeat(500)));
+    await appendKeyed(cluster, ['b'.repeat(1_000_000)]);
+    // The first request makes the leader read ahead.
+    await cluster.wait(take(cluster, A, { max: 0 }));
+    await cluster.time.advance(300);
+    const read = vi.spyOn(RangeReader.prototype, 'read');
+    onTestFinished(() => read.mockRestore());
+    expect(await keysOfNextJobs(cluster, 2, 1_000, 1_000_000)).toEqual(['a', 'b']);
+    expect(read.mock.calls.length).toBeLessThan(30);
   });
 
   test('a new job does not wait for the retries of another key', async () => {
