@@ -28,31 +28,27 @@ export interface SwitchParts extends Omit<PromotionParts, 'topicIds'> {
   log(line: string): void;
 }
 
-/**
- * @returns the promoted topics, with the tails that the source had after the promotion. If one of them is above
- * `copied`, somebody has appended during the switch.
- * @throws LogError TIMEOUT before anything is promoted. After any failure the switch can be repeated.
- */
-export async function switchOver(parts: SwitchParts): Promise<readonly Promoted[]> {
+export interface Switched {
+  /** Each `sourceTail` was read after the promotion. If it is above `copied`, somebody appended during the switch. */
+  readonly promoted: readonly Promoted[];
+  /** The topics that have records in the source, but were created there too late to be promoted. */
+  readonly missed: readonly string[];
+}
+
+/** @throws LogError TIMEOUT before anything is promoted. After any failure the switch can be repeated. */
+export async function switchOver(parts: SwitchParts): Promise<Switched> {
   const { source, target } = parts;
   const [sourceId, targetId] = [await clusterIdOf(source, 'source'), await clusterIdOf(target, 'target')];
   if (sourceId === targetId) throw new UsageError('--from and --to are the same cluster');
-  const topicIds = await new Drain(parts, sourceId).run();
+  const { topicIds, originalIds } = await new Drain(parts, sourceId).run();
   const promoted = await promote({ ...parts, topics: [...topicIds.keys()], topicIds });
-  const originals = [...(await currentTopicsOf(source)).values()].filter(({ name }) => topicIds.has(name));
-  const tails = await tailsOf(source, originals);
-  return promoted.map((one) => withSourceTails(one, tails.get(one.topic) ?? []));
-}
-
-/** Names the topics that have records in the source, but were created there too late for a switch to promote them. */
-export async function missedTopics(parts: Pick<SwitchParts, 'source' | 'target' | 'topics'>): Promise<string[]> {
-  const { source, target, topics: patterns } = parts;
-  const [originals, inTarget] = await Promise.all([currentTopicsOf(source), currentTopicsOf(target)]);
-  const missed = [...originals.values()].filter((topic) => {
-    const mirror = inTarget.get(topic.name)?.mirror;
-    return isWanted(topic, patterns) && (mirror?.isPromoted !== true || mirror.topicId !== topic.id);
-  });
-  return [...(await tailsOf(source, missed))].flatMap(([name, tails]) => (tails.some((tail) => tail > 0) ? name : []));
+  const topics = [...(await currentTopicsOf(source)).values()];
+  const created = topics.filter((topic) => isWanted(topic, parts.topics) && !originalIds.has(topic.id));
+  const tails = await tailsOf(source, [...topics.filter(({ id }) => originalIds.has(id)), ...created]);
+  return {
+    promoted: promoted.map((one) => withSourceTails(one, tails.get(one.topic) ?? [])),
+    missed: created.map(({ name }) => name).filter((name) => tails.get(name)!.some((tail) => tail > 0)),
+  };
 }
 
 /** Partitions that the source has added during the promotion are listed too, with nothing copied. */
@@ -79,6 +75,13 @@ interface Selection {
   readonly done: readonly PromotedCopy[];
 }
 
+interface Drained {
+  /** The ids of the topics to promote in the target, by name. */
+  readonly topicIds: ReadonlyMap<string, number>;
+  /** The ids of their originals in the source. */
+  readonly originalIds: ReadonlySet<number>;
+}
+
 /** Waits until the target has everything that the source has. */
 class Drain {
   readonly #parts: SwitchParts;
@@ -94,15 +97,16 @@ class Drain {
     this.#deadlineMs = parts.env.clock.monotonicMs() + parts.timeoutMs;
   }
 
-  /** @returns the ids of the topics to promote, by name. */
-  async run(): Promise<ReadonlyMap<string, number>> {
+  async run(): Promise<Drained> {
     const { source } = this.#parts;
     await this.#state.rows.refresh();
     let starts: ReadonlyMap<string, readonly number[]> | undefined;
     for (;;) {
       const { open, interrupted, done } = await this.#select();
-      this.#readyIds = new Map([...interrupted, ...done].map(({ promoted }) => [promoted.name, promoted.id]));
-      if (open.length === 0) return this.#readyIds;
+      const begun = [...interrupted, ...done];
+      this.#readyIds = new Map(begun.map(({ promoted }) => [promoted.name, promoted.id]));
+      const originalIds = new Set([...open, ...begun.map(({ original }) => original)].map(({ id }) => id));
+      if (open.length === 0) return { topicIds: this.#readyIds, originalIds };
       await this.#expectNothingLeft(done);
       const before = await tailsOf(source, open);
       // The first offsets are read again only after an append, because retention keeps trimming the source.
@@ -118,7 +122,7 @@ class Drain {
         busy === undefined
           ? await this.#missingTrim(open, starts, interrupted)
           : `Topic "${busy}" is still being appended to in the source.`;
-      if (reason === undefined) return this.#readyIds;
+      if (reason === undefined) return { topicIds: this.#readyIds, originalIds };
       if (busy !== undefined) starts = undefined;
       await this.#wait(reason);
     }

@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { switchOver } from '../../../bin/mirror/switch.ts';
 import { nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { hasReleased, Released, type Version } from '../../support/released.ts';
-import { copy, HOUR_MS, listOf, Mirror, QUICK, Region, until } from './support.ts';
+import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 async function startReleased(version: Version): Promise<Region> {
   return await Region.start((await (await Released.build(version)).module('logdrive/testing')).testBroker);
@@ -127,6 +127,23 @@ describe.runIf(hasReleased)('earlier releases', () => {
     const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 40_000 };
     await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
     expect([await us.values('orders'), await us.work('orders', 'mails', 1)]).toEqual([['e'], ['e']]);
+  });
+
+  test('a switch to 0.3.0 reports no missed topic if a node has not learned of the promotion', async () => {
+    await using eu = await Region.start();
+    await using us = await startReleased('0.3.0');
+    await fill(eu);
+    await using mirror = new Mirror(eu, us);
+    await mirror.round('orders');
+    const outdated = await us.admin.run('listTopics', {});
+    const target = intercepted(us.client, async (_, [operation], call) => {
+      const result = await call();
+      return operation === 'listTopics' ? outdated : result;
+    });
+    const sides = { source: eu.client, target, topics: ['*'], timeoutMs: 40_000 };
+    const result = await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
+    expect(result).toMatchObject({ promoted: [{ topic: 'orders' }], missed: [] });
+    await expectContinued(us);
   });
 
   test('a target of 0.3.0 gets filler records, is promoted, and can be failed back from', async () => {

@@ -1,6 +1,7 @@
 /** `mirror switch` promotes only copies that lack nothing. */
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { Promoted } from '../../../bin/mirror/promotion.ts';
 import { type SwitchParts, switchOver } from '../../../bin/mirror/switch.ts';
 import { type Client, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
@@ -19,9 +20,10 @@ function command(from: Region, to: Region, ...more: readonly string[]): Promise<
   return logdrive(['mirror', 'switch', '--from', from.url, '--to', to.url, ...more]);
 }
 
-function run(parts: Partial<SwitchParts>): ReturnType<typeof switchOver> {
+async function run(parts: Partial<SwitchParts>): Promise<readonly Promoted[]> {
   const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 40_000 };
-  return switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {}, ...parts });
+  const all = { env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {}, ...parts };
+  return (await switchOver(all)).promoted;
 }
 
 async function isPromoted(topic: string): Promise<boolean> {
@@ -220,4 +222,20 @@ test.each(['new', 'orders'])('fails if the source creates topic %s while it wait
   const { code, stdout, stderr } = await running;
   expect(stdout.toString()).toContain('orders is promoted');
   expect([code, stderr]).toEqual([1, expect.stringContaining(`${name}: the source has created this topic`)]);
+});
+
+test('fails if a new topic has the name and id of one that was promoted from a third cluster', async () => {
+  await using mirror = new Mirror(eu, us);
+  const lock = await us.client.lock('logdrive-mirror.promotion');
+  await us.admin.createTopic({ name: 'new' });
+  const running = command(eu, us);
+  await until('the switch', async () => (await us.admin.describeGroup(lock.name)).consumers.length === 2);
+  await mirror[Symbol.asyncDispose]();
+  const { id } = await eu.admin.createTopic({ name: 'new' });
+  await eu.append('new', 'too late');
+  await us.admin.setMirror('new', { source: 'asia', clusterId: 'a'.repeat(32), topicId: id, epoch: 1 });
+  await us.admin.promoteTopic('new');
+  await lock.release();
+  const { code, stderr } = await running;
+  expect([code, stderr]).toEqual([1, expect.stringContaining('new: the source has created this topic')]);
 });
