@@ -11,7 +11,7 @@ export class AppendOrder {
    * Settles after the turns of all earlier appends. An append must await it directly, or a later one could overtake it.
    * @param ready What this append itself waits for. If that fails, only this append fails.
    */
-  turn(ready: Promise<void> | undefined): Promise<void> {
+  turn(ready: Promise<unknown> | undefined): Promise<unknown> {
     const turn = Promise.allSettled([this.#last, ready]).then(() => ready);
     const end = (): void => {
       if (this.#last === last) this.#last = undefined;

@@ -87,6 +87,8 @@ export class Guard implements BrokerApi {
   readonly #operations: OperationTable;
   readonly #permissions: Permissions;
   readonly #appendOrder = new AppendOrder();
+  /** Delayed appends always wait for the catalog, and must not hold back the others. */
+  readonly #delayedOrder = new AppendOrder();
 
   constructor(context: ApiContext, operations: OperationTable, principal: Principal) {
     this.caller = { ...principal.identity, inflightBytes: 0 };
@@ -184,17 +186,20 @@ export class Guard implements BrokerApi {
     // A mirror needs `manage`, which permits every header.
     const isUnchecked = isTrusted || request.mirrorEpoch !== undefined;
     const needsCatalog = !isUnchecked && permissions.needsCurrentCatalog(topic, request.batch);
-    if (needsCatalog || this.#appendOrder.hasWaiting) {
+    // A stale catalog could bind a delayed record to a topic that has been recreated, and its delivery would drop it.
+    const isDeferred = request.later !== undefined;
+    const order = isDeferred ? this.#delayedOrder : this.#appendOrder;
+    if (needsCatalog || isDeferred || order.hasWaiting) {
       admission.admit(this.caller, request.batch.byteLength);
       try {
-        await this.#appendOrder.turn(needsCatalog ? latest.expectCurrent() : undefined);
+        if (needsCatalog) await order.turn(latest.expectCurrent());
+        else await order.turn(isDeferred ? latest.catchUp() : undefined);
       } finally {
         admission.release(this.caller, request.batch.byteLength);
       }
       // The caller's permissions may have changed meanwhile.
       permissions.expect(NEEDED.append, resources);
     }
-    const isDeferred = request.later !== undefined;
     const batch = isUnchecked
       ? request.batch
       : permissions.allowedBatch(topic, request.batch, features.queues, isDeferred);

@@ -37,7 +37,7 @@ export class LatestCatalog {
       return await request();
     } catch (error) {
       if (!mayBeOld(error)) throw error;
-      const isCurrent = await this.#catchUp();
+      const isCurrent = await this.catchUp();
       try {
         if (host.catalog.version === version) throw error;
         return await request();
@@ -53,12 +53,16 @@ export class LatestCatalog {
    * @throws LogError NO_LEADER
    */
   async expectCurrent(): Promise<void> {
-    if (await this.#catchUp()) return;
-    throw this.#parts.routes.noLeader("This node's catalog may be out of date, and a permission depends on it.");
+    if (!(await this.catchUp())) throw this.uncheckedPermission();
+  }
+
+  /** The retriable error for a permission that cannot be checked, because catchUp() has failed. */
+  uncheckedPermission(): LogError {
+    return this.#parts.routes.noLeader("This node's catalog may be out of date, and a permission depends on it.");
   }
 
   /** @returns whether the catalog now has every change that was committed before the call. */
-  async #catchUp(): Promise<boolean> {
+  async catchUp(): Promise<boolean> {
     const { env, routes, levels } = this.#parts;
     const late = (): LogError => routes.noLeader('The catalog has no leader.');
     try {
@@ -66,7 +70,7 @@ export class LatestCatalog {
       return true;
     } catch (error) {
       if (!LogError.is(error)) throw error;
-      env.logger.debug({ err: error }, 'a refusal could not be confirmed by the leader of the catalog');
+      env.logger.debug({ err: error }, 'could not catch up with the leader of the catalog');
       return false;
     }
   }

@@ -279,20 +279,22 @@ async function listStreams(
 }
 
 /** Checks the prepared records as if the caller appended them to their topics. */
-function prepare(
+async function prepare(
   { features, latest }: ApiContext,
   fields: FieldsOf<'prepare'>,
   caller: Permissions,
 ): Promise<ResultOf<'prepare'>> {
   caller.quota?.use('requestsPerSecond', 1);
-  return features.later.outboxes.prepare(fields, undefined, {
+  // A stale catalog could bind the records to a topic that has been recreated, and the commit would drop them.
+  const isCurrent = await latest.catchUp();
+  return await features.later.outboxes.prepare(fields, undefined, {
     expectVisible: (name) => caller.expect('find', { topics: [{ name }] }),
-    allowed: async ({ topic, batch }) => {
+    allowed: ({ topic, batch }) => {
       caller.expect('append', { topics: [topic], streams: () => streamsIn(batch) });
       if (caller.isLimitedToSchedules(topic)) throw deferredStateError();
       caller.quota?.use('appendBytesPerSecond', batch.byteLength);
       if (caller.principal.rights.admin === true) return batch;
-      if (caller.needsCurrentCatalog(topic, batch)) await latest.expectCurrent();
+      if (!isCurrent && caller.needsCurrentCatalog(topic, batch)) throw latest.uncheckedPermission();
       return caller.allowedBatch(topic, batch, features.queues, true);
     },
   });

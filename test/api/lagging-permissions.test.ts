@@ -1,9 +1,10 @@
 /**
- * A permission check that depends on a setting of a topic does not pass because this node's catalog lags,
- * or because the setting changes while a record is deferred.
+ * A permission check that depends on a setting of a topic does not pass because this node's catalog lags, or because
+ * the setting changes while a record is deferred. Nor does such a node defer records for a topic that is gone.
  */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { AppendResult, BrokerApi } from '../../src/api/index.ts';
+import { ReadLevels } from '../../src/node/read-levels.ts';
 import {
   crc32cPortable,
   DEAD_LETTER_HEADER,
@@ -11,6 +12,7 @@ import {
   encodeRecordBatch,
   GONE_HEADER,
   type HeaderTexts,
+  LogError,
   MARKER_HEADER,
   ORIGIN_HEADER,
   type ProducerTuple,
@@ -145,19 +147,49 @@ test('a user who may only append prepares no header that a new queue reserves', 
   expect(await storedHeaders()).toEqual([]);
 });
 
-test('records that wait for the catalog are prepared for the topic that was recreated', SLOW, async () => {
-  const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
-  const records = [{ topic: 'orders', value: 'value', headers: { [ORIGIN_HEADER]: '1-0-0' } }];
-  await run('prepare', { outbox: 'shop', records });
-  await lag();
-  await run('deleteTopic', { topic: 'orders' });
-  await run('createTopic', { name: 'orders' });
-  const prepared = shop.run('prepare', { outbox: 'shop', records });
-  await reconnect();
-  const { id } = await cluster.wait(prepared);
-  await run('decide', { outbox: 'shop', id, verdict: 'commit' });
-  await cluster.time.advance(2_000);
-  expect(await storedHeaders()).toEqual([[ORIGIN_HEADER]]);
+describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
+  [
+    'delayed',
+    (api) =>
+      api.append({
+        ...WHERE,
+        batch: batchWith({ a: '' }),
+        producer: undefined,
+        redirect: false,
+        later: { delayMs: 1 },
+      }),
+  ],
+  [
+    'prepared',
+    async (api) => {
+      const records = [{ topic: 'orders', value: 'value', headers: { a: '' } }];
+      const { id } = await api.run('prepare', { outbox: 'shop', records });
+      await api.run('decide', { outbox: 'shop', id, verdict: 'commit' });
+    },
+  ],
+])('a %s record', (_, defer) => {
+  test('reaches a topic that was recreated just before', SLOW, async () => {
+    const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
+    await cluster.wait(defer(shop));
+    await lag();
+    await run('deleteTopic', { topic: 'orders' });
+    await run('createTopic', { name: 'orders' });
+    const deferred = defer(shop);
+    await reconnect();
+    await cluster.wait(deferred);
+    await cluster.time.advance(2_000);
+    expect(await storedHeaders()).toEqual([['a']]);
+  });
+
+  test("is accepted without the catalog's leader", SLOW, async () => {
+    const { cluster, shop, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
+    await cluster.wait(defer(shop));
+    using catchUp = vi.spyOn(ReadLevels.prototype, 'catchUpWithCatalog').mockRejectedValue(new LogError('NO_LEADER'));
+    await cluster.wait(defer(shop));
+    await cluster.time.advance(2_000);
+    expect(catchUp).toHaveBeenCalled();
+    expect(await storedHeaders()).toEqual([['a'], ['a']]);
+  });
 });
 
 test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', SLOW, async () => {

@@ -54,7 +54,7 @@ export interface PreparePermissions {
   /** Runs before any other use of the topic. @throws LogError as for a missing topic, if it is hidden. */
   expectVisible(topic: string): void;
   /** Returns the batch as the caller may append it. @throws LogError FORBIDDEN */
-  allowed(prepared: PreparedBatch): Promise<Uint8Array>;
+  allowed(prepared: PreparedBatch): Uint8Array;
 }
 
 /** The round trip to the leader, which is added to the wait for a delivery. */
@@ -126,7 +126,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     if (checkAfterMs < 1 || checkAfterMs > CHECK_MS_MAX) {
       throw new LogError('INVALID', `checkAfterMs is 1 to ${CHECK_MS_MAX}: a day.`);
     }
-    const parts = await this.#partsOf(records, id, permissions);
+    const parts = this.#partsOf(records, id, permissions);
     const bytes = encodeParts(parts);
     if (bytes.length > PREPARED_BYTES_MAX) {
       throw new LogError('TOO_LARGE', `Records of ${bytes.length} bytes are over the limit for one transaction.`, {
@@ -145,7 +145,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     records: readonly object[],
     id: string,
     permissions: PreparePermissions | undefined,
-  ): Promise<readonly TargetBatch[]> {
+  ): readonly TargetBatch[] {
     if (records.length === 0 || records.length > PREPARED_RECORDS_MAX) {
       throw new LogError('INVALID', `records must be a list of 1 to ${PREPARED_RECORDS_MAX} records`);
     }
@@ -165,16 +165,14 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
       if (group === undefined) groups.set(groupId, [record]);
       else group.push(record);
     }
-    const parts = [...groups].map(async ([target, group]) => {
+    return [...groups].map(([target, group]) => {
       const topic = this.#context.host.catalog.topicOfGroup(target)!;
       const encoded = encodeRecordBatch(group, { nowMs: env.clock.nowMs(), crc32c });
-      const batch = (await permissions?.allowed({ topic: { name: topic.name }, batch: encoded })) ?? encoded;
-      const { partition } = topic.partitions.find(({ groupId }) => groupId === target)!;
-      // The permission check may have waited for the catalog, and so revealed that the topic was deleted or recreated.
-      checkDeferredBatch(routes.partition({ id: topic.id }, partition), batch, { batchBytesMax });
+      const batch = permissions?.allowed({ topic: { name: topic.name }, batch: encoded }) ?? encoded;
+      const partition = topic.partitions.find(({ groupId }) => groupId === target)!;
+      checkDeferredBatch({ topic, partition }, batch, { batchBytesMax });
       return { target, batch };
     });
-    return Promise.all(parts);
   }
 
   async decide({ outbox, id, verdict, waitMs }: FieldsOf<'decide'>): Promise<Decided> {
