@@ -5,6 +5,7 @@
  * The same holds for a request that another node forwards here. If this node cannot catch up, it still refuses the
  * request, but with a retriable error wherever a final one would end a producer, worker or subscription for good.
  */
+import { sleep } from '../base/sleep.ts';
 import type { Context } from '../broker/feature.ts';
 import { withDeadline } from '../node/index.ts';
 import { type ErrorCode, LogError } from '../protocol/index.ts';
@@ -13,6 +14,8 @@ export type LatestCatalogParts = Pick<Context, 'env' | 'host' | 'routes' | 'leve
 
 /** Time limit of the confirmation. */
 const CONFIRM_MS = 1_000;
+/** Delay after a leader that could not answer. */
+const RETRY_MS = 50;
 /** The refusals that end a producer, worker or subscription. */
 const FATAL: readonly ErrorCode[] = ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'QUEUE_NOT_FOUND', 'FORBIDDEN'];
 /** The refusals that fail only one administrative call. */
@@ -61,17 +64,25 @@ export class LatestCatalog {
     return this.#parts.routes.noLeader("This node's catalog may be out of date, and a permission depends on it.");
   }
 
-  /** @returns whether the catalog now has every change that was committed before the call. */
+  /**
+   * Retries until the time limit, because the catalog's leader may die or change during a request.
+   * @returns whether the catalog now has every change that was committed before the call.
+   */
   async catchUp(): Promise<boolean> {
     const { env, routes, levels } = this.#parts;
     const late = (): LogError => routes.noLeader('The catalog has no leader.');
-    try {
-      await withDeadline(env.timers, CONFIRM_MS, levels.catchUpWithCatalog(), late);
-      return true;
-    } catch (error) {
-      if (!LogError.is(error)) throw error;
-      env.logger.debug({ err: error }, 'could not catch up with the leader of the catalog');
-      return false;
+    const deadlineMs = env.clock.monotonicMs() + CONFIRM_MS;
+    const leftMs = (): number => Math.max(1, deadlineMs - env.clock.monotonicMs());
+    for (;;) {
+      try {
+        await withDeadline(env.timers, leftMs(), levels.catchUpWithCatalog(), late);
+        return true;
+      } catch (error) {
+        if (!LogError.is(error)) throw error;
+        env.logger.debug({ err: error }, 'could not catch up with the leader of the catalog');
+      }
+      if (leftMs() <= RETRY_MS) return false;
+      await sleep(env.timers, RETRY_MS);
     }
   }
 }

@@ -53,6 +53,12 @@ async function sceneWith(rights: object) {
       await cluster.wait(cluster.broker(lagging).run('listTopics', { linearizable: true }));
       cluster.disconnect(lagging, catalogLeader);
     },
+    /** Like lag(), but the link stays open, so the node keeps sending its requests to the catalog's leader. */
+    async lagSilently(): Promise<void> {
+      await cluster.wait(cluster.broker(lagging).run('listTopics', { linearizable: true }));
+      cluster.cut.add(`${catalogLeader}>${lagging}`);
+    },
+    killCatalogLeader: (): void => cluster.kill(catalogLeader),
     async reconnect(): Promise<void> {
       cluster.connect(lagging, catalogLeader);
       await cluster.ready();
@@ -178,6 +184,21 @@ describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
     await reconnect();
     await cluster.wait(deferred);
     await cluster.time.advance(2_000);
+    expect(await storedHeaders()).toEqual([['a']]);
+  });
+
+  test("reaches a recreated topic if the catalog's leader dies during the wait", SLOW, async () => {
+    const scene = await sceneWith({ append: ['orders'], names: ['*'] });
+    const { cluster, run, shop, lagSilently, killCatalogLeader, storedHeaders } = scene;
+    await cluster.wait(defer(shop));
+    await lagSilently();
+    await run('deleteTopic', { topic: 'orders' });
+    await run('createTopic', { name: 'orders' });
+    const deferred = defer(shop);
+    await cluster.time.advance(5);
+    killCatalogLeader();
+    await cluster.wait(deferred);
+    await cluster.time.advance(4_000);
     expect(await storedHeaders()).toEqual([['a']]);
   });
 
