@@ -213,6 +213,28 @@ describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
   });
 });
 
+test('imported delayed records reach a topic that was restored again just before', SLOW, async () => {
+  const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ admin: true });
+  const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+  const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+  const restore = async (): Promise<void> => {
+    await run('deleteTopic', { topic: 'orders' });
+    await run('createTopic', { name: 'orders', mirror, timelines });
+    await run('promoteTopic', { topic: 'orders' });
+  };
+  const later = [{ id: '0-1-1', dueMs: 1, batch: Buffer.from(batchWith({ a: '' })).toString('base64') }];
+  const importLater = () => shop.run('importLater', { topic: 'orders', partition: 0, later });
+  await restore();
+  await cluster.wait(importLater());
+  await lag();
+  await restore();
+  const imported = importLater();
+  await reconnect();
+  await cluster.wait(imported);
+  await cluster.time.advance(2_000);
+  expect(await storedHeaders()).toEqual([['a']]);
+});
+
 test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', SLOW, async () => {
   const { cluster, admin, run, shop, lag, reconnect } = await sceneWith({ manage: ['orders'], read: ['orders'] });
   await cluster.wait(append(admin, {}));
