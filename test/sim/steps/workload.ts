@@ -3,7 +3,7 @@
  * hours pass, and idle streams are deleted. After the faults every question is answered, and every job has to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
-import { WAITS_LEVEL } from '../../../src/features/queues/machine/index.ts';
+import { JOBS_LEVEL, WAITS_LEVEL } from '../../../src/features/queues/machine/index.ts';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { jobIdOf, LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
@@ -42,7 +42,8 @@ class Shop {
   constructor(it: SimClient, context: WorkloadContext) {
     this.#it = it;
     this.#context = context;
-    this.#oracle = new StepOracle(context.fail, () => this.#nodesThatWake());
+    const storesDelays = (): boolean => context.view().catalog.level >= JOBS_LEVEL;
+    this.#oracle = new StepOracle(context.fail, () => this.#nodesThatWake(), storesDelays);
   }
 
   async run(): Promise<void> {
