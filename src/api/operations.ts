@@ -151,6 +151,9 @@ function rulesOf(context: ApiContext): Rules {
       },
     },
     importLater: {
+      // A stale catalog could bind the batches to a topic that has been recreated, and their delivery would drop them.
+      // The wait precedes the permission checks, because it may also reveal a revoked permission.
+      authorize: () => expectCurrentCatalog(context),
       handle: (fields, _signal, caller) => {
         if (fields.later.length > 0) caller.expect('append', namedResources(fields));
         caller.quota?.use('appendBytesPerSecond', base64BytesIn(fields.later));

@@ -213,26 +213,46 @@ describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
   });
 });
 
-test('imported delayed records reach a topic that was restored again just before', SLOW, async () => {
-  const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ admin: true });
-  const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
-  const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
-  const restore = async (): Promise<void> => {
-    await run('deleteTopic', { topic: 'orders' });
-    await run('createTopic', { name: 'orders', mirror, timelines });
-    await run('promoteTopic', { topic: 'orders' });
-  };
+describe('an import of delayed records', () => {
   const later = [{ id: '0-1-1', dueMs: 1, batch: Buffer.from(batchWith({ a: '' })).toString('base64') }];
-  const importLater = () => shop.run('importLater', { topic: 'orders', partition: 0, later });
-  await restore();
-  await cluster.wait(importLater());
-  await lag();
-  await restore();
-  const imported = importLater();
-  await reconnect();
-  await cluster.wait(imported);
-  await cluster.time.advance(2_000);
-  expect(await storedHeaders()).toEqual([['a']]);
+  const importLater = (api: BrokerApi) => api.run('importLater', { topic: 'orders', partition: 0, later });
+
+  /** The user has imported a batch, and its node does not know that the topic has been restored again since. */
+  async function restoredAgain() {
+    const scene = await sceneWith({ manage: ['orders'], append: ['orders'] });
+    const { cluster, run, shop, lag } = scene;
+    const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+    const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+    const restore = async (): Promise<void> => {
+      await run('deleteTopic', { topic: 'orders' });
+      await run('createTopic', { name: 'orders', mirror, timelines });
+      await run('promoteTopic', { topic: 'orders' });
+    };
+    await restore();
+    await cluster.wait(importLater(shop));
+    await lag();
+    await restore();
+    return scene;
+  }
+
+  test('reaches a topic that was restored again just before', SLOW, async () => {
+    const { cluster, shop, reconnect, storedHeaders } = await restoredAgain();
+    const imported = importLater(shop);
+    await reconnect();
+    await cluster.wait(imported);
+    await cluster.time.advance(2_000);
+    expect(await storedHeaders()).toEqual([['a']]);
+  });
+
+  test('is refused if its permission was revoked just before', SLOW, async () => {
+    const { cluster, run, shop, reconnect, storedHeaders } = await restoredAgain();
+    await run('setUser', { user: 'shop', manage: [], append: ['orders'] });
+    const refusal = failure(importLater(shop));
+    await reconnect();
+    expect(await cluster.wait(refusal)).toMatchObject({ code: 'FORBIDDEN' });
+    await cluster.time.advance(2_000);
+    expect(await storedHeaders()).toEqual([]);
+  });
 });
 
 test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', SLOW, async () => {

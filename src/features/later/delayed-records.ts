@@ -6,7 +6,7 @@
 
 import type { AppendRequest, AppendResult, Caller, Delay } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
-import { expectCurrentCatalog, findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
+import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
 import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { checkBatch, checkDeferredBatch } from '../../broker/record-check.ts';
@@ -153,8 +153,6 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
 
   /** The source has admitted these batches, so the limits of this cluster apply only when they are due. */
   async importLater({ topic: name, partition, later }: FieldsOf<'importLater'>): Promise<object> {
-    // A stale catalog could bind the batches to a topic that has been recreated, and their delivery would drop them.
-    await expectCurrentCatalog(this.#context);
     const { routes, topics } = this.#context;
     const route = routes.partition({ name }, partition);
     const imported = later.map((given) => checkedImport(given, partition));
