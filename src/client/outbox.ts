@@ -15,6 +15,7 @@ import {
   PREPARED_BYTES_MAX,
   type PreparedInfo,
   shown,
+  textProblem,
   VERDICTS,
   type Verdict,
 } from '../protocol/index.ts';
@@ -281,6 +282,8 @@ function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; enco
   };
   let actualBytes = 0;
   const bytesOf = (name: string, given: unknown): string => {
+    const problem = typeof given === 'string' ? textProblem(given) : undefined;
+    if (problem !== undefined) throw new LogError('INVALID', `The ${name} of a prepared record ${problem}.`);
     const bytes = typeof given === 'string' ? TEXT.encode(given) : given;
     if (!isBytes(bytes))
       throw new LogError('INVALID', `The ${name} of a prepared record is text or bytes, not ${shown(given)}.`);
@@ -290,6 +293,10 @@ function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; enco
   const plain = records.map((record): object => {
     checkOptions('a prepared record', record, { topic: true, key: true, value: true, headers: true });
     const { topic, key, value, headers } = withCodec(record);
+    // JSON would turn a Map or a Headers object into an empty object.
+    if (headers instanceof Object && !Array.isArray(headers) && Symbol.iterator in headers) {
+      throw new LogError('INVALID', 'The headers of a prepared record must be a plain object.');
+    }
     return {
       topic,
       valueBase64: bytesOf('value', value),

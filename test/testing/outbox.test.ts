@@ -237,3 +237,15 @@ test('prepare() refuses what the limits of the node refuse in an append', async 
   expect(await client.admin.listPrepared()).toEqual([]);
   expect(await deliveryOf(await prepare(4_096, 3_000))).toBe('delivered');
 });
+
+test.each([
+  ['a value with an unpaired surrogate', { value: 'cut \ud83d' }],
+  ['a key with an unpaired surrogate', { key: 'cut \ud83d', value: 'v' }],
+  ['headers in a Map', { value: 'v', headers: new Map([['h', '1']]) as never }],
+  ['headers in a Headers object', { value: 'v', headers: new Headers({ h: '1' }) as never }],
+])('prepare() refuses %s, as append() does', async (_, record) => {
+  const { client } = await started();
+  const outbox = client.outbox('checkout', { check: () => 'rollback' });
+  await expect(client.topic('orders', utf8).append(record)).rejects.toMatchObject({ code: 'INVALID' });
+  await expect(outbox.prepare({ topic: 'orders', ...record })).rejects.toMatchObject({ code: 'INVALID' });
+});
