@@ -166,14 +166,18 @@ export function settledUntil(state: ScheduleState, dueMs: number): ScheduleState
   const isAbandoning = failedMs !== undefined && failedMs <= dueMs && !isSettled(state, failedMs);
   return {
     ...state,
-    // An interval counts from the cursor, so an extra run must not move it.
-    afterMs: dueMs < runAfter(state) ? state.afterMs : dueMs,
-    owed: withRuns(owedOf(state).map((period) => ({ ...period, afterMs: Math.max(period.afterMs, dueMs) }))),
+    afterMs: cursorAfter(state, dueMs),
+    owed: withRuns(owedOf(state).map((period) => ({ ...period, afterMs: cursorAfter(period, dueMs) }))),
     abandoned: isAbandoning ? (state.abandoned ?? 0) + 1 : state.abandoned,
     failedMs: undefined,
     firstFailure: undefined,
     target: undefined,
   };
+}
+
+/** An interval counts from its cursor, so a run that precedes the series, such as an extra one, must not move it. */
+function cursorAfter(series: Series, dueMs: number): number {
+  return dueMs < runAfter(series) ? series.afterMs : dueMs;
 }
 
 function latestDueMs(state: ScheduleState, atMs: number): number | undefined {

@@ -136,6 +136,12 @@ describe('a request to run now', () => {
     ]);
   });
 
+  test('does not move the runs of an interval that are owed after the times change', () => {
+    const changed = (missed: Missed) => redefined(extra(missed), timesOf({ cron: '@daily', missed }), at(1.25));
+    expect(runsOf(changed('all'), at(3))).toEqual([0.5, 1]);
+    expect(nextDueMs(begun(changed('one'), at(1)))).toBe(at(1));
+  });
+
   test('is overdue without a process', () => {
     const statusAt = statusOf(requested(hourly('one'), at(0.5)));
     expect([statusAt(at(0.51)), statusAt(at(0.6))]).toEqual(['waiting', 'overdue']);

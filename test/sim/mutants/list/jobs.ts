@@ -113,7 +113,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'extra-run-moves-schedule',
     mistake: 'A run on request moves the cursor, and with it all later runs of an interval.',
-    edits: [{ file: SCHEDULE_STATE, from: 'dueMs < runAfter(state) ?', to: 'dueMs < state.afterMs ?' }],
+    edits: [{ file: SCHEDULE_STATE, from: 'dueMs < runAfter(series) ?', to: 'dueMs < series.afterMs ?' }],
   },
   {
     id: 'run-request-ignored',
