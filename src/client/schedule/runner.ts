@@ -285,7 +285,9 @@ export class Runner {
     const json = errorJsonOf(captureError(thrown, ERROR_BYTES_MAX), this.#host.platform);
     const captured = { atMs: this.#nowMs, error: JSON.parse(json) };
     const stored = await this.#updateRun(known, dueMs, (state) => {
-      const failed = { ...begun(state, dueMs), failure, lastError: { ...captured, runs: state.runs } };
+      // A later state may have other times, under which beginning this run would skip earlier ones.
+      const attempted = state === known.state ? begun(state, dueMs) : state;
+      const failed = { ...attempted, failure, lastError: { ...captured, runs: state.runs } };
       return isCharged ? charged(failed, dueMs, this.#nowMs) : failed;
     });
     if (stored === undefined || isSettled(stored.state, dueMs)) return 'continue';

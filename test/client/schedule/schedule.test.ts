@@ -1,8 +1,9 @@
 /** Schedules when processes die, handlers fail or hang, and topics change. The broker's clock is simulated. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { TopicDirectory } from '../../../src/client/connection/topic-directory.ts';
 import { type Client, connect, json, type ScheduledRun, type ScheduleInfo, utf8 } from '../../../src/client/index.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
-import type { ScheduleState } from '../../../src/protocol/schedule/index.ts';
+import { redefined, type ScheduleState, timesOf } from '../../../src/protocol/schedule/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { hasReleased, Released } from '../../support/released.ts';
@@ -197,6 +198,25 @@ describe('a record', () => {
     await client.admin.createTopic({ name: 'future', partitions: 1 });
     await advanceUntil(async () => (await info()).runs === 3);
     expect([(await client.topic('future').tail()).offset, (await info()).failure]).toEqual([3, undefined]);
+  });
+
+  test("that fails while a process with a slower clock changes the times skips no run with missed: 'all'", async () => {
+    await client.schedule('s', { ...HOURLY, missed: 'all' }, { topic: 'future', value: 'run' });
+    const { nextMs } = await info();
+    const changed = redefined(await lastState(), timesOf({ everyMs: 1_000, missed: 'all' }), nextMs - 1_500);
+    const { refresh } = TopicDirectory.prototype;
+    const spy = vi.spyOn(TopicDirectory.prototype, 'refresh');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementation(async function (this: TopicDirectory, ...args) {
+      if (args[0] === 'future') {
+        spy.mockRestore();
+        await states().append(changed);
+      }
+      return await refresh.apply(this, args);
+    });
+    await broker.advance(HOUR_MS);
+    await eventually(async () => (await info()).failure !== undefined, { what: 'the failure' });
+    expect(await info()).toMatchObject({ everyMs: 1_000, nextMs: nextMs - 500 });
   });
 
   test('leaves a short history', { tags: 'slow' }, async () => {
