@@ -75,9 +75,12 @@ export class ScheduleStore {
     } catch (error) {
       if (!LogError.is(error)) throw error;
       if (error.code === 'VERSION_CONFLICT') return undefined;
-      if (error.code !== 'TOO_LARGE' || state.lastError === undefined) throw error;
-      // The limit of a record may be lower than that of an error. The runs must continue, and `failure` remains.
-      return await this.write(before, { ...state, lastError: undefined });
+      if (error.code !== 'TOO_LARGE') throw error;
+      // The limit of a record may be lower than that of an error, or of its message. The runs must continue.
+      const { lastError, failure = '' } = state;
+      if (lastError !== undefined) return await this.write(before, { ...state, lastError: undefined });
+      if (failure === '') throw error;
+      return await this.write(before, { ...state, failure: failure.slice(0, Math.floor(failure.length / 2)) });
     }
   }
 

@@ -32,8 +32,8 @@ test('a user can store only a short history of small records under a name', asyn
   expect(await stream.info()).toMatchObject({ records: 2 });
 });
 
-test('an error that exceeds limits.recordBytesMax does not hold up later runs', async () => {
-  const limits = { recordBytesMax: 2_048 };
+test('an error whose message alone exceeds limits.recordBytesMax does not hold up later runs', async () => {
+  const limits = { recordBytesMax: 1_024 };
   await using broker = await createBroker({ storage: 'memory', listen: false, limits, log: { level: 'silent' } });
   const client = broker.client();
   // A listener keeps the expected failures off stderr.
@@ -43,7 +43,7 @@ test('an error that exceeds limits.recordBytesMax does not hold up later runs', 
   let firstMs: number | undefined;
   await client.schedule('s', { everyMs: 1_000, missed: 'all' }, ({ dueMs }) => {
     firstMs ??= dueMs;
-    if (dueMs === firstMs) throw new Error('x'.repeat(3_000));
+    if (dueMs === firstMs) throw new Error('é'.repeat(3_000));
   });
   const info = async () => (await client.schedules()[Symbol.asyncIterator]().next()).value;
   await eventually(async () => (await info()).runs > 0, { what: 'a later run', timeoutMs: 40_000 });
