@@ -294,7 +294,7 @@ function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; enco
     checkOptions('a prepared record', record, { topic: true, key: true, value: true, headers: true });
     const { topic, key, value, headers } = withCodec(record);
     // JSON would turn a Map or a Headers object into an empty object.
-    if (headers instanceof Object && !Array.isArray(headers) && Symbol.iterator in headers) {
+    if (typeof headers === 'object' && headers !== null && !Array.isArray(headers) && Symbol.iterator in headers) {
       throw new LogError('INVALID', 'The headers of a prepared record must be a plain object.');
     }
     return {

@@ -1,4 +1,5 @@
 /** Outboxes, as applications use them. */
+import { runInNewContext } from 'node:vm';
 import { afterEach, expect, test } from 'vitest';
 import { type Client, type ClientEvent, LogError, type Outbox, type Prepared, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
@@ -242,6 +243,7 @@ test.each([
   ['a value with an unpaired surrogate', { value: 'cut \ud83d' }],
   ['a key with an unpaired surrogate', { key: 'cut \ud83d', value: 'v' }],
   ['headers in a Map', { value: 'v', headers: new Map([['h', '1']]) as never }],
+  ['headers in a Map of another realm', { value: 'v', headers: runInNewContext("new Map([['h', '1']])") as never }],
   ['headers in a Headers object', { value: 'v', headers: new Headers({ h: '1' }) as never }],
 ])('prepare() refuses %s, as append() does', async (_, record) => {
   const { client } = await started();
