@@ -1,7 +1,10 @@
 /** Faults of disks. harm.ts decides which machine may be damaged, and how far. */
+import { dirname } from 'node:path/posix';
 import { decodeEnvelope } from '../../../storage/disk/envelope.ts';
 import { FRAME_MAGIC } from '../../../storage/log/frame.ts';
+import { decodeManifest, MANIFEST_NAME, type Manifest } from '../../../storage/log/manifest.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
+import { segmentPath } from '../../../storage/log/stored-segment.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { awhile, type Fault, type FaultWorld } from './fault.ts';
 
@@ -30,23 +33,28 @@ function spareFiles({ cluster, harm }: FaultWorld, suffix: string): string[] {
     .sort();
 }
 
-/** The last segment of each log: the active one. */
-function activeSegments(segments: readonly string[]): string[] {
-  return [...new Map(segments.map((path) => [path.slice(0, path.lastIndexOf('/')), path])).values()];
+/**
+ * The segments that `select` picks from the manifest of each spare log. File names do not identify the active segment,
+ * because compaction gives its copies of sealed segments higher ids.
+ */
+function listedSegments(world: FaultWorld, select: (manifest: Manifest) => readonly { segmentId: number }[]): string[] {
+  const { disk } = world.cluster.node(world.harm.unlucky);
+  const listed = spareFiles(world, `/${MANIFEST_NAME}`).flatMap((path) => {
+    const decoded = decodeManifest(disk.peek(path), path);
+    const segments = decoded === undefined ? [] : select(decoded.manifest);
+    return segments.map(({ segmentId }) => segmentPath(dirname(path), segmentId));
+  });
+  return spareFiles(world, '.segment').filter((path) => listed.includes(path));
 }
 
 /** Active segments of the unlucky machine whose groups can lose its replica. */
 export function spareSegments(world: FaultWorld): string[] {
-  return activeSegments(spareFiles(world, '.segment'));
+  return listedSegments(world, ({ active }) => [active]);
 }
 
-/** Neither the last segment nor the one before it, which stays active until the last one is listed. */
+/** Omits the last sealed segment, which a power cut makes active again until its manifest is durable. */
 function sealedSegments(world: FaultWorld): string[] {
-  const segments = spareFiles(world, '.segment');
-  const last = new Set(activeSegments(segments));
-  const others = segments.filter((path) => !last.has(path));
-  const beforeLast = new Set(activeSegments(others));
-  return others.filter((path) => !beforeLast.has(path));
+  return listedSegments(world, ({ sealed }) => sealed.slice(0, -1));
 }
 
 function damage(
