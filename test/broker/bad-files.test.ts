@@ -134,6 +134,14 @@ const HARMS: readonly { readonly what: string; readonly harm: Harm }[] = [
     harm: (cluster, id, segments) => overwrite(cluster, id, segments.at(-1)!, BLOCK, new Uint8Array(BLOCK)),
   },
   {
+    // No later frame proves that the entries were flushed, so recovery truncates them and the leader sends them again.
+    what: 'zeros from the middle of the active segment to its end',
+    harm: async (cluster, id, segments) => {
+      const { length } = await fileBytes(cluster, id, segments.at(-1)!);
+      await overwrite(cluster, id, segments.at(-1)!, 2 * BLOCK, new Uint8Array(length - 2 * BLOCK));
+    },
+  },
+  {
     what: 'garbage behind the end of the active segment',
     harm: async (cluster, id, segments) => {
       const end = (await fileBytes(cluster, id, segments.at(-1)!)).length;
