@@ -13,7 +13,7 @@ import {
   readAnswer,
 } from '../cluster/index.ts';
 import type { CatalogPartition } from '../machines/index.ts';
-import { type NodeContext, withDeadline } from '../node/index.ts';
+import { type InternalLog, type NodeContext, withDeadline } from '../node/index.ts';
 import type { AppendOutcome } from '../partition/index.ts';
 import { LogError, type MissingPartition } from '../protocol/index.ts';
 
@@ -157,6 +157,15 @@ export async function askOne<T>(
     missing.push({ partition: placed.partition, reason: error.message });
     return [];
   }
+}
+
+/**
+ * Confirms the leadership for an answer that commits nothing. A deposed leader lacks the commits of its successor, and
+ * cannot tell whether its own last appends will be committed.
+ * @throws LogError NOT_LEADER, which makes the caller retry.
+ */
+export async function expectLeading(log: Pick<InternalLog, 'isLeading'>): Promise<void> {
+  if (!(await log.isLeading())) throw new LogError('NOT_LEADER');
 }
 
 /** Returns the outcome of a successful append, and throws for any other. */

@@ -9,6 +9,8 @@
  * An overdue batch goes into the current bucket. Once that is deleted, a repeated request imports the batch again.
  */
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { expectLeading } from '../../broker/leader-requests.ts';
+import type { InternalLog } from '../../node/index.ts';
 import type { BucketCache } from './bucket-cache.ts';
 import { publicIdOf } from './ids.ts';
 import { bucketAt, type LaterMachine } from './machine/index.ts';
@@ -27,6 +29,7 @@ export interface ImportTarget {
 
 export interface ImporterParts {
   readonly machine: LaterMachine;
+  readonly log: Pick<InternalLog, 'isLeading'>;
   cache(): BucketCache;
   /** The buckets that can hold a batch that was overdue when it was imported. */
   recentBuckets(): readonly number[];
@@ -47,6 +50,7 @@ export class Importer {
       const missing = await this.#missing(to, batches);
       const { target, timeline } = to;
       if (missing.length > 0) await this.#parts.append(missing.map((batch) => ({ ...batch, target, timeline })));
+      else await expectLeading(this.#parts.log);
     });
   }
 

@@ -16,7 +16,7 @@ import { onLogError } from '../../base/background.ts';
 import type { TimerHandle } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Delay } from '../../broker/api.ts';
-import { expectAppended } from '../../broker/leader-requests.ts';
+import { expectAppended, expectLeading } from '../../broker/leader-requests.ts';
 import { answerOf } from '../../broker/produce.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { type AppendOutcome, crc32c } from '../../partition/index.ts';
@@ -160,6 +160,7 @@ export class LaterLeader {
     });
     this.importer = new Importer({
       machine: parts.machine,
+      log: parts.log,
       cache: () => this.#listingCache(),
       recentBuckets: () => Array.from({ length: KEPT_BUCKETS + 2 }, (_, age) => bucketAt(this.#closedMs) + 1 - age),
       append: (batches) => this.#appendImported(batches),
@@ -363,6 +364,20 @@ export class LaterLeader {
     isAllowed?: (batch: Uint8Array) => boolean,
     timeline?: number,
   ): Promise<boolean> {
+    if (await this.#tryCancel(target, number, bucket, isAllowed, timeline)) return true;
+    // Another leader may have the batch, or may commit the cancellation that an earlier attempt appended here.
+    await expectLeading(this.#parts.log);
+    return false;
+  }
+
+  /** @returns false if this node's log has neither a committed cancellation nor a batch that can be canceled. */
+  async #tryCancel(
+    target: number,
+    number: number,
+    bucket: number,
+    isAllowed: ((batch: Uint8Array) => boolean) | undefined,
+    timeline: number | undefined,
+  ): Promise<boolean> {
     const { log, machine } = this.#parts;
     const id = timeline === undefined ? number : await this.#findId(target, number, bucket, timeline);
     if (id >= log.reads.tail) return false;
@@ -379,13 +394,13 @@ export class LaterLeader {
     if (bucketAt(delayed.dueMs) !== bucket) return false;
     if (timeline === undefined && delayed.timeline !== undefined) {
       // The sender does not know of the promotion yet, or a mirror has replaced the history.
-      return await this.cancel(target, number, bucket, isAllowed, delayed.timeline);
+      return await this.#tryCancel(target, number, bucket, isAllowed, delayed.timeline);
     }
     if (!hasNumber(delayed, number, bucket) || isAllowed?.(delayed.batch) === false) return false;
     if (await this.#hasOvertaken(delayed)) return false;
     while (this.#rewound !== undefined) await this.#rewound;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
-    if (rewinds !== machine.rewinds) return await this.cancel(target, number, bucket, isAllowed, timeline);
+    if (rewinds !== machine.rewinds) return await this.#tryCancel(target, number, bucket, isAllowed, timeline);
     const { dueMs } = delayed;
     const { inFlight, watermarks: committed } = machine.stateOf(target);
     const watermarks = inFlight === undefined ? committed : [...committed, inFlight];
@@ -470,7 +485,8 @@ export class LaterLeader {
     after: Due,
     { max, bytesMax }: { readonly max: number; readonly bytesMax: number },
   ): Promise<LaterPage> {
-    const { env, machine } = this.#parts;
+    const { env, log, machine } = this.#parts;
+    await expectLeading(log);
     const cache = this.#listingCache();
     const byMs = env.clock.monotonicMs() + LIST_MS;
     const offsets: number[] = [];

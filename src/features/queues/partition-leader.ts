@@ -3,7 +3,7 @@
  * QueueLeader for each, and answers the calls about their jobs.
  */
 import { onLogError } from '../../base/background.ts';
-import { expectAppended } from '../../broker/leader-requests.ts';
+import { expectAppended, expectLeading } from '../../broker/leader-requests.ts';
 import type { Leader } from '../../broker/leaders.ts';
 import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
@@ -125,7 +125,7 @@ export class PartitionLeader implements Leader {
     const leader = this.expectQueue(name);
     await this.#adopt(name);
     // A deposed leader would show a job in a state that it has left, or not at all.
-    if (!(await this.log.isLeading())) throw new LogError('NOT_LEADER');
+    await expectLeading(this.log);
     const view = this.#viewOf(leader, name);
     const isPaused = queueIn(this.#context.host.catalog.topicOfGroup(this.groupId), name)?.paused === true;
     const staffing = { workers: [...leader.workerIds].length, isPaused };
@@ -182,7 +182,7 @@ export class PartitionLeader implements Leader {
     const leader = this.expectQueue(name);
     if (this.#context.jobsLevel.isReached) await this.#adopt(name);
     // A deposed leader would export jobs as open that were settled before the backup began.
-    if (!(await this.log.isLeading())) throw new LogError('NOT_LEADER');
+    await expectLeading(this.log);
     return { page: exportPage(this.#viewOf(leader, name).queue, this.machine.get(ARCHIVE_PREFIX + name), from) };
   }
 

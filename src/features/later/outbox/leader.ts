@@ -32,6 +32,7 @@ import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import { onePerTick } from '../../../base/chunks.ts';
 import type { Env } from '../../../base/env.ts';
 import { sleep } from '../../../base/sleep.ts';
+import { expectLeading } from '../../../broker/leader-requests.ts';
 import { answerOf } from '../../../broker/produce.ts';
 import { unreadable } from '../../../broker/stored-records.ts';
 import type { StreamLog } from '../../../node/index.ts';
@@ -207,6 +208,7 @@ export class OutboxLeader {
         const first = await this.#verdictOf(name);
         if (first === verdict) return;
         if (first !== undefined) throw decided(first);
+        await expectLeading(this.#parts.log);
         const what = `Outbox "${outbox}" has no transaction ${JSON.stringify(id)}, or it was decided over a day ago.`;
         throw new LogError('NOT_FOUND', what);
       }
@@ -352,6 +354,7 @@ export class OutboxLeader {
   /** Lists the open transactions of an outbox, or of all outboxes if the name is empty. */
   async list(outbox: string): Promise<readonly PreparedInfo[]> {
     await this.#loaded;
+    await expectLeading(this.#parts.log);
     const listed: PreparedInfo[] = [];
     for (const attempt of this.#attempts.values()) {
       if (outbox !== '' && attempt.open.outbox !== outbox) continue;

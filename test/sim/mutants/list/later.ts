@@ -111,6 +111,12 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     ],
   },
   {
+    id: 'later-too-late-unconfirmed',
+    mistake: 'A deposed leader answers that a cancel is too late, although its successor commits the cancellation.',
+    test: 'test/features/later/deposed-leader.test.ts',
+    edits: [{ file: LEADER, from: 'await expectLeading(this.#parts.log);', to: '' }],
+  },
+  {
     id: 'outbox-unknown-while-recovering',
     mistake: 'A node that is still recovering reports a prepared transaction as missing.',
     test: 'test/features/later/outbox-recovery.test.ts',
