@@ -20,6 +20,7 @@
 import assert from 'node:assert';
 import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../storage/index.ts';
 import { hasPlainRecords, type KeyedRecord, LogError, thinBatch, visitKeys } from '../protocol/index.ts';
+import type { Reads } from './reads.ts';
 import type { KeyMap } from './state/key-map.ts';
 import type { PartitionState } from './state/partition-state.ts';
 import type { TailCache } from './state/tail-cache.ts';
@@ -65,6 +66,7 @@ interface Pass extends Clean {
 export class Compactor {
   readonly #log: Log;
   readonly #state: PartitionState;
+  readonly #reads: Pick<Reads, 'appliedIndex'>;
   readonly #cache: Pick<TailCache, 'dropUpTo'>;
   /** See Thinning. */
   readonly #segmentBytes: number;
@@ -72,9 +74,16 @@ export class Compactor {
   #clean: Clean = NOTHING_CLEAN;
   #firstTombstone: Pass['firstTombstone'];
 
-  constructor(log: Log, state: PartitionState, cache: Pick<TailCache, 'dropUpTo'>, segmentBytes: number) {
+  constructor(
+    log: Log,
+    state: PartitionState,
+    reads: Pick<Reads, 'appliedIndex'>,
+    cache: Pick<TailCache, 'dropUpTo'>,
+    segmentBytes: number,
+  ) {
     this.#log = log;
     this.#state = state;
+    this.#reads = reads;
     this.#cache = cache;
     this.#segmentBytes = segmentBytes;
   }
@@ -156,9 +165,12 @@ export class Compactor {
     return { kind: 'done', ...thinned, opaqueBatches: pass.opaqueBatches, isComplete };
   }
 
-  /** Sealed segments whose entries are all applied on this replica: they are committed, and never truncated. */
+  /**
+   * Sealed segments whose entries are all visible to readers: they are committed, and never truncated. A record that a
+   * read barrier hides must not supersede a visible one, or readers would see neither.
+   */
   #sealed(): readonly SealedSegment[] {
-    const { appliedIndex } = this.#state;
+    const { appliedIndex } = this.#reads;
     return this.#log.segments().filter(({ isSealed, lastIndex }) => isSealed && lastIndex <= appliedIndex);
   }
 

@@ -202,10 +202,10 @@ export class Partition implements Replica {
         return streams.whole;
       },
     });
-    this.compactor = new Compactor(log, state, cache, options.segmentBytes);
+    this.compactor = new Compactor(log, state, this.reads, cache, options.segmentBytes);
     const seal = (): Promise<SnapshotOutcome> => this.snapshots.take();
     const { segmentBytes } = options;
-    this.#eraser = new Eraser({ log, state, streams, cache, segmentBytes, seal });
+    this.#eraser = new Eraser({ log, state, reads: this.reads, streams, cache, segmentBytes, seal });
     this.snapshots = new Snapshots({
       log,
       state,

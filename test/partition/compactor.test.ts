@@ -49,7 +49,7 @@ class Bench {
     this.close = opened.close;
     this.state = state;
     this.#segmentBytes = segmentBytes;
-    this.compactor = new Compactor(this.log, state, this.cache, segmentBytes);
+    this.compactor = new Compactor(this.log, state, state, this.cache, segmentBytes);
   }
 
   static async open(disk = new MemoryDisk(), segmentBytes = 64 * 1024): Promise<Bench> {
@@ -69,7 +69,7 @@ class Bench {
   }
 
   anew(): Compactor {
-    return new Compactor(this.log, this.state, this.cache, this.#segmentBytes);
+    return new Compactor(this.log, this.state, this.state, this.cache, this.#segmentBytes);
   }
 
   async append(...rows: readonly EntryFields[]): Promise<void> {

@@ -20,6 +20,7 @@
  */
 import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import { hasPlainRecords, type KeyedRecord, LogError, thinBatch, visitKeys } from '../../protocol/index.ts';
+import type { Reads } from '../reads.ts';
 import type { SnapshotOutcome } from '../snapshots/snapshots.ts';
 import type { KeyMap } from '../state/key-map.ts';
 import type { PartitionState } from '../state/partition-state.ts';
@@ -31,7 +32,8 @@ import { markOf, trimmedBefore } from './stream-records.ts';
 
 export interface EraserParts {
   readonly log: Log;
-  readonly state: Pick<PartitionState, 'appliedIndex' | 'highWatermark' | 'compactedByAll'>;
+  readonly state: Pick<PartitionState, 'highWatermark' | 'compactedByAll'>;
+  readonly reads: Pick<Reads, 'appliedIndex'>;
   readonly streams: Pick<LogStreams, 'whole'>;
   readonly cache: Pick<TailCache, 'dropUpTo'>;
   /** See Thinning. */
@@ -122,7 +124,7 @@ export class Eraser {
   }
 
   async #pass({ map, pace }: PassRun): Promise<CompactionOutcome> {
-    const { log, state, streams, cache, segmentBytes, seal } = this.#parts;
+    const { log, state, reads, streams, cache, segmentBytes, seal } = this.#parts;
     const resets = this.#resets;
     const index = streams.whole;
     const waiting = index?.deletions(this.#done, state.highWatermark) ?? [];
@@ -134,7 +136,8 @@ export class Eraser {
         return { kind: 'given-up', why: `the active segment was not sealed: ${sealed.kind}` };
     }
     const segments = log.segments().filter(({ firstOffset }) => firstOffset < end);
-    if (segments.some(({ isSealed, lastIndex }) => !isSealed || lastIndex > state.appliedIndex)) {
+    // While a read barrier hides a deletion, readers would get the stream with records missing.
+    if (segments.some(({ isSealed, lastIndex }) => !isSealed || lastIndex > reads.appliedIndex)) {
       return { kind: 'given-up', why: 'the last of the segments is not applied yet' };
     }
     const isStaying = (record: KeyedRecord): boolean => {
