@@ -31,10 +31,12 @@ export class Shedding {
   #refused = 0;
   #sinceMs: number;
   #ticks = 0;
+  #lastTickAtMs: number;
 
   constructor(parts: SheddingParts) {
     this.#parts = parts;
     this.#sinceMs = parts.env.clock.monotonicMs();
+    this.#lastTickAtMs = this.#sinceMs;
   }
 
   /**
@@ -61,10 +63,13 @@ export class Shedding {
   tick(): void {
     const { env, metrics } = this.#parts;
     const nowMs = env.clock.monotonicMs();
-    this.#ticks += 1;
-    const tookMs = nowMs - this.#sinceMs;
-    if (tookMs < STEP_MS) return;
-    const causes = this.#causes(tookMs / this.#ticks);
+    // A tick that lasts a whole step is a pause of the process that has already ended, so the average omits it.
+    const isPause = nowMs - this.#lastTickAtMs >= STEP_MS;
+    const tookMs = (isPause ? this.#lastTickAtMs : nowMs) - this.#sinceMs;
+    if (!isPause) this.#ticks += 1;
+    this.#lastTickAtMs = nowMs;
+    if (nowMs - this.#sinceMs < STEP_MS) return;
+    const causes = this.#causes(tookMs / Math.max(1, this.#ticks));
     this.#sinceMs = nowMs;
     this.#ticks = 0;
     const before = this.#refused;
@@ -82,8 +87,7 @@ export class Shedding {
     const { inflightShare, memoryShare } = this.#parts;
     const percent = (fraction: number): string => `${Math.round(fraction * 100)} %`;
     return [
-      // A single long event-loop tick is a pause of the whole process that has already ended, not an overload.
-      ...(tickMs > TICK_MS_MAX && this.#ticks > 1 ? [`an event-loop tick takes ${Math.round(tickMs)} ms`] : []),
+      ...(tickMs > TICK_MS_MAX ? [`an event-loop tick takes ${Math.round(tickMs)} ms`] : []),
       ...(inflightShare() > USAGE_MAX ? [`appends in flight use ${percent(inflightShare())} of their limit`] : []),
       ...(memoryShare() > USAGE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
     ];

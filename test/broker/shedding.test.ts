@@ -66,6 +66,18 @@ test('a process that stood still once refuses nothing', () => {
   expect(refused()).toEqual([]);
 });
 
+test.each([
+  { tickMs: 10, expected: [] },
+  { tickMs: 125, expected: ['reads from disk'] },
+])('a pause in the middle of a step is ignored, after ticks of $tickMs ms', ({ tickMs, expected }) => {
+  const { state, shedding, refused } = node();
+  for (const ms of [tickMs, tickMs, tickMs, 3_000]) {
+    state.nowMs += ms;
+    shedding.tick();
+  }
+  expect(refused()).toEqual(expected);
+});
+
 test.each(['inflight', 'memory'] as const)('too much %s is a cause as well', (share) => {
   const { state, refused, second } = node();
   state[share] = 0.81;
