@@ -2,12 +2,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Recorder, Sighting } from '../../../bin/crash-lab/history/index.ts';
 import type { Broker } from '../../../src/api/index.ts';
-import { decodeRecords } from '../../../src/protocol/index.ts';
+import { decodeRecords, LogError } from '../../../src/protocol/index.ts';
 import type { SimTopic } from '../clients/client-world.ts';
 import { sightingOf } from '../clients/records.ts';
 import type { SimCluster } from '../world/cluster.ts';
 
 const READ_BYTES = 64 * 1024;
+const RETRY_MS = 1_000;
 
 export async function compareReplicas(
   cluster: SimCluster,
@@ -21,12 +22,24 @@ export async function compareReplicas(
     for (const { id, broker } of cluster.running()) {
       const description = await broker.api.run('describeTopic', { topic: name });
       if (!description.partitions[0]!.replicas.includes(id) || isLost(id)) continue;
-      const replica = await read(broker, name).catch((error: unknown) => {
+      const replica = await retryOverloaded(cluster, () => read(broker, name)).catch((error: unknown) => {
         // The other replicas may have trimmed what was damaged here, so it cannot be repaired.
         if (!isDamaged(id)) throw error;
         return undefined;
       });
       if (replica !== undefined) recorder.note({ kind: 'replica', partition: name, node: id, ...replica });
+    }
+  }
+}
+
+/** A node may still shed load after the faults have ended. The judge's deadline bounds the retries. */
+async function retryOverloaded<T>({ scheduler }: SimCluster, read: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await read();
+    } catch (error) {
+      if (!LogError.is(error) || error.code !== 'OVERLOADED') throw error;
+      await new Promise<void>((resolve) => scheduler.in(RETRY_MS, 'world', undefined, resolve));
     }
   }
 }
