@@ -15,9 +15,9 @@ import type {
   TailResult,
 } from '../broker/api.ts';
 import { withClientProducer } from '../broker/cluster-producers.ts';
+import { catchUp, expectCurrentCatalog } from '../broker/current-catalog.ts';
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
-import { expectCurrentCatalog } from '../broker/find-internal-topic.ts';
 import { expectCopy, parseCopyCondition } from '../broker/mirrored-topic.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
 import type { TakeResult } from '../features/queues/index.ts';
@@ -178,7 +178,7 @@ export class Guard implements BrokerApi {
 
   async #append(request: AppendRequest): Promise<AppendResult> {
     const permissions = this.#permissions;
-    const { admission, features, latest, usages, isStopping } = this.#context;
+    const { admission, features, usages, isStopping } = this.#context;
     const { topic } = request;
     const resources = { topics: [topic], streams: () => streamsIn(request.batch) };
     permissions.expect(NEEDED.append, resources);
@@ -192,8 +192,8 @@ export class Guard implements BrokerApi {
     if (needsCatalog || isDeferred || order.hasWaiting) {
       admission.admit(this.caller, request.batch.byteLength);
       try {
-        if (needsCatalog) await order.turn(latest.expectCurrent());
-        else await order.turn(isDeferred ? latest.catchUp() : undefined);
+        if (needsCatalog) await order.turn(expectCurrentCatalog(this.#context));
+        else await order.turn(isDeferred ? catchUp(this.#context) : undefined);
       } finally {
         admission.release(this.caller, request.batch.byteLength);
       }

@@ -5,27 +5,19 @@
  * The same holds for a request that another node forwards here. If this node cannot catch up, it still refuses the
  * request, but with a retriable error wherever a final one would end a producer, worker or subscription for good.
  */
-import { sleep } from '../base/sleep.ts';
-import type { Context } from '../broker/feature.ts';
-import { withDeadline } from '../node/index.ts';
+import { type CatalogContext, catchUp } from '../broker/current-catalog.ts';
 import { type ErrorCode, LogError } from '../protocol/index.ts';
 
-export type LatestCatalogParts = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
-
-/** Time limit of the confirmation. */
-const CONFIRM_MS = 1_000;
-/** Delay after a leader that could not answer. */
-const RETRY_MS = 50;
 /** The refusals that end a producer, worker or subscription. */
 const FATAL: readonly ErrorCode[] = ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'QUEUE_NOT_FOUND', 'FORBIDDEN'];
 /** The refusals that fail only one administrative call. */
 const ADMINISTRATIVE: readonly ErrorCode[] = ['QUEUE_EXISTS', 'GROUP_NOT_FOUND', 'NODE_NOT_FOUND', 'NOT_FOUND'];
 
 export class LatestCatalog {
-  readonly #parts: LatestCatalogParts;
+  readonly #context: CatalogContext;
 
-  constructor(parts: LatestCatalogParts) {
-    this.#parts = parts;
+  constructor(context: CatalogContext) {
+    this.#context = context;
   }
 
   /**
@@ -34,13 +26,13 @@ export class LatestCatalog {
    * @throws LogError NO_LEADER instead of a fatal refusal that the catalog's leader cannot confirm.
    */
   async confirmed<T>(request: () => T | Promise<T>, mayBeOld: (error: unknown) => boolean = isFromCatalog): Promise<T> {
-    const { host, routes } = this.#parts;
+    const { host, routes } = this.#context;
     const { version } = host.catalog;
     try {
       return await request();
     } catch (error) {
       if (!mayBeOld(error)) throw error;
-      const isCurrent = await this.catchUp();
+      const isCurrent = await catchUp(this.#context);
       try {
         if (host.catalog.version === version) throw error;
         return await request();
@@ -48,41 +40,6 @@ export class LatestCatalog {
         if (isCurrent || !isFatal(refusal)) throw refusal;
         throw routes.noLeader(`This node's catalog may be out of date, and says: ${refusal.message}`);
       }
-    }
-  }
-
-  /**
-   * Catches up before a permission check that a stale catalog could pass, which confirmed() would never notice.
-   * @throws LogError NO_LEADER
-   */
-  async expectCurrent(): Promise<void> {
-    if (!(await this.catchUp())) throw this.uncheckedPermission();
-  }
-
-  /** The retriable error for a permission that cannot be checked, because catchUp() has failed. */
-  uncheckedPermission(): LogError {
-    return this.#parts.routes.noLeader("This node's catalog may be out of date, and a permission depends on it.");
-  }
-
-  /**
-   * Retries until the time limit, because the catalog's leader may die or change during a request.
-   * @returns whether the catalog now has every change that was committed before the call.
-   */
-  async catchUp(): Promise<boolean> {
-    const { env, routes, levels } = this.#parts;
-    const late = (): LogError => routes.noLeader('The catalog has no leader.');
-    const deadlineMs = env.clock.monotonicMs() + CONFIRM_MS;
-    const leftMs = (): number => Math.max(1, deadlineMs - env.clock.monotonicMs());
-    for (;;) {
-      try {
-        await withDeadline(env.timers, leftMs(), levels.catchUpWithCatalog(), late);
-        return true;
-      } catch (error) {
-        if (!LogError.is(error)) throw error;
-        env.logger.debug({ err: error }, 'could not catch up with the leader of the catalog');
-      }
-      if (leftMs() <= RETRY_MS) return false;
-      await sleep(env.timers, RETRY_MS);
     }
   }
 }

@@ -3,8 +3,8 @@
  * a handler, which a feature brings. The rules here are for those whose checks or result depend on the caller.
  */
 import assert from 'node:assert/strict';
+import { catchUp, expectCurrentCatalog, UNCONFIRMED } from '../broker/current-catalog.ts';
 import type { OperationHandlers } from '../broker/feature.ts';
-import { expectCurrentCatalog } from '../broker/find-internal-topic.ts';
 import {
   deadLettersOf,
   type Fields,
@@ -65,7 +65,7 @@ export function operationTable(context: ApiContext, featureHandlers: readonly Op
 }
 
 function rulesOf(context: ApiContext): Rules {
-  const { access, latest, nodes, overviews } = context;
+  const { access, nodes, overviews } = context;
   const { queues, later } = context.features;
   // These change a group without naming its topics. A group also answers to the name of a lock.
   const changesGroup = {
@@ -121,7 +121,7 @@ function rulesOf(context: ApiContext): Rules {
     importJobs: {
       // The queue may have another dead-letter topic than this node knows.
       authorize: async (_, { principal }) => {
-        if (principal.rights.admin !== true) await latest.expectCurrent();
+        if (principal.rights.admin !== true) await expectCurrentCatalog(context);
       },
       hiddenTopic,
       handle: (fields, _signal, caller) => {
@@ -283,13 +283,14 @@ async function listStreams(
 
 /** Checks the prepared records as if the caller appended them to their topics. */
 async function prepare(
-  { features, latest }: ApiContext,
+  context: ApiContext,
   fields: FieldsOf<'prepare'>,
   caller: Permissions,
 ): Promise<ResultOf<'prepare'>> {
+  const { features, routes } = context;
   caller.quota?.use('requestsPerSecond', 1);
   // A stale catalog could bind the records to a topic that has been recreated, and the commit would drop them.
-  const isCurrent = await latest.catchUp();
+  const isCurrent = await catchUp(context);
   return await features.later.outboxes.prepare(fields, undefined, {
     expectVisible: (name) => caller.expect('find', { topics: [{ name }] }),
     allowed: ({ topic, batch }) => {
@@ -297,7 +298,7 @@ async function prepare(
       if (caller.isLimitedToSchedules(topic)) throw deferredStateError();
       caller.quota?.use('appendBytesPerSecond', batch.byteLength);
       if (caller.principal.rights.admin === true) return batch;
-      if (!isCurrent && caller.needsCurrentCatalog(topic, batch)) throw latest.uncheckedPermission();
+      if (!isCurrent && caller.needsCurrentCatalog(topic, batch)) throw routes.noLeader(UNCONFIRMED);
       return caller.allowedBatch(topic, batch, features.queues, true);
     },
   });

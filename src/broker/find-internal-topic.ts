@@ -3,21 +3,16 @@
  * record or group. But a node that has just joined or is partitioned may have a stale catalog, and must not report that
  * nothing exists.
  */
-import { onLogError } from '../base/background.ts';
 import type { CatalogPartition, CatalogTopic } from '../machines/index.ts';
 import type { InternalTopic } from '../node/index.ts';
 import type { MissingPartition } from '../protocol/index.ts';
-import type { Context } from './feature.ts';
-
-type CatalogContext = Pick<Context, 'host' | 'routes' | 'levels'>;
+import { type CatalogContext, catchUp, UNCONFIRMED } from './current-catalog.ts';
 
 export interface ListSources {
   readonly sources: readonly CatalogPartition[];
   /** All partitions, if this node cannot tell whether the topic exists. Otherwise empty. */
   readonly unknown: readonly MissingPartition[];
 }
-
-const UNCONFIRMED = 'This node cannot confirm that its catalog is up to date.';
 
 /**
  * @returns undefined if the topic does not exist.
@@ -45,21 +40,9 @@ export async function findListSources(
   return { sources: [], unknown };
 }
 
-/** Waits until this node's catalog has every change that was committed before. @throws LogError NO_LEADER */
-export async function expectCurrentCatalog(context: CatalogContext): Promise<void> {
-  if (!(await catchUp(context))) throw context.routes.noLeader(UNCONFIRMED);
-}
-
 /** Whether this node can tell if the topic exists. */
 async function knowsOf(context: CatalogContext, name: string): Promise<boolean> {
   const { host, routes } = context;
   routes.expectMember();
   return host.catalog.topic(name) !== undefined || (await catchUp(context));
-}
-
-function catchUp({ levels }: CatalogContext): Promise<boolean> {
-  return levels.catchUpWithCatalog().then(
-    () => true,
-    onLogError(() => false),
-  );
 }
