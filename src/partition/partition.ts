@@ -459,7 +459,7 @@ export class Partition implements Replica {
   #stepReceived(received: PeerMessage): void {
     const { message, entries } = received;
     const isCompacted = entries.some(({ header }) => header.compacted !== undefined);
-    if (message.kind === 'append' && isCompacted) this.reads.raiseBarrier(message.commit);
+    if (message.kind === 'append' && isCompacted) this.reads.raiseBarrier(message.commit, message.term);
     this.#received = received.snapshot;
     this.#drive.step(received.message, received.entries);
     this.#received = undefined;

@@ -167,11 +167,12 @@ const INDEXED_RECORDS_MIN = 16;
 /** A batch is not indexed if it has records at less than this fraction of its offsets. */
 const INDEXED_DENSITY_MIN = 0.25;
 
-/** Readers see nothing above `tail` and `appliedIndex` until the entry at `until` is applied. */
+/** Readers see nothing above `tail` and `appliedIndex` until the last applied entry reaches `until` and `term`. */
 interface ReadBarrier {
   readonly tail: Offset;
   readonly appliedIndex: LogIndex;
   readonly until: LogIndex;
+  readonly term: Term;
 }
 
 export class Reads {
@@ -214,13 +215,20 @@ export class Reads {
   }
 
   /**
-   * Entries up to `until` arrive without the records that later entries supersede. A reader must see either version, so
-   * it sees nothing new before the last of these entries is applied.
+   * Entries arrive without the records that committed entries supersede. A reader must see either version, so it sees
+   * nothing new before the leader's commit index is applied. That index may lag until the leader has committed an entry
+   * of its own term, so the reader waits for such an entry too.
    */
-  raiseBarrier(until: LogIndex): void {
-    if (until <= this.#parts.state.appliedIndex) return;
-    const { tail, appliedIndex } = this;
-    this.#barrier = { tail, appliedIndex, until: Math.max(until, this.#barrier?.until ?? 0) };
+  raiseBarrier(commit: LogIndex, leaderTerm: Term): void {
+    const until = Math.max(commit, this.#barrier?.until ?? 0);
+    const term = Math.max(leaderTerm, this.#barrier?.term ?? 0);
+    const barrier = { tail: this.tail, appliedIndex: this.appliedIndex, until, term };
+    if (!this.#hasPassed(barrier)) this.#barrier = barrier;
+  }
+
+  #hasPassed({ until, term }: ReadBarrier): boolean {
+    const { log, state } = this.#parts;
+    return state.appliedIndex >= until && (log.termAt(state.appliedIndex) ?? 0) >= term;
   }
 
   /** Ends all waits; later reads return 'closed'. */
@@ -232,7 +240,7 @@ export class Reads {
 
   /** Entries were applied: wakes the readers that waited for them. */
   applied(): void {
-    if (this.#barrier !== undefined && this.#parts.state.appliedIndex >= this.#barrier.until) this.#barrier = undefined;
+    if (this.#barrier !== undefined && this.#hasPassed(this.#barrier)) this.#barrier = undefined;
     this.#offsets.advanced(this.tail);
     this.#indexes.advanced(this.appliedIndex);
   }

@@ -1,4 +1,4 @@
-/** A replica that is catching up must not remove a record because of an entry that its readers cannot see yet. */
+/** A replica that is catching up shows its readers either a record or the entry that removes it. */
 import { expect, test } from 'vitest';
 import { KeyMap } from '../../src/partition/index.ts';
 import {
@@ -59,4 +59,30 @@ test.each([
 
   replica.feed(all.slice(3), { previous: all[2]!, commit: 4 });
   expect(await offsetsAfterPass(replica)).toEqual([2, 3]);
+});
+
+test('a leader whose commit index lags does not let its followers show a hole', async () => {
+  const all = entriesAfter({}, ...[put('a', 'old'), put('b', 'old'), put('a', 'new')].map(entryOf));
+  const leader = await Replica.open();
+  // A leader that has committed and compacted all three entries sends the first two, and fails.
+  leader.feed([compactEntry(all[0]!, new Uint8Array()), all[1]!], { commit: 3 });
+  // Its successor sends the third one, but does not know that it is committed, and fails too.
+  leader.feed([all[2]!], { from: 'n3', term: 2, previous: all[1]!, commit: 0 });
+  await leader.settle(50);
+  await leader.lead();
+  const { term } = leader.partition;
+  const refusal = { accepted: false, index: 3, hint: { term: 0, index: 0 }, lastIndex: 0 };
+  leader.deliver({ kind: 'append-reply', from: 'n2', term, ...refusal });
+  await leader.settle(50);
+  const { message, entries } = leader.take('append').at(-1)!.message;
+  expect([message.commit, entries.length]).toEqual([2, 4]);
+
+  const follower = await Replica.open();
+  follower.feed(entries, { term, commit: message.commit });
+  await follower.settle(50);
+  expect(follower.partition.reads.tail).toBe(0);
+
+  follower.feed([], { term, previous: entries[3]!, commit: 4 });
+  await follower.settle(50);
+  expect(follower.partition.reads.tail).toBe(3);
 });

@@ -44,6 +44,7 @@ function bench(cached: readonly LogEntry[] = [], { firstOffset = 0, streams = {}
       streams,
       log: {
         firstOffset,
+        termAt: () => 1,
         readFrom: async (offset: number) => {
           made.diskReads += 1;
           await Promise.resolve();
@@ -174,7 +175,7 @@ describe('with a read barrier', () => {
   ])('a read %s ends at the barrier, and continues when the entry it waits for is applied', async (_, cached) => {
     const { reads, state } = bench(cached);
     Object.assign(state, { highWatermark: 2, appliedIndex: 1 });
-    reads.raiseBarrier(4);
+    reads.raiseBarrier(4, 1);
     const woken: string[] = [];
     reads.watch(2, (reason) => woken.push(`tail ${reason}`));
     reads.watchApplied(3, (reason) => woken.push(`index ${reason}`));
@@ -194,10 +195,10 @@ describe('with a read barrier', () => {
   test('a later one moves its end, and neither moves where it begins', () => {
     const { reads, state } = bench();
     Object.assign(state, { highWatermark: 2, appliedIndex: 1 });
-    reads.raiseBarrier(3);
+    reads.raiseBarrier(3, 1);
     Object.assign(state, { highWatermark: 3, appliedIndex: 2 });
-    reads.raiseBarrier(4);
-    reads.raiseBarrier(3);
+    reads.raiseBarrier(4, 1);
+    reads.raiseBarrier(3, 1);
     Object.assign(state, { appliedIndex: 3 });
     reads.applied();
     expect([reads.tail, reads.appliedIndex]).toEqual([2, 1]);
@@ -206,7 +207,7 @@ describe('with a read barrier', () => {
   test('what is trimmed meanwhile moves the tail no more than anything else, and nothing is left below it', async () => {
     const { reads, state } = bench();
     Object.assign(state, { highWatermark: 1, appliedIndex: 0 });
-    reads.raiseBarrier(4);
+    reads.raiseBarrier(4, 1);
     Object.assign(state, { logStart: 2, highWatermark: 3, appliedIndex: 3 });
     reads.applied();
     expect([reads.earliest, reads.tail]).toEqual([1, 1]);
@@ -216,7 +217,7 @@ describe('with a read barrier', () => {
 
   test('there is none for what is applied already', () => {
     const { reads } = bench();
-    reads.raiseBarrier(4);
+    reads.raiseBarrier(4, 1);
     expect(reads.tail).toBe(3);
   });
 });
