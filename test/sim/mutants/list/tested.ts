@@ -119,4 +119,29 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
       },
     ],
   },
+  {
+    // Seeds rarely compact a replica while its read barrier is raised.
+    id: 'compacted-past-barrier',
+    mistake: 'Compaction removes a record whose replacement the read barrier hides.',
+    test: 'test/partition/read-barrier.test.ts',
+    edits: [
+      {
+        file: 'src/partition/compactor.ts',
+        from: 'const { appliedIndex } = this.#reads;',
+        to: 'const { appliedIndex } = this.#state;',
+      },
+    ],
+  },
+  {
+    id: 'erased-past-barrier',
+    mistake: 'The records of a stream are erased while the read barrier hides its deletion.',
+    test: 'test/partition/read-barrier.test.ts',
+    edits: [{ file: 'src/partition/partition.ts', from: 'reads: this.reads, streams', to: 'reads: state, streams' }],
+  },
+  {
+    id: 'barrier-at-lagging-commit',
+    mistake: 'The read barrier ends at the commit index of a new leader, although that index lags.',
+    test: 'test/partition/read-barrier.test.ts',
+    edits: [{ file: 'src/partition/partition.ts', from: '(message.commit, message.term)', to: '(message.commit, 0)' }],
+  },
 ];
