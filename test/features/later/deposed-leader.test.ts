@@ -32,13 +32,15 @@ test('a repeated cancel is not too late while the first one may still be committ
   expect(answers).toEqual(Array(4).fill({ cancelled: true }));
 });
 
-test('a deposed leader reports nothing as missing, listed or already imported', async () => {
+test('a deposed leader reports nothing as missing, listed, prepared or already imported', async () => {
   const logs = new LaterLogs();
   const { leader, outbox } = logs;
   const dueMs = logs.nowMs + 60_000;
   const batch = { importedId: laterId(0, 5, dueMs), dueMs, batch: batchOf(['a']), isCommitted: false };
   const importBatch = () => leader.importer.import({ target: 1, partition: 0, timeline: 1 }, [batch]);
-  await Promise.all([importBatch(), logs.time.advance(100)]);
+  const transaction = { outbox: 'shop', id: 't2', ref: 't2', records: 1, checkAfterMs: 60_000 };
+  const prepare = () => outbox.prepare(transaction, [{ target: 1, batch: batchOf(['b']) }]);
+  await Promise.all([importBatch(), prepare(), logs.time.advance(100)]);
   // The old leader has not noticed the election yet.
   vi.spyOn(outbox, 'end').mockReturnValue();
   logs.elect();
@@ -47,6 +49,7 @@ test('a deposed leader reports nothing as missing, listed or already imported', 
     leader.cancel(1, 7, bucketAt(dueMs)),
     leader.list([1], { dueMs: 0, id: 0 }, { max: 10, bytesMax: 1_000 }),
     importBatch(),
+    prepare(),
     outbox.decide({ outbox: 'shop', id: 't1' }, 'commit'),
     outbox.list('shop'),
   ];

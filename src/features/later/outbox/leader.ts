@@ -169,6 +169,8 @@ export class OutboxLeader {
     return this.#serialized(name, async () => {
       const attempt = this.#attempts.get(name);
       if (attempt !== undefined) {
+        // Another leader may have rolled the transaction back.
+        await expectLeading(this.#parts.log);
         // The sender got no answer, so it has not begun its database transaction yet.
         attempt.checkMs = this.#parts.env.clock.monotonicMs() + attempt.open.checkAfterMs;
         return this.#infoOf(attempt);
