@@ -100,6 +100,8 @@ export class PartitionLeader implements Leader {
       this.#expectCatalog(changedBy);
       if (this.#isOutdated(name)) await this.#restart(name);
     }
+    // A deposed leader would report the queue as drained, or a tail that lets an added partition overtake its jobs.
+    await expectLeading(this.log);
     const queue = this.expectQueue(name);
     const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
@@ -118,6 +120,7 @@ export class PartitionLeader implements Leader {
   ): Promise<AnswerOf<'list-jobs', QueueCalls>> {
     const leader = this.expectQueue(name);
     if (state === 'dead') await this.#adopt(name);
+    await expectLeading(this.log);
     return { jobs: jobsOf(this.#viewOf(leader, name), state, from, max) };
   }
 
@@ -168,6 +171,8 @@ export class PartitionLeader implements Leader {
       },
       change,
     );
+    // A deposed leader would report a job that its successor has accepted as settled.
+    if (changed.records === 0) await expectLeading(this.log);
     return { ...changed, awaits };
   }
 
