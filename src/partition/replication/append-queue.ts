@@ -188,8 +188,10 @@ export class AppendQueue {
       case 'new':
         return this.#allowedByStreams(append);
       case 'fenced':
-      case 'gap':
         return refused(verdict);
+      case 'gap':
+        void this.#refuseIfLeading(append, verdict);
+        return undefined;
       case 'known':
         if (verdict.knownCount < count) return this.#allowedRemainder(append, producer, verdict);
         this.#answerDuplicate(append, producer, verdict);
@@ -197,6 +199,11 @@ export class AppendQueue {
       default:
         return verdict satisfies never;
     }
+  }
+
+  /** A deposed leader does not know what became of a producer or a stream since, so its caller has to retry. */
+  async #refuseIfLeading({ settle }: QueuedBatch, refusal: AppendRefusal): Promise<void> {
+    settle((await this.#parts.isLeading()) ? refusal : { kind: 'not-leader' });
   }
 
   #hasSpaceFor(append: QueuedAppend): boolean {
@@ -230,7 +237,7 @@ export class AppendQueue {
   #allowedByStreams(append: QueuedBatch, ownVersion?: number): QueuedBatch | undefined {
     // The source has committed these records. Its streams may have been trimmed since, and its limits may be higher.
     if (append.isCopy === true && append.ifVersion === undefined) return append;
-    const { streams, state, pending, isLeading } = this.#parts;
+    const { streams, state, pending } = this.#parts;
     const placement = append.isAnywhere === true ? undefined : this.#parts.streamPlacement();
     if (placement === 'unknown') {
       append.settle({ kind: 'not-leader' });
@@ -249,16 +256,14 @@ export class AppendQueue {
     if (refused === undefined) return append;
     const { refusal, by } = refused;
     if (refusal.kind === 'version' && ownVersion !== undefined && refusal.actual === ownVersion) return append;
-    // A deposed leader does not know what became of the stream since.
-    const refuse = async (): Promise<void> => append.settle((await isLeading()) ? refusal : { kind: 'not-leader' });
     const holding = by === undefined || by < state.highWatermark ? undefined : pending.holding(by);
     if (holding === undefined) {
-      void refuse();
+      void this.#refuseIfLeading(append, refusal);
       return undefined;
     }
     holding.waiters ??= [];
     holding.waiters.push({
-      applied: () => void refuse(),
+      applied: () => void this.#refuseIfLeading(append, refusal),
       // Nothing was appended, and without that record the next leader may accept the append.
       lost: () => append.settle({ kind: 'not-leader' }),
     });
