@@ -144,8 +144,10 @@ export class TopicLeader {
       if (ifVersion === undefined) return await append();
       // This node may have lost the leadership while the change was queued.
       if (!catalog.isReadyLeader) throw new LogError('NOT_LEADER');
-      const isNeeded = mustChange(this.#parts.host.catalog.access, command, ifVersion);
-      return isNeeded ? await append() : { outcome: 'done', index: catalog.reads.appliedIndex };
+      if (mustChange(this.#parts.host.catalog.access, command, ifVersion)) return await append();
+      // A deposed leader would skip a change that undoes one of its successor's, such as a revocation.
+      if ((await catalog.readIndex(false)).kind !== 'confirmed') throw new LogError('NOT_LEADER');
+      return { outcome: 'done', index: catalog.reads.appliedIndex };
     });
   }
 }
