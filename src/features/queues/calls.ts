@@ -133,9 +133,10 @@ const ROWS = {
     isRepeatable: false,
   },
   // With `changedBy`, a catalog index, the leader answers once it follows the settings of that index. 0.3.0 ignores it.
+  // With `mayBeStale`, the leader does not confirm its leadership. A leader of 0.3.0 never does.
   'describe-queue': {
     method: 'take',
-    fields: { groupId: 'count', queue: 'text', changedBy: 'count?' },
+    fields: { groupId: 'count', queue: 'text', changedBy: 'count?', mayBeStale: 'flag?' },
     answer: {
       held: 'count',
       waiting: 'count',

@@ -58,14 +58,14 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     while (created === undefined);
     await this.#ensureDeadLetters(created.deadLetters, mayCreate);
     // A service that creates its queue at startup must not fail because one partition has no leader.
-    return await this.describeQueue({ topic: name, queue, partial: true });
+    return await this.#describe({ topic: name, queue, partial: true }, { mayBeStale: true });
   }
 
   /** The result of createQueue() for an existing queue, for a caller without permission to create one. */
   async findQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
     const { topic, queue } = fields;
     expectSame(expectQueue(this.#context.routes.topic({ name: topic }), queue), fields);
-    return await this.describeQueue({ topic, queue, partial: true });
+    return await this.#describe({ topic, queue, partial: true }, { mayBeStale: true });
   }
 
   async setQueue(fields: FieldsOf<'setQueue'>, _signal?: AbortSignal, mayCreate?: MayCreate): Promise<QueueInfo> {
@@ -85,7 +85,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       const changedBy = host.get(CATALOG_GROUP)?.reads.appliedIndex;
       await this.#ensureDeadLetters(deadLetters, mayCreate);
       // The caller's next jobs must not be dispatched under the old settings.
-      return await this.#describe({ topic: name, queue, partial: true }, changedBy);
+      return await this.#describe({ topic: name, queue, partial: true }, { changedBy, mayBeStale: true });
     }
   }
 
@@ -101,8 +101,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return this.#describe(fields);
   }
 
-  /** @param changedBy Waits until the leaders follow the settings that the catalog had at this index. */
-  async #describe(fields: FieldsOf<'describeQueue'>, changedBy?: number): Promise<QueueInfo> {
+  async #describe(
+    fields: FieldsOf<'describeQueue'>,
+    freshness: { readonly changedBy?: number | undefined; readonly mayBeStale?: boolean } = {},
+  ): Promise<QueueInfo> {
     const { topic: name, queue, partial = false } = fields;
     const { routes, env, ask } = this.#context;
     const topic = routes.topic({ name });
@@ -112,7 +114,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       env,
       partial,
       async ({ groupId, partition }, deadlineMs, options) => {
-        const { head } = await ask(groupId, 'describe-queue', { groupId, queue, changedBy }, deadlineMs, options);
+        const { head } = await ask(groupId, 'describe-queue', { groupId, queue, ...freshness }, deadlineMs, options);
         return { partition, ...head };
       },
     );

@@ -94,14 +94,14 @@ export class PartitionLeader implements Leader {
     return queue;
   }
 
-  /** @param changedBy The queue must first follow the settings that the catalog had at this index. */
-  async describe(name: string, changedBy?: number): Promise<AnswerOf<'describe-queue', QueueCalls>> {
+  async describe(request: CallOf<'describe-queue', QueueCalls>): Promise<AnswerOf<'describe-queue', QueueCalls>> {
+    const { queue: name, changedBy, mayBeStale } = request;
     if (changedBy !== undefined) {
       this.#expectCatalog(changedBy);
       if (this.#isOutdated(name)) await this.#restart(name);
     }
     // A deposed leader would report the queue as drained, or a tail that lets an added partition overtake its jobs.
-    await expectLeading(this.log);
+    if (mayBeStale !== true) await expectLeading(this.log);
     const queue = this.expectQueue(name);
     const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};

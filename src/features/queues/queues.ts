@@ -84,7 +84,7 @@ export class Queues implements Feature {
       'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
-      'describe-queue': (leader, { queue, changedBy }) => leader.describe(queue, changedBy),
+      'describe-queue': (leader, request) => leader.describe(request),
       take: async (leader, { queue, take }) => {
         const { batches, ...head } = await leader.expectQueue(queue).take(take);
         return new WithBytes(head, batches);
