@@ -190,7 +190,7 @@ export class AppendQueue {
       case 'fenced':
         return refused(verdict);
       case 'gap':
-        void this.#refuseIfLeading(append, verdict);
+        void this.#refuseGap(append, producer, count);
         return undefined;
       case 'known':
         if (verdict.knownCount < count) return this.#allowedRemainder(append, producer, verdict);
@@ -201,7 +201,18 @@ export class AppendQueue {
     }
   }
 
-  /** A deposed leader does not know what became of a producer or a stream since, so its caller has to retry. */
+  /**
+   * Reports a gap once the leadership is confirmed, because a deposed leader does not know what became of the producer.
+   * If the missing batch arrives meanwhile, the caller retries: a producer that gets the gap after the ack of that
+   * batch concludes that it was forgotten.
+   */
+  async #refuseGap({ settle }: QueuedBatch, producer: ProducerTuple, count: number): Promise<void> {
+    const isLeading = await this.#parts.isLeading();
+    const verdict = this.#parts.state.producers.check(producer, count);
+    settle(isLeading && verdict.kind === 'gap' ? verdict : { kind: 'not-leader' });
+  }
+
+  /** A deposed leader does not know what became of a stream since, so its caller has to retry. */
   async #refuseIfLeading({ settle }: QueuedBatch, refusal: AppendRefusal): Promise<void> {
     settle((await this.#parts.isLeading()) ? refusal : { kind: 'not-leader' });
   }
