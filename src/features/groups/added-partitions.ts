@@ -92,7 +92,10 @@ export class AddedPartitions {
       const isEmpty = all.every((tail) => tail === 0);
       if (!isUsed && !isEmpty) return undefined;
     }
-    const tails = (await this.#topics.tailsOf(topicId)).slice(0, waiting.from);
+    // A deposed leader, or a new one before its first commit, reports a tail that lacks acknowledged records.
+    const tails = await Promise.all(
+      Array.from({ length: waiting.from }, (_, partition) => this.#topics.confirmedTailOf(topicId, partition)),
+    );
     const known = tails.filter((tail) => tail !== undefined);
     return known.length === tails.length ? known : undefined;
   }

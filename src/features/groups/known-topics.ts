@@ -1,7 +1,14 @@
 /** The topics that groups read, by id, as far as this node's catalog knows them. */
 
+import { onLogError } from '../../base/background.ts';
+import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
 import { CATALOG_GROUP } from '../../machines/index.ts';
+import { withDeadline } from '../../node/index.ts';
+import { LogError } from '../../protocol/index.ts';
+
+/** Time limit of a linearizable read of a tail. The group's evictions and assignments wait for it. */
+const TAIL_MS = 1_000;
 
 export interface KnownTopics {
   /** Changes whenever the catalog does. */
@@ -10,11 +17,15 @@ export interface KnownTopics {
   partitionsOf(topicId: number): number;
   isDeleted(topicId: number): boolean;
   nameOf(topicId: number): string;
-  /** The tail of each partition: 0 if it is empty, undefined if its leader does not answer. */
+  /** The tail of each partition, which may be stale: 0 if it is empty, undefined if its leader does not answer. */
   tailsOf(topicId: number): Promise<readonly (number | undefined)[]>;
+  /** Like tailsOf() for one partition, but linearizable: the tail covers every acknowledged record. */
+  confirmedTailOf(topicId: number, partition: number): Promise<number | undefined>;
 }
 
-export function knownTopics({ host, topics }: Pick<Context, 'host' | 'topics'>): KnownTopics {
+export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | 'fetch'>): KnownTopics {
+  const { env, host, topics, fetch } = context;
+  const caller: Caller = { name: 'groups', address: '', protocol: 'in-process', inflightBytes: 0 };
   const appliedIndex = (): number => host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
   return {
     get version() {
@@ -32,5 +43,10 @@ export function knownTopics({ host, topics }: Pick<Context, 'host' | 'topics'>):
         return status && (status.tail === status.earliest ? 0 : status.tail);
       });
     },
+    confirmedTailOf: (id, partition) =>
+      withDeadline(env.timers, TAIL_MS, fetch.tail({ id }, partition, caller), () => new LogError('TIMEOUT')).then(
+        ({ earliest, tail }) => (tail === earliest ? 0 : tail),
+        onLogError(() => undefined),
+      ),
   };
 }

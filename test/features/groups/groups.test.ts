@@ -1,10 +1,10 @@
 /** Consumer groups through the operations of the broker, on simulated nodes. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { TICK_MS } from '../../../src/broker/running-time.ts';
 import type { Assignment } from '../../../src/protocol/index.ts';
-import { failure, started, THREE } from '../../broker/support/clients.ts';
+import { append, failure, leaderOf, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
-import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { batchOf, type SimCluster } from '../../broker/support/sim-cluster.ts';
 
 afterEach(crashAll);
 
@@ -222,6 +222,44 @@ describe('a consumer group', () => {
     await cluster.until(() => consumer.partitions.join() === '0', 'it has the partition of the new topic');
     expect(consumer.assignment!.partitions).toMatchObject([{ partition: 0 }]);
     expect(consumer.assignment!.partitions[0]!.position).toBeUndefined();
+  });
+
+  test('an added partition waits for records that a new leader has not applied yet', { tags: 'slow' }, async () => {
+    const cluster = await withTopic(1);
+    const old = (await leaderOf(cluster, 'orders'))!;
+    const others = THREE.filter((id) => id !== old);
+    const broker = cluster.broker(others[0]!);
+    const consumer = new Consumer(cluster, 'c1', { on: others[0]! });
+    await cluster.until(() => isDivided([consumer], 1), 'it has the partition');
+    await cluster.wait(append(cluster, 'orders', ['first']));
+    await cluster.wait(consumer.save(0, 1));
+    await cluster.wait(broker.run('setPartitions', { topic: 'orders', partitions: 2 }));
+    await cluster.time.advance(500);
+
+    // The followers store the second record, but never hear that it is committed.
+    const sent = vi.spyOn(cluster.network.node(old)!, 'send');
+    const cutOff = (): void => {
+      for (const id of others) cluster.cut.add(`${old}>${id}`).add(`${id}>${old}`);
+    };
+    await cluster.wait(append(cluster, 'orders', ['second'], { on: old }).then(cutOff));
+    const [, , groupId] = sent.mock.calls.find(([, , , chunks]) => Buffer.concat(chunks).includes('second'))!;
+    // The next leader is elected, but cannot replicate its first entry.
+    const stalls = others.map((id) => {
+      const peers = cluster.network.node(id)!;
+      const send = peers.send.bind(peers);
+      return vi.spyOn(peers, 'send').mockImplementation((to, lane, group, chunks) => {
+        return (group === groupId && lane === 'bulk') || send(to, lane, group, chunks);
+      });
+    });
+    await cluster.time.advance(2_000);
+    const third = { topic: { name: 'orders' }, partition: 1, batch: batchOf(['third']), redirect: false };
+    await cluster.wait(broker.append({ ...third, producer: undefined }));
+    await cluster.time.advance(5_000);
+    expect(consumer.partitions).toEqual([0]);
+
+    for (const stall of stalls) stall.mockRestore();
+    await cluster.wait(consumer.save(0, 2));
+    await cluster.until(() => isDivided([consumer], 2), 'it has the added partition');
   });
 });
 
