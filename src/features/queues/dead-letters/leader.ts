@@ -4,7 +4,7 @@
  */
 import { Background, onLogError } from '../../../base/background.ts';
 import { Sender } from '../../../broker/delivery.ts';
-import { expectAppended } from '../../../broker/leader-requests.ts';
+import { expectAppended, expectLeading } from '../../../broker/leader-requests.ts';
 import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import { deadLettersOf, LogError, type QueueSettings } from '../../../protocol/index.ts';
@@ -207,6 +207,8 @@ export class DeadLetterLeader {
   /** Reads the next chunk of this partition, and returns the selected dead letters in it that were not redriven. */
   async scan({ topic: name, queue, partition, from }: LetterScan): Promise<AnswerOf<'scan-letters', DeadLetterCalls>> {
     const { catalog, groupId, log, machine } = this.#partition;
+    // A scan is not repeated, so the letters that a deposed leader lacks would never become dead jobs.
+    await expectLeading(log);
     const redrive = machine.get(REDRIVE);
     if ([...(redrive?.targets.values() ?? [])].some(({ inFlight }) => inFlight !== undefined)) {
       throw new LogError('NOT_YET', 'Dead letters are on their way back to their topic.');

@@ -17,6 +17,7 @@ import {
   textOf,
   valuesFrom,
 } from './support/queue-cluster.ts';
+import { TwoLogs } from './support/two-logs.ts';
 
 const MiB = 1024 * 1024;
 const SPACE = { warnBelowBytes: 8 * MiB, warnBelowPercent: 50, rejectBelowBytes: 2 * MiB, rejectBelowPercent: 20 };
@@ -138,4 +139,12 @@ test('dead letters exist once when both leaders end at any time', { tags: 'slow'
   }
   const letters = await recordsOf(cluster, 'mails.dead');
   expect(letters.map(textOf)).toEqual(Array.from({ length: 5 * rounds }, (_, at) => `m${at}`));
+});
+
+test('a deposed leader does not end a scan for dead letters', async () => {
+  const logs = new TwoLogs();
+  const scan = () => logs.leader.scan({ topic: 'mails', queue: 'send', partition: 0, from: 0 });
+  expect(await scan()).toEqual({ dead: [] });
+  logs.isDeposed = true;
+  await expect(scan()).rejects.toMatchObject({ code: 'NOT_LEADER' });
 });

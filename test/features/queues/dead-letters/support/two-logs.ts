@@ -61,6 +61,8 @@ export class TwoLogs {
   fateOf: (step: 'begin-batch' | 'append' | 'delivered' | 'other') => Fate = () => 'done';
   /** Why the dead-letter topic refuses a batch that is not a duplicate. */
   refusal: LogError | undefined;
+  /** The leader has been replaced, and has not noticed yet. */
+  isDeposed = false;
   producers: ProducerTable = new ProducerTable();
   leader: DeadLetterLeader;
   /** Of the source. */
@@ -157,7 +159,7 @@ export class TwoLogs {
       readOriginal: async () => undefined,
       log: {
         reads: this.#reads(),
-        isLeading: async () => true,
+        isLeading: async () => !this.isDeposed,
         propose: async (bytes) => {
           const step = STEPS.get(bytes[0]) ?? 'other';
           let result: unknown;
