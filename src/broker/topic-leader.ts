@@ -87,6 +87,7 @@ export class TopicLeader {
     if (!Number.isSafeInteger(before) || before < 0)
       throw new LogError('INVALID', `Cannot trim before ${before}: it is not a valid offset.`);
     if (before > tail) {
+      await expectConfirmed(partition);
       throw new LogError('OUT_OF_RANGE', `Cannot trim before ${before}: the tail is ${tail}.`, {
         details: { offset: before, earliest, tail },
       });
@@ -144,10 +145,20 @@ export class TopicLeader {
       if (ifVersion === undefined) return await append();
       // This node may have lost the leadership while the change was queued.
       if (!catalog.isReadyLeader) throw new LogError('NOT_LEADER');
-      if (mustChange(this.#parts.host.catalog.access, command, ifVersion)) return await append();
-      // A deposed leader would skip a change that undoes one of its successor's, such as a revocation.
-      if ((await catalog.readIndex(false)).kind !== 'confirmed') throw new LogError('NOT_LEADER');
+      let isNeeded = false;
+      try {
+        isNeeded = mustChange(this.#parts.host.catalog.access, command, ifVersion);
+      } finally {
+        // A deposed leader would report a conflict, or skip a change such as the revocation of its successor's grant.
+        if (!isNeeded) await expectConfirmed(catalog);
+      }
+      if (isNeeded) return await append();
       return { outcome: 'done', index: catalog.reads.appliedIndex };
     });
   }
+}
+
+/** Confirms the leadership with a majority, for an answer that commits nothing. @throws LogError NOT_LEADER */
+async function expectConfirmed(partition: Partition): Promise<void> {
+  if ((await partition.readIndex(false)).kind !== 'confirmed') throw new LogError('NOT_LEADER');
 }

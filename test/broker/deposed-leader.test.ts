@@ -1,7 +1,7 @@
 /** A leader that has been replaced gives no answer from its stale state that a caller would act on. */
 import { afterEach, expect, test } from 'vitest';
 import { A, leaderOf as queueLeaderOf, take, withQueue } from '../features/queues/workers.ts';
-import { append, leaderOf, PRODUCER, started, THREE } from './support/clients.ts';
+import { append, failure, leaderOf, PRODUCER, started, THREE } from './support/clients.ts';
 import { askDeposed } from './support/deposed.ts';
 import { crashAll } from './support/endings.ts';
 
@@ -22,6 +22,46 @@ test('it reports no gap after a sequence that its successor has accepted', async
     () => send(leader, 1),
   );
   expect(result).toMatchObject({ baseOffset: 2, isDuplicate: false });
+});
+
+test('a leader reports no gap that was filled while it confirmed its leadership', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('orders');
+  await cluster.wait(append(cluster, 'orders', ['first']));
+  const on = (await leaderOf(cluster, 'orders'))!;
+  const send = (sequence: number, id = PRODUCER) =>
+    append(cluster, 'orders', ['a'], { on, producer: { id, epoch: 0, sequence } });
+  // The gap of another producer starts a round, so the next confirmation takes longer than a commit.
+  const other = failure(send(1, 'cd'.repeat(16)));
+  // After the ack of sequence 0, a producer would conclude from a gap that the leader has forgotten it.
+  expect(await cluster.wait(Promise.all([send(1), send(0)]))).toMatchObject([{ baseOffset: 2 }, { baseOffset: 1 }]);
+  expect(await other).toMatchObject({ code: 'SEQUENCE_GAP', details: { expected: 0 } });
+});
+
+test('it refuses no trim of records that its successor has accepted', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('orders');
+  const leader = (await leaderOf(cluster, 'orders'))!;
+  const result = await askDeposed(
+    cluster,
+    leader,
+    (on) => append(cluster, 'orders', ['a'], { on }),
+    () => cluster.broker(leader).run('trim', { topic: 'orders', before: 1 }),
+  );
+  expect(result).toMatchObject({ before: 1 });
+});
+
+test('it reports no conflict with a version that its successor has written', async () => {
+  const cluster = await started(THREE);
+  await cluster.wait(cluster.broker('n1').run('setUser', { user: 'bob' }));
+  const leader = cluster.broker('n1').cluster().catalogLeader!;
+  let ifVersion: string | undefined;
+  const create = async (other: string): Promise<void> => {
+    await cluster.broker(other).run('setUser', { user: 'ann', read: ['orders'] });
+    ifVersion = (await cluster.broker(other).run('listUsers', {})).versions?.ann;
+  };
+  const change = () => cluster.broker(leader).run('setUser', { user: 'ann', read: ['mails'], ifVersion });
+  expect(await askDeposed(cluster, leader, create, change)).toMatchObject({ read: ['mails'] });
 });
 
 test.each([
