@@ -86,17 +86,22 @@ export class AddedPartitions {
     const nowMs = this.#nowMs();
     if (nowMs < waiting.nextCheckMs) return undefined;
     waiting.nextCheckMs = nowMs + CHECK_MS;
-    if (nowMs - waiting.sinceMs < PRODUCERS_MS) {
+    let isDue = nowMs - waiting.sinceMs >= PRODUCERS_MS;
+    if (!isDue) {
       const all = await this.#topics.tailsOf(topicId);
-      const isUsed = all.slice(waiting.from).some((tail = 0) => tail > 0);
-      const isEmpty = all.every((tail) => tail === 0);
-      if (!isUsed && !isEmpty) return undefined;
+      isDue = all.slice(waiting.from).some((tail = 0) => tail > 0);
+      if (!isDue && !isEmpty(all)) return undefined;
     }
     // A deposed leader, or a new one before its first commit, reports a tail that lacks acknowledged records.
     const tails = await Promise.all(
       Array.from({ length: waiting.from }, (_, partition) => this.#topics.confirmedTailOf(topicId, partition)),
     );
+    if (!isDue && !isEmpty(tails)) return undefined;
     const known = tails.filter((tail) => tail !== undefined);
     return known.length === tails.length ? known : undefined;
   }
+}
+
+function isEmpty(tails: readonly (number | undefined)[]): boolean {
+  return tails.every((tail) => tail === 0);
 }

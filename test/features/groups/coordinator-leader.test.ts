@@ -110,6 +110,21 @@ describe('partitions that are added', () => {
     expect(await owned(one)).toEqual([0, 1]);
   });
 
+  test('wait although a leader that is new or deposed reports an empty partition', async () => {
+    const { one, handle } = await grown();
+    const stale = vi.spyOn(one.topics, 'tailsOf').mockResolvedValue([0, 0, 0]);
+    await one.time.advance(2_000);
+    stale.mockRestore();
+    // A producer appends two more records before it learns of the new partitions.
+    one.topics.tails = [12, 0, 1];
+    await handle(10);
+    await one.time.advance(2_000);
+    expect(await owned(one)).toEqual([0]);
+    await handle(12);
+    await one.time.advance(1_000);
+    expect(await owned(one)).toEqual([0, 1, 2]);
+  });
+
   test('wait for a first position, and begin without one where the application keeps its own', async () => {
     const one = led({ partitions: 1 });
     await one.joined('a', ALIVE);
