@@ -1,11 +1,8 @@
 /** The topics that groups read, by id, as far as this node's catalog knows them. */
 
 import { onLogError } from '../../base/background.ts';
-import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
 import { CATALOG_GROUP } from '../../machines/index.ts';
-import { withDeadline } from '../../node/index.ts';
-import { LogError } from '../../protocol/index.ts';
 
 /** Time limit of a linearizable read of a tail. The group's evictions and assignments wait for it. */
 const TAIL_MS = 1_000;
@@ -23,9 +20,14 @@ export interface KnownTopics {
   confirmedTailOf(topicId: number, partition: number): Promise<number | undefined>;
 }
 
-export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | 'fetch'>): KnownTopics {
-  const { env, host, topics, fetch } = context;
-  const caller: Caller = { name: 'groups', address: '', protocol: 'in-process', inflightBytes: 0 };
+export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | 'routes' | 'levels'>): KnownTopics {
+  const { env, host, topics, routes, levels } = context;
+  // The leader is asked directly, because this node's replica may lag or be damaged for any length of time.
+  const requestTail = async (id: number, partition: number): Promise<number> => {
+    const route = routes.partition({ id }, partition);
+    const { earliest, tail } = await levels.confirmedIndex(route, false, env.clock.monotonicMs() + TAIL_MS);
+    return tail === earliest ? 0 : tail;
+  };
   const appliedIndex = (): number => host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
   return {
     get version() {
@@ -43,10 +45,6 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
         return status && (status.tail === status.earliest ? 0 : status.tail);
       });
     },
-    confirmedTailOf: (id, partition) =>
-      withDeadline(env.timers, TAIL_MS, fetch.tail({ id }, partition, caller), () => new LogError('TIMEOUT')).then(
-        ({ earliest, tail }) => (tail === earliest ? 0 : tail),
-        onLogError(() => undefined),
-      ),
+    confirmedTailOf: (topicId, partition) => requestTail(topicId, partition).catch(onLogError(() => undefined)),
   };
 }

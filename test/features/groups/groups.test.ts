@@ -261,6 +261,38 @@ describe('a consumer group', () => {
     await cluster.wait(consumer.save(0, 2));
     await cluster.until(() => isDivided([consumer], 2), 'it has the added partition');
   });
+
+  test("an added partition does not wait for the coordinator's own replica", { tags: 'slow' }, async () => {
+    const cluster = await withTopic(1);
+    const broker = cluster.broker('n1');
+    const sends = THREE.map((id) => vi.spyOn(cluster.network.node(id)!, 'send'));
+    const consumer = new Consumer(cluster, 'c1');
+    await cluster.until(() => isDivided([consumer], 1), 'it has the partition');
+    // The coordinator is the node that replicates the group's entries.
+    const coordinator = THREE.find((_, at) =>
+      sends[at]!.mock.calls.some(([, , , chunks]) => Buffer.concat(chunks).includes('billing')),
+    );
+    expect(coordinator).toBeDefined();
+    for (const send of sends) send.mockRestore();
+    const on = THREE.find((id) => id !== coordinator)!;
+    await cluster.wait(broker.run('transferLeader', { topic: 'orders', partition: 0, to: on }));
+    await cluster.wait(broker.run('setPartitions', { topic: 'orders', partitions: 2 }));
+    await cluster.wait(append(cluster, 'orders', ['first'], { on }));
+    await cluster.time.advance(500);
+
+    // The coordinator's replica of the first partition never gets the second record.
+    const peers = cluster.network.node(on)!;
+    const send = peers.send.bind(peers);
+    vi.spyOn(peers, 'send').mockImplementation((to, lane, group, chunks) => {
+      return (to === coordinator && Buffer.concat(chunks).includes('second')) || send(to, lane, group, chunks);
+    });
+    await cluster.wait(append(cluster, 'orders', ['second'], { on }));
+    await cluster.wait(consumer.save(0, 2));
+    const third = { topic: { name: 'orders' }, partition: 1, batch: batchOf(['third']), redirect: false };
+    await cluster.wait(broker.append({ ...third, producer: undefined }));
+    await cluster.time.advance(5_000);
+    expect(consumer.partitions).toEqual([0, 1]);
+  });
 });
 
 describe('a coordinator without a majority', () => {
