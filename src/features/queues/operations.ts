@@ -85,7 +85,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       const changedBy = host.get(CATALOG_GROUP)?.reads.appliedIndex;
       await this.#ensureDeadLetters(deadLetters, mayCreate);
       // The caller's next jobs must not be dispatched under the old settings.
-      return await this.#describe({ topic: name, queue, partial: true }, { changedBy, mayBeStale: true });
+      return await this.#describe({ topic: name, queue, partial: true }, { changedBy });
     }
   }
 

@@ -1,5 +1,6 @@
 /** A node takes over a partition while its catalog lacks recent changes of the partition's queues. */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
+import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { failure, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { appendTo, PLACE, recordsOf, textOf, valuesFrom } from './dead-letters/support/queue-cluster.ts';
@@ -127,4 +128,30 @@ test('it finds the dead letters of a restored queue that it does not know yet', 
   await run('createQueue', { firstOffsets: [1] });
   await heal();
   expect(await run('listJobs', { state: 'dead' })).toMatchObject({ jobs: [{ offset: 0 }] });
+});
+
+test('setQueue() reports a partition as missing if only a deposed leader has the change', {
+  tags: 'slow',
+}, async () => {
+  const { cluster, current, lagging, run, jobs } = await scenario();
+  await run('createQueue', { deadLetters: false });
+  await cluster.time.advance(500);
+  // The old leader follows the catalog but hears nothing of its successor, which in turn misses the catalog.
+  const isLost = (to: string, group: number): boolean => to === (group === CATALOG_GROUP ? lagging : current);
+  for (const id of THREE) {
+    const peers = cluster.network.node(id)!;
+    const send = peers.send.bind(peers);
+    vi.spyOn(peers, 'send').mockImplementation((to, lane, group, chunks) => {
+      return isLost(to, group) || send(to, lane, group, chunks);
+    });
+  }
+  cluster.cut.add(`${lagging}>${current}`);
+  const transfer = cluster.broker(current).run('transferLeader', { topic: 'mails', partition: 0, to: lagging });
+  await cluster.time.advance(50);
+  const result = await run('setQueue', { paused: true });
+  expect(await jobs()).toEqual(['m0', 'm1', 'm2']);
+  expect(result).toMatchObject({ missing: [{ partition: 0 }] });
+  vi.restoreAllMocks();
+  cluster.cut.clear();
+  await cluster.wait(transfer);
 });
