@@ -68,6 +68,10 @@ export class AddedPartitions {
   async check({ topics }: Group): Promise<boolean> {
     let hasMore = false;
     for (const [topicId, waiting] of this.#waiting) {
+      if (this.#topics.isDeleted(topicId)) {
+        this.#waiting.delete(topicId);
+        continue;
+      }
       waiting.tails ??= await this.#tails(topicId, waiting);
       const rows = topics.get(topicId);
       const keepsOwn = this.#nowMs() - waiting.sinceMs >= OWN_POSITIONS_MS;

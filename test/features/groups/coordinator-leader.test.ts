@@ -125,6 +125,17 @@ describe('partitions that are added', () => {
     expect(await owned(one)).toEqual([0, 1, 2]);
   });
 
+  test('are forgotten when their topic is deleted', async () => {
+    const { one } = await grown();
+    await one.time.advance(2_000);
+    one.topics.tails = [undefined];
+    one.topics.delete(TOPIC);
+    await one.time.advance(2_000);
+    const requests = [vi.spyOn(one.topics, 'tailsOf'), vi.spyOn(one.topics, 'confirmedTailOf')];
+    await one.time.advance(2_000);
+    for (const request of requests) expect(request).not.toHaveBeenCalled();
+  });
+
   test('wait for a first position, and begin without one where the application keeps its own', async () => {
     const one = led({ partitions: 1 });
     await one.joined('a', ALIVE);
