@@ -117,3 +117,11 @@ test('group reset moves what can be reached, and names the others', async () => 
   const { partitions } = await client.admin.describeGroup('billing');
   expect(partitions.map(({ next }) => next)).toEqual([1, 0, 0]);
 });
+
+test('queue set names a partition that has not applied the change', async () => {
+  await broker.kill('leader', TOPIC);
+  const words = ['queue', 'set', TOPIC, 'mails', '--paused', '--output', 'table'];
+  const { code, stdout, stderr } = await logdrive([...words, '-s', broker.url!, '--timeout', '30s']);
+  expect([code, stdout.toString()]).toEqual([0, expect.stringContaining('paused')]);
+  expect(stderr).toContain('partition 0 applies the change later');
+});
