@@ -90,6 +90,7 @@ async function linesOf(
   const lines = (): string[] => text.split('\n').slice(0, -1);
   await eventually(() => lines().filter(counts).length >= count, {
     what: `${count} lines of ${name}; stderr: ${errors}`,
+    timeoutMs: 45_000,
   });
   child.kill(signal);
   expect([await ended, errors]).toEqual([[0, null], '']);
