@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, json } from '../../src/client/index.ts';
 import { findChromium, launchChromium } from '../e2e/support/chromium.ts';
 import { logdriveOk } from '../support/command.ts';
@@ -82,6 +82,7 @@ async function linesOf(
   { signal = 'SIGINT', counts = () => true }: { signal?: NodeJS.Signals; counts?: (line: string) => boolean } = {},
 ): Promise<string[]> {
   const child: ChildProcessWithoutNullStreams = spawn(process.execPath, [join(EXAMPLES, name)], { cwd: work, env });
+  onTestFinished(() => void child.kill('SIGKILL'));
   let text = '';
   let errors = '';
   child.stdout.on('data', (chunk: Buffer) => (text += chunk));
