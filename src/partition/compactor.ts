@@ -114,9 +114,12 @@ export class Compactor {
 
   /** Whether there is enough work for a pass. */
   isDue(policy: CompactionPolicy, nowMs: number): boolean {
+    const sealed = this.#sealed();
+    // Retention may have removed every sealed segment, and with them the tombstone that the last pass kept.
+    if (sealed.length === 0) return false;
     let bytes = 0;
     let dirtyBytes = 0;
-    for (const segment of this.#sealed()) {
+    for (const segment of sealed) {
       bytes += segment.bytes;
       if (segment.lastIndex > this.#clean.index) dirtyBytes += segment.bytes;
     }

@@ -229,6 +229,32 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
+  test('is not due for an expired tombstone after retention has removed every sealed segment', async () => {
+    const bench = await Bench.open();
+    const { log, compactor } = bench;
+    const policy = { tombstoneRetentionMs: HOUR_MS };
+    await bench.put(puts([['a', '']]));
+    await bench.put(puts([['b', '1']]));
+    const { index, term } = await log.roll();
+    const { nextOffset, lastAppendTimeMs: appendTimeMs, lastChain: chain } = log;
+    await log.saveSnapshot({ index, term, nextOffset, appendTimeMs, chain, state: encodeState(bench.state) });
+    await bench.compact();
+    await bench.compactedByAll(compactor.cleanOffset);
+    bench.nowMs += 2 * HOUR_MS;
+    expect(compactor.isDue(policy, bench.nowMs)).toBe(true);
+
+    expect(await log.trimPrefix(index + 1)).toBe(index + 1);
+    expect(compactor.isDue(policy, bench.nowMs)).toBe(false);
+
+    await bench.put(puts([['c', '1']]));
+    await bench.put(puts([['c', '2']]));
+    await log.roll();
+    expect(compactor.isDue(policy, bench.nowMs)).toBe(true);
+    expect(await bench.compact()).toMatchObject({ kind: 'done', segmentsRewritten: 1, isComplete: true });
+    expect(compactor.isDue(policy, bench.nowMs)).toBe(false);
+    await bench.close();
+  });
+
   test('leaves nothing of what it looked at in memory, where old records are whole still', async () => {
     const bench = await Bench.open();
     await bench.put(puts([['a', '1']]));
