@@ -10,7 +10,7 @@ import { runProgram } from './support/command-line.ts';
 
 const GROUPS = 'kill,pause,partition,corruption';
 const EPISODES = 1;
-/** The lab has its own deadlines. One fault may wait for five compactions, up to a minute for each. */
+/** The lab has its own deadlines. One fault may wait two minutes for a compaction. */
 const RUN_MS_MAX = 420_000;
 
 test('no acknowledged record is lost, duplicated or reordered, and the cluster recovers by itself', {

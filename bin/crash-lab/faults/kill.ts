@@ -8,8 +8,8 @@ import type { Evidence, Fault } from './fault.ts';
 
 const LOOPS = 6;
 const MOMENT_WITHIN_MS = 10_000;
-const COMPACTING_WITHIN_MS = 60_000;
-const COMPACTION_ATTEMPTS_MAX = 5;
+/** An interrupted compaction is retried after a minute. */
+const COMPACTING_WITHIN_MS = 120_000;
 const RECHECK_MS = 50;
 
 export const KILLS: readonly Fault[] = [
@@ -67,16 +67,7 @@ export const KILLS: readonly Fault[] = [
     run: async (lab) => {
       await lab.keys();
       const victim = await lab.pick(lab.random.chance(0.5) ? 'leader' : 'follower');
-      // The compaction may have ended just before the kill. Then the next one is tried.
-      for (let attempt = 1; ; attempt++) {
-        const rewritten = await killInCompaction(victim);
-        const detail = `${victim.node.id} while it wrote ${rewritten ?? 'nothing'}, attempt ${attempt}`;
-        if (rewritten !== undefined || attempt === COMPACTION_ATTEMPTS_MAX) {
-          return { tookEffect: rewritten !== undefined, detail };
-        }
-        victim.node.start();
-        await victim.node.ready();
-      }
+      return killInCompaction(victim);
     },
   },
   atMoment('while it rolls a segment', /\.segment$/),
@@ -108,20 +99,25 @@ export const KILLS: readonly Fault[] = [
   },
 ];
 
-/** Kills the node during a compaction. @returns the incomplete file; undefined if the compaction had just ended. */
-async function killInCompaction({ node, disk }: LabNode): Promise<string | undefined> {
+/** Kills the node while it writes a compacted segment. */
+async function killInCompaction({ node, disk }: LabNode): Promise<Evidence> {
   const incomplete = (): Promise<string[]> => unlistedSegments(disk.dataDir, KEYS_LOG);
-  // The files are listed twice, because a new active segment is not in the manifest for a moment either.
-  const seen = await eventually(
+  const file = await eventually(
     async () => {
-      const before = await incomplete();
+      const seen = await incomplete();
+      if (seen.length === 0) return undefined;
+      // A new active segment is missing from the manifest too, but only for a moment.
       await delay(RECHECK_MS);
-      return (await incomplete()).find((file) => before.includes(file));
+      // The node is suspended, because a busy machine needs longer to list the files than to compact a segment.
+      node.pause();
+      const unfinished = (await incomplete()).find((path) => seen.includes(path));
+      if (unfinished === undefined) node.resume();
+      return unfinished;
     },
     { what: `a compaction on ${node.id}`, timeoutMs: COMPACTING_WITHIN_MS, pollMs: RECHECK_MS },
   );
   await node.kill();
-  return (await incomplete()).includes(seen) ? seen : undefined;
+  return { tookEffect: (await incomplete()).includes(file), detail: `${node.id} while it wrote ${file}` };
 }
 
 async function killLeader(lab: Lab): Promise<Evidence> {
