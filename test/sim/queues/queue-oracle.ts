@@ -14,11 +14,7 @@ import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import { changeOf, firstSteps, openIn, type QueueChange } from '../invariants/queue-rules.ts';
 import { type GroupView, type Invariant, Violation } from '../invariants/view.ts';
 import type { QueueStep } from '../world/observer.ts';
-import { EPOCH_MS } from '../world/process.ts';
 import type { KeyOracle } from './key-oracle.ts';
-
-/** No run takes so long. */
-const RUN_ENDS_MS = EPOCH_MS + 300_000;
 
 /** A record as the replica has it that has applied most. */
 interface Story {
@@ -69,8 +65,8 @@ interface Working {
 export class QueueOracle {
   readonly #queue: string;
   readonly keys: KeyOracle;
-  /** How far other workloads have moved the wall clocks ahead. */
-  skippedMs: () => number = () => 0;
+  /** A retry that is due after this wall-clock time need not be settled in this run. */
+  horizonMs: () => number = () => Number.POSITIVE_INFINITY;
   readonly #isNew = firstSteps();
   readonly #findGroup: (partition: number) => number;
   /** The Raft groups of partitions. */
@@ -226,8 +222,11 @@ export class QueueOracle {
 
   /** Retries that are due after the run, since most clocks were ahead when they were put off, and what they hold up. */
   #lateOf(group: number): ReadonlySet<number> {
-    const late = [...this.#partitionOf(group).records].filter(([, story]) => isLate(story, this.skippedMs()));
-    return new Set(late.flatMap(([offset]) => [offset, ...this.keys.behind(group, offset)]));
+    const late = [...this.#partitionOf(group).records].filter(([, story]) => isLate(story, this.horizonMs()));
+    // A redriven job is unordered, so it holds up no other job.
+    const heldUpBy = (offset: number): readonly number[] =>
+      this.#reopened.has(`${group}/${offset}`) ? [] : this.keys.behind(group, offset);
+    return new Set(late.flatMap(([offset]) => [offset, ...heldUpBy(offset)]));
   }
 
   /** @throws Violation unless each acknowledged record was settled. */
@@ -277,6 +276,6 @@ function isUnderWay({ worker, signal }: Working): boolean {
   return !signal.aborted && !worker.isStopped();
 }
 
-function isLate({ end, dueMs }: Story, skippedMs: number): boolean {
-  return end === undefined && dueMs > RUN_ENDS_MS + skippedMs;
+function isLate({ end, dueMs }: Story, horizonMs: number): boolean {
+  return end === undefined && dueMs > horizonMs;
 }

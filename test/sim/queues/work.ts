@@ -6,6 +6,7 @@ import { utf8 } from '../../../src/client/records/codec.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS } from '../groups/members.ts';
+import { EPOCH_MS } from '../world/process.ts';
 import type { KeyRules } from './key-oracle.ts';
 import type { LetterOracle } from './letter-oracle.ts';
 import type { QueueOracle } from './queue-oracle.ts';
@@ -19,6 +20,8 @@ const PARTITIONS = 2;
 const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 4, backoffMs: [20, 200], deadLetters: DEAD_TOPIC } as const;
 const RULES: readonly KeyRules[] = [{}, {}, { share: 'key' }, { perKey: 2 }, { order: 'key' }, { order: 'key' }];
 const KEYS = ['a', 'b', 'c', 'd', undefined] as const;
+/** How long the workload waits for a retry that was timed by wrong clocks. The run's deadline must allow for it. */
+const RETRY_WAIT_MS = 10_000;
 
 export async function useQueue(
   it: SimClient,
@@ -29,7 +32,6 @@ export async function useQueue(
   const { admin } = it.sdk;
   const rules = it.random.pick(RULES);
   oracle.keys.rules = rules;
-  oracle.skippedMs = () => it.process.scheduler.skippedMs;
   const streams = rules.share !== undefined;
   await retry(it, ['TOPIC_EXISTS'], () => admin.createTopic({ name: JOBS_TOPIC, partitions: PARTITIONS, streams }));
   await retry(it, [], () => admin.ensureQueue({ topic: JOBS_TOPIC, name: QUEUE, ...SETTINGS, ...rules }));
@@ -43,6 +45,9 @@ export async function useQueue(
   members.startAll();
   await members.disturbUntilHealed();
   await written;
+  const { scheduler } = it.process;
+  const horizonMs = EPOCH_MS + scheduler.nowMs + RETRY_WAIT_MS;
+  oracle.horizonMs = () => (scheduler.hasClockJumped ? horizonMs + scheduler.skippedMs : Number.POSITIVE_INFINITY);
   const settle = async (): Promise<void> => {
     while (!(await isSettled(it, oracle))) {
       members.startAll();
@@ -51,8 +56,13 @@ export async function useQueue(
   };
   await settle();
   await retry(it, [], () => admin.redriveQueue(JOBS_TOPIC, QUEUE));
-  await settle();
-  await members.drain();
+  // A redrive that has timed out may still take effect, and a late retry may become due, while the workers drain.
+  for (let isQuiet = false; !isQuiet; ) {
+    const { sentBack, late } = oracle;
+    await settle();
+    await members.drain();
+    isQuiet = oracle.sentBack === sentBack && oracle.late === late;
+  }
   oracle.judge();
   letters.judge((place) => oracle.endOf(place));
   for (const [name, count] of Object.entries(oracle.counts)) it.world.done[`job ${name}`] = count;
