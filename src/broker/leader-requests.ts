@@ -57,7 +57,8 @@ export class LeaderRequests<Calls extends AnyCalls> {
 
   /**
    * Retries while there is no leader; stops at the first failure that may have had an effect. A call that is repeatable
-   * is also sent again after such a failure, and as soon as another node leads.
+   * is also sent again after such a failure, and as soon as another node leads. If it is then refused, the outcome
+   * stays 'unknown'.
    * @throws LogError NO_LEADER
    */
   async send<Name extends keyof Calls>(
@@ -107,12 +108,20 @@ export class LeaderRequests<Calls extends AnyCalls> {
       } catch (error) {
         if (!LogError.is(error) || (error.outcome !== 'none' && !isRepeatable)) throw error;
         if (error.outcome !== 'none') unknown = error;
-        if (error.code !== 'NOT_LEADER' && error.code !== 'CONNECTION' && error.code !== 'NO_LEADER') throw error;
+        if (error.code !== 'NOT_LEADER' && error.code !== 'CONNECTION' && error.code !== 'NO_LEADER') {
+          throw unknown === undefined ? error : asUnknown(error);
+        }
         refusedBy = error.code === 'NOT_LEADER' ? leader : undefined;
         await sleep(env.timers, RETRY_MS);
       }
     }
   }
+}
+
+/** Gives a refusal the outcome 'unknown', because an earlier attempt of the same request may have had an effect. */
+export function asUnknown(error: LogError): LogError {
+  if (error.outcome === 'unknown') return error;
+  return new LogError(error.code, error.message, { outcome: 'unknown', details: error.details, cause: error });
 }
 
 export type Ask<T> = (placed: CatalogPartition, deadlineMs: number, options: SendOptions) => Promise<T>;

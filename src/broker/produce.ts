@@ -25,6 +25,7 @@ import {
 import type { Admission } from './admission.ts';
 import type { AppendRequest, AppendResult, Caller } from './api.ts';
 import { isClusterProducer } from './cluster-producers.ts';
+import { asUnknown } from './leader-requests.ts';
 import { expectWriter } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type BatchLimits, checkBatch } from './record-check.ts';
@@ -255,11 +256,6 @@ function conditionsOf({
   mirrorEpoch,
 }: CallOf<'append'>): Parameters<Partition['append']>[3] {
   return { ifVersion, isAnywhere, isCopy: mirrorEpoch !== undefined, ...(isFence === true && { isFence }) };
-}
-
-function asUnknown(error: LogError): LogError {
-  if (error.outcome === 'unknown') return error;
-  return new LogError(error.code, error.message, { outcome: 'unknown', details: error.details, cause: error });
 }
 
 export function withoutStreams(name: string): LogError {
