@@ -33,6 +33,7 @@ export class Consumer implements Work {
     const { it, oracle, group, topic, instance, sessionMs } = this.#parts;
     const { random, sdk } = it;
     const revokeMs = random.pick([HURRIED_MS, 60_000]);
+    let hasGained = false;
     const subscription = sdk.topic(topic, utf8).subscribe({
       group,
       sessionMs,
@@ -40,6 +41,7 @@ export class Consumer implements Work {
       saveMs: random.pick([50, 300, 1_000]),
       ...(instance !== undefined && { instance }),
       onGained: (partitions) => {
+        hasGained = true;
         for (const partition of partitions) {
           oracle.gained(consumer, partition);
           const signal = subscription.signalOf(partition);
@@ -61,6 +63,8 @@ export class Consumer implements Work {
         if (!signal.aborted) oracle.handled(consumer, partition, offset);
       }
     } catch (error) {
+      // The first use of a group raises the feature level, which needs every node. The slot gets a new consumer.
+      if (!hasGained && isLevelBlocked(error)) return;
       ignore(error);
       const { owner, partition } = (error as LogError).details;
       // Otherwise the last save failed.
@@ -78,6 +82,11 @@ export class Consumer implements Work {
     const { it, oracle } = this.#parts;
     for await (const { kind } of it.sdk.events()) if (kind === 'unsaved') oracle.unsaved(consumer);
   }
+}
+
+/** Whether the feature level could not rise because a node was unreachable. */
+function isLevelBlocked(error: unknown): boolean {
+  return LogError.is(error) && error.code === 'UNSUPPORTED' && error.message.includes('cannot be reached');
 }
 
 /** No node answered in time, or another consumer has the partitions or the instance. @throws any other error. */
