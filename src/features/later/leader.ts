@@ -474,6 +474,8 @@ export class LaterLeader {
    * @returns the number of these records.
    */
   async resolve(targets: readonly number[], isDropped: boolean): Promise<number> {
+    const { log } = this.#parts;
+    await expectLeading(log);
     let records = 0;
     for (const target of targets) records += (await this.#targets.get(target)?.resolve(isDropped)) ?? 0;
     return records;

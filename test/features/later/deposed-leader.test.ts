@@ -32,7 +32,7 @@ test('a repeated cancel is not too late while the first one may still be committ
   expect(answers).toEqual(Array(4).fill({ cancelled: true }));
 });
 
-test('a deposed leader reports nothing as missing, listed, prepared or already imported', async () => {
+test('a deposed leader reports nothing as missing, listed, resolved, prepared or already imported', async () => {
   const logs = new LaterLogs();
   const { leader, outbox } = logs;
   const dueMs = logs.nowMs + 60_000;
@@ -48,6 +48,7 @@ test('a deposed leader reports nothing as missing, listed, prepared or already i
   const calls = [
     leader.cancel(1, 7, bucketAt(dueMs)),
     leader.list([1], { dueMs: 0, id: 0 }, { max: 10, bytesMax: 1_000 }),
+    leader.resolve([1], true),
     importBatch(),
     prepare(),
     outbox.decide({ outbox: 'shop', id: 't1' }, 'commit'),

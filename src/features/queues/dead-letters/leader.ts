@@ -113,6 +113,7 @@ export class DeadLetterLeader {
    * @returns the number of these records.
    */
   async resolve(name: string, isDropped: boolean): Promise<number> {
+    await expectLeading(this.#partition.log);
     const isMeant = ({ sender }: Delivery): boolean => isDropped || sender.stall?.isInDoubt === true;
     const stalled = this.#stalled(name).filter(isMeant);
     const aborted = await Promise.all(stalled.map((delivery) => this.#abandon(delivery, isMeant)));

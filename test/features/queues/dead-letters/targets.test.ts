@@ -148,3 +148,10 @@ test('a deposed leader does not end a scan for dead letters', async () => {
   logs.isDeposed = true;
   await expect(scan()).rejects.toMatchObject({ code: 'NOT_LEADER' });
 });
+
+test('a deposed leader does not report that there is nothing to resolve', async () => {
+  const logs = new TwoLogs();
+  expect(await logs.leader.resolve('send', true)).toBe(0);
+  logs.isDeposed = true;
+  await expect(logs.leader.resolve('send', true)).rejects.toMatchObject({ code: 'NOT_LEADER' });
+});
