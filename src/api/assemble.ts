@@ -226,7 +226,7 @@ export class Broker {
     const gossip = this.#gossip;
     const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
     const leaders = this.#leaders;
-    const topics = new Topics({ ...node, leaders, gossip, scheduler, keepLeadership, features });
+    const topics = new Topics({ ...node, levels, leaders, gossip, scheduler, keepLeadership, features });
     this.#topics = topics;
     const removalClock = new RemovalClock(removal.env.clock);
     const context: Context = { ...node, options, levels, topics, produce, fetch, admission, shedding, removalClock };

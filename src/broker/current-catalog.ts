@@ -1,10 +1,11 @@
 /** Brings this node's replica of the catalog up to date, for a request whose answer a stale catalog could change. */
 import { sleep } from '../base/sleep.ts';
-import { withDeadline } from '../node/index.ts';
+import { type NodeContext, type ReadLevels, withDeadline } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
-import type { Context } from './feature.ts';
 
-export type CatalogContext = Pick<Context, 'env' | 'host' | 'routes' | 'levels'>;
+export interface CatalogContext extends Pick<NodeContext, 'env' | 'host' | 'routes'> {
+  readonly levels: ReadLevels;
+}
 
 /** The reason that a request is given when catchUp() has failed. */
 export const UNCONFIRMED = 'This node cannot confirm that its catalog is up to date.';

@@ -19,7 +19,7 @@ import {
   levelNeededBy,
   replicasAfterMove,
 } from '../machines/index.ts';
-import { type InternalTopic, waitApplied } from '../node/index.ts';
+import { type InternalTopic, type ReadLevels, waitApplied } from '../node/index.ts';
 import {
   type FieldsOf,
   type Handlers,
@@ -33,6 +33,7 @@ import {
   type TopicInfo,
   topicNameProblem,
 } from '../protocol/index.ts';
+import { expectCurrentCatalog } from './current-catalog.ts';
 import { canRaise, mustRaise } from './feature-level.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
@@ -43,6 +44,7 @@ import type { ReadScheduler } from './read-scheduler.ts';
 import { TopicLeader, type TopicLeaderParts } from './topic-leader.ts';
 
 export interface TopicsParts extends TopicLeaderParts {
+  readonly levels: ReadLevels;
   readonly leaders: Leaders;
   readonly scheduler: ReadScheduler;
 }
@@ -393,8 +395,12 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     deadlineMs: number = this.#deadline(),
     ifVersion?: string,
   ): Promise<CatalogOutcome> {
+    const level = levelNeededBy(command);
+    // UNSUPPORTED ends a consumer for good, so it must not come from a catalog that has missed the rise of the level.
+    if (this.#parts.host.catalog.level < level && !canRaise(this.#parts, level))
+      await expectCurrentCatalog(this.#parts);
     // The level is checked here too, because an outdated leader would refuse the command without a reason.
-    mustRaise(this.#parts, levelNeededBy(command));
+    mustRaise(this.#parts, level);
     const call = { groupId: CATALOG_GROUP, command, ifVersion };
     const { head } = await this.#requests.send(CATALOG_GROUP, 'catalog', call, deadlineMs);
     await this.#applied(head.index, deadlineMs);

@@ -225,3 +225,21 @@ test('a node that lacks a topic lets no stranger delete the groups that read it'
   const listed = await cluster.wait(cluster.broker(entry).run('listGroups', {}));
   expect(listed.groups.map(({ group }) => group)).toEqual([...groups, 'first']);
 });
+
+test('a node that has missed a rise of the feature level does not call the feature unsupported', async () => {
+  const cluster = await started(THREE);
+  const leader = cluster.broker('n1').cluster().catalogLeader!;
+  const [lagging, other] = THREE.filter((id) => id !== leader) as [string, string];
+  await cluster.createTopic('orders');
+  const positions = [{ topic: 'orders', partition: 0, next: 0 }];
+  const save = (on: string): Promise<object> => cluster.broker(on).run('savePositions', { group: 'mail', positions });
+  cluster.cut.add(`${leader}>${lagging}`);
+  await cluster.wait(save(leader));
+  for (const id of [leader, other]) cluster.disconnect(lagging, id);
+  cluster.cut.clear();
+  expect(await cluster.wait(failure(save(lagging)))).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
+
+  await cluster.crash(other);
+  cluster.connect(lagging, leader);
+  expect(await cluster.wait(save(lagging))).toEqual({});
+});
