@@ -2,6 +2,7 @@
 
 import { momentOf } from '../base/times.ts';
 import { type AckMessage, LATER_MS_MAX, LogError, laterId, shown } from '../protocol/index.ts';
+import { resentAfter } from './connection/operation.ts';
 import { checkOptions, integer } from './connection/options.ts';
 import type { Requests } from './connection/requests.ts';
 import type { When } from './producer/send-queue.ts';
@@ -55,7 +56,7 @@ export function laterOf(requests: Requests, topic: string, ack: AckMessage): Lat
     } catch (error) {
       // A node of version 0.3.0 refuses the field.
       if (!LogError.is(error) || error.code !== 'INVALID') throw error;
-      return (await requests.run('cancelLater', { topic, id })).cancelled;
+      return (await resentAfter(error, requests.run('cancelLater', { topic, id }))).cancelled;
     }
   };
   return { id, topic, partition, dueMs, cancel };

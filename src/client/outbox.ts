@@ -19,6 +19,7 @@ import {
   VERDICTS,
   type Verdict,
 } from '../protocol/index.ts';
+import { resentAfter } from './connection/operation.ts';
 import { checkOptions, integer, type Settings } from './connection/options.ts';
 import type { Platform } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
@@ -158,7 +159,7 @@ export class ClientOutbox implements Outbox {
       // The trace may be what exceeds a limit.
       const isRefused = error.code === 'TOO_LARGE' || error.code === 'INVALID';
       if (!isRefused || traced.every((record, at) => record === plain[at])) throw error;
-      return send(plain);
+      return resentAfter(error, send(plain));
     });
     return { id, ref, commit: () => this.#commit(id), rollback: () => this.#decide(id, 'rollback') };
   }

@@ -1,5 +1,6 @@
 /** Requests with fields that older nodes do not know. */
 import { LogError } from '../../protocol/index.ts';
+import { resentAfter } from './operation.ts';
 
 /**
  * Sends a request with fields that a node of 0.2.0 does not know. Such a node refuses them, and gets the request
@@ -13,7 +14,7 @@ export async function withNewFields<Added extends object, Result>(
     return await send(added);
   } catch (error) {
     if (!Object.keys(added).some((name) => isUnknownField(error, name))) throw error;
-    return await send({});
+    return await resentAfter(error as LogError, send({}));
   }
 }
 
@@ -24,7 +25,8 @@ export async function requiringNewFields<Result>(names: readonly string[], reque
   } catch (error) {
     const unknown = names.find((name) => isUnknownField(error, name));
     if (unknown === undefined) throw error;
-    throw new LogError('UNSUPPORTED', `The node is too old for "${unknown}": upgrade it first.`, { cause: error });
+    const what = `The node is too old for "${unknown}": upgrade it first.`;
+    throw new LogError('UNSUPPORTED', what, { outcome: (error as LogError).outcome, cause: error });
   }
 }
 

@@ -103,6 +103,13 @@ export function withOutcome(error: LogError, outcome: Outcome): LogError {
   return new LogError(error.code, error.message, { outcome, details: error.details, cause: error.cause ?? error });
 }
 
+/** Awaits a request that replaces a refused one. If the refused one may have had an effect, a failure is 'unknown'. */
+export function resentAfter<T>(refusal: LogError, resent: Promise<T>): Promise<T> {
+  return resent.catch((error: LogError) => {
+    throw refusal.outcome === 'unknown' ? withOutcome(error, 'unknown') : error;
+  });
+}
+
 /** An ABORTED error whose cause is the signal's reason: only that tells a timeout from a canceled request. */
 export function abortedError(signal: AbortSignal, outcome: Outcome): LogError {
   const { reason } = signal;
