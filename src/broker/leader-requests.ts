@@ -124,6 +124,23 @@ export function asUnknown(error: LogError): LogError {
   return new LogError(error.code, error.message, { outcome: 'unknown', details: error.details, cause: error });
 }
 
+/**
+ * Adds up how many records several leaders have changed for one request.
+ * @throws The first failure. Its outcome is 'none' only if no leader has changed anything.
+ */
+export async function sumOfChanges(counts: readonly Promise<number>[]): Promise<number> {
+  let sum = 0;
+  const failures: unknown[] = [];
+  for (const result of await Promise.allSettled(counts)) {
+    if (result.status === 'fulfilled') sum += result.value;
+    else failures.push(result.reason);
+  }
+  if (failures.length === 0) return sum;
+  const [first] = failures;
+  const mayHaveChanged = sum > 0 || failures.some((error) => !LogError.is(error) || error.outcome !== 'none');
+  throw mayHaveChanged && LogError.is(first) ? asUnknown(first) : first;
+}
+
 export type Ask<T> = (placed: CatalogPartition, deadlineMs: number, options: SendOptions) => Promise<T>;
 
 /**

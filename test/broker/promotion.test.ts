@@ -66,7 +66,8 @@ test('after an interrupted promotion nobody writes, and the next call completes 
   await cluster.wait(append(cluster, other, 0));
   await cluster.crash(holder);
   await cluster.time.advance(5_000);
-  expect((await cluster.wait(failure(cluster.broker(other).run('promoteTopic', PROMOTE)))).retriable).toBe(true);
+  const interrupted = await cluster.wait(failure(cluster.broker(other).run('promoteTopic', PROMOTE)));
+  expect(interrupted).toMatchObject({ retriable: true, outcome: 'unknown' });
   await cluster.start(holder);
   await cluster.time.advance(5_000);
   expect(await describeOn(cluster, holder)).toMatchObject({ isPromoting: true, timelines: TIMELINES });

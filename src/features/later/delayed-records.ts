@@ -7,7 +7,7 @@
 import type { AppendRequest, AppendResult, Caller, Delay } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
-import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { askAll, REQUEST_MS, sumOfChanges } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { checkBatch, checkDeferredBatch } from '../../broker/record-check.ts';
 import { type AnswerOf, type CallOf, type CallServer, WithBytes } from '../../cluster/index.ts';
@@ -259,10 +259,10 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const resolve = { targets, isDropped: drop };
     // Committed transactions wait in any partition of `.later`.
     const { sources } = await findListSources(this.#context, LATER_TOPIC, false);
-    const answers = await Promise.all(
-      sources.map(({ groupId }) => this.#leaders.ask(groupId, 'resolve', { groupId, resolve }, this.#deadlineMs)),
-    );
-    return { records: answers.reduce((sum, { head }) => sum + head.records, 0) };
+    const counts = sources.map(async ({ groupId }) => {
+      return (await this.#leaders.ask(groupId, 'resolve', { groupId, resolve }, this.#deadlineMs)).head.records;
+    });
+    return { records: await sumOfChanges(counts) };
   }
 
   get #deadlineMs(): number {

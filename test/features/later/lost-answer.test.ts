@@ -1,8 +1,10 @@
-/** A node that repeats a request to a leader does not claim that the request had no effect. */
+/** A node that repeats a request, or sends it to several leaders, does not wrongly claim that it had no effect. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
+import { LaterLeader } from '../../../src/features/later/leader.ts';
 import { OutboxLeader } from '../../../src/features/later/outbox/leader.ts';
-import { partitionOfKey } from '../../../src/protocol/index.ts';
+import { DeadLetterLeader } from '../../../src/features/queues/dead-letters/leader.ts';
+import { LogError, partitionOfKey } from '../../../src/protocol/index.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { LogLine } from '../../broker/support/sim-env.ts';
@@ -46,3 +48,26 @@ test('a prepare that is committed before its node repeats it fails with an unkno
   // A request that is refused at its first attempt has had no effect.
   await expect(cluster.wait(prepare(follower, 'second'))).rejects.toMatchObject({ code: 'DECIDED', outcome: 'none' });
 });
+
+test.each([
+  [0, 'none'],
+  [3, 'unknown'],
+])(
+  'a drop that fails in one partition and drops %i records in another has the outcome %s',
+  async (records, outcome) => {
+    const cluster = await started(['n1']);
+    const run = (name: string, fields: Record<string, unknown>) => cluster.wait(cluster.broker('n1').run(name, fields));
+    await cluster.createTopic('orders', { partitions: 2 });
+    await run('createQueue', { topic: 'orders', queue: 'mails' });
+    await run('prepare', { outbox: 'checkout', records: [{ topic: 'orders', value: 'x' }] });
+    await cluster.ready();
+    const refusal = new LogError('STORAGE_FULL');
+    vi.spyOn(LaterLeader.prototype, 'resolve').mockRejectedValueOnce(refusal).mockResolvedValueOnce(records);
+    vi.spyOn(DeadLetterLeader.prototype, 'resolve').mockRejectedValueOnce(refusal).mockResolvedValueOnce(records);
+
+    const expected = { code: 'STORAGE_FULL', outcome };
+    await expect(run('resolveLater', { topic: 'orders', drop: true })).rejects.toMatchObject(expected);
+    const letters = run('resolveDeadLetters', { topic: 'orders', queue: 'mails', drop: true });
+    await expect(letters).rejects.toMatchObject(expected);
+  },
+);

@@ -1,6 +1,7 @@
 /** Dead letters on any node. The leader of each partition sends the records that its queues reject (leader.ts). */
 import type { Caller } from '../../../broker/api.ts';
 import type { Context } from '../../../broker/feature.ts';
+import { sumOfChanges } from '../../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../../broker/leaders.ts';
 import { recordsOf } from '../../../broker/stored-records.ts';
 import type { AnswerOf, CallServer } from '../../../cluster/index.ts';
@@ -114,12 +115,10 @@ export class DeadLetters {
   /** Resends or drops the stalled records of a queue, in all partitions. @returns how many. */
   async resolve(topic: CatalogTopic, { queue, drop = false }: FieldsOf<'resolveDeadLetters'>): Promise<number> {
     const decide = { queue, isDropped: drop };
-    const answers = await Promise.all(
-      topic.partitions.map(({ groupId }) =>
-        this.#leaders.ask(groupId, 'resolve-letters', { groupId, decide }, this.#deadlineMs),
-      ),
-    );
-    return answers.reduce((sum, { head }) => sum + head.records, 0);
+    const counts = topic.partitions.map(async ({ groupId }) => {
+      return (await this.#leaders.ask(groupId, 'resolve-letters', { groupId, decide }, this.#deadlineMs)).head.records;
+    });
+    return await sumOfChanges(counts);
   }
 
   get #deadlineMs(): number {
