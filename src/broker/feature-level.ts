@@ -34,6 +34,14 @@ export function canRaise(parts: FeatureLevelParts, level: number): boolean {
 }
 
 /**
+ * Whether mustRaise() would refuse the level. UNSUPPORTED is permanent, so the caller first has to catch up with the
+ * catalog: this node may have missed the rise of the level.
+ */
+export function seemsBlocked(parts: FeatureLevelParts, level: number): boolean {
+  return parts.host.catalog.level < level && !canRaise(parts, level);
+}
+
+/**
  * Checks that the running members know a read-only call, which needs no higher level. Nodes that are down are ignored.
  * @throws LogError UNSUPPORTED when a running member is too old to know the call.
  */

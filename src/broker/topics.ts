@@ -34,7 +34,7 @@ import {
   topicNameProblem,
 } from '../protocol/index.ts';
 import { expectCurrentCatalog } from './current-catalog.ts';
-import { canRaise, mustRaise } from './feature-level.ts';
+import { canRaise, mustRaise, seemsBlocked } from './feature-level.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 import { expectWriter } from './mirrored-topic.ts';
@@ -396,9 +396,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     ifVersion?: string,
   ): Promise<CatalogOutcome> {
     const level = levelNeededBy(command);
-    // UNSUPPORTED ends a consumer for good, so it must not come from a catalog that has missed the rise of the level.
-    if (this.#parts.host.catalog.level < level && !canRaise(this.#parts, level))
-      await expectCurrentCatalog(this.#parts);
+    if (seemsBlocked(this.#parts, level)) await expectCurrentCatalog(this.#parts);
     // The level is checked here too, because an outdated leader would refuse the command without a reason.
     mustRaise(this.#parts, level);
     const call = { groupId: CATALOG_GROUP, command, ifVersion };

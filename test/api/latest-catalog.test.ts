@@ -243,3 +243,22 @@ test('a node that has missed a rise of the feature level does not call the featu
   cluster.connect(lagging, leader);
   expect(await cluster.wait(save(lagging))).toEqual({});
 });
+
+test('a node that has missed a rise of the feature level does not call balancing unsupported', {
+  tags: 'slow',
+}, async () => {
+  const cluster = await started([...THREE, 'n4']);
+  const leader = cluster.broker('n1').cluster().catalogLeader!;
+  await cluster.createTopic('orders', { replicas: 3 });
+  const { partitions } = await cluster.wait(cluster.broker(leader).run('describeTopic', { topic: 'orders' }));
+  const { replicas } = partitions[0]!;
+  const ids = [...cluster.nodes.keys()];
+  const lagging = ids.find((id) => id !== leader)!;
+  cluster.cut.add(`${leader}>${lagging}`);
+  await cluster.wait(cluster.broker(leader).run('startBalance', {}));
+  for (const id of ids) if (id !== lagging) cluster.disconnect(lagging, id);
+  const broker = cluster.broker(lagging);
+  const move = { topic: 'orders', partition: 0, from: replicas[0]!, to: ids.find((id) => !replicas.includes(id))! };
+  expect.soft(await cluster.wait(failure(broker.run('planBalance', {})))).toMatchObject({ code: 'NO_LEADER' });
+  expect(await cluster.wait(failure(broker.run('moveReplica', move)))).toMatchObject({ code: 'NO_LEADER' });
+});

@@ -18,8 +18,9 @@ import {
   type FieldsOf,
   LogError,
 } from '../../protocol/index.ts';
+import { expectCurrentCatalog } from '../current-catalog.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../feature.ts';
-import { mustRaise } from '../feature-level.ts';
+import { mustRaise, seemsBlocked } from '../feature-level.ts';
 import { nodeNotFound } from '../nodes.ts';
 import { Balancer } from './balancer.ts';
 import { Inventories, type InventoriesParts } from './inventory.ts';
@@ -82,6 +83,7 @@ export class Balancing implements Feature {
     const { routes, host, options } = this.#context;
     routes.expectMember();
     expectRate(bytesPerSecond);
+    if (seemsBlocked(this.#context, BALANCING_LEVEL)) await expectCurrentCatalog(this.#context);
     mustRaise(this.#context, BALANCING_LEVEL);
     this.#dryRun ??= this.#survey().finally(() => {
       this.#dryRun = undefined;
@@ -171,6 +173,7 @@ export class Balancing implements Feature {
     if (replicas.includes(to)) throw invalid(`Node "${to}" has a replica of ${which} already.`);
     if (state !== 'member' || isDrained)
       throw invalid(`Node "${to}" is ${isDrained ? 'drained' : state}: it takes no replicas.`);
+    if (seemsBlocked(this.#context, BALANCING_LEVEL)) await expectCurrentCatalog(this.#context);
     mustRaise(this.#context, BALANCING_LEVEL);
     const vacantAt = await this.#vacantAt(to, groupId);
     const outcome = await topics.change({ kind: 'move-replicas', moves: [{ groupId, from, to, vacantAt }] });
