@@ -36,6 +36,7 @@ import {
   type NodeInfo,
   nodeIdProblem,
 } from '../protocol/index.ts';
+import { asUnknown } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 
 export interface NodeOperationsParts {
@@ -152,7 +153,8 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     if (id === by) {
       throw invalid(`A node cannot replace itself: an id is used once. Start the new disk under another id.`);
     }
-    if (host.catalog.node(by) === undefined) {
+    const isNew = host.catalog.node(by) === undefined;
+    if (isNew) {
       const address = peerAddress ?? this.#addressOfRenewed(id, by);
       if (address === undefined) {
         throw new LogError('NODE_NOT_FOUND', `Node "${by}" is not a member: give its peer address to add it.`);
@@ -167,8 +169,13 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
       }
       await this.#pause();
     }
-    this.#expectRemovable(id, by);
-    await this.#remove(id, by);
+    try {
+      this.#expectRemovable(id, by);
+      await this.#remove(id, by);
+    } catch (error) {
+      // The new node stays a member. A retriable error keeps its outcome, or clients would not repeat the request.
+      throw isNew && LogError.is(error) && !error.retriable ? asUnknown(error) : error;
+    }
     return { id, state: 'leaving', by };
   }
 

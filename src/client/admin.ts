@@ -43,6 +43,7 @@ import {
 } from '../protocol/index.ts';
 import { requiringNewFields, withNewFields } from './connection/new-fields.ts';
 import type { NodePool } from './connection/node-pool.ts';
+import { withOutcome } from './connection/operation.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
 import type { RequestOptions, Requests } from './connection/requests.ts';
 import type { TopicDirectory } from './connection/topic-directory.ts';
@@ -506,7 +507,8 @@ export class ClientAdmin implements Admin {
       } catch (failure) {
         // The reason why the topic was not created is more useful than TOPIC_NOT_FOUND.
         const isAbsent = LogError.is(failure) && failure.code === 'TOPIC_NOT_FOUND';
-        throw (isUnknown || isForbidden) && isAbsent ? error : failure;
+        if ((isUnknown || isForbidden) && isAbsent) throw error;
+        throw isUnknown && LogError.is(failure) ? withOutcome(failure, 'unknown') : failure;
       }
     }
   }

@@ -491,3 +491,18 @@ describe('a node that is drained', () => {
     await cluster.until(() => led('n1') > 0, 'n1 is given its leaderships back', 30_000);
   });
 });
+
+test('a replacement that is refused after it has added the new node has an unknown outcome', {
+  tags: 'slow',
+}, async () => {
+  const cluster = await born();
+  await cluster.createTopic('single', { partitions: 3, replicas: 1 });
+  await cluster.crash('n3');
+  await cluster.time.advance(5_000);
+  await newcomer(cluster, 'n4');
+  const replace = (): Promise<object> =>
+    cluster.wait(cluster.broker('n1').run('replaceNode', { node: 'n3', by: 'n4', peerAddress: 'n4:1' }));
+  await expect(replace()).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'unknown' });
+  expect(statesSeenBy(cluster, 'n1')).toMatchObject({ n3: 'member', n4: 'member' });
+  await expect(replace()).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'none' });
+});

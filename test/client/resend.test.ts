@@ -39,3 +39,12 @@ test.each(OUTCOMES)('a refusal of a new field keeps its outcome %s', async (outc
   const required = requiringNewFields(['partial'], Promise.reject(refusal));
   await expect(required).rejects.toMatchObject({ code: 'UNSUPPORTED', outcome });
 });
+
+test.each(OUTCOMES)('an ensureTopic() that cannot look up the topic keeps the outcome %s', async (outcome) => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  vi.spyOn(Requests.prototype, 'run')
+    .mockRejectedValueOnce(new LogError('TOPIC_EXISTS', undefined, { outcome }))
+    .mockRejectedValueOnce(new LogError('NO_LEADER'));
+  await expect(admin.ensureTopic({ name: 't' })).rejects.toMatchObject({ code: 'NO_LEADER', outcome });
+});
