@@ -30,6 +30,7 @@ export function jumpClock({ scheduler }: SimCluster, { faults, process }: SimNod
   faults.wallSkewMs = skewMs;
   if (process !== undefined) process.wallSkewMs = skewMs;
   scheduler.hasClockJumped = true;
+  scheduler.wasClockAhead ||= skewMs > 0;
 }
 
 /** A random duration, mostly short and sometimes long, ms. */

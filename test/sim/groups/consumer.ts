@@ -3,6 +3,7 @@ import type { GroupSubscription } from '../../../src/client/consumer/subscriptio
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
+import type { SimCluster } from '../world/cluster.ts';
 import type { GroupOracle } from './group-oracle.ts';
 import type { Work } from './members.ts';
 
@@ -33,6 +34,7 @@ export class Consumer implements Work {
     const { it, oracle, group, topic, instance, sessionMs } = this.#parts;
     const { random, sdk } = it;
     const revokeMs = random.pick([HURRIED_MS, 60_000]);
+    const levelAtStart = featureLevelOf(it.world.cluster);
     let hasGained = false;
     const subscription = sdk.topic(topic, utf8).subscribe({
       group,
@@ -64,7 +66,7 @@ export class Consumer implements Work {
       }
     } catch (error) {
       // The first use of a group raises the feature level, which needs every node. The slot gets a new consumer.
-      if (!hasGained && isLevelBlocked(error)) return;
+      if (!hasGained && isLevelBlocked(error, levelAtStart)) return;
       ignore(error);
       const { owner, partition } = (error as LogError).details;
       // Otherwise the last save failed.
@@ -84,9 +86,16 @@ export class Consumer implements Work {
   }
 }
 
-/** Whether the feature level could not rise because a node was unreachable. */
-function isLevelBlocked(error: unknown): boolean {
-  return LogError.is(error) && error.code === 'UNSUPPORTED' && error.message.includes('cannot be reached');
+/** The highest feature level that a running node has applied. */
+function featureLevelOf({ nodes }: SimCluster): number {
+  return Math.max(0, ...[...nodes.values()].map(({ broker }) => broker?.api.cluster().featureLevel ?? 0));
+}
+
+/** Whether a feature level above `reached` was refused because a node was unreachable. */
+function isLevelBlocked(error: unknown, reached: number): boolean {
+  if (!LogError.is(error) || error.code !== 'UNSUPPORTED') return false;
+  const needed = /feature level (\d+) .* cannot be reached/.exec(error.message)?.[1];
+  return needed !== undefined && Number(needed) > reached;
 }
 
 /** No node answered in time, or another consumer has the partitions or the instance. @throws any other error. */

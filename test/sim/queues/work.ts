@@ -47,7 +47,8 @@ export async function useQueue(
   await written;
   const { scheduler } = it.process;
   const horizonMs = EPOCH_MS + scheduler.nowMs + RETRY_WAIT_MS;
-  oracle.horizonMs = () => (scheduler.hasClockJumped ? horizonMs + scheduler.skippedMs : Number.POSITIVE_INFINITY);
+  // One clock that is ahead can be enough: a node uses its own until it has heard from two others.
+  oracle.horizonMs = () => (scheduler.wasClockAhead ? horizonMs + scheduler.skippedMs : Number.POSITIVE_INFINITY);
   const settle = async (): Promise<void> => {
     while (!(await isSettled(it, oracle))) {
       members.startAll();
