@@ -31,6 +31,7 @@ export class DelayedOracle {
   readonly #scheduler: Scheduler;
   /** How far the clock of a node may be off. */
   readonly #skewMs: number;
+  readonly #hasDrift: boolean;
   readonly #calls: DelayedCall[] = [];
 
   constructor(
@@ -38,13 +39,14 @@ export class DelayedOracle {
     targets: KnownTargets,
     anomalies: Anomalies,
     scheduler: Scheduler,
-    hasSkew: boolean,
+    faults: readonly string[],
   ) {
     this.#arrivals = arrivals;
     this.#targets = targets;
     this.#anomalies = anomalies;
     this.#scheduler = scheduler;
-    this.#skewMs = hasSkew ? HOUR_MS : 0;
+    this.#skewMs = faults.includes('clock-jump') ? HOUR_MS : 0;
+    this.#hasDrift = faults.includes('clock-drift');
   }
 
   /** @param atMs The due time that the caller asked for, if it gave one. */
@@ -115,7 +117,8 @@ export class DelayedOracle {
         this.#anomalies.add(kind, `${shortValue(record.value)} is at ${placeOf(arrival)}, ${text}`);
       if (call.outcome === 'refused') add('refused-record', 'although it was refused');
       if (call.canceled === 'yes') add('canceled-record', 'although it was canceled');
-      if (arrivedMs + this.#skewMs < call.dueMs) add('early-record', `${call.dueMs - arrivedMs} ms before its time`);
+      if (arrivedMs + this.#aheadMsMax < call.dueMs)
+        add('early-record', `${call.dueMs - arrivedMs} ms before its time`);
       const partition = call.partition ?? (call.dueMs > calmMs + this.#skewMs ? this.#partitionOf(record) : undefined);
       if (arrival.topic !== record.topic || arrival.partition !== (partition ?? arrival.partition))
         add('misrouted-record', `but belongs in ${record.topic}/${partition}`);
@@ -123,6 +126,15 @@ export class DelayedOracle {
       if (arrival.offset < (lastOffsets.get(order) ?? 0)) add('reordered-list', 'before an earlier record of its list');
       lastOffsets.set(order, arrival.offset);
     }
+  }
+
+  /**
+   * How far a node's time may be ahead. A node whose wall clock is wrong extrapolates the time of its peers with its
+   * monotonic clock, which may run at up to twice the true speed.
+   */
+  get #aheadMsMax(): number {
+    const { hasClockJumped, nowMs } = this.#scheduler;
+    return this.#skewMs + (this.#hasDrift && hasClockJumped ? nowMs : 0);
   }
 
   #partitionOf({ topic, key }: TargetRecord): number | undefined {

@@ -28,7 +28,7 @@ export const DELAYED: Workload = {
     const targets = new Targets(`${NAME}-`, arrivals, random);
     const run = async (it: SimClient): Promise<void> => {
       const { scheduler } = it.process;
-      const oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, kinds.includes('clock-jump'));
+      const oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, kinds);
       await targets.create(it);
       const clients = ['timers-1', 'timers-2'].map((name) => context.newClient(name));
       // Long delays make a run longer, because nodes need some seconds to agree on skipped time.

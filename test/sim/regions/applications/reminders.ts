@@ -39,7 +39,7 @@ export class Reminders implements Application {
     this.#context = context;
     const arrivals = { of: (value: string) => this.#arrivals.get(value)?.[0], expect: () => undefined };
     const targets = { growing: '', partitions: 1, watch: () => (record: { value: string }) => isFar(record.value) };
-    this.#oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, false);
+    this.#oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, []);
   }
 
   async setUp({ sdk }: SimClient): Promise<void> {
