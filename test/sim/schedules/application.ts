@@ -28,6 +28,7 @@ export class Application implements Work {
   readonly #it: SimClient;
   readonly #parts: ApplicationParts;
   readonly #stopping = new AbortController();
+  readonly #stopped = new Promise((resolve) => this.#stopping.signal.addEventListener('abort', resolve));
 
   constructor(it: SimClient, parts: ApplicationParts) {
     this.#it = it;
@@ -36,12 +37,11 @@ export class Application implements Work {
 
   async run(): Promise<void> {
     const { records, handlers } = this.#parts;
-    const stopped = new Promise((resolve) => this.#stopping.signal.addEventListener('abort', resolve));
     const schedules = await Promise.all([
       this.#open(records, RECORD),
       this.#open(handlers, (run) => this.#handle(run)),
     ]);
-    await stopped;
+    await this.#stopped;
     // Otherwise the client closes while a handler may be running.
     if (this.#it.random.chance(0.5)) await Promise.all(schedules.map((schedule) => schedule?.stop()));
   }
