@@ -220,13 +220,13 @@ export class QueueOracle {
     return [...this.#partitions.keys()].reduce((sum, group) => sum + this.#lateOf(group).size, 0);
   }
 
-  /** Retries that are due after the run, since most clocks were ahead when they were put off, and what they hold up. */
+  /** Retries that are due after the run, because the leader's time was ahead, and the jobs that they may block. */
   #lateOf(group: number): ReadonlySet<number> {
-    const late = [...this.#partitionOf(group).records].filter(([, story]) => isLate(story, this.horizonMs()));
-    // A redriven job is unordered, so it holds up no other job.
-    const heldUpBy = (offset: number): readonly number[] =>
-      this.#reopened.has(`${group}/${offset}`) ? [] : this.keys.behind(group, offset);
-    return new Set(late.flatMap(([offset]) => [offset, ...heldUpBy(offset)]));
+    const { records } = this.#partitionOf(group);
+    const late = [...records].filter(([, story]) => isLate(story, this.horizonMs()));
+    const offsets = late.flatMap(([offset]) => [offset, ...this.keys.behind(group, offset)]);
+    // A redriven job blocks its key only under a new leader, so later jobs of the key may have ended.
+    return new Set(offsets.filter((offset) => records.get(offset)?.end === undefined));
   }
 
   /** @throws Violation unless each acknowledged record was settled. */
