@@ -222,11 +222,13 @@ export class QueueOracle {
 
   /** Retries that are due after the run, because the leader's time was ahead, and the jobs that they may block. */
   #lateOf(group: number): ReadonlySet<number> {
-    const { records } = this.#partitionOf(group);
+    const { records, logStart } = this.#partitionOf(group);
     const late = [...records].filter(([, story]) => isLate(story, this.horizonMs()));
     const offsets = late.flatMap(([offset]) => [offset, ...this.keys.behind(group, offset)]);
     // A redriven job blocks its key only under a new leader, so later jobs of the key may have ended.
-    return new Set(offsets.filter((offset) => records.get(offset)?.end === undefined));
+    const isOpen = (offset: number): boolean =>
+      records.has(offset) ? records.get(offset)!.end === undefined : offset >= logStart;
+    return new Set(offsets.filter(isOpen));
   }
 
   /** @throws Violation unless each acknowledged record was settled. */
