@@ -51,6 +51,11 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'delivered-early',
+    mistake: 'A delivery round includes the delayed records that are due in the next 10 ms.',
+    edits: [{ file: LEADER, from: 'Math.max(nowMs, latestMs);', to: 'nowMs + 10;' }],
+  },
+  {
     id: 'routed-when-accepted',
     mistake: 'A delayed record keeps the partition that its key had before partitions were added.',
     edits: [
