@@ -1,8 +1,8 @@
 /** A cluster of node processes in the directory of the bench. The cleanup stops them. */
-import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
+
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { freePorts } from '../bin/crash-lab/free-ports.ts';
 import { BenchNode } from './bench-node.ts';
 import { createCertificates } from './certificates.ts';
 import { isVolatile } from './machine.ts';
@@ -199,21 +199,4 @@ export function useOf(name: string, before: ProcessSample, after: ProcessSample)
     rssBytes: after.rssBytes,
     rssBytesPeak: after.rssBytesPeak,
   };
-}
-
-/** Finds free ports. All are open at the same time, so that they differ. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer().listen(0, '127.0.0.1');
-      await once(server, 'listening');
-      return server;
-    }),
-  );
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  for (const server of servers) {
-    server.close();
-    await once(server, 'close');
-  }
-  return ports;
 }

@@ -4,7 +4,8 @@
  */
 import { resolve } from 'node:path';
 import autocannon from 'autocannon';
-import { BenchCluster, durabilityOf, freePorts } from '../bench-cluster.ts';
+import { freePorts } from '../../bin/crash-lab/free-ports.ts';
+import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { makeValues } from '../payload.ts';
 import { PEER_TEXTS } from '../peers/index.ts';
 import { PeersDir } from '../peers/peers-dir.ts';

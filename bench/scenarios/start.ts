@@ -5,9 +5,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { freePorts } from '../../bin/crash-lab/free-ports.ts';
 import { connect } from '../../src/client/index.ts';
 import { durabilityOf } from '../bench-cluster.ts';
 import { builtEntry } from '../bench-node.ts';
@@ -98,7 +98,7 @@ interface Trial {
 }
 
 async function firstAck(context: BenchContext, dataDir: string, trial: Trial): Promise<number> {
-  const port = await freePortRange();
+  const port = (await freePorts(NODES * PORT_STEP))[0]!;
   const { args, cwd } = await trial.command(dataDir, port);
   const [program, ...rest] = args as [string, ...string[]];
   let end = (): Promise<void> => Promise.resolve();
@@ -160,30 +160,4 @@ async function stop(child: ChildProcess, closed: Promise<unknown>): Promise<void
   const timer = setTimeout(() => kill('SIGKILL'), STOP_MS_MAX);
   await closed;
   clearTimeout(timer);
-}
-
-/** `dev` uses ports at fixed distances. @returns a first port for which all of them are free. */
-async function freePortRange(): Promise<number> {
-  for (let attempt = 0; attempt < 50; attempt++) {
-    const first = 20_000 + 100 * attempt + (process.pid % 100);
-    const wanted = Array.from({ length: NODES }, (_, at) => [
-      first + PORT_STEP * at,
-      first + PORT_STEP * at + 1,
-    ]).flat();
-    if ((await Promise.all(wanted.map(isFree))).every(Boolean)) return first;
-  }
-  throw new Error('found no free ports for logdrive dev');
-}
-
-async function isFree(port: number): Promise<boolean> {
-  const server = createServer();
-  try {
-    server.listen(port, '127.0.0.1');
-    await once(server, 'listening');
-    server.close();
-    await once(server, 'close');
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -5,12 +5,13 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { BenchCluster, freePorts } from '../../bench/bench-cluster.ts';
+import { BenchCluster } from '../../bench/bench-cluster.ts';
 import { BenchNode } from '../../bench/bench-node.ts';
 import { Cleanup } from '../../bench/cleanup.ts';
 import { describeMachine } from '../../bench/machine.ts';
 import { PEERS } from '../../bench/peers/index.ts';
 import { checkResult } from '../../bench/result.ts';
+import { freePorts } from '../support/free-ports.ts';
 import { bench, inDir } from './runner.ts';
 
 let dir = '';

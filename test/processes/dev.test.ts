@@ -26,21 +26,7 @@ afterEach(async () => {
 
 /** A free port whose neighbours are free: the command also uses +1, +10, +11, +20 and +21. */
 async function basePort(): Promise<number> {
-  return eventually(
-    async () => {
-      const [port] = await freePorts(1);
-      const needed = [0, 1, 10, 11, 20, 21].map((step) => port! + step);
-      if (needed.at(-1)! > 65_000) return undefined;
-      const servers = needed.map((each) => createServer().listen(each, '127.0.0.1'));
-      try {
-        await Promise.all(servers.map((server) => once(server, 'listening')));
-        return port!;
-      } finally {
-        await Promise.all(servers.map((server) => new Promise((closed) => server.close(closed))));
-      }
-    },
-    { what: 'a range of free ports' },
-  );
+  return (await freePorts(22))[0]!;
 }
 
 async function dataDir(): Promise<string> {
