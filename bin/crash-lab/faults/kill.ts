@@ -110,8 +110,12 @@ async function killInCompaction({ node, disk }: LabNode): Promise<Evidence> {
       await delay(RECHECK_MS);
       // The node is suspended, because a busy machine needs longer to list the files than to compact a segment.
       node.pause();
-      const unfinished = (await incomplete()).find((path) => seen.includes(path));
-      if (unfinished === undefined) node.resume();
+      let unfinished: string | undefined;
+      try {
+        unfinished = (await incomplete()).find((path) => seen.includes(path));
+      } finally {
+        if (unfinished === undefined) node.resume();
+      }
       return unfinished;
     },
     { what: `a compaction on ${node.id}`, timeoutMs: COMPACTING_WITHIN_MS, pollMs: RECHECK_MS },
