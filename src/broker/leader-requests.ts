@@ -124,6 +124,11 @@ export function asUnknown(error: LogError): LogError {
   return new LogError(error.code, error.message, { outcome: 'unknown', details: error.details, cause: error });
 }
 
+/** For the `catch` of a request's later steps: its earlier steps stay in effect, so the outcome is not 'none'. */
+export function failAsUnknown(error: unknown): never {
+  throw LogError.is(error) ? asUnknown(error) : error;
+}
+
 /**
  * Adds up how many records several leaders have changed for one request.
  * @throws The first failure. Its outcome is 'none' only if no leader has changed anything.

@@ -16,7 +16,7 @@
 import type { Random } from '../base/env.ts';
 import type { CatalogCommand, CatalogOutcome, CatalogTopic } from '../machines/index.ts';
 import { type FieldsOf, LogError } from '../protocol/index.ts';
-import { asUnknown } from './leader-requests.ts';
+import { failAsUnknown } from './leader-requests.ts';
 
 export interface PromotionParts {
   readonly random: Random;
@@ -41,20 +41,15 @@ export async function promote(parts: PromotionParts, fields: FieldsOf<'promoteTo
   let outcome = isReplaced ? 'not-found' : await parts.change({ kind: 'fence-mirror', topicId });
   if (outcome === 'done') {
     const tails = parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId));
-    const firstOffsets = await Promise.all(tails).catch(failAfterFence);
+    const firstOffsets = await Promise.all(tails).catch(failAsUnknown);
     if (fenceOnly === true) return;
     const number = NUMBER_MIN + parts.random.bytes(NUMBER_BYTES).reduce((sum, byte) => sum * 256 + byte, 0);
     const command = { kind: 'start-timeline', topicId, number, firstOffsets, forgetSource } as const;
-    outcome = await parts.change(command).catch(failAfterFence);
+    outcome = await parts.change(command).catch(failAsUnknown);
   }
   if (outcome === 'done' || outcome === 'exists') return;
   const options = { details: { topic } };
   if (outcome === 'not-found') throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic}" was deleted.`, options);
   if (outcome === 'invalid') throw new LogError('INVALID', `Topic "${topic}" is internal, and never a copy.`, options);
   throw new LogError('FORBIDDEN', `A mirror has taken topic "${topic}" back during its promotion.`, options);
-}
-
-/** The fence stays in place when a later step fails, so the failure must not have the outcome 'none'. */
-function failAfterFence(error: unknown): never {
-  throw LogError.is(error) ? asUnknown(error) : error;
 }

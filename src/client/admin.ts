@@ -497,10 +497,12 @@ export class ClientAdmin implements Admin {
       const isForbidden = LogError.is(error) && error.code === 'FORBIDDEN';
       const mayExist = isUnknown || isForbidden || (LogError.is(error) && error.code === 'TOPIC_EXISTS');
       if (!mayExist || options.signal?.aborted === true) throw error;
+      let mayHaveChanged = isUnknown;
       try {
         let topic = await this.describeTopic(spec.name, options);
         if (spec.streams === true && topic.streams !== true) {
           await this.enableStreams(spec.name, options);
+          mayHaveChanged = true;
           topic = await this.describeTopic(spec.name, options);
         }
         return { ...topic, created: false, differences: differencesOf(spec, topic) };
@@ -508,7 +510,7 @@ export class ClientAdmin implements Admin {
         // The reason why the topic was not created is more useful than TOPIC_NOT_FOUND.
         const isAbsent = LogError.is(failure) && failure.code === 'TOPIC_NOT_FOUND';
         if ((isUnknown || isForbidden) && isAbsent) throw error;
-        throw isUnknown && LogError.is(failure) ? withOutcome(failure, 'unknown') : failure;
+        throw mayHaveChanged && LogError.is(failure) ? withOutcome(failure, 'unknown') : failure;
       }
     }
   }

@@ -1,6 +1,8 @@
 /** Balancing, emptying, single moves and fewer replicas: whole brokers in simulated time. */
 // @module-tag slow
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Topics } from '../../src/broker/topics.ts';
+import { LogError } from '../../src/protocol/index.ts';
 import { killAll } from './support/endings.ts';
 import { Growing, MIB } from './support/growth.ts';
 
@@ -82,6 +84,21 @@ describe('a run', () => {
     await cluster.time.advance(2_000);
     expect([await cluster.replicas(), await cluster.logsOn('n2')]).toEqual([[['n1'], ['n1']], []]);
     expect(await cluster.missing()).toEqual([]);
+  });
+
+  test('has an unknown outcome if it is stopped, but its moves cannot be canceled', async () => {
+    const cluster = await Growing.of(1, { partitions: 2 });
+    for (let at = 0; at < 16; at += 1) await cluster.append(at % 2, MIB / 2);
+    await cluster.add('n2');
+    await cluster.run('startBalance', { bytesPerSecond: MIB });
+    await cluster.status(({ moves }) => moves.length > 0);
+    const { change } = Topics.prototype;
+    const failing = vi.spyOn(Topics.prototype, 'change').mockImplementation(function (this: Topics, ...args) {
+      return args[0].kind === 'cancel-moves' ? Promise.reject(new LogError('NO_LEADER')) : change.apply(this, args);
+    });
+    onTestFinished(() => failing.mockRestore());
+    await expect(cluster.run('stopBalance', {})).rejects.toMatchObject({ code: 'NO_LEADER', outcome: 'unknown' });
+    expect(await cluster.run('describeBalance', {})).toMatchObject({ isRunning: false });
   });
 });
 

@@ -48,3 +48,13 @@ test.each(OUTCOMES)('an ensureTopic() that cannot look up the topic keeps the ou
     .mockRejectedValueOnce(new LogError('NO_LEADER'));
   await expect(admin.ensureTopic({ name: 't' })).rejects.toMatchObject({ code: 'NO_LEADER', outcome });
 });
+
+test('an ensureTopic() that fails after it has enabled streams has an unknown outcome', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  const topic = await admin.createTopic({ name: 't' });
+  vi.spyOn(admin, 'describeTopic').mockResolvedValueOnce(topic).mockRejectedValueOnce(new LogError('NO_LEADER'));
+  const ensuring = admin.ensureTopic({ name: 't', streams: true });
+  await expect(ensuring).rejects.toMatchObject({ code: 'NO_LEADER', outcome: 'unknown' });
+  expect(await admin.describeTopic('t')).toMatchObject({ streams: true });
+});

@@ -21,6 +21,7 @@ import {
 import { expectCurrentCatalog } from '../current-catalog.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../feature.ts';
 import { mustRaise, seemsBlocked } from '../feature-level.ts';
+import { failAsUnknown } from '../leader-requests.ts';
 import { nodeNotFound } from '../nodes.ts';
 import { Balancer } from './balancer.ts';
 import { Inventories, type InventoriesParts } from './inventory.ts';
@@ -126,7 +127,7 @@ export class Balancing implements Feature {
     const targets = host.catalog.moving.flatMap(({ groupId, move: { from, to } = {} }) =>
       from === undefined || to === undefined || isGivingUp(host.catalog.node(from)) ? [] : [{ groupId, node: to }],
     );
-    if (targets.length > 0) await topics.change({ kind: 'cancel-moves', targets });
+    if (targets.length > 0) await topics.change({ kind: 'cancel-moves', targets }).catch(failAsUnknown);
     return { isRunning: false, canceled: targets.length };
   }
 

@@ -1,5 +1,5 @@
 /** The operations on queues, which any node serves. Those on jobs are implemented in job-operations.ts. */
-import { askAll, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { askAll, failAsUnknown, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import {
   areFirstOffsets,
@@ -56,9 +56,9 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     let created: QueueSettings | undefined;
     do created = await this.#create(fields, settings, deadlineMs);
     while (created === undefined);
-    await this.#ensureDeadLetters(created.deadLetters, mayCreate);
+    await this.#ensureDeadLetters(created.deadLetters, mayCreate).catch(failAsUnknown);
     // A service that creates its queue at startup must not fail because one partition has no leader.
-    return await this.#describe({ topic: name, queue, partial: true }, { mayBeStale: true });
+    return await this.#describe({ topic: name, queue, partial: true }, { mayBeStale: true }).catch(failAsUnknown);
   }
 
   /** The result of createQueue() for an existing queue, for a caller without permission to create one. */
@@ -83,9 +83,9 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       if (isNewPeriod && (await topics.tryRaiseLevel(EXPIRY_START_LEVEL))) settings.expirySetAtMs = env.clock.nowMs();
       if (!(await this.#compareAndSet(topic, settings, deadlineMs))) continue;
       const changedBy = host.get(CATALOG_GROUP)?.reads.appliedIndex;
-      await this.#ensureDeadLetters(deadLetters, mayCreate);
+      await this.#ensureDeadLetters(deadLetters, mayCreate).catch(failAsUnknown);
       // The caller's next jobs must not be dispatched under the old settings.
-      return await this.#describe({ topic: name, queue, partial: true }, { changedBy });
+      return await this.#describe({ topic: name, queue, partial: true }, { changedBy }).catch(failAsUnknown);
     }
   }
 
