@@ -90,6 +90,53 @@ test('a worker of a recreated topic is served by a node that still has the old o
   expect(await cluster.wait(failure(take(oldId)))).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
 });
 
+test.each([true, false])(
+  'a node that has missed the deletion of a queue creates it again (dead-letter topic exists: %s)',
+  async (hasDeadLetterTopic) => {
+    const cluster = await started(THREE);
+    const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
+    const names = { topic: 'orders', queue: 'mails' };
+    await cluster.createTopic('orders');
+    await cluster.wait(n3.run('createQueue', names));
+    if (!hasDeadLetterTopic) await cluster.wait(n3.run('deleteTopic', { topic: 'orders.dead' }));
+    await behind(
+      cluster,
+      () => n1.run('deleteQueue', names),
+      () => n3.run('createQueue', names),
+    );
+    expect(await cluster.wait(n1.run('listQueues', { topic: 'orders' }))).toMatchObject({
+      queues: [{ name: 'mails' }],
+    });
+  },
+);
+
+test('a node that has missed the deletion of a queue does not find it for a worker', async () => {
+  const cluster = await started(THREE);
+  const n1 = cluster.broker('n1');
+  const names = { topic: 'orders', queue: 'mails' };
+  await cluster.createTopic('orders');
+  await cluster.wait(n1.run('createQueue', names));
+  const shop = await shopAt(cluster, 'n3', { work: ['orders'] });
+  await cluster.wait(shop.run('createQueue', names));
+  const refusal = await behind(
+    cluster,
+    () => n1.run('deleteQueue', names),
+    () => failure(shop.run('createQueue', names)),
+  );
+  expect(refusal.code).toBe('FORBIDDEN');
+});
+
+test('a queue is found although the catalog has no leader', async () => {
+  const cluster = await started(THREE);
+  const n1 = cluster.broker('n1');
+  const names = { topic: 'orders', queue: 'mails' };
+  await cluster.createTopic('orders');
+  await cluster.wait(n1.run('createQueue', names));
+  for (const id of ['n2', 'n3']) await cluster.crash(id);
+  await cluster.time.advance(3_000);
+  expect(await cluster.wait(n1.run('createQueue', names))).toMatchObject({ name: 'mails' });
+});
+
 test('what does not exist is refused at once, and soon without a majority', async () => {
   const cluster = await started(THREE);
   const refusal = (): Promise<unknown> =>

@@ -1,4 +1,5 @@
 /** The operations on queues, which any node serves. Those on jobs are implemented in job-operations.ts. */
+import { catchUp } from '../../broker/current-catalog.ts';
 import { askAll, failAsUnknown, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import {
@@ -52,18 +53,20 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     const problem = nameProblem('queue', queue);
     if (problem !== undefined) throw new LogError('INVALID', problem);
     const settings = newSettings(fields);
+    await this.#confirmExisting(fields);
     const deadlineMs = this.#context.env.clock.monotonicMs() + CHANGE_MS;
     let created: QueueSettings | undefined;
     do created = await this.#create(fields, settings, deadlineMs);
     while (created === undefined);
     await this.#ensureDeadLetters(created.deadLetters, mayCreate).catch(failAsUnknown);
     // A service that creates its queue at startup must not fail because one partition has no leader.
-    return await this.#describe({ topic: name, queue, partial: true }, { mayBeStale: true }).catch(failAsUnknown);
+    return await this.#describe({ topic: name, queue, partial: true }, { mayBeStale: true });
   }
 
   /** The result of createQueue() for an existing queue, for a caller without permission to create one. */
   async findQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
     const { topic, queue } = fields;
+    await this.#confirmExisting(fields);
     expectSame(expectQueue(this.#context.routes.topic({ name: topic }), queue), fields);
     return await this.#describe({ topic, queue, partial: true }, { mayBeStale: true });
   }
@@ -85,7 +88,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       const changedBy = host.get(CATALOG_GROUP)?.reads.appliedIndex;
       await this.#ensureDeadLetters(deadLetters, mayCreate).catch(failAsUnknown);
       // The caller's next jobs must not be dispatched under the old settings.
-      return await this.#describe({ topic: name, queue, partial: true }, { changedBy }).catch(failAsUnknown);
+      return await this.#describe({ topic: name, queue, partial: true }, { changedBy });
     }
   }
 
@@ -171,6 +174,14 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   answerJob(fields: FieldsOf<'answerJob'>): Promise<ResultOf<'answerJob'>> {
     return this.#jobs.answer(fields);
+  }
+
+  /**
+   * Finding a queue writes nothing to the catalog, so it would not reveal a deletion that this node has missed. If the
+   * catalog has no leader, the node trusts its own replica, so that a service can still start.
+   */
+  async #confirmExisting({ topic: name, queue }: FieldsOf<'createQueue'>): Promise<void> {
+    if (queueIn(this.#context.routes.topic({ name }), queue) !== undefined) await catchUp(this.#context);
   }
 
   /** @returns the settings of the new or existing queue, or undefined after a conflict with another caller. */

@@ -1,6 +1,7 @@
 /** Switches an existing topic to streams: checks its keys, starts the switch, and completes it in the catalog. */
 import { Background } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
+import { expectCurrentCatalog } from '../../broker/current-catalog.ts';
 import type { Context } from '../../broker/feature.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
 import { CATALOG_GROUP, type CatalogTopic } from '../../machines/index.ts';
@@ -30,6 +31,8 @@ export class Switching {
   /** Resolves once the topic has streams. Operations on them answer NOT_YET until a replica has built its index. */
   async enableStreams({ topic }: FieldsOf<'enableStreams'>): Promise<object> {
     const { routes, host, env, topics } = this.#context;
+    // The keys must be checked against the topic's current number of partitions.
+    await expectCurrentCatalog(this.#context);
     const { compaction, wasSwitched, streams } = routes.topic({ name: topic });
     if (compaction !== undefined) {
       const what = `Topic "${topic}" is compacted, which keeps only the last record of each key: it has no streams.`;
