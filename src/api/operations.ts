@@ -71,6 +71,13 @@ function rulesOf(context: ApiContext): Rules {
   const changesGroup = {
     authorize: (fields: GroupFields, caller: Permissions) => expectOnGroup(context, fields, caller),
   };
+  // These look at the catalog before they change it, or instead. Catching up may also reveal a revoked permission, so it
+  // precedes the checks. If it fails, the node trusts its replica, so that a service that needs a queue can still start.
+  const readsCatalog = {
+    authorize: async (): Promise<void> => {
+      await catchUp(context);
+    },
+  };
   const hiddenTopic = ({ topic, queue }: { topic: string; queue: string }, rights: Rights): string | undefined => {
     const { deadLetters = false } = queues.find(topic, queue) ?? {};
     return deadLetters !== false && isHidden({ topic, deadLetters }, rights) ? deadLetters : undefined;
@@ -82,8 +89,10 @@ function rulesOf(context: ApiContext): Rules {
     createSession: { handle: (fields, _signal, { principal }) => access.createSession(principal, fields) },
     endSession: { handle: (_, _signal, { principal }) => access.endSession(principal) },
     createTopic: { resources: ({ name }) => ({ newTopics: [name] }) },
+    enableStreams: readsCatalog,
 
     createQueue: {
+      ...readsCatalog,
       resources: withDeadLetterTopic,
       hiddenTopic,
       handle: (fields, _, { principal: { rights } }) => queues.createQueue(fields, (name) => mayManage(rights, name)),
@@ -95,6 +104,7 @@ function rulesOf(context: ApiContext): Rules {
       },
     },
     setQueue: {
+      ...readsCatalog,
       resources: (fields) => (fields.deadLetters === undefined ? namedResources(fields) : withDeadLetterTopic(fields)),
       hiddenTopic,
       handle: (fields, _, { principal: { rights } }) => queues.setQueue(fields, (name) => mayManage(rights, name)),

@@ -386,8 +386,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   /**
    * Has the catalog's leader append a command. Resolves with its outcome once it is applied here too, so that the
    * client finds the change on this node.
-   * @param ifVersion The version of the user, issuer or queue that the command replaces. If a queue has another one,
-   *   the outcome is 'changed'.
+   * @param ifVersion The version of the user, issuer, queue or topic that the command is based on. If a queue or topic
+   *   has another one, the outcome is 'changed'.
    * @throws LogError VERSION_CONFLICT if a user or issuer has another version
    */
   async change(

@@ -126,6 +126,38 @@ test('a node that has missed the deletion of a queue does not find it for a work
   expect(refusal.code).toBe('FORBIDDEN');
 });
 
+test.each([
+  ['createQueue', { queue: 'new' }],
+  ['setQueue', { queue: 'mails' }],
+  ['enableStreams', {}],
+])('%s sees a permission that was just revoked', async (name, fields) => {
+  const cluster = await started(THREE);
+  const n1 = cluster.broker('n1');
+  const names = { topic: 'orders', queue: 'mails' };
+  await cluster.createTopic('orders');
+  await cluster.wait(n1.run('createQueue', names));
+  const shop = await shopAt(cluster, 'n3', { manage: ['*'] });
+  const refusal = await behind(
+    cluster,
+    () => n1.run('setUser', { user: 'shop', manage: [], append: ['orders'] }),
+    () => failure(shop.run(name, { topic: 'orders', ...fields })),
+  );
+  expect(refusal.code).toBe('FORBIDDEN');
+});
+
+test.each(['createQueue', 'setQueue'])('%s refuses a compacted dead-letter topic that is new', async (name) => {
+  const cluster = await started(THREE);
+  const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
+  await cluster.createTopic('orders');
+  await cluster.wait(n1.run('createQueue', { topic: 'orders', queue: name === 'setQueue' ? 'mails' : 'other' }));
+  const refusal = await behind(
+    cluster,
+    () => n1.run('createTopic', { name: 'latest', compaction: {}, replicas: 1 }),
+    () => failure(n3.run(name, { topic: 'orders', queue: 'mails', deadLetters: 'latest' })),
+  );
+  expect(refusal).toMatchObject({ code: 'INVALID', message: expect.stringContaining('is compacted') });
+});
+
 test('a queue is found although the catalog has no leader', async () => {
   const cluster = await started(THREE);
   const n1 = cluster.broker('n1');

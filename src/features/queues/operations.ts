@@ -1,5 +1,4 @@
 /** The operations on queues, which any node serves. Those on jobs are implemented in job-operations.ts. */
-import { catchUp } from '../../broker/current-catalog.ts';
 import { askAll, failAsUnknown, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import {
@@ -53,7 +52,6 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     const problem = nameProblem('queue', queue);
     if (problem !== undefined) throw new LogError('INVALID', problem);
     const settings = newSettings(fields);
-    await this.#confirmExisting(fields);
     const deadlineMs = this.#context.env.clock.monotonicMs() + CHANGE_MS;
     let created: QueueSettings | undefined;
     do created = await this.#create(fields, settings, deadlineMs);
@@ -66,7 +64,6 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
   /** The result of createQueue() for an existing queue, for a caller without permission to create one. */
   async findQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
     const { topic, queue } = fields;
-    await this.#confirmExisting(fields);
     expectSame(expectQueue(this.#context.routes.topic({ name: topic }), queue), fields);
     return await this.#describe({ topic, queue, partial: true }, { mayBeStale: true });
   }
@@ -174,14 +171,6 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   answerJob(fields: FieldsOf<'answerJob'>): Promise<ResultOf<'answerJob'>> {
     return this.#jobs.answer(fields);
-  }
-
-  /**
-   * Finding a queue writes nothing to the catalog, so it would not reveal a deletion that this node has missed. If the
-   * catalog has no leader, the node trusts its own replica, so that a service can still start.
-   */
-  async #confirmExisting({ topic: name, queue }: FieldsOf<'createQueue'>): Promise<void> {
-    if (queueIn(this.#context.routes.topic({ name }), queue) !== undefined) await catchUp(this.#context);
   }
 
   /** @returns the settings of the new or existing queue, or undefined after a conflict with another caller. */

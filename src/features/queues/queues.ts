@@ -3,6 +3,7 @@
  * Any node accepts a request, and forwards it to the leader of the partition.
  */
 import { onePerTick } from '../../base/chunks.ts';
+import { ConditionalChanges } from '../../broker/conditional-changes.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
@@ -45,7 +46,7 @@ import type { TakeAnswer } from './queue-leader.ts';
 import { withoutEarlierRecords } from './queue-start.ts';
 import type { Slots } from './rate.ts';
 import { expectQueue, queueIn } from './settings.ts';
-import { isQueueChange, QueueChanges } from './versions.ts';
+import { queueVersionOf } from './versions.ts';
 
 export interface TakeResult extends TakeAnswer {
   readonly topicId: number;
@@ -70,7 +71,7 @@ export class Queues implements Feature {
   readonly #leaders: LocalLeaders<PartitionLeader, QueueCalls>;
   readonly #operations: QueueOperations;
   readonly #pruner: DeadJobPruner;
-  readonly #changes = new QueueChanges();
+  readonly #changes = new ConditionalChanges();
 
   constructor(context: Context, streams: Streams) {
     this.#leaders = new LocalLeaders<PartitionLeader, QueueCalls>(context, QUEUE_CALLS, ({ groupId }) => groupId, {
@@ -127,9 +128,14 @@ export class Queues implements Feature {
     attempts.tick();
   }
 
-  proposeChange({ partition, command, ifVersion, append }: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {
-    if (!isQueueChange(command)) return undefined;
-    return this.#changes.inOrder({ partition, catalog: this.#context.host.catalog }, command, ifVersion, append);
+  proposeChange(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {
+    const { command } = change;
+    if (command.kind !== 'set-queue' && command.kind !== 'delete-queue') return undefined;
+    const name = command.kind === 'set-queue' ? command.queue.name : command.name;
+    return this.#changes.inOrder(`${command.topic} ${name}`, change, () => {
+      const topic = this.#context.host.catalog.topic(command.topic);
+      return topic && queueVersionOf(topic, name);
+    });
   }
 
   async take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {

@@ -12,6 +12,7 @@
  */
 
 import type { Clock } from '../../base/env.ts';
+import { expectCurrentCatalog } from '../../broker/current-catalog.ts';
 import type { Context } from '../../broker/feature.ts';
 import { unreadable } from '../../broker/stored-records.ts';
 import { sendCall } from '../../cluster/index.ts';
@@ -32,6 +33,8 @@ const COMMIT_MS = 5_000;
 export async function checkKeys(context: Context, partition: Partition, from: number): Promise<CheckedKeys> {
   const { host, levels, env } = context;
   const { groupId } = partition;
+  // The partition of a key depends on the number of partitions, which may just have changed.
+  await expectCurrentCatalog(context);
   const placement = host.catalog.streamPlacementOf(groupId, true);
   if (placement === undefined) throw new LogError('NOT_LEADER');
   partition.expectStreams();

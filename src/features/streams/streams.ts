@@ -7,6 +7,7 @@ import type { Caller } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { LeaderRequests, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { withoutStreams } from '../../broker/produce.ts';
+import type { CatalogChange } from '../../broker/topic-leader.ts';
 import type { AnswerOf, CallOf, CallServer } from '../../cluster/index.ts';
 import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import { crc32c, type WantedVersion } from '../../partition/index.ts';
@@ -69,6 +70,10 @@ export class Streams implements Feature {
   tick(): void {
     this.#switching.tick();
     this.#idle.tick();
+  }
+
+  proposeChange(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {
+    return this.#switching.proposeChange(change);
   }
 
   /** The streams that `holder` needs are not deleted when they are idle. */

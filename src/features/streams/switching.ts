@@ -1,10 +1,12 @@
 /** Switches an existing topic to streams: checks its keys, starts the switch, and completes it in the catalog. */
 import { Background } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
-import { expectCurrentCatalog } from '../../broker/current-catalog.ts';
+import { ConditionalChanges } from '../../broker/conditional-changes.ts';
 import type { Context } from '../../broker/feature.ts';
+import type { CatalogChange } from '../../broker/topic-leader.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
-import { CATALOG_GROUP, type CatalogTopic } from '../../machines/index.ts';
+import type { AnswerOf } from '../../cluster/index.ts';
+import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../machines/index.ts';
 import { withDeadline } from '../../node/index.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
 import type { CheckedKeys } from './calls.ts';
@@ -15,8 +17,9 @@ const POLL_MS = 50;
 export class Switching {
   readonly #context: Context;
   readonly #checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>;
-  /** The running key checks, by topic id. */
-  readonly #keyChecks = new Map<number, KeyCheck>();
+  /** The running key checks, by the layout of their topic. */
+  readonly #keyChecks = new Map<string, KeyCheck>();
+  readonly #changes = new ConditionalChanges();
   readonly #completing: Background;
   /** The last version of the catalog in which no topic was being switched. */
   #idleVersion: number | undefined;
@@ -30,17 +33,11 @@ export class Switching {
 
   /** Resolves once the topic has streams. Operations on them answer NOT_YET until a replica has built its index. */
   async enableStreams({ topic }: FieldsOf<'enableStreams'>): Promise<object> {
-    const { routes, host, env, topics } = this.#context;
-    // The keys must be checked against the topic's current number of partitions.
-    await expectCurrentCatalog(this.#context);
-    const { compaction, wasSwitched, streams } = routes.topic({ name: topic });
-    if (compaction !== undefined) {
-      const what = `Topic "${topic}" is compacted, which keeps only the last record of each key: it has no streams.`;
-      throw new LogError('INVALID', what);
-    }
+    const { host, env } = this.#context;
     const deadlineMs = env.clock.monotonicMs() + OPERATION_TIMEOUT_MS;
-    if (streams !== true && wasSwitched !== true) await this.#expectPartitionedByKey(topic, deadlineMs);
-    const outcome = await topics.change({ kind: 'begin-streams', name: topic }, deadlineMs);
+    let outcome: CatalogOutcome;
+    do outcome = await this.#begin(topic, deadlineMs);
+    while (outcome === 'changed');
     if (outcome === 'not-found') throw topicNotFound(topic);
     if (outcome !== 'done') throw new LogError('INVALID', `Topic "${topic}" can have no streams.`);
     while (host.catalog.topic(topic)?.streams !== true) {
@@ -52,6 +49,18 @@ export class Switching {
     return { topic, streams: true };
   }
 
+  /** Orders a switch with the changes that would invalidate its key check. */
+  proposeChange(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {
+    const { command } = change;
+    if (command.kind !== 'begin-streams' && command.kind !== 'set-partitions' && command.kind !== 'delete-topic') {
+      return undefined;
+    }
+    return this.#changes.inOrder(command.name, change, () => {
+      const topic = this.#context.host.catalog.topic(command.name);
+      return topic && layoutOf(topic);
+    });
+  }
+
   /** The catalog's leader completes a switch once the logs of all partitions of the topic have streams. */
   tick(): void {
     const { host } = this.#context;
@@ -59,6 +68,18 @@ export class Switching {
     const { version, switching } = host.catalog;
     if (switching.length === 0) this.#idleVersion = version;
     else this.#completing.run(() => this.#complete(switching));
+  }
+
+  /** @returns 'changed' if the topic was recreated or got more partitions while its keys were checked. */
+  async #begin(name: string, deadlineMs: number): Promise<CatalogOutcome> {
+    const { routes, topics } = this.#context;
+    const topic = routes.topic({ name });
+    if (topic.compaction !== undefined) {
+      const what = `Topic "${name}" is compacted, which keeps only the last record of each key: it has no streams.`;
+      throw new LogError('INVALID', what);
+    }
+    if (topic.streams !== true && topic.wasSwitched !== true) await this.#expectPartitionedByKey(topic, deadlineMs);
+    return await topics.change({ kind: 'begin-streams', name }, deadlineMs, layoutOf(topic));
   }
 
   async #complete(switching: readonly CatalogTopic[]): Promise<void> {
@@ -73,20 +94,21 @@ export class Switching {
   /**
    * @throws LogError INVALID if some records of the topic would be in no stream; NOT_YET if the deadline comes first.
    */
-  async #expectPartitionedByKey(name: string, deadlineMs: number): Promise<void> {
-    const { routes, env } = this.#context;
-    const { id, partitions } = routes.topic({ name });
+  async #expectPartitionedByKey(topic: CatalogTopic, deadlineMs: number): Promise<void> {
+    const { env } = this.#context;
+    const { name, partitions } = topic;
     if (partitions.length === 1) return;
-    let check = this.#keyChecks.get(id);
+    const layout = layoutOf(topic);
+    let check = this.#keyChecks.get(layout);
     if (check === undefined) {
       check = new KeyCheck(env.clock, partitions.length, (partition, from) =>
         this.#checkKeys(partitions[partition]!.groupId, from),
       );
-      this.#keyChecks.set(id, check);
+      this.#keyChecks.set(layout, check);
     }
     const late = (): LogError => new LogError('NOT_YET', `The keys of topic "${name}" are still being checked.`);
     await withDeadline(env.timers, deadlineMs - env.clock.monotonicMs(), check.run(), late);
-    this.#keyChecks.delete(id);
+    this.#keyChecks.delete(layout);
     const [first, ...others] = check.wrong;
     if (first === undefined) return;
     const { partition, before } = first;
@@ -95,4 +117,9 @@ export class Switching {
     const advice = `Copy them into a new topic with streams, or trim partition ${partition} below offset ${before}.`;
     throw new LogError('INVALID', `${what} ${advice}`, { details: { topic: name, partition, offset: before } });
   }
+}
+
+/** Identifies a topic and its number of partitions. A key check holds only for one layout. */
+function layoutOf({ id, partitions }: CatalogTopic): string {
+  return `${id}/${partitions.length}`;
 }

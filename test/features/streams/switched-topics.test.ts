@@ -69,22 +69,6 @@ function enable(cluster: SimCluster, on = 'n2'): Promise<object> {
 }
 
 describe('a topic that is switched to streams', () => {
-  test('has its keys checked by a node that has missed new partitions', async () => {
-    const cluster = await started(THREE);
-    await cluster.createTopic(TOPIC);
-    await append(
-      cluster,
-      ['a', 'b', 'c', 'd', 'e', 'f'].map((stream) => ({ stream })),
-    );
-    // The first use of a feature needs every node.
-    await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'first', streams: true }));
-    for (const id of ['n1', 'n2']) cluster.disconnect('n3', id);
-    await cluster.time.advance(3_000);
-    await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: TOPIC, partitions: 2 }));
-    for (const id of ['n1', 'n2']) cluster.connect('n3', id);
-    await expect(enable(cluster, 'n3')).rejects.toMatchObject({ code: 'INVALID', details: { partition: 0 } });
-  });
-
   test('has its old and its new records in them, on every node, also after restarts', { tags: 'slow' }, async () => {
     const cluster = await started(THREE, { streamSpan: SPAN });
     await cluster.createTopic(TOPIC);

@@ -1,0 +1,100 @@
+/** A topic changes while it is switched to streams. The keys must be checked against its final partitions. */
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { Topics } from '../../../src/broker/topics.ts';
+import { KeyCheck } from '../../../src/features/streams/key-check.ts';
+import { crc32cPortable, encodeRecordBatch, LogError, partitionOfKey } from '../../../src/protocol/index.ts';
+import { started, THREE } from '../../broker/support/clients.ts';
+import { crashAll } from '../../broker/support/endings.ts';
+import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+
+afterEach(crashAll);
+
+const TOPIC = { topic: 'chats' };
+/** Belongs in partition 0 of one or two, and in partition 1 of three. */
+const KEY = [...'abcdefghijklmnopqrstuvwxyz']
+  .map((key) => Buffer.from(key))
+  .find((key) => partitionOfKey(key, 2) === 0 && partitionOfKey(key, 3) === 1)!;
+
+const enable = (cluster: SimCluster, on = 'n1'): Promise<object> => cluster.broker(on).run('enableStreams', TOPIC);
+const grow = (cluster: SimCluster): Promise<object> =>
+  cluster.broker('n1').run('setPartitions', { ...TOPIC, partitions: 3 });
+
+function append(cluster: SimCluster, partition: number): Promise<object> {
+  const batch = encodeRecordBatch([{ key: KEY, value: KEY }], { nowMs: 1, crc32c: crc32cPortable });
+  const request = { topic: { name: 'chats' }, partition, batch, producer: undefined, redirect: false };
+  return cluster.broker('n1').append(request);
+}
+
+async function withTopic(partitions: number): Promise<SimCluster> {
+  const cluster = await started(THREE);
+  await cluster.createTopic('chats', { partitions });
+  // The first use of a feature needs every node.
+  await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'first', streams: true }));
+  return cluster;
+}
+
+async function expectRefusal(cluster: SimCluster, switching: Promise<object>, partition: number): Promise<void> {
+  await expect(cluster.wait(switching)).rejects.toMatchObject({ code: 'INVALID', details: { partition } });
+}
+
+/** Runs `change` between the next key check and its entry. */
+function beforeEntry(change: () => Promise<unknown>): void {
+  const original = Topics.prototype.change;
+  const spy = vi.spyOn(Topics.prototype, 'change').mockImplementation(async function (this: Topics, ...args) {
+    if (args[0].kind !== 'begin-streams') return await original.apply(this, args);
+    spy.mockRestore();
+    await change();
+    return await this.change(...args);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
+test.each([1, 2])('a topic of %i partitions cannot both grow and be switched', async (partitions) => {
+  const cluster = await withTopic(partitions);
+  await cluster.wait(append(cluster, 0));
+  const [growing, switching] = await cluster.wait(Promise.allSettled([grow(cluster), enable(cluster)]));
+  expect([growing.status, switching.status].sort()).toEqual(['fulfilled', 'rejected']);
+});
+
+test('a topic that grows after its key check is checked again', async () => {
+  const cluster = await withTopic(2);
+  await cluster.wait(append(cluster, 0));
+  beforeEntry(() => grow(cluster));
+  await expectRefusal(cluster, enable(cluster), 0);
+});
+
+test('a topic that is recreated after its key check is checked again', async () => {
+  const cluster = await withTopic(2);
+  beforeEntry(async () => {
+    await cluster.broker('n1').run('deleteTopic', TOPIC);
+    await cluster.broker('n1').run('createTopic', { name: 'chats', partitions: 2 });
+    await append(cluster, 1);
+  });
+  await expectRefusal(cluster, enable(cluster), 1);
+});
+
+test('a topic that grows and has no misplaced record is switched', async () => {
+  const cluster = await withTopic(2);
+  beforeEntry(() => grow(cluster));
+  expect(await cluster.wait(enable(cluster))).toEqual({ ...TOPIC, streams: true });
+});
+
+test('an interrupted key check is not continued after the topic has grown', async () => {
+  const cluster = await withTopic(2);
+  const interrupted = vi.spyOn(KeyCheck.prototype, 'run').mockRejectedValueOnce(new LogError('NOT_YET'));
+  onTestFinished(() => interrupted.mockRestore());
+  await expect(cluster.wait(enable(cluster))).rejects.toMatchObject({ code: 'NOT_YET' });
+  await cluster.wait(grow(cluster));
+  await cluster.wait(append(cluster, 2));
+  await expectRefusal(cluster, enable(cluster), 2);
+});
+
+test('a node that has missed new partitions checks the keys', async () => {
+  const cluster = await withTopic(1);
+  await cluster.wait(append(cluster, 0));
+  for (const id of ['n1', 'n2']) cluster.disconnect('n3', id);
+  await cluster.time.advance(3_000);
+  await cluster.wait(grow(cluster));
+  for (const id of ['n1', 'n2']) cluster.connect('n3', id);
+  await expectRefusal(cluster, enable(cluster, 'n3'), 0);
+});
