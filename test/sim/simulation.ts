@@ -31,6 +31,7 @@ import { allInvariants } from './invariants/all.ts';
 import { LoggedRecords } from './invariants/logged-records.ts';
 import { type GroupView, View, Violation } from './invariants/view.ts';
 import { dropsTombstones } from './node-features.ts';
+import { interruptedCatchUps } from './oracle/interrupted-catch-ups.ts';
 import { Plan, type PlanOptions } from './plan.ts';
 import { KeyOracle } from './queues/key-oracle.ts';
 import { LetterOracle } from './queues/letter-oracle.ts';
@@ -159,6 +160,11 @@ class Simulation {
     this.view = new View(
       [
         ...allInvariants(),
+        interruptedCatchUps((group, interruption) => {
+          const partition = this.#made.find(({ name }) => this.#groupsOf(name).includes(group))?.name;
+          if (partition !== undefined)
+            this.#world.recorder.note({ kind: 'catchUpInterrupted', partition, ...interruption });
+        }),
         ...[this.#groupOracle.invariant, this.#queueOracle.invariant],
         ...[this.#logged.invariant, this.#streamOracle.invariant],
         ...[this.#keyOracle.invariant, this.#letterOracle.invariant],

@@ -105,6 +105,7 @@ const SHAPES: Readonly<Record<HistoryEvent['kind'], Readonly<Record<string, Chec
   failed: { op: isNumber, outcome: oneOf('none', 'unknown'), code: optional(isText) },
   retention: { partition: isText },
   compacted: { partition: isText, dropsTombstones: oneOf(true, false) },
+  catchUpInterrupted: { partition: isText, node: isText, logEnd: isNumber, targetTail: isNumber },
   healed: {},
   drained: { client: isText, partition: isText },
   replica: {

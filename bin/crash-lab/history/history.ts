@@ -89,6 +89,17 @@ export type Note =
   | { readonly kind: 'retention'; readonly partition: string }
   /** The partition is compacted. `dropsTombstones`: tombstones can be removed during the history. */
   | { readonly kind: 'compacted'; readonly partition: string; readonly dropsTombstones: boolean }
+  /**
+   * A replica of a compacted partition restarted while it was catching up. Its log ends at `logEnd`, and may lack
+   * records whose replacements are below `targetTail`.
+   */
+  | {
+      readonly kind: 'catchUpInterrupted';
+      readonly partition: string;
+      readonly node: string;
+      readonly logEnd: number;
+      readonly targetTail: number;
+    }
   /** All faults have ended, and the cluster had enough time to recover. */
   | { readonly kind: 'healed' }
   /** After healing, this client had enough time to read up to the tail. */

@@ -43,6 +43,7 @@ export class PartitionView {
   readonly answered: Done[] = [];
   readonly replicas: Replica[] = [];
   readonly drained: { readonly client: string; readonly line: number }[] = [];
+  readonly interruptedCatchUps: (Extract<Note, { kind: 'catchUpInterrupted' }> & { readonly line: number })[] = [];
   hasRetention = false;
   /** Undefined if the partition is not compacted. */
   compaction: { readonly dropsTombstones: boolean } | undefined;
@@ -193,6 +194,7 @@ function close(view: PartitionView, done: Done, answer: Answer, line: number): v
 function take(view: PartitionView, note: Exclude<Note, { kind: 'healed' }>, line: number): void {
   if (note.kind === 'retention') view.hasRetention = true;
   else if (note.kind === 'compacted') view.compaction = note;
+  else if (note.kind === 'catchUpInterrupted') view.interruptedCatchUps.push({ ...note, line });
   else if (note.kind === 'drained') view.drained.push({ client: note.client, line });
   else {
     view.replicas.push(note);

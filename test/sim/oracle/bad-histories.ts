@@ -97,6 +97,31 @@ export const BAD_HISTORIES: readonly BadHistory[] = [
         .ackedOfOneKey(['b'], 2)
         .read('r', 0, [at(1, 'c')], { given: 1, tail: 3 }),
   ),
+  // Only a replica that restarted while it was catching up may show a hole before its replacement.
+  ...(
+    [
+      (h) => h.catchUpInterrupted('n1', 2, 3).holeOn('n2'),
+      (h) => h.holeOn('n2').catchUpInterrupted('n2', 2, 3),
+      (h) => h.catchUpInterrupted('n2', 2, 3).holeOn('n2', 'atLeast'),
+      // The entry arrived after the restart.
+      (h) => h.catchUpInterrupted('n2', 0, 3).holeOn('n2'),
+      // The replacement was committed after the entry arrived.
+      (h) => h.catchUpInterrupted('n2', 2, 2).holeOn('n2'),
+    ] satisfies Parameters<typeof pair>[1][]
+  ).map((bad) =>
+    pair(
+      'bare-hole',
+      (h) => bad(h.compacted().ackedOfOneKey(['a'], 0).acked('w', ['c'], 1).ackedOfOneKey(['b'], 2)),
+      (h) =>
+        h
+          .compacted()
+          .ackedOfOneKey(['a'], 0)
+          .acked('w', ['c'], 1)
+          .ackedOfOneKey(['b'], 2)
+          .catchUpInterrupted('n2', 2, 3)
+          .holeOn('n2'),
+    ),
+  ),
   pair(
     'bare-hole',
     (h) =>

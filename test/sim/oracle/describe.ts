@@ -120,6 +120,25 @@ export class HistoryBuilder {
     return this;
   }
 
+  catchUpInterrupted(node: string, logEnd: number, targetTail: number): this {
+    this.#recorder.note({ kind: 'catchUpInterrupted', partition: P, node, logEnd, targetTail });
+    return this;
+  }
+
+  /** A read from offset 0 that this node answers with a hole at 0, the record c at 1, and tail 2. */
+  holeOn(node: string, level: Level = 'any'): this {
+    const op = this.beginRead('r', 0, level);
+    return this.end(op, {
+      kind: 'records',
+      from: 1,
+      next: 2,
+      earliest: 0,
+      tail: 2,
+      records: recordsFrom(1, ['c']),
+      node,
+    });
+  }
+
   /** An append whose records all have key k. */
   ackedOfOneKey(values: readonly string[], offset: number, tombstones: readonly string[] = []): this {
     const keys = values.map(() => 'k');

@@ -6,6 +6,7 @@ import { logStartOf, type PartitionView } from '../view.ts';
 
 interface Step {
   readonly who: string;
+  readonly endedLine: number;
   readonly call: CallOf<'read'>;
   readonly answer: AnswerOf<'records'>;
   /** Where this client's last read ended; undefined before its first. */
@@ -15,14 +16,26 @@ interface Step {
 /** Every successful read with the position of its client. */
 function* stepsOf(view: PartitionView): Iterable<Step> {
   const positions = new Map<string, number>();
-  for (const { call, answer } of view.answered) {
+  for (const { call, answer, endedLine } of view.answered) {
     if (call.kind !== 'read' || answer === undefined) continue;
     if (answer.kind === 'trimmed') positions.set(call.client, answer.earliest);
     if (answer.kind !== 'records') continue;
     const who = `${call.client}${answer.node === undefined ? '' : ` on ${answer.node}`}`;
-    yield { who, call, answer, position: positions.get(call.client) };
+    yield { who, call, answer, endedLine, position: positions.get(call.client) };
     positions.set(call.client, answer.next);
   }
+}
+
+/**
+ * Whether a hole is the documented exception: a read at level `any` from a replica that restarted while it was catching
+ * up. The replacement must still exist, among the records that the replica was about to receive.
+ */
+function awaitsReplacement(view: PartitionView, { call, answer, endedLine }: Step, offset: number): boolean {
+  if (call.level !== 'any') return false;
+  return view.interruptedCatchUps.some(
+    ({ node, line, logEnd, targetTail }) =>
+      node === answer.node && line < endedLine && offset < logEnd && view.mayLack(offset, targetTail),
+  );
 }
 
 /** A reader of a compacted partition skipped a record that no later one replaces. */
@@ -30,13 +43,14 @@ export const BARE_HOLE: Rule = {
   name: 'bare-hole',
   *find(view) {
     if (view.compaction === undefined) return;
-    for (const { who, call, answer, position } of stepsOf(view)) {
+    for (const step of stepsOf(view)) {
+      const { who, call, answer, position } = step;
       const given = new Set(answer.records.map(({ offset }) => offset));
       // The tail of a subscription may be an older one.
       const end = call.from === 'next' ? undefined : answer.tail;
       const asked = call.from === 'next' ? position : call.from;
       for (let offset = typeof asked === 'number' ? asked : answer.from; offset < answer.next; offset += 1)
-        if (!given.has(offset) && !view.mayLack(offset, end))
+        if (!given.has(offset) && !view.mayLack(offset, end) && !awaitsReplacement(view, step, offset))
           yield `${who} received what lies around ${offset}, and nothing of its key from there to ${end ?? 'the end'}`;
     }
   },
