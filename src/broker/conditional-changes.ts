@@ -2,7 +2,7 @@
  * Conditional changes of the catalog. A node that builds a command from what it has read names the version it has read,
  * and the catalog's leader appends the entry only if that version is still current.
  *
- * The leader has one change per key in flight and has applied all earlier ones, so nothing can come between the
+ * The leader has one change per key in flight and has applied all earlier ones, so none of them can come between the
  * comparison and the entry. The entries themselves are those of every release. A leader of 0.3.0 or older ignores the
  * condition.
  */

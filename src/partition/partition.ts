@@ -187,7 +187,7 @@ export class Partition implements Replica {
       streamPlacement: () => {
         if (options.streamPlacement === undefined) return undefined;
         const isSwitching = clock.monotonicMs() < this.#switchingUntilMs || streams.hasKeyCheckAt(clock.nowMs());
-        const placement = options.streamPlacement(isSwitching);
+        const placement = options.streamPlacement(isSwitching && streams.followed === undefined);
         // According to its log the topic has streams, so this node's catalog lags, and may lack partitions too.
         return placement ?? (streams.followed && 'unknown');
       },

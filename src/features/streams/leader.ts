@@ -1,4 +1,5 @@
 /** Answers the calls of calls.ts from the stream index of a partition that this node leads. */
+import { expectCurrentCatalog } from '../../broker/current-catalog.ts';
 import type { Context } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { notIndexed } from '../../broker/produce.ts';
@@ -24,7 +25,9 @@ const MARKERS_PER_PAGE = 1_000;
 
 export function serveStreamCalls(context: Context): CallServer {
   return serveCalls(STREAM_CALLS, {
-    'expect-streams': ({ groupId }) => {
+    'expect-streams': async ({ groupId }) => {
+      // If this replica becomes the leader, it needs the current number of partitions to find misplaced records.
+      await expectCurrentCatalog(context);
       const partition = context.host.get(groupId);
       if (partition === undefined) throw new LogError('NOT_LEADER');
       partition.expectStreams();

@@ -98,3 +98,19 @@ test('a node that has missed new partitions checks the keys', async () => {
   for (const id of ['n1', 'n2']) cluster.connect('n3', id);
   await expectRefusal(cluster, enable(cluster, 'n3'), 0);
 });
+
+test('a topic is not switched while a replica cannot learn of its new partitions', async () => {
+  const cluster = await withTopic(2);
+  const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
+  const [between, lagging] = THREE.filter((id) => id !== catalogLeader);
+  const broker = cluster.broker(between!);
+  for (const partition of [0, 1])
+    await cluster.wait(broker.run('transferLeader', { ...TOPIC, partition, to: between }));
+  cluster.disconnect(lagging!, catalogLeader);
+  await cluster.time.advance(3_000);
+  await cluster.wait(broker.run('setPartitions', { ...TOPIC, partitions: 3 }));
+  await expect(cluster.wait(enable(cluster, between))).rejects.toMatchObject({ code: 'NOT_YET' });
+  cluster.connect(lagging!, catalogLeader);
+  await cluster.time.advance(3_000);
+  expect(await cluster.wait(enable(cluster, between))).toMatchObject({ streams: true });
+});

@@ -744,6 +744,16 @@ describe('the log of a topic that is switched', () => {
     await replica.close();
   });
 
+  test('does not trust the partitions of such a node because it has heard of a key check', async () => {
+    const streamPlacement = (isSoon: boolean) => (isSoon ? { partition: 0, partitions: 1 } : undefined);
+    const replica = await Replica.open({ streamSpan: 4, streamPlacement });
+    replica.partition.expectStreams();
+    replica.feed(switched(), { commit: 1 });
+    await replica.lead();
+    expect(await replica.wait(append(replica, [['c', 'x']]))).toEqual({ kind: 'not-leader' });
+    await replica.close();
+  });
+
   test('has no streams when the entry that begins them is cut, until another one does', async () => {
     const replica = await Replica.open({ streamSpan: 4 });
     const [old, begin, close] = switched();

@@ -41,7 +41,7 @@ export interface ReplicaOptions {
   readonly lease?: LeaseOptions;
   readonly streamSpan?: number;
   readonly streamsFrom?: number;
-  streamPlacement?(): StreamPlacement | undefined;
+  streamPlacement?(isSoon: boolean): StreamPlacement | undefined;
   onLogEvent?(event: LogEvent): void;
   fetchEntry?(index: number): Promise<Supply | undefined>;
 }
