@@ -1,6 +1,7 @@
 /** A replica that is catching up shows its readers either a record or the entry that removes it. */
 import { expect, test } from 'vitest';
 import { KeyMap } from '../../src/partition/index.ts';
+import { encodeControl } from '../../src/partition/state/control.ts';
 import {
   crc32cPortable,
   decodeRecords,
@@ -59,6 +60,29 @@ test.each([
 
   replica.feed(all.slice(3), { previous: all[2]!, commit: 4 });
   expect(await offsetsAfterPass(replica)).toEqual([2, 3]);
+});
+
+test('a trim past the read barrier leaves no silent gap in a stream', async () => {
+  const trim: EntryFields = { kind: 'control', payload: encodeControl({ kind: 'trim', before: 3 }) };
+  const records = [put('a', 'old'), put('b', 'old'), put('a', 'new')];
+  const all = entriesAfter({}, ...records.map(entryOf), trim, entryOf(put('b', 'new'), 3));
+  const replica = await Replica.open({ streamsFrom: 0, streamSpan: 1_000 });
+  const { reads } = replica.partition;
+  const readFrom = (offset: number): Promise<unknown> =>
+    replica.wait(reads.readStream(Buffer.from('a'), offset, 1_000));
+  replica.feed(all.slice(0, 1), { commit: 1 });
+  await replica.settle(50);
+
+  replica.feed([compactEntry(all[1]!, new Uint8Array()), all[2]!, all[3]!], { previous: all[0]!, commit: 5 });
+  await replica.settle(50);
+  expect([reads.earliest, reads.tail]).toEqual([1, 1]);
+  expect(await readFrom(0)).toEqual({ kind: 'trimmed' });
+  expect(await readFrom(1)).toMatchObject({ batches: [], nextOffset: 1 });
+
+  replica.feed(all.slice(4), { previous: all[3]!, commit: 5 });
+  await replica.settle(50);
+  expect([reads.earliest, reads.tail]).toEqual([3, 4]);
+  expect(await readFrom(1)).toEqual({ kind: 'trimmed' });
 });
 
 test('a leader whose commit index lags does not let its followers show a hole', async () => {

@@ -26,6 +26,8 @@ export interface ReplicaView {
   hardState: HardState;
   /** The commit index in this process. */
   commit: number;
+  /** The log start after the last entry that this process applied, or 0 before the first one. */
+  appliedLogStart: number;
   isQuiescent: boolean;
   /** The current membership; undefined between the opening of the log and the creation of the core. */
   membership: Membership | undefined;
@@ -229,6 +231,7 @@ export class View implements ObserverEvents {
       durableIndex: log.lastIndex,
       hardState: log.hardState,
       commit: 0,
+      appliedLogStart: 0,
       isQuiescent: false,
       membership: undefined,
       core: undefined,
@@ -344,6 +347,8 @@ export class View implements ObserverEvents {
   applied(node: string | undefined, groupId: number, header: EntryHeader, state: PartitionState): void {
     if (this.#deleted.has(groupId) || this.#isForged(node, groupId, header)) return;
     const group = this.#group(groupId);
+    const replica = node === undefined ? undefined : group.replicas.get(node);
+    if (replica !== undefined) replica.appliedLogStart = state.logStart;
     const isAhead = state.appliedIndex >= (this.#catalog?.appliedIndex ?? 0);
     if (groupId === CATALOG_GROUP && isAhead) this.#catalog = state;
     this.#check(this.#rules.applied, group, header, state);

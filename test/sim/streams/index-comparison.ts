@@ -10,7 +10,7 @@ export class IndexComparison {
   readonly #logged: LoggedRecords;
   readonly #partitionsOf: (node: string) => ReadonlyMap<number, Partition> | undefined;
   /** The log of each partition when it was compared last. */
-  readonly #compared = new WeakMap<Partition, { high: number; low: number; earliest: number }>();
+  readonly #compared = new WeakMap<Partition, { high: number; low: number; logStart: number }>();
   readonly #internal = new Map<number, boolean>();
   #checks = 0;
 
@@ -47,12 +47,14 @@ export class IndexComparison {
     return isInternal;
   }
 
-  #problemOf(group: number, partition: Partition, { observed: { log } }: ReplicaView): string | undefined {
-    const { earliest } = partition.reads;
+  #problemOf(group: number, partition: Partition, replica: ReplicaView): string | undefined {
+    const { log } = replica.observed;
+    // A read barrier can hold `earliest` below the log start, where the index is trimmed. No record is readable then.
+    const logStart = Math.max(partition.reads.earliest, replica.appliedLogStart);
     const { high, low } = log.lastChain;
     const last = this.#compared.get(partition);
-    if (last?.high === high && last.low === low && last.earliest === earliest) return undefined;
-    this.#compared.set(partition, { high, low, earliest });
+    if (last?.high === high && last.low === low && last.logStart === logStart) return undefined;
+    this.#compared.set(partition, { high, low, logStart });
     const records: LoggedRecord[] = [];
     const streams = new Set<string>();
     for (let index = log.firstIndex; index <= log.lastIndex; index += 1) {
@@ -62,8 +64,8 @@ export class IndexComparison {
       }
     }
     for (const stream of streams) {
-      const { row } = walk(records, stream, earliest);
-      const found = partition.streams!.row(Buffer.from(stream), earliest);
+      const { row } = walk(records, stream, logStart);
+      const found = partition.streams!.row(Buffer.from(stream), logStart);
       const isSame =
         row?.last === found?.last && row?.isClosed === found?.isClosed && row?.isDeleted === found?.isDeleted;
       // The index forgets deleted streams before the log does.
