@@ -71,8 +71,8 @@ function rulesOf(context: ApiContext): Rules {
   const changesGroup = {
     authorize: (fields: GroupFields, caller: Permissions) => expectOnGroup(context, fields, caller),
   };
-  // These look at the catalog before they change it, or instead. Catching up may also reveal a revoked permission, so it
-  // precedes the checks. If it fails, the node trusts its replica, so that a service that needs a queue can still start.
+  // These decide from what they read in the catalog. Catching up may reveal a revoked permission, so it precedes that
+  // check. If it fails, the node trusts its replica, so that a service whose queue exists can still start.
   const readsCatalog = {
     authorize: async (): Promise<void> => {
       await catchUp(context);

@@ -38,7 +38,7 @@ const ROWS = {
   'expect-streams': {
     method: 'streams',
     form: 'isExpected',
-    fields: { groupId: 'count', isExpected: 'flag' },
+    fields: { groupId: 'count', isExpected: 'flag', partitions: 'count?' },
     answer: {},
     isRepeatable: true,
   },
@@ -46,7 +46,7 @@ const ROWS = {
   'check-keys': {
     method: 'streams',
     form: 'keysFrom',
-    fields: { groupId: 'count', keysFrom: 'count' },
+    fields: { groupId: 'count', keysFrom: 'count', partitions: 'count?' },
     answer: { keys: 'checkedKeys' },
     isRepeatable: true,
   },

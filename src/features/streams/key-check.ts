@@ -29,12 +29,20 @@ const LAST_ROUND_MS: number = KEY_CHECK_MS / 4;
 const NOTICE_MS = 2_000;
 const COMMIT_MS = 5_000;
 
+/**
+ * The partition of a key depends on the number of partitions, so a replica that knows too few catches up first.
+ * @param partitions The number that the caller knows. Nodes of 0.3.0 and older send none.
+ * @throws LogError NO_LEADER
+ */
+export async function expectPartitions(context: Context, groupId: number, partitions = 0): Promise<void> {
+  const known = context.host.catalog.topicOfGroup(groupId)?.partitions.length ?? 0;
+  if (known < partitions) await expectCurrentCatalog(context);
+}
+
 /** Checks one chunk, on the leader of the partition. */
 export async function checkKeys(context: Context, partition: Partition, from: number): Promise<CheckedKeys> {
   const { host, levels, env } = context;
   const { groupId } = partition;
-  // The partition of a key depends on the number of partitions, which may just have changed.
-  await expectCurrentCatalog(context);
   const placement = host.catalog.streamPlacementOf(groupId, true);
   if (placement === undefined) throw new LogError('NOT_LEADER');
   partition.expectStreams();
@@ -42,7 +50,7 @@ export async function checkKeys(context: Context, partition: Partition, from: nu
     const { kind } = await partition.announceKeyCheck();
     if (kind !== 'appended') throw new LogError(kind === 'full' ? 'STORAGE_FULL' : 'NOT_LEADER');
   }
-  await notifyReplicas(context, groupId);
+  await notifyReplicas(context, groupId, placement.partitions);
   // Every replica that could become the leader was notified, or is down.
   await levels.readIndexHere({ groupId, mayLease: false });
   // Records that were accepted before the notice may still be uncommitted.
@@ -63,10 +71,10 @@ export async function checkKeys(context: Context, partition: Partition, from: nu
   return { next: outcome.nextOffset, isAll: outcome.nextOffset >= reads.tail, wrongBefore };
 }
 
-async function notifyReplicas({ nodeId, peers, host }: Context, groupId: number): Promise<void> {
+async function notifyReplicas({ nodeId, peers, host }: Context, groupId: number, partitions: number): Promise<void> {
   const replicas = host.catalog.holdersOf(groupId) ?? [];
   const others = peers.list.filter(({ id, isUp }) => isUp && id !== nodeId && replicas.includes(id));
-  const call = { groupId, isExpected: true };
+  const call = { groupId, isExpected: true, partitions };
   const notify = ({ id }: { readonly id: string }): Promise<unknown> =>
     sendCall(peers, id, STREAM_CALLS['expect-streams'], call, { timeoutMs: NOTICE_MS }).catch((cause: unknown) => {
       if (!LogError.is(cause)) throw cause;

@@ -1,5 +1,4 @@
 /** Answers the calls of calls.ts from the stream index of a partition that this node leads. */
-import { expectCurrentCatalog } from '../../broker/current-catalog.ts';
 import type { Context } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { notIndexed } from '../../broker/produce.ts';
@@ -17,7 +16,7 @@ import {
   statedBy,
 } from '../../protocol/index.ts';
 import { type Ends, STREAM_CALLS } from './calls.ts';
-import { checkKeys } from './key-check.ts';
+import { checkKeys, expectPartitions } from './key-check.ts';
 import { STREAMS_PER_PAGE } from './lists.ts';
 
 /** How many markers of a stream are read for one answer. */
@@ -25,17 +24,17 @@ const MARKERS_PER_PAGE = 1_000;
 
 export function serveStreamCalls(context: Context): CallServer {
   return serveCalls(STREAM_CALLS, {
-    'expect-streams': async ({ groupId }) => {
-      // If this replica becomes the leader, it needs the current number of partitions to find misplaced records.
-      await expectCurrentCatalog(context);
+    'expect-streams': async ({ groupId, partitions }) => {
+      await expectPartitions(context, groupId, partitions);
       const partition = context.host.get(groupId);
       if (partition === undefined) throw new LogError('NOT_LEADER');
       partition.expectStreams();
       return {};
     },
-    'check-keys': async ({ groupId, keysFrom }) => ({
-      keys: await checkKeys(context, led(context, groupId), keysFrom),
-    }),
+    'check-keys': async ({ groupId, keysFrom, partitions }) => {
+      await expectPartitions(context, groupId, partitions);
+      return { keys: await checkKeys(context, led(context, groupId), keysFrom) };
+    },
     'plan-trim': async ({ groupId, stream, trimBefore }) => {
       const { partition, name, row } = await findStream(context, groupId, stream);
       if (row === undefined) return {};

@@ -5,18 +5,21 @@ import { ConditionalChanges } from '../../broker/conditional-changes.ts';
 import type { Context } from '../../broker/feature.ts';
 import type { CatalogChange } from '../../broker/topic-leader.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
-import type { AnswerOf } from '../../cluster/index.ts';
+import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../machines/index.ts';
 import { withDeadline } from '../../node/index.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
-import type { CheckedKeys } from './calls.ts';
+import type { CheckedKeys, StreamCalls } from './calls.ts';
 import { KeyCheck } from './key-check.ts';
 
 const POLL_MS = 50;
 
+/** Asks the leader of a group to check one chunk of its log. */
+type CheckKeys = (request: CallOf<'check-keys', StreamCalls>) => Promise<CheckedKeys>;
+
 export class Switching {
   readonly #context: Context;
-  readonly #checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>;
+  readonly #checkKeys: CheckKeys;
   /** The running key checks, by the layout of their topic. */
   readonly #keyChecks = new Map<string, KeyCheck>();
   readonly #changes = new ConditionalChanges();
@@ -24,8 +27,7 @@ export class Switching {
   /** The last version of the catalog in which no topic was being switched. */
   #idleVersion: number | undefined;
 
-  /** @param checkKeys Asks the leader of a group to check one chunk of its log. */
-  constructor(context: Context, checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>) {
+  constructor(context: Context, checkKeys: CheckKeys) {
     this.#context = context;
     this.#checkKeys = checkKeys;
     this.#completing = new Background(context.env.logger, 'switching topics to streams failed; retrying');
@@ -33,10 +35,11 @@ export class Switching {
 
   /** Resolves once the topic has streams. Operations on them answer NOT_YET until a replica has built its index. */
   async enableStreams({ topic }: FieldsOf<'enableStreams'>): Promise<object> {
-    const { host, env } = this.#context;
+    const { routes, host, env } = this.#context;
+    const { id } = routes.topic({ name: topic });
     const deadlineMs = env.clock.monotonicMs() + OPERATION_TIMEOUT_MS;
     let outcome: CatalogOutcome;
-    do outcome = await this.#begin(topic, deadlineMs);
+    do outcome = await this.#begin(routes.topic({ id }), deadlineMs);
     while (outcome === 'changed');
     if (outcome === 'not-found') throw topicNotFound(topic);
     if (outcome !== 'done') throw new LogError('INVALID', `Topic "${topic}" can have no streams.`);
@@ -71,15 +74,14 @@ export class Switching {
   }
 
   /** @returns 'changed' if the topic was recreated or got more partitions while its keys were checked. */
-  async #begin(name: string, deadlineMs: number): Promise<CatalogOutcome> {
-    const { routes, topics } = this.#context;
-    const topic = routes.topic({ name });
+  async #begin(topic: CatalogTopic, deadlineMs: number): Promise<CatalogOutcome> {
+    const { name } = topic;
     if (topic.compaction !== undefined) {
       const what = `Topic "${name}" is compacted, which keeps only the last record of each key: it has no streams.`;
       throw new LogError('INVALID', what);
     }
     if (topic.streams !== true && topic.wasSwitched !== true) await this.#expectPartitionedByKey(topic, deadlineMs);
-    return await topics.change({ kind: 'begin-streams', name }, deadlineMs, layoutOf(topic));
+    return await this.#context.topics.change({ kind: 'begin-streams', name }, deadlineMs, layoutOf(topic));
   }
 
   async #complete(switching: readonly CatalogTopic[]): Promise<void> {
@@ -102,7 +104,7 @@ export class Switching {
     let check = this.#keyChecks.get(layout);
     if (check === undefined) {
       check = new KeyCheck(env.clock, partitions.length, (partition, from) =>
-        this.#checkKeys(partitions[partition]!.groupId, from),
+        this.#checkKeys({ groupId: partitions[partition]!.groupId, keysFrom: from, partitions: partitions.length }),
       );
       this.#keyChecks.set(layout, check);
     }

@@ -73,6 +73,21 @@ test('a topic that is recreated after its key check is checked again', async () 
   await expectRefusal(cluster, enable(cluster), 1);
 });
 
+test('a request for a copy does not switch the topic that has replaced it', async () => {
+  const cluster = await withTopic(2);
+  const broker = cluster.broker('n1');
+  const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+  await cluster.wait(broker.run('setMirror', { ...TOPIC, mirror }));
+  const { id } = await cluster.wait(broker.run('describeTopic', TOPIC));
+  beforeEntry(async () => {
+    await broker.run('deleteTopic', TOPIC);
+    await broker.run('createTopic', { name: 'chats', partitions: 2 });
+  });
+  const switching = broker.run('enableStreams', { ...TOPIC, ifCopy: String(id) });
+  await expect(cluster.wait(switching)).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+  expect((await cluster.wait(broker.run('describeTopic', TOPIC))).streams).not.toBe(true);
+});
+
 test('a topic that grows and has no misplaced record is switched', async () => {
   const cluster = await withTopic(2);
   beforeEntry(() => grow(cluster));
@@ -99,18 +114,29 @@ test('a node that has missed new partitions checks the keys', async () => {
   await expectRefusal(cluster, enable(cluster, 'n3'), 0);
 });
 
-test('a topic is not switched while a replica cannot learn of its new partitions', async () => {
+/** Cuts one follower off from the catalog's leader only. The third node leads the partitions. */
+async function withLaggingReplica(): Promise<{ cluster: SimCluster; leader: string; reconnect: () => void }> {
   const cluster = await withTopic(2);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
-  const [between, lagging] = THREE.filter((id) => id !== catalogLeader);
-  const broker = cluster.broker(between!);
-  for (const partition of [0, 1])
-    await cluster.wait(broker.run('transferLeader', { ...TOPIC, partition, to: between }));
-  cluster.disconnect(lagging!, catalogLeader);
+  const [leader, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
+  for (const partition of [0, 1]) {
+    await cluster.wait(cluster.broker(leader).run('transferLeader', { ...TOPIC, partition, to: leader }));
+  }
+  cluster.disconnect(lagging, catalogLeader);
   await cluster.time.advance(3_000);
-  await cluster.wait(broker.run('setPartitions', { ...TOPIC, partitions: 3 }));
-  await expect(cluster.wait(enable(cluster, between))).rejects.toMatchObject({ code: 'NOT_YET' });
-  cluster.connect(lagging!, catalogLeader);
+  return { cluster, leader, reconnect: () => cluster.connect(lagging, catalogLeader) };
+}
+
+test('a topic is not switched while a replica cannot learn of its new partitions', async () => {
+  const { cluster, leader, reconnect } = await withLaggingReplica();
+  await cluster.wait(cluster.broker(leader).run('setPartitions', { ...TOPIC, partitions: 3 }));
+  await expect(cluster.wait(enable(cluster, leader))).rejects.toMatchObject({ code: 'NOT_YET' });
+  reconnect();
   await cluster.time.advance(3_000);
-  expect(await cluster.wait(enable(cluster, between))).toMatchObject({ streams: true });
+  expect(await cluster.wait(enable(cluster, leader))).toMatchObject({ streams: true });
+});
+
+test('a lagging replica that knows all partitions does not delay the switch', async () => {
+  const { cluster, leader } = await withLaggingReplica();
+  expect(await cluster.wait(enable(cluster, leader))).toMatchObject({ streams: true });
 });
