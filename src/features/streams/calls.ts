@@ -46,7 +46,7 @@ const ROWS = {
   'check-keys': {
     method: 'streams',
     form: 'keysFrom',
-    fields: { groupId: 'count', keysFrom: 'count', partitions: 'count?' },
+    fields: { groupId: 'count', keysFrom: 'count' },
     answer: { keys: 'checkedKeys' },
     isRepeatable: true,
   },

@@ -43,6 +43,8 @@ export async function expectPartitions(context: Context, groupId: number, partit
 export async function checkKeys(context: Context, partition: Partition, from: number): Promise<CheckedKeys> {
   const { host, levels, env } = context;
   const { groupId } = partition;
+  // The leader needs the current number of partitions now, and has to learn of the switch before the check expires.
+  await expectCurrentCatalog(context);
   const placement = host.catalog.streamPlacementOf(groupId, true);
   if (placement === undefined) throw new LogError('NOT_LEADER');
   partition.expectStreams();

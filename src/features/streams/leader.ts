@@ -31,10 +31,9 @@ export function serveStreamCalls(context: Context): CallServer {
       partition.expectStreams();
       return {};
     },
-    'check-keys': async ({ groupId, keysFrom, partitions }) => {
-      await expectPartitions(context, groupId, partitions);
-      return { keys: await checkKeys(context, led(context, groupId), keysFrom) };
-    },
+    'check-keys': async ({ groupId, keysFrom }) => ({
+      keys: await checkKeys(context, led(context, groupId), keysFrom),
+    }),
     'plan-trim': async ({ groupId, stream, trimBefore }) => {
       const { partition, name, row } = await findStream(context, groupId, stream);
       if (row === undefined) return {};

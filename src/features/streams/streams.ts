@@ -57,7 +57,9 @@ export class Streams implements Feature {
     this.#context = context;
     this.calls = serveStreamCalls(context);
     this.#requests = new LeaderRequests(context, this.calls, STREAM_CALLS);
-    this.#switching = new Switching(context, async (request) => (await this.#ask('check-keys', request)).keys);
+    this.#switching = new Switching(context, async (groupId, keysFrom) => {
+      return (await this.#ask('check-keys', { groupId, keysFrom })).keys;
+    });
     this.#idle = new IdleStreams(context, this);
     this.operations = {
       ...handlersOf(STREAM_OPERATIONS, this),

@@ -5,21 +5,18 @@ import { ConditionalChanges } from '../../broker/conditional-changes.ts';
 import type { Context } from '../../broker/feature.ts';
 import type { CatalogChange } from '../../broker/topic-leader.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
-import type { AnswerOf, CallOf } from '../../cluster/index.ts';
+import type { AnswerOf } from '../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../machines/index.ts';
 import { withDeadline } from '../../node/index.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
-import type { CheckedKeys, StreamCalls } from './calls.ts';
+import type { CheckedKeys } from './calls.ts';
 import { KeyCheck } from './key-check.ts';
 
 const POLL_MS = 50;
 
-/** Asks the leader of a group to check one chunk of its log. */
-type CheckKeys = (request: CallOf<'check-keys', StreamCalls>) => Promise<CheckedKeys>;
-
 export class Switching {
   readonly #context: Context;
-  readonly #checkKeys: CheckKeys;
+  readonly #checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>;
   /** The running key checks, by the layout of their topic. */
   readonly #keyChecks = new Map<string, KeyCheck>();
   readonly #changes = new ConditionalChanges();
@@ -27,7 +24,8 @@ export class Switching {
   /** The last version of the catalog in which no topic was being switched. */
   #idleVersion: number | undefined;
 
-  constructor(context: Context, checkKeys: CheckKeys) {
+  /** @param checkKeys Asks the leader of a group to check one chunk of its log. */
+  constructor(context: Context, checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>) {
     this.#context = context;
     this.#checkKeys = checkKeys;
     this.#completing = new Background(context.env.logger, 'switching topics to streams failed; retrying');
@@ -104,7 +102,7 @@ export class Switching {
     let check = this.#keyChecks.get(layout);
     if (check === undefined) {
       check = new KeyCheck(env.clock, partitions.length, (partition, from) =>
-        this.#checkKeys({ groupId: partitions[partition]!.groupId, keysFrom: from, partitions: partitions.length }),
+        this.#checkKeys(partitions[partition]!.groupId, from),
       );
       this.#keyChecks.set(layout, check);
     }

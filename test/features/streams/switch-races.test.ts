@@ -2,7 +2,13 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { KeyCheck } from '../../../src/features/streams/key-check.ts';
-import { crc32cPortable, encodeRecordBatch, LogError, partitionOfKey } from '../../../src/protocol/index.ts';
+import {
+  crc32cPortable,
+  encodeRecordBatch,
+  LogError,
+  partitionOfKey,
+  type TopicInfo,
+} from '../../../src/protocol/index.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
@@ -78,14 +84,16 @@ test('a request for a copy does not switch the topic that has replaced it', asyn
   const broker = cluster.broker('n1');
   const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
   await cluster.wait(broker.run('setMirror', { ...TOPIC, mirror }));
-  const { id } = await cluster.wait(broker.run('describeTopic', TOPIC));
+  const describe = (): Promise<TopicInfo> =>
+    cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 'chats' }));
+  const { id } = await describe();
   beforeEntry(async () => {
     await broker.run('deleteTopic', TOPIC);
     await broker.run('createTopic', { name: 'chats', partitions: 2 });
   });
   const switching = broker.run('enableStreams', { ...TOPIC, ifCopy: String(id) });
   await expect(cluster.wait(switching)).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
-  expect((await cluster.wait(broker.run('describeTopic', TOPIC))).streams).not.toBe(true);
+  expect((await describe()).streams).not.toBe(true);
 });
 
 test('a topic that grows and has no misplaced record is switched', async () => {
@@ -115,7 +123,12 @@ test('a node that has missed new partitions checks the keys', async () => {
 });
 
 /** Cuts one follower off from the catalog's leader only. The third node leads the partitions. */
-async function withLaggingReplica(): Promise<{ cluster: SimCluster; leader: string; reconnect: () => void }> {
+async function withLaggingReplica(): Promise<{
+  cluster: SimCluster;
+  leader: string;
+  lagging: string;
+  reconnect: () => void;
+}> {
   const cluster = await withTopic(2);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [leader, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
@@ -124,7 +137,7 @@ async function withLaggingReplica(): Promise<{ cluster: SimCluster; leader: stri
   }
   cluster.disconnect(lagging, catalogLeader);
   await cluster.time.advance(3_000);
-  return { cluster, leader, reconnect: () => cluster.connect(lagging, catalogLeader) };
+  return { cluster, leader, lagging, reconnect: () => cluster.connect(lagging, catalogLeader) };
 }
 
 test('a topic is not switched while a replica cannot learn of its new partitions', async () => {
@@ -139,4 +152,13 @@ test('a topic is not switched while a replica cannot learn of its new partitions
 test('a lagging replica that knows all partitions does not delay the switch', async () => {
   const { cluster, leader } = await withLaggingReplica();
   expect(await cluster.wait(enable(cluster, leader))).toMatchObject({ streams: true });
+});
+
+test("a topic is not switched while a partition's leader could not learn of it", async () => {
+  const { cluster, leader, lagging } = await withLaggingReplica();
+  const broker = cluster.broker(leader);
+  await cluster.wait(broker.run('transferLeader', { ...TOPIC, partition: 1, to: lagging }));
+  await expect(cluster.wait(enable(cluster, leader))).rejects.toMatchObject({ retriable: true, outcome: 'none' });
+  // A topic whose switch has begun cannot grow.
+  await cluster.wait(broker.run('setPartitions', { ...TOPIC, partitions: 3 }));
 });
