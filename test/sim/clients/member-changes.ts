@@ -41,10 +41,11 @@ export function machinesOf(cluster: SimCluster, harm: Harm, view: View, mayLose:
       harm.isShrinkingToTwo = false;
     },
     // A replica that finds its active segment damaged has no vote. If its only peer has trimmed those entries, it can
-    // neither be repaired nor rejoin.
+    // neither be repaired nor rejoin. One that finds a forged entry cannot rejoin with a single peer either.
     beginShrinking: () => {
       if (cluster.nodes.size > 3) return true;
-      harm.isShrinkingToTwo = !cluster.node(harm.unlucky).faults.mayHaveLatentDamage;
+      const { mayHaveLatentDamage, hasForgedEntry } = cluster.node(harm.unlucky).faults;
+      harm.isShrinkingToTwo = !mayHaveLatentDamage && !hasForgedEntry;
       return harm.isShrinkingToTwo;
     },
     // The unlucky machine stays for the whole run.

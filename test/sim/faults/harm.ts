@@ -32,7 +32,7 @@ export class Harm {
     const group = this.#view.groups.get(groupId);
     const own = group?.replicas.get(this.unlucky);
     if (group === undefined || own === undefined || own.observed.log.damage.length > 0) return false;
-    return own.core?.isRejoining === false && this.#isSpare(group);
+    return own.core?.isRejoining === false && !this.isShrinkingToTwo && this.#isSpare(group);
   }
 
   /** Whether the entry is the next one in its log, and all other replicas hold it and the one after it, committed. */
