@@ -22,7 +22,7 @@ function headers(...rows: readonly Fields[]): EntryHeader[] {
   let baseOffset = 0;
   return rows.map(({ id = A, epoch = 0, sequence, recordCount = 1, appendTimeMs = 1, countsBatches }, at) => {
     const header: EntryHeader = {
-      kind: 'batch',
+      kind: recordCount === 0 ? 'control' : 'batch',
       flags: 0,
       groupId: 1,
       index: at + 1,
@@ -203,5 +203,31 @@ describe('replicated state', () => {
       }),
       { numRuns: 200, seed: 7 },
     );
+  });
+});
+
+describe('a fence', () => {
+  const BATCHES = [
+    { sequence: 0, recordCount: 3 },
+    { sequence: 3, recordCount: 2 },
+  ];
+  const fence = (epoch: number): Fields => ({ epoch, sequence: 0, recordCount: 0 });
+  const mayFence = (table: ProducerTable, epoch: number, sequence: number): boolean =>
+    table.mayFence({ id: A, epoch, sequence });
+
+  test.each([1, 2])('that is in the log %i times can be repeated only for a batch that has not arrived', (times) => {
+    const table = applied(...BATCHES, ...Array.from({ length: times }, () => fence(1)));
+    expect([0, 3, 5].map((sequence) => mayFence(table, 0, sequence))).toEqual([false, false, true]);
+  });
+
+  test('of an epoch without batches can be repeated', () => {
+    expect(mayFence(applied(...BATCHES, fence(2)), 1, 0)).toBe(true);
+    expect(mayFence(applied(...BATCHES, fence(1), fence(2)), 1, 0)).toBe(true);
+  });
+
+  test('leaves none of the old batches in the new epoch', () => {
+    const table = applied(...BATCHES, fence(1), { epoch: 1, sequence: 0 });
+    expect(table.check({ id: A, epoch: 1, sequence: 0 }, 1)).toMatchObject({ kind: 'known', found: { baseOffset: 5 } });
+    expect(mayFence(table, 0, 5)).toBe(false);
   });
 });

@@ -20,6 +20,7 @@ import { UnsupportedEntry } from '../../machines/index.ts';
 import { PRODUCERS_MAX } from '../../protocol/index.ts';
 import {
   BATCH_BYTES,
+  type BatchWindow,
   findRecords,
   type KnownRecords,
   NO_BATCHES,
@@ -88,7 +89,7 @@ export class ProducerTable {
    * @param count See sequencesOf().
    */
   check(producer: ProducerTuple, count: number): ProducerVerdict {
-    const state = this.#overlay.get(producer.id)?.row ?? this.#committed.get(producer.id);
+    const state = this.#rowOf(producer.id);
     if (state === undefined || producer.epoch > state.epoch) {
       return producer.sequence === 0 ? { kind: 'new' } : { kind: 'gap', expected: 0 };
     }
@@ -108,7 +109,14 @@ export class ProducerTable {
    */
   mayFence(producer: ProducerTuple): boolean {
     const { kind } = this.check(producer, 1);
-    return kind === 'new' || (kind === 'fenced' && this.check(nextEpochOf(producer), 1).kind === 'new');
+    if (kind !== 'fenced') return kind === 'new';
+    if (this.check(nextEpochOf(producer), 1).kind !== 'new') return false;
+    // A sender that has been replaced may ask about a batch that arrived before the fence.
+    return findRecords(this.#rowOf(producer.id)!.batches, producer.sequence, Number.POSITIVE_INFINITY) === undefined;
+  }
+
+  #rowOf(id: string): ProducerRow | undefined {
+    return this.#overlay.get(id)?.row ?? this.#committed.get(id);
   }
 
   /** An entry was accepted into the log. */
@@ -217,12 +225,24 @@ function decodeRow(reader: ByteReader): ProducerRow {
   return { id, epoch, nextSequence, lastAppendTimeMs, batches };
 }
 
-/** The row of a producer after one more batch. The leader has checked the batch; followers have the same log. */
+/**
+ * The row of a producer after one more batch or fence. The leader has checked it; followers have the same log.
+ * After a fence, the row keeps the batches of the fenced epoch until the new one has its first.
+ */
 function rowAfter(before: ProducerRow | undefined, producer: ProducerTuple, header: EntryHeader): ProducerRow {
   const { id, epoch, sequence } = producer;
+  const lastAppendTimeMs = header.appendTimeMs;
+  if (header.kind === 'control') {
+    const batches = before?.epoch === epoch ? before.batches : batchesOf(before, epoch - 1);
+    return { id, epoch, nextSequence: 0, lastAppendTimeMs, batches };
+  }
   const count = sequencesOf(producer, header.recordCount);
-  const batches = withBatch(before?.epoch === epoch ? before.batches : NO_BATCHES, sequence, count, header);
-  return { id, epoch, nextSequence: sequence + count, lastAppendTimeMs: header.appendTimeMs, batches };
+  const batches = withBatch(batchesOf(before, epoch), sequence, count, header);
+  return { id, epoch, nextSequence: sequence + count, lastAppendTimeMs, batches };
+}
+
+function batchesOf(row: ProducerRow | undefined, epoch: number): BatchWindow {
+  return row?.epoch === epoch && row.nextSequence > 0 ? row.batches : NO_BATCHES;
 }
 
 export function nextEpochOf({ id, epoch }: ProducerTuple): ProducerTuple {

@@ -302,7 +302,7 @@ export class LaterLogs {
     if (refusal !== undefined) throw refusal;
     if (isFenced) records = [];
     const header = {
-      kind: 'batch',
+      kind: isFenced ? 'control' : 'batch',
       flags: 0,
       groupId: 1,
       index: 1,

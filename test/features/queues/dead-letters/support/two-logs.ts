@@ -199,7 +199,7 @@ export class TwoLogs {
     if (verdict.kind === 'fenced') throw new LogError('PRODUCER_FENCED', undefined, { details: verdict });
     if (this.refusal !== undefined && !isFenced) throw this.refusal;
     const header = {
-      kind: 'batch',
+      kind: isFenced ? 'control' : 'batch',
       flags: 0,
       groupId: 2,
       index: 1,
