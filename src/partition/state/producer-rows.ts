@@ -13,9 +13,9 @@ export interface ProducerRow {
   readonly epoch: number;
   /** The sequence number that the next record must have. */
   readonly nextSequence: number;
-  /** Append time of the last batch. */
+  /** Append time of the last batch or fence. */
   readonly lastAppendTimeMs: number;
-  /** The last batches of this epoch. */
+  /** The last batches of this epoch, or of the fenced one while `nextSequence` is 0. */
   readonly batches: BatchWindow;
 }
 
