@@ -15,7 +15,7 @@ const LOWEST = 15_000;
 const BLOCK_SIZE = 100;
 const BLOCKS = 170;
 
-/** For each reserved block, the ports that have not been returned yet. */
+/** The ports of each reserved block that have not been returned yet. */
 const reserved: number[][] = [];
 
 /** @returns `count` consecutive ports on 127.0.0.1. */

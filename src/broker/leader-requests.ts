@@ -124,7 +124,7 @@ export function asUnknown(error: LogError): LogError {
   return new LogError(error.code, error.message, { outcome: 'unknown', details: error.details, cause: error });
 }
 
-/** For the `catch` of a request's later steps: its earlier steps stay in effect, so the outcome is not 'none'. */
+/** Rethrows the error of a request's later step with the outcome 'unknown', because earlier steps stay in effect. */
 export function failAsUnknown(error: unknown): never {
   throw LogError.is(error) ? asUnknown(error) : error;
 }
