@@ -3,4 +3,4 @@
  * its own, numbered in the order of building; the first release is level 0. A cluster raises its level when such a
  * feature is first used, and refuses it while a member is too old.
  */
-export const FEATURE_LEVEL = 10;
+export const FEATURE_LEVEL = 11;

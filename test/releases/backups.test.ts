@@ -74,8 +74,10 @@ test.runIf(hasReleased).each(VERSIONS)('a node of %s gets what it can hold of a 
   await scene.restore('backup', { client });
   await expectFilled(client, version);
   const said = scene.lines.join('\n');
-  expect(said).toContain(version === '0.3.0' ? 'delayed records got new ids' : 'delayed records were not restored');
-  if (version !== '0.3.0') expect(said).toContain('Schedule report was not restored');
+  const hasDelayedRecords = version !== '0.1.0' && version !== '0.2.0';
+  expect(said.includes('delayed records got new ids')).toBe(version === '0.3.0');
+  expect(said.includes('delayed records were not restored')).toBe(!hasDelayedRecords);
+  expect(said.includes('Schedule report was not restored')).toBe(!hasDelayedRecords);
 });
 
 test.runIf(hasReleased)(

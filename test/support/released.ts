@@ -42,7 +42,9 @@ export type Tables = Pick<typeof import('../../bin/command-list.ts'), 'COMMANDS'
   Pick<typeof import('../../src/protocol/index.ts'), 'ERROR_TABLE'> &
   Partial<Pick<typeof import('../../src/protocol/index.ts'), 'OPERATIONS'>>;
 
-const TABLE_FILES = ['./bin/command-list.ts', './src/config-keys.ts', './src/metrics.ts', './src/protocol/index.ts'];
+const COMMON_TABLE_FILES = ['./bin/command-list.ts', './src/protocol/index.ts'];
+const TABLE_FILES = [...COMMON_TABLE_FILES, './src/config/keys.ts', './src/base/metrics.ts'];
+const EARLY_TABLE_FILES = [...COMMON_TABLE_FILES, './src/config-keys.ts', './src/metrics.ts'];
 
 interface Release {
   readonly commit: string;
@@ -50,28 +52,40 @@ interface Release {
   readonly textWidth: string;
   /** The file with the flags that all commands have. */
   readonly globalFlags: string;
+  /** The files with the other tables. */
+  readonly tables: readonly string[];
   readonly modules: readonly ModuleName[];
 }
 
-export type Version = '0.1.0' | '0.2.0' | '0.3.0';
+export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
     commit: '1eaa5c1d4163751bc2d9f9c8eaa404059ede02f4',
     textWidth: './bin/text-width.ts',
     globalFlags: './bin/command.ts',
+    tables: EARLY_TABLE_FILES,
     modules: ['logdrive', 'logdrive/client'],
   },
   '0.2.0': {
     commit: 'dd9967bfa4384f1787e1ef2691650a63a8ad6bdc',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
+    tables: EARLY_TABLE_FILES,
     modules: ALL_MODULES,
   },
   '0.3.0': {
     commit: 'b13f5f27f1490f9baf29b1d81a5ae7c502f3386d',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
+    tables: EARLY_TABLE_FILES,
+    modules: ALL_MODULES,
+  },
+  '0.4.0': {
+    commit: '6db9cbe5bd2f980e79c86f0b81eeac7a110b5749',
+    textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
+    tables: TABLE_FILES,
     modules: ALL_MODULES,
   },
 };
@@ -147,7 +161,7 @@ async function buildInto(dir: string, release: Release): Promise<void> {
     const archive = execFileSync('git', ['archive', release.commit, ...files], { maxBuffer: 1024 ** 3 });
     execFileSync('tar', ['-x', '-C', sources], { input: archive });
     await symlink(resolve('node_modules'), join(sources, 'node_modules'));
-    const tables = [...TABLE_FILES, release.globalFlags].map((path) => `export * from '${path}';\n`);
+    const tables = [...release.tables, release.globalFlags].map((path) => `export * from '${path}';\n`);
     await writeFile(join(sources, 'tables.ts'), tables.join(''));
     await bundle(sources, output, release);
     await copyFile(join(sources, 'package.json'), join(output, 'package.json'));
