@@ -22,9 +22,9 @@ import {
 import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
-import { checkAgeFilter, hasAgeFilter } from './job-changes.ts';
 import { expectJob } from './job-ids.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
+import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
 import { expectQueue } from './settings.ts';
 
 /** How long a running job may take to become postponed after it has begun to wait. */

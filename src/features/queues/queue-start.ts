@@ -7,7 +7,7 @@ import { unreadable } from '../../broker/stored-records.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { InspectedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
-import type { PartitionLeader } from './partition-leader.ts';
+import type { PartitionLeader } from './leader/partition-leader.ts';
 import { queueIn } from './settings.ts';
 
 /** Leaves out the 'completed' jobs whose records precede such a queue in the log. */

@@ -1,6 +1,6 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { Candidates } from '../../../src/features/queues/candidates.ts';
+import { Candidates } from '../../../src/features/queues/leader/candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 
 const JOBS = 100_000;

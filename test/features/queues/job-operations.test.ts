@@ -1,7 +1,7 @@
 /** Attempts, postponed jobs, and how operators list, redrive and drop jobs, on simulated nodes. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LeaderRequests } from '../../../src/broker/leader-requests.ts';
-import { changeJobs } from '../../../src/features/queues/job-changes.ts';
+import { changeJobs } from '../../../src/features/queues/leader/job-changes.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import {
   type JobList,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Meter } from '../../../src/features/queues/meter.ts';
+import { Meter } from '../../../src/features/queues/leader/meter.ts';
 
 test('counts what happened in the last seconds, and forgets what was before', () => {
   const meter = new Meter(0);

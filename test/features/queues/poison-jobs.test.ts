@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { PoisonJobs } from '../../../src/features/queues/leader/poison-jobs.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
-import { PoisonJobs } from '../../../src/features/queues/poison-jobs.ts';
 
 const [A, B, C] = ['a', 'b', 'c'];
 const LEASE_MS = 1_000;

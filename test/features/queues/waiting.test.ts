@@ -1,7 +1,7 @@
 /** Jobs that wait for an answer, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { AnswerWatcher } from '../../../src/features/queues/answer-watcher.ts';
-import { awaitedIn } from '../../../src/features/queues/awaited-names.ts';
+import { AnswerWatcher } from '../../../src/features/queues/leader/answer-watcher.ts';
+import { awaitedIn } from '../../../src/features/queues/leader/awaited-names.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import {
   type JobList,

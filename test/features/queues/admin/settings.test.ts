@@ -2,8 +2,8 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RemovalClock } from '../../../../src/broker/removal-clock.ts';
 import { Topics } from '../../../../src/broker/topics.ts';
-import { Expiry } from '../../../../src/features/queues/expiry.ts';
-import { PartitionLeader } from '../../../../src/features/queues/partition-leader.ts';
+import { Expiry } from '../../../../src/features/queues/leader/expiry.ts';
+import { PartitionLeader } from '../../../../src/features/queues/leader/partition-leader.ts';
 import type { QueueSettings } from '../../../../src/protocol/index.ts';
 import { THREE } from '../../../broker/support/clients.ts';
 import { crashAll } from '../../../broker/support/endings.ts';

@@ -1,7 +1,7 @@
 /** Mistakes in steps, schedules and the administration of queues. Version 0.3.0 had each of them. */
 import type { Mutant } from '../mutant.ts';
 
-const JOB_CHANGES = 'src/features/queues/job-changes.ts';
+const JOB_CHANGES = 'src/features/queues/leader/job-changes.ts';
 const SCHEDULE_STATE = 'src/protocol/schedule/state.ts';
 
 export const JOB_MUTANTS: readonly Mutant[] = [
@@ -29,18 +29,20 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'unknown-queue-closed',
     mistake: 'A new leader whose catalog lags takes a queue that it does not know for deleted.',
-    edits: [{ file: 'src/features/queues/catalog-check.ts', from: '#hasPassed = false;', to: '#hasPassed = true;' }],
+    edits: [
+      { file: 'src/features/queues/leader/catalog-check.ts', from: '#hasPassed = false;', to: '#hasPassed = true;' },
+    ],
   },
   {
     id: 'expiry-from-stale-use',
     mistake: 'When `expiresAfterMs` is set again, the period counts from the last use under the earlier setting.',
     edits: [
       {
-        file: 'src/features/queues/expiry.ts',
+        file: 'src/features/queues/leader/expiry.ts',
         from: 'if (isChanged || isUsed) this.use();',
         to: 'this.#mustNote = isUsed;',
       },
-      { file: 'src/features/queues/across-partitions.ts', from: 'expirySetAtMs > sinceMs', to: 'false' },
+      { file: 'src/features/queues/leader/across-partitions.ts', from: 'expirySetAtMs > sinceMs', to: 'false' },
     ],
   },
   {
@@ -64,7 +66,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'An answer wakes a job that is postponed for another reason.',
     edits: [
       {
-        file: 'src/features/queues/partition-leader.ts',
+        file: 'src/features/queues/leader/partition-leader.ts',
         from: "if (state === 'postponed') return await leader.answered(offsets[0]!);",
         to: '',
       },
@@ -75,7 +77,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'A job that waits for an answer runs again each hour.',
     edits: [
       {
-        file: 'src/features/queues/settlements.ts',
+        file: 'src/features/queues/leader/settlements.ts',
         from: 'isUntilAnswered === true ? deadlineMs : dueMs',
         to: 'dueMs',
       },

@@ -3,9 +3,9 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const QUEUE = 'src/features/queues/machine/queue.ts';
-const LEADER = 'src/features/queues/queue-leader.ts';
-const KEYED = 'src/features/queues/keyed-candidates.ts';
-const INHERITED = 'src/features/queues/inherited-jobs.ts';
+const LEADER = 'src/features/queues/leader/queue-leader.ts';
+const KEYED = 'src/features/queues/leader/keyed-candidates.ts';
+const INHERITED = 'src/features/queues/leader/inherited-jobs.ts';
 const PRIORITIES = 'src/client/queue/prioritized-jobs.ts';
 const SENDER = 'src/broker/delivery.ts';
 

@@ -79,7 +79,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     test: 'test/features/queues/lagging-catalog.test.ts',
     edits: [
       {
-        file: 'src/features/queues/catalog-check.ts',
+        file: 'src/features/queues/leader/catalog-check.ts',
         from: 'await this.#context.levels.catchUpWithCatalog();',
         to: '',
       },

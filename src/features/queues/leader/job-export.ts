@@ -2,9 +2,9 @@
  * Converts between the state of a queue in one partition and the form in which backups and mirrors carry it. That form
  * has no workers and no log indexes, because these mean nothing in another cluster.
  */
-import { firstChars, type OffsetSpan } from '../../protocol/index.ts';
-import type { JobExportPage, PartitionExportedJob } from './calls.ts';
-import type { ImportedJob, OffsetRange, Queue, QueueCommand } from './machine/index.ts';
+import { firstChars, type OffsetSpan } from '../../../protocol/index.ts';
+import type { JobExportPage, PartitionExportedJob } from '../calls.ts';
+import type { ImportedJob, OffsetRange, Queue, QueueCommand } from '../machine/index.ts';
 
 /** The limits of one page: its jobs, and the characters of their errors and names. */
 const JOBS_MAX = 2_000;

@@ -2,9 +2,9 @@
  * The jobs that a trim or an operator has removed while they were leased. Their handlers run until a response tells the
  * worker, so each job still counts toward the limit of its key. This is the leader's memory, and ends with its term.
  */
-import { isSilent } from '../../broker/running-time.ts';
-import type { JobRange } from '../../protocol/index.ts';
-import type { TakeRequest } from './calls.ts';
+import { isSilent } from '../../../broker/running-time.ts';
+import type { JobRange } from '../../../protocol/index.ts';
+import type { TakeRequest } from '../calls.ts';
 
 export interface RemovedLease {
   readonly worker: string;

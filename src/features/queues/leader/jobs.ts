@@ -1,9 +1,9 @@
 /** The jobs of a queue in one partition, as operators see them. */
 
-import { type JobState, type JobWait, TIME_MS_MAX, waitingReasonOf } from '../../protocol/index.ts';
+import { type JobState, type JobWait, TIME_MS_MAX, waitingReasonOf } from '../../../protocol/index.ts';
+import type { InspectedJob, PartitionJob } from '../calls.ts';
+import { ERROR_CHARS_MAX, type Queue } from '../machine/index.ts';
 import { awaitedIn } from './awaited-names.ts';
-import type { InspectedJob, PartitionJob } from './calls.ts';
-import { ERROR_CHARS_MAX, type Queue } from './machine/index.ts';
 
 export interface JobsView {
   readonly queue: Queue;

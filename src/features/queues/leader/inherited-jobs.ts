@@ -3,7 +3,7 @@
  * the queue may have been unordered before, or a dead job may have been redriven. They continue one at a time, oldest
  * first, and the new records of their key wait for all of them.
  */
-import type { TopicLog } from '../../node/index.ts';
+import type { TopicLog } from '../../../node/index.ts';
 import type { CandidatesParts } from './candidates.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 

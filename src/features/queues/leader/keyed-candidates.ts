@@ -6,12 +6,12 @@
  * With ordering, the next record of a key is dispatched when the previous one is settled. With a concurrency limit, it
  * is dispatched while fewer records of its key are leased. Applying a `take` command checks both again.
  */
-import { Fifo } from '../../base/fifo.ts';
-import type { TopicLog } from '../../node/index.ts';
-import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX, QUEUE_OPEN_MAX } from '../../protocol/index.ts';
+import { Fifo } from '../../../base/fifo.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX, QUEUE_OPEN_MAX } from '../../../protocol/index.ts';
+import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from '../machine/index.ts';
 import { Candidates, type CandidatesParts } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
-import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from './machine/index.ts';
 import { OffsetMap } from './offset-map.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 

@@ -1,13 +1,13 @@
 /** One queue in one partition, as its leader sees it: its settings, its state, and its pending proposals. */
-import { onLogError } from '../../base/background.ts';
-import type { Context } from '../../broker/feature.ts';
-import { expectAppended } from '../../broker/leader-requests.ts';
-import type { CatalogQueue } from '../../machines/index.ts';
-import type { TopicLog } from '../../node/index.ts';
-import { LogError } from '../../protocol/index.ts';
+import { onLogError } from '../../../base/background.ts';
+import type { Context } from '../../../broker/feature.ts';
+import { expectAppended } from '../../../broker/leader-requests.ts';
+import type { CatalogQueue } from '../../../machines/index.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { LogError } from '../../../protocol/index.ts';
+import { encodeQueueCommand, type Queue, type QueueCommand, type QueueOutcome, type Queues } from '../machine/index.ts';
+import { queueIn } from '../settings.ts';
 import type { KeyRules } from './keyed-candidates.ts';
-import { encodeQueueCommand, type Queue, type QueueCommand, type QueueOutcome, type Queues } from './machine/index.ts';
-import { queueIn } from './settings.ts';
 
 export interface QueuePartition {
   readonly topicId: number;

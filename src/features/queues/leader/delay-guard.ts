@@ -2,9 +2,9 @@
  * Ends short delays on time when the wall clock is set back. The state stores due times, so a retry after one second
  * would otherwise be late by the whole step. The leader also measures the delays that it begins on its monotonic clock.
  */
-import { type Due, DueQueue } from '../../base/due-queue.ts';
-import type { Clock } from '../../base/env.ts';
-import type { Queue } from './machine/index.ts';
+import { type Due, DueQueue } from '../../../base/due-queue.ts';
+import type { Clock } from '../../../base/env.ts';
+import type { Queue } from '../machine/index.ts';
 
 /** `dueMs` is monotonic, and `order` is the job's offset. */
 interface Delay extends Due {

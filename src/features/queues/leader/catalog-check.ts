@@ -3,8 +3,8 @@
  * queue that only one of the two has may then be new or deleted. So the leader opens and closes queues only after its
  * catalog has caught up once in its term.
  */
-import { Background } from '../../base/background.ts';
-import type { Context } from '../../broker/feature.ts';
+import { Background } from '../../../base/background.ts';
+import type { Context } from '../../../broker/feature.ts';
 
 type CheckContext = Pick<Context, 'env' | 'levels'>;
 

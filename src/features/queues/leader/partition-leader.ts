@@ -2,23 +2,16 @@
  * The queues of one partition, while this node leads it. It opens and closes queues to match the catalog, keeps a
  * QueueLeader for each, and answers the calls about their jobs.
  */
-import { onLogError } from '../../base/background.ts';
-import { expectAppended, expectLeading } from '../../broker/leader-requests.ts';
-import type { Leader } from '../../broker/leaders.ts';
-import type { AnswerOf, CallOf } from '../../cluster/index.ts';
-import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
-import type { TopicLog } from '../../node/index.ts';
-import { LogError } from '../../protocol/index.ts';
-import { adoptLetters } from './adoption.ts';
-import { batchingLog } from './batching-log.ts';
-import type { JobChange, QueueCalls } from './calls.ts';
-import { CatalogCheck } from './catalog-check.ts';
-import type { QueueContext } from './context.ts';
-import { DeadJobArchive, readDeadLetter } from './dead-letters/index.ts';
-import { changeJobs, hasAgeFilter } from './job-changes.ts';
-import { exportPage, importCommand } from './job-export.ts';
-import { dueCountOf, inspect, type JobsView, jobsOf, stateOf } from './jobs.ts';
-import type { KeyRules } from './keyed-candidates.ts';
+import { onLogError } from '../../../base/background.ts';
+import { expectAppended, expectLeading } from '../../../broker/leader-requests.ts';
+import type { Leader } from '../../../broker/leaders.ts';
+import type { AnswerOf, CallOf } from '../../../cluster/index.ts';
+import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { LogError } from '../../../protocol/index.ts';
+import type { JobChange, QueueCalls } from '../calls.ts';
+import type { QueueContext } from '../context.ts';
+import { DeadJobArchive, readDeadLetter } from '../dead-letters/index.ts';
 import {
   ARCHIVE_PREFIX,
   encodeQueueCommand,
@@ -28,9 +21,16 @@ import {
   type Queues as QueueMachine,
   REDRIVE,
   rangesOf,
-} from './machine/index.ts';
+} from '../machine/index.ts';
+import { queueIn } from '../settings.ts';
+import { adoptLetters } from './adoption.ts';
+import { batchingLog } from './batching-log.ts';
+import { CatalogCheck } from './catalog-check.ts';
+import { changeJobs, hasAgeFilter } from './job-changes.ts';
+import { exportPage, importCommand } from './job-export.ts';
+import { dueCountOf, inspect, type JobsView, jobsOf, stateOf } from './jobs.ts';
+import type { KeyRules } from './keyed-candidates.ts';
 import { QueueLeader } from './queue-leader.ts';
-import { queueIn } from './settings.ts';
 
 export class PartitionLeader implements Leader {
   readonly groupId: number;

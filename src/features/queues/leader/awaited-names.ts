@@ -1,4 +1,4 @@
-import { waitingReasonOf } from '../../protocol/index.ts';
+import { waitingReasonOf } from '../../../protocol/index.ts';
 
 const WAITS_FOR: string = waitingReasonOf([]);
 /** A string as JSON.stringify() writes a valid name. */

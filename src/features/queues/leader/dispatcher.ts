@@ -2,9 +2,9 @@
  * Chooses the jobs of a queue's partition for its workers, leases them, and reads their records. Requests that find no
  * job wait here as long polls.
  */
-import type { TimerHandle } from '../../base/env.ts';
-import type { CatalogQueue } from '../../machines/index.ts';
-import { crc32c } from '../../partition/index.ts';
+import type { TimerHandle } from '../../../base/env.ts';
+import type { CatalogQueue } from '../../../machines/index.ts';
+import { crc32c } from '../../../partition/index.ts';
 import {
   DELIVERIES_DEFAULT,
   encodeRecordBatch,
@@ -12,12 +12,9 @@ import {
   QUEUE_AHEAD_MAX,
   QUEUE_OPEN_MAX,
   type TakenRange,
-} from '../../protocol/index.ts';
-import { orderBarrier } from './across-partitions.ts';
-import { Candidates } from './candidates.ts';
-import type { QueueContext } from './context.ts';
-import { recordIn } from './dead-letters/index.ts';
-import { KeyedCandidates } from './keyed-candidates.ts';
+} from '../../../protocol/index.ts';
+import type { QueueContext } from '../context.ts';
+import { recordIn } from '../dead-letters/index.ts';
 import {
   countOf,
   type DeadLetterRef,
@@ -26,11 +23,14 @@ import {
   offsetsOf,
   type Queue,
   type WantedRange,
-} from './machine/index.ts';
+} from '../machine/index.ts';
+import { RateLimit } from '../rate.ts';
+import { orderBarrier } from './across-partitions.ts';
+import { Candidates } from './candidates.ts';
+import { KeyedCandidates } from './keyed-candidates.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { type RangeRead, RangeReader } from './range-reader.ts';
-import { RateLimit } from './rate.ts';
 import type { Worker } from './worker.ts';
 
 /** How much a worker can take. */

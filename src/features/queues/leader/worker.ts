@@ -1,7 +1,7 @@
 /** What the leader of a queue's partition keeps in memory about a worker, and how it compares their views of leases. */
-import type { JobRange, TakenRange } from '../../protocol/index.ts';
-import type { TakeRequest } from './calls.ts';
-import { type OffsetRange, offsetsOf, type Queue } from './machine/index.ts';
+import type { JobRange, TakenRange } from '../../../protocol/index.ts';
+import type { TakeRequest } from '../calls.ts';
+import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
 
 /** A worker starts or returns a prefetched job within this time. */
 const PREFETCH_MS = 1_000;

@@ -1,7 +1,7 @@
 /** Reads the key hashes of the records in a batch, without decoding their values. */
-import { type DecodedHeader, hasPlainRecords, LogError, readBatchHeader, visitKeys } from '../../protocol/index.ts';
-import { keyHashOf } from './key-hash.ts';
-import { offsetsOf } from './machine/index.ts';
+import { type DecodedHeader, hasPlainRecords, LogError, readBatchHeader, visitKeys } from '../../../protocol/index.ts';
+import { keyHashOf } from '../key-hash.ts';
+import { offsetsOf } from '../machine/index.ts';
 
 export interface KeyedRecord {
   readonly offset: number;

@@ -3,7 +3,7 @@
  * records use in its log, so that the time survives an election. The leader of the first partition asks the others
  * before it deletes the queue.
  */
-import type { RemovalClock } from '../../broker/removal-clock.ts';
+import type { RemovalClock } from '../../../broker/removal-clock.ts';
 
 export interface ExpiryParts {
   readonly clock: RemovalClock;

@@ -1,7 +1,6 @@
 /** Turns a worker's settlement into commands, by the queue's retry policy and the cluster's feature level. */
-import type { CatalogQueue } from '../../machines/index.ts';
-import { firstChars, type JobSettlement, REASON_CHARS_MAX, TIME_MS_MAX } from '../../protocol/index.ts';
-import { awaitedIn } from './awaited-names.ts';
+import type { CatalogQueue } from '../../../machines/index.ts';
+import { firstChars, type JobSettlement, REASON_CHARS_MAX, TIME_MS_MAX } from '../../../protocol/index.ts';
 import {
   ERROR_CHARS_MAX,
   JOBS_LEVEL,
@@ -12,7 +11,8 @@ import {
   rangesOf,
   type Settlement,
   WAITS_LEVEL,
-} from './machine/index.ts';
+} from '../machine/index.ts';
+import { awaitedIn } from './awaited-names.ts';
 
 export type SettleCommand = Extract<QueueCommand, { kind: 'settle' }>;
 

@@ -2,9 +2,16 @@
  * The records that a queue could dispatch next: retries that are due, and new records in log order. This is the
  * leader's memory and only a hint, because applying a `take` command checks what is really free.
  */
-import { type Due, DueQueue } from '../../base/due-queue.ts';
-import { Fifo } from '../../base/fifo.ts';
-import { isFree, type OffsetRange, type OpenRecord, offsetsOf, type Queue, type WantedRange } from './machine/index.ts';
+import { type Due, DueQueue } from '../../../base/due-queue.ts';
+import { Fifo } from '../../../base/fifo.ts';
+import {
+  isFree,
+  type OffsetRange,
+  type OpenRecord,
+  offsetsOf,
+  type Queue,
+  type WantedRange,
+} from '../machine/index.ts';
 
 export interface CandidatesParts {
   /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */

@@ -6,10 +6,10 @@
  * after that is committed: whichever comes second sees the other. If a node fails before the check, a sweep over all
  * waiting jobs finds the answer. Each leader sweeps when it takes over, and then once per hour.
  */
-import type { Env } from '../../base/env.ts';
-import { LogError } from '../../protocol/index.ts';
+import type { Env } from '../../../base/env.ts';
+import { LogError } from '../../../protocol/index.ts';
+import type { Queue } from '../machine/index.ts';
 import { awaitedIn } from './awaited-names.ts';
-import type { Queue } from './machine/index.ts';
 
 export interface AnswerWatcherParts {
   readonly env: Pick<Env, 'clock' | 'logger'>;

@@ -1,9 +1,9 @@
 /** Reads the records at given offset ranges from a partition's log, as record batches. */
 
-import type { TopicLog } from '../../node/index.ts';
-import { crc32c, IndexedBatch } from '../../partition/index.ts';
-import { readBatchHeader } from '../../protocol/index.ts';
-import type { OffsetRange } from './machine/index.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { crc32c, IndexedBatch } from '../../../partition/index.ts';
+import { readBatchHeader } from '../../../protocol/index.ts';
+import type { OffsetRange } from '../machine/index.ts';
 
 export interface RangeRead {
   readonly batches: readonly Uint8Array[];

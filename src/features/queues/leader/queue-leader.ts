@@ -6,9 +6,9 @@
  * Each request lists all jobs that the worker has. A leased job that is not listed was lost in transit, and is sent
  * again under the same grant.
  */
-import { sleep } from '../../base/sleep.ts';
-import { isSilent } from '../../broker/running-time.ts';
-import type { CatalogQueue } from '../../machines/index.ts';
+import { sleep } from '../../../base/sleep.ts';
+import { isSilent } from '../../../broker/running-time.ts';
+import type { CatalogQueue } from '../../../machines/index.ts';
 import {
   answerStreamOf,
   firstChars,
@@ -18,21 +18,21 @@ import {
   type QueuePartitionInfo,
   stepsTopicOf,
   WORKER_JOBS_MAX,
-} from '../../protocol/index.ts';
+} from '../../../protocol/index.ts';
+import { expiredAttempts, reportedAttempts } from '../attempts/index.ts';
+import type { TakeRequest } from '../calls.ts';
+import type { QueueContext } from '../context.ts';
+import { answeredIdsAt } from '../job-ids.ts';
+import { countOf, type OffsetRange, type OpenRecord, offsetsOf, rangesOf, WAITS_LEVEL } from '../machine/index.ts';
+import { SlotAllocator, type Slots } from '../rate.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
-import { expiredAttempts, reportedAttempts } from './attempts/index.ts';
-import type { TakeRequest } from './calls.ts';
-import type { QueueContext } from './context.ts';
 import { DelayGuard } from './delay-guard.ts';
 import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
-import { answeredIdsAt } from './job-ids.ts';
 import type { KeyRules } from './keyed-candidates.ts';
-import { countOf, type OffsetRange, type OpenRecord, offsetsOf, rangesOf, WAITS_LEVEL } from './machine/index.ts';
 import { Meter } from './meter.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
-import { SlotAllocator, type Slots } from './rate.ts';
 import { RemovedLeases } from './removed-leases.ts';
 import { SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
 import { revokedJobs, unreportedJobs, Worker } from './worker.ts';

@@ -1,9 +1,9 @@
 /** Selects the jobs that an operator drops or redrives, on the leader of their partition. */
 
-import { type JobState, LogError } from '../../protocol/index.ts';
-import type { JobChange, PartitionJob } from './calls.ts';
+import { type JobState, LogError } from '../../../protocol/index.ts';
+import type { JobChange, PartitionJob } from '../calls.ts';
+import { type DeadLetterRef, ERROR_CHARS_MAX } from '../machine/index.ts';
 import { describe, type JobsView, jobsOf, stateOf } from './jobs.ts';
-import { type DeadLetterRef, ERROR_CHARS_MAX } from './machine/index.ts';
 
 export interface JobChangeParts {
   view(): JobsView;

@@ -3,8 +3,8 @@
  * entry, so that with many workers the cluster replicates and flushes much less often. A single worker never waits.
  * With only one entry in flight, the workers and the leader would take turns idling.
  */
-import type { Timers } from '../../base/env.ts';
-import type { TopicLog } from '../../node/index.ts';
+import type { Timers } from '../../../base/env.ts';
+import type { TopicLog } from '../../../node/index.ts';
 
 const ENTRIES_MAX = 2;
 

@@ -3,7 +3,7 @@
  * that a real poison job does not use up the deliveries of the others. Once such a job has run for a whole lease
  * period, the worker may get the next one.
  */
-import type { OffsetRange, OpenRecord, Queue } from './machine/index.ts';
+import type { OffsetRange, OpenRecord, Queue } from '../machine/index.ts';
 
 /** A job is suspected after this many lost leases, or after one if its next delivery is the last. */
 const POISON_LOSSES = 2;

@@ -1,12 +1,12 @@
 /** The two decisions for which the leader of a queue's partition needs the state of the other partitions. */
-import { askAll } from '../../broker/leader-requests.ts';
-import type { AnswerOf } from '../../cluster/index.ts';
-import type { CatalogPartition } from '../../machines/index.ts';
-import type { QueueCalls } from './calls.ts';
-import type { QueueContext } from './context.ts';
+import { askAll } from '../../../broker/leader-requests.ts';
+import type { AnswerOf } from '../../../cluster/index.ts';
+import type { CatalogPartition } from '../../../machines/index.ts';
+import type { QueueCalls } from '../calls.ts';
+import type { QueueContext } from '../context.ts';
+import { queueIn } from '../settings.ts';
+import { queueVersionOf } from '../versions.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
-import { queueIn } from './settings.ts';
-import { queueVersionOf } from './versions.ts';
 
 /**
  * Deletes an expired queue, unless any partition has used it after `sinceMs`.
