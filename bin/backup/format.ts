@@ -23,9 +23,10 @@
  * It also adds trim blocks, and revisions: a later plan replaces the earlier one, whose topics and partitions keep
  * their indexes.
  */
-import type { LaterInfo, QueueSettings, Timeline } from '../../src/protocol/index.ts';
+import type { LaterInfo, Timeline } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
-import type { StateItem } from '../state/items.ts';
+import type { TopicSettings } from '../copy/topic-settings.ts';
+import type { StateItem, TopicState } from '../state/index.ts';
 
 export const STATE_VERSION = 5;
 const VERSION_MAX = STATE_VERSION;
@@ -38,53 +39,12 @@ const MAGIC = 'LDBACKUP';
 const BATCHES_HEADER_BYTES = 24;
 const TWO_32 = 2 ** 32;
 
-/** Positions of a consumer group in one topic. */
-export interface SavedGroup {
-  readonly name: string;
-  /** The group never expires if this is absent. */
-  readonly expiresAfterMs?: number;
-  readonly positions: { readonly partition: number; readonly next: number; readonly note?: string }[];
-}
-
-export interface SavedQueue extends QueueSettings {
-  /** The offset of each partition below which all records were settled. */
-  readonly firstOffsets: readonly number[];
-}
-
-/** The dead jobs of a queue that have not been redriven. */
-export interface SavedDeadJobs {
-  readonly queue: string;
-  /** The offsets of the jobs, by partition. */
-  readonly offsets: readonly (readonly number[])[];
-}
-
-/** The summary of groups and queues that versions 1 to 4 store. */
-export interface TopicState {
-  /** The groups that have a position, if there are any. Version 0.1 of logdrive ignores them. */
-  readonly groups?: readonly SavedGroup[];
-  /** The queues of the topic, if there are any. Version 0.1 of logdrive ignores them. */
-  readonly queues?: readonly SavedQueue[];
-  /** If a queue is not listed here, all its dead letters count as dead jobs. Versions before 0.3 ignore this field. */
-  readonly deadJobs?: readonly SavedDeadJobs[];
-}
-
-export interface SavedTopic extends TopicState {
-  readonly name: string;
+export interface SavedTopic extends TopicSettings, TopicState {
   readonly id: number;
-  readonly replicas: number;
-  readonly retention: Readonly<Record<string, number | null>>;
-  /** Absent if the topic is not compacted. */
-  readonly compaction?: { readonly tombstoneRetentionMs: number };
-  /** Set if the records of each key form a stream. */
-  readonly streams?: true;
-  /** Where the streams of each partition begin, if the topic was switched to them. */
-  readonly streamsFrom?: readonly number[];
   /** The history of a topic that was copied, promoted or restored. Absent for an ordinary topic. */
   readonly timelines?: readonly Timeline[] | undefined;
   /** Version 4 only: the topic has later blocks. */
   readonly hasLater?: true;
-  /** Set if retention also removes the records that all queues have settled. */
-  readonly removesSettled?: true;
   /**
    * The offsets when the topic was planned. The range [earliest, tail) is saved. If `tail` is TAIL_UNKNOWN, the tail
    * is read when the partition is saved.

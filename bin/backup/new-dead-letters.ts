@@ -5,7 +5,8 @@
  */
 import type { TopicInfo } from '../../src/client/index.ts';
 import { type ExportedJob, HIDDEN_TOPIC, historyOf } from '../../src/protocol/index.ts';
-import { concurrently } from '../state/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import {
   lettersItem,
   letterTopicsIn,
@@ -20,7 +21,6 @@ import type { Files } from './files.ts';
 import type { BackupPlan, SavedPartition, SavedTopic } from './format.ts';
 import type { Saving } from './plan.ts';
 import { hasTrimmedLetter, readRedrivenJobs } from './redriven-jobs.ts';
-import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import { readSummarizedItems } from './summary.ts';
 import { partialOf } from './writer.ts';
 

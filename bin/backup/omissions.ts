@@ -2,10 +2,10 @@
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { HIDDEN_TOPIC, MARKER_HEADER, type PartitionInfo, stepsTopicOf } from '../../src/protocol/index.ts';
 import { groupDigits } from '../cli/render.ts';
+import { ignoring } from '../copy/refusal.ts';
 import { letterTopicsIn, queuesWithUnlistedJobs, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { SavedPartition, SavedTopic } from './format.ts';
 import type { WholeBackup } from './reader.ts';
-import { ignoring } from './refusal.ts';
 
 const NEVER_SAVED =
   'users and issuers (see `logdrive access export`), the audit log, locks, the state of producers, ' +

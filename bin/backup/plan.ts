@@ -7,14 +7,14 @@ import type { Env } from '../../src/base/env.ts';
 import type { Client, Tail, TailOptions, TopicInfo } from '../../src/client/index.ts';
 import { historyOf, isSameTimeline, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { groupDigits } from '../cli/render.ts';
-import { concurrently } from '../state/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import type { Lookups } from '../copy/lookups.ts';
+import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
+import { settingsOf } from '../copy/topic-settings.ts';
 import { DELAYED, exportState, type Gap, type StateItem } from '../state/index.ts';
-import type { Lookups } from '../state/lookups.ts';
 import { type SavedTopic, TAIL_UNKNOWN } from './format.ts';
-import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import type { PlannedRange } from './save-partition.ts';
 import type { Report } from './summary.ts';
-import { settingsOf } from './topic-settings.ts';
 import type { BackupWriter } from './writer.ts';
 
 export interface Saving {

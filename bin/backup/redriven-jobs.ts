@@ -4,11 +4,11 @@
  * overrides the exported one. The exported one stays in the file, so a resumed backup finds the same jobs again.
  */
 import type { ExportedJob } from '../../src/protocol/index.ts';
-import { groupedBy } from '../state/concurrently.ts';
+import { groupedBy } from '../copy/concurrently.ts';
+import { isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { readJobs, type Span, type StateItem, spansIn } from '../state/index.ts';
 import type { SavedPartition } from './format.ts';
 import type { Saving } from './plan.ts';
-import { isPartitionError, isRefusal } from './refusal.ts';
 
 /** @param saved The saved ranges by topic. */
 export function hasTrimmedLetter(

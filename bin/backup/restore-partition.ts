@@ -2,11 +2,12 @@
 import type { Client } from '../../src/client/index.ts';
 import { LogError, readBatchHeader, splitBatches, thinBatch, visitKeys } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
-import { CopyWriter } from './copy-writer.ts';
-import { erasedRecords, fillGaps, tombstones } from './fill-gaps.ts';
+import { CopyWriter } from '../copy/copy-writer.ts';
+import { erasedRecords, fillGaps, tombstones } from '../copy/fill-gaps.ts';
+import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { mayHaveGaps, type SavedPartition, type SavedTopic } from './format.ts';
 import type { BackupFile, WholeBackup } from './reader.ts';
-import { isTrimmed, nextOffsetOf, readFrom } from './save-partition.ts';
+import { nextOffsetOf } from './save-partition.ts';
 
 /** Position of the leader epoch in a batch: the only field that differs after a restore. */
 const LEADER_EPOCH_AT = 12;

@@ -9,15 +9,15 @@ import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { historyOf, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf } from '../cli/render.ts';
-import { concurrently } from '../state/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring } from '../copy/refusal.ts';
+import { specOf } from '../copy/topic-settings.ts';
 import { copyCondition, type Imported, importState, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { Files } from './files.ts';
 import { BackupFile, verifyBackup, type WholeBackup } from './reader.ts';
-import { ignoring } from './refusal.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
 import { savedItems } from './saved-state.ts';
 import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
-import { specOf } from './topic-settings.ts';
 
 export interface RestoreOptions {
   readonly client: Client;

@@ -10,15 +10,8 @@
  */
 import type { Client } from '../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
-import {
-  type BatchRead,
-  isTrimmed,
-  nextOffsetOf,
-  type PlannedRange,
-  READ_BYTES,
-  readFrom,
-  type SavedPart,
-} from './save-partition.ts';
+import { type BatchRead, isTrimmed, READ_BYTES, readFrom } from '../copy/read-batches.ts';
+import { nextOffsetOf, type PlannedRange, type SavedPart } from './save-partition.ts';
 import type { BackupWriter } from './writer.ts';
 
 /** Offsets in the first read. Later reads are sized to fill one response. */

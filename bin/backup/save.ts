@@ -13,9 +13,10 @@ import type { Tail, TopicInfo } from '../../src/client/index.ts';
 import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
-import { concurrently } from '../state/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import type { Gap } from '../state/index.ts';
-import { Lookups } from '../state/lookups.ts';
 import type { Files } from './files.ts';
 import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { prepareNewDeadLetters } from './new-dead-letters.ts';
@@ -30,7 +31,6 @@ import {
   tailOf,
   writePlan,
 } from './plan.ts';
-import { ignoring, isPartitionError, isRefusal } from './refusal.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
 import { type BackupSummary, readSummarizedItems, summaryOf } from './summary.ts';

@@ -1,10 +1,11 @@
 /** The --topic flag and the backup summary, which the `logdrive snapshot` commands share. */
 import { SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
-import { groupedBy } from '../state/concurrently.ts';
+import { groupedBy } from '../copy/concurrently.ts';
+import type { SavedGroup, SavedQueue } from '../state/index.ts';
 import { isSummarized, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { Files } from './files.ts';
-import type { SavedGroup, SavedPartition, SavedQueue, SavedTopic } from './format.ts';
+import type { SavedPartition, SavedTopic } from './format.ts';
 import { BackupFile, type WholeBackup } from './reader.ts';
 import { savedItems } from './saved-state.ts';
 

@@ -11,8 +11,9 @@
  */
 import type { Client, MirrorMark, Timeline, TopicInfo } from '../../src/client/index.ts';
 import { forkOf, historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
-import { ignoring, isRefusal } from '../backup/refusal.ts';
-import { settingsOf, specOf } from '../backup/topic-settings.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { settingsOf, specOf } from '../copy/topic-settings.ts';
 import {
   copyCondition,
   DELAYED,
@@ -23,7 +24,6 @@ import {
   removeState,
   type StateItem,
 } from '../state/index.ts';
-import { Lookups } from '../state/lookups.ts';
 import { firstDifference, firstMarker } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
 import { hasFinalStreamsFrom, isCopy, isTooOld, onlyThisCopy, tailOf } from './topics.ts';

@@ -1,8 +1,8 @@
 /** Tells whether the target has the dead letters that stand for trimmed records or unlisted dead jobs. */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { forkOf, historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
-import { ignoring } from '../backup/refusal.ts';
-import { Lookups } from '../state/lookups.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring } from '../copy/refusal.ts';
 import type { NotedLetters } from './state.ts';
 import { isCopy, tailsOf } from './topics.ts';
 

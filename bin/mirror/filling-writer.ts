@@ -1,9 +1,9 @@
 /** Writes to a copy in a cluster below feature level 10, which needs a record at every offset. */
 import type { BatchAppender } from '../../src/client/index.ts';
 import { readBatchHeader } from '../../src/protocol/index.ts';
-import type { CopyWriter } from '../backup/copy-writer.ts';
-import { type Filler, fillGap, fillGaps } from '../backup/fill-gaps.ts';
-import { BatchLoader } from '../backup/loader.ts';
+import type { CopyWriter } from '../copy/copy-writer.ts';
+import { type Filler, fillGap, fillGaps } from '../copy/fill-gaps.ts';
+import { BatchLoader } from '../copy/loader.ts';
 import type { MirrorEnv } from './timing.ts';
 
 export type Writer = Pick<CopyWriter, 'next' | 'write' | 'skipTo' | 'settled' | 'close'>;

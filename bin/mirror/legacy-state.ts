@@ -5,8 +5,9 @@
  *   CLUSTER later    TOPIC ID    a delayed batch, whose bytes are in the rows `... ID 0`, `... ID 1` and so on
  *   CLUSTER schedule NAME        the last record of a schedule
  */
-import type { SavedDeadJobs, SavedQueue } from '../backup/format.ts';
-import { concurrently } from '../state/concurrently.ts';
+
+import { concurrently } from '../copy/concurrently.ts';
+import type { SavedDeadJobs, SavedQueue } from '../state/index.ts';
 import { delayedItem, itemsOfSummary, type StateItem, scheduleItem } from '../state/index.ts';
 import type { Row } from './rows.ts';
 import { LEGACY_DELAYED, type MirrorState, type Progress, type Report } from './state.ts';

@@ -20,8 +20,8 @@
 import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
 import { LogError, MARKER_HEADER, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
-import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
-import { Lookups } from '../state/lookups.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { isTrimmed, READ_BYTES } from '../copy/read-batches.ts';
 import { letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';

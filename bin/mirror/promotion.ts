@@ -13,8 +13,9 @@
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client, Lock } from '../../src/client/index.ts';
 import { isCovered, LogError, SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
-import { ignoring, isRefusal } from '../backup/refusal.ts';
-import { concurrently } from '../state/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
 import {
   copyCondition,
   DELAYED,
@@ -24,7 +25,6 @@ import {
   importState,
   type StateItem,
 } from '../state/index.ts';
-import { Lookups } from '../state/lookups.ts';
 import { hasLetters } from './dead-letters.ts';
 import { skipWarning } from './held-export.ts';
 import { convertTopic, hasPromotion, lastReport, legacySchedules } from './legacy-state.ts';

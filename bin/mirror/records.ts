@@ -9,7 +9,7 @@ import {
   MARKER_HEADER,
   readBatchHeader,
 } from '../../src/protocol/index.ts';
-import { isTrimmed, READ_BYTES } from '../backup/save-partition.ts';
+import { isTrimmed, READ_BYTES } from '../copy/read-batches.ts';
 import { hashOf } from './state.ts';
 
 /** A partition in both clusters. */

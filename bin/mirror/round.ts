@@ -11,7 +11,7 @@
  */
 import { sleep } from '../../src/base/sleep.ts';
 import { LogError, SCHEDULES_TOPIC, type TopicInfo } from '../../src/protocol/index.ts';
-import { concurrently } from '../state/concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
 import {
   copyCondition,
   DELAYED,

@@ -16,7 +16,7 @@ import { SerialQueue } from '../../src/base/serial-queue.ts';
 import type { BatchAppender, Client } from '../../src/client/index.ts';
 import { encodeRecordBatch, LogError } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
-import { isRefusal } from '../backup/refusal.ts';
+import { isRefusal } from '../copy/refusal.ts';
 import type { MirrorEnv } from './timing.ts';
 
 export interface RowRecord {

@@ -4,7 +4,7 @@
  */
 import type { Client } from '../../src/client/index.ts';
 import { decodeRecords } from '../../src/protocol/index.ts';
-import { isRefusal } from '../backup/refusal.ts';
+import { isRefusal } from '../copy/refusal.ts';
 import { type LockHolder, type RowRecord, RowWriter } from './row-writer.ts';
 
 export const STATE_TOPIC = 'logdrive-mirror';

@@ -1,7 +1,7 @@
 /** How far the copies in a cluster are behind. What is not known about the present is left undefined. */
 import type { Client, PartitionInfo } from '../../src/client/index.ts';
 import { isCovered } from '../../src/protocol/index.ts';
-import { isPartitionError, isRefusal } from '../backup/refusal.ts';
+import { isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
 import type { Rows } from './rows.ts';
 import { lockOf, MirrorState, type Report, stateRows } from './state.ts';

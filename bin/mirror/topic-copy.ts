@@ -1,11 +1,11 @@
 /** Follows one topic: adopts it, polls its source, and applies changes of its settings. */
 import type { BatchAppender, PartitionInfo, TopicInfo } from '../../src/client/index.ts';
 import { historyOf, LogError } from '../../src/protocol/index.ts';
-import { CopyWriter } from '../backup/copy-writer.ts';
-import { emptyAs, erasedAs } from '../backup/fill-gaps.ts';
-import { ignoring, isRefusal } from '../backup/refusal.ts';
+import { CopyWriter } from '../copy/copy-writer.ts';
+import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
-import { Lookups } from '../state/lookups.ts';
 import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
 import { FillingWriter, type Writer } from './filling-writer.ts';
 import { FollowedPartition } from './followed-partition.ts';

@@ -1,10 +1,10 @@
 /** What the mirror and its commands ask a cluster about its topics. */
 import type { Client, MirrorMark, RetentionSpec, TopicInfo } from '../../src/client/index.ts';
 import { isCovered, LogError } from '../../src/protocol/index.ts';
-import { ignoring } from '../backup/refusal.ts';
-import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
-import { concurrently } from '../state/concurrently.ts';
-import { Lookups } from '../state/lookups.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { ignoring } from '../copy/refusal.ts';
+import { boundsOf, settingsOf } from '../copy/topic-settings.ts';
 import { STATE_TOPIC } from './rows.ts';
 
 /** A topic that is a copy, or was one until its promotion. */

@@ -22,8 +22,8 @@ import {
   type Timeline,
   timelineAt,
 } from '../../src/protocol/index.ts';
-import { ignoring } from '../backup/refusal.ts';
-import { isTrimmed, readFrom } from '../backup/save-partition.ts';
+import { isTrimmed, readFrom } from '../copy/read-batches.ts';
+import { ignoring } from '../copy/refusal.ts';
 import type { ImportContext } from './feature-state.ts';
 import type { ExportedQueue } from './queue-items.ts';
 

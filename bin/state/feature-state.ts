@@ -1,10 +1,10 @@
 /** What each feature implements so that backups and mirrors can carry its state without knowing the feature. */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import type { LogError } from '../../src/protocol/index.ts';
-import type { SavedGroup, SavedQueue } from '../backup/format.ts';
+import type { Lookups } from '../copy/lookups.ts';
 import type { CopyConditions } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
-import type { Lookups } from './lookups.ts';
+import type { SavedGroup, SavedQueue } from './summary.ts';
 
 /** State that could not be read. */
 export interface Gap {

@@ -8,14 +8,13 @@
 import { SerialQueue } from '../../src/base/serial-queue.ts';
 import type { Client } from '../../src/client/index.ts';
 import { type ExportedJob, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
-import type { TopicState } from '../backup/format.ts';
-import { groupedBy } from './concurrently.ts';
+import { groupedBy } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
 import type { ExportContext, FeatureState, Gap, ImportContext, Imported } from './feature-state.ts';
 import { GROUPS, groupItem, groupsState, savedGroups } from './groups.ts';
 import type { CopyConditions } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
 import { DELAYED, laterState } from './later.ts';
-import { Lookups } from './lookups.ts';
 import {
   deadLetterTopicsOf,
   type ExportedQueue,
@@ -29,6 +28,7 @@ import {
 } from './queue-items.ts';
 import { queuesState } from './queues.ts';
 import { SCHEDULES, schedulesState } from './schedules.ts';
+import type { TopicState } from './summary.ts';
 
 export type { Gap, Imported, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
@@ -37,6 +37,7 @@ export { DELAYED, delayedItem, dueMsOf } from './later.ts';
 export { readJobs, readLetterTopics } from './queue-export.ts';
 export { lettersItem, type Span, spanItems, spansIn } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
+export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summary.ts';
 
 /**
  * The state of each folder of src/features, and of schedules, in the order of import. Streams have none of their own:

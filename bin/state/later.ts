@@ -11,9 +11,9 @@ import {
   REQUEST_HEADER_BYTES_MAX,
   readBatchHeader,
 } from '../../src/protocol/index.ts';
-import { ignoring, isRefusal, isUnknownField } from '../backup/refusal.ts';
 import { countOf } from '../cli/render.ts';
-import { concurrently, groupedBy } from './concurrently.ts';
+import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';

@@ -10,8 +10,8 @@ import {
   type QueueSettings,
   type Timeline,
 } from '../../src/protocol/index.ts';
-import { ignoring, isPartitionError, isRefusal } from '../backup/refusal.ts';
-import { concurrently } from './concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import type { ExportContext } from './feature-state.ts';
 import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanOf, spansIn } from './queue-items.ts';
 

@@ -4,9 +4,9 @@
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { deadLettersOf, HIDDEN_TOPIC, type QueueSettings } from '../../src/protocol/index.ts';
-import { ignoring, isRefusal, isUnknownField } from '../backup/refusal.ts';
 import { countOf } from '../cli/render.ts';
-import { concurrently } from './concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';

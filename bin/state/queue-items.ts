@@ -13,9 +13,9 @@ import {
   type QueueSettings,
   type Timeline,
 } from '../../src/protocol/index.ts';
-import type { SavedQueue, TopicState } from '../backup/format.ts';
-import { groupedBy } from './concurrently.ts';
+import { groupedBy } from '../copy/concurrently.ts';
 import type { StateItem } from './items.ts';
+import type { SavedQueue, TopicState } from './summary.ts';
 
 export const QUEUES = 'queues';
 /** The key of the item that stands for `retention.settled`. No queue can have this name. */

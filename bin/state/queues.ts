@@ -1,11 +1,11 @@
 /** The state of work queues. queue-items.ts describes the items. */
 import type { Client } from '../../src/client/index.ts';
-import { boundsOf, settingsOf } from '../backup/topic-settings.ts';
-import { concurrently, groupedBy } from './concurrently.ts';
+import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
+import { boundsOf, settingsOf } from '../copy/topic-settings.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
-import { Lookups } from './lookups.ts';
 import { exportQueues } from './queue-export.ts';
 import { deleteQueue, importQueue, type QueueTarget } from './queue-import.ts';
 import { type ExportedQueue, isExact, type QueueValue, queuesIn, SETTLED_KEY } from './queue-items.ts';

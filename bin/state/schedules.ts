@@ -4,8 +4,8 @@
  */
 import type { Client } from '../../src/client/index.ts';
 import { SCHEDULES_TOPIC, STREAMS_PER_PAGE_MAX } from '../../src/protocol/index.ts';
-import { ignoring, isRefusal } from '../backup/refusal.ts';
-import { concurrently } from './concurrently.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState } from './feature-state.ts';
 import type { StateItem } from './items.ts';
 

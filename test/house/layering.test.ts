@@ -31,6 +31,19 @@ const BELOW_BROKER: readonly string[] = [
   'error-info',
 ];
 
+/** What backups and mirrors may import. Of 'bin', they use the errors and formats of the command line. */
+const BELOW_BIN: readonly string[] = [
+  'bin',
+  'client',
+  'protocol',
+  'storage',
+  'env',
+  'sleep',
+  'serial-queue',
+  'config',
+  'config-text',
+];
+
 /** Each folder of src/features is a module, so a new feature needs no entry here. */
 const FEATURES: readonly string[] = readdirSync(join(ROOT, 'src/features'));
 
@@ -185,11 +198,24 @@ const MODULES: readonly Module[] = [
     packages: ['node:*'],
   },
   { name: 'embedded', at: 'src/index.ts', modules: ['server', 'client'], packages: [] },
+  // These four must come before 'bin', which contains them.
+  {
+    name: 'copy',
+    at: 'bin/copy/',
+    isOpen: true,
+    modules: ['client', 'protocol', 'storage'],
+    packages: ['node:crypto'],
+  },
+  { name: 'state', at: 'bin/state/', modules: ['copy', ...BELOW_BIN], packages: ['node:*'] },
+  { name: 'backup', at: 'bin/backup/', isOpen: true, modules: ['copy', 'state', ...BELOW_BIN], packages: ['node:*'] },
+  { name: 'mirror', at: 'bin/mirror/', isOpen: true, modules: ['copy', 'state', ...BELOW_BIN], packages: ['node:*'] },
   // The command line shows errors and limits from the protocol's tables.
   {
     name: 'bin',
     at: 'bin/',
+    isOpen: true,
     modules: [
+      ...['backup', 'mirror'],
       ...['server', 'client', 'storage', 'protocol', 'env', 'sleep', 'long-timers', 'serial-queue', 'error-info'],
       ...['config', 'config-keys', 'config-text', 'json', 'control-characters', 'pem', 'text-file', 'times'],
     ],
@@ -322,6 +348,8 @@ describe('layering', () => {
     ]) {
       expect(problemsOf(file(`src/${path}/x.ts`, `src/${target}`)), `${path} imports ${target}`).toHaveLength(1);
     }
+    expect(problemsOf(file('bin/state/x.ts', 'bin/backup/format.ts'))).toHaveLength(1);
+    expect(problemsOf(file('bin/copy/x.ts', 'bin/state/index.ts'))).toHaveLength(1);
     expect(problemsOf(file('src/server/x.ts', 'pino'))).toHaveLength(1);
     expect(problemsOf(file('src/elsewhere/x.ts'))).toHaveLength(1);
     expect(problemsOf(file('src/broker/x.ts', 'src/partition/index.ts', 'src/broker/y.ts', 'node:assert'))).toEqual([]);

@@ -1,5 +1,5 @@
 /** Copies topics between clusters as a mirror does, but at the moments that a test chooses. */
-import { CopyWriter } from '../../bin/backup/copy-writer.ts';
+import { CopyWriter } from '../../bin/copy/copy-writer.ts';
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { historyOf } from '../../src/protocol/index.ts';
 

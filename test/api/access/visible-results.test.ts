@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { SavedQueue } from '../../../bin/backup/format.ts';
+import type { SavedQueue } from '../../../bin/state/index.ts';
 import { importState, itemsOfSummary } from '../../../bin/state/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 

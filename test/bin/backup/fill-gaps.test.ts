@@ -1,7 +1,7 @@
 // @module-tag slow
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { fillGaps, tombstones } from '../../../bin/backup/fill-gaps.ts';
+import { fillGaps, tombstones } from '../../../bin/copy/fill-gaps.ts';
 import {
   checkProducedBatch,
   type DecodedRecord,

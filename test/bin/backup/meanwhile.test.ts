@@ -2,7 +2,7 @@
 // @module-tag slow
 import { existsSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
+import { CopyWriter } from '../../../bin/copy/copy-writer.ts';
 import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { historyOf, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
-import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
+import { CopyWriter } from '../../../bin/copy/copy-writer.ts';
 import { type Client, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';

@@ -1,6 +1,6 @@
 /** A node whose catalog lags must fail an export, instead of leaving out the state that it does not know of. */
 import { afterEach, expect, test } from 'vitest';
-import { Lookups } from '../../../bin/state/lookups.ts';
+import { Lookups } from '../../../bin/copy/lookups.ts';
 import type { Client } from '../../../src/client/index.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';

@@ -1,7 +1,7 @@
 /** Exports that are imported into a copy whose records were cut at another moment, and imports that are repeated. */
 // @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
-import { CopyWriter } from '../../../bin/backup/copy-writer.ts';
+import { CopyWriter } from '../../../bin/copy/copy-writer.ts';
 import {
   DELAYED,
   exportState,

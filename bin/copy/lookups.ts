@@ -4,7 +4,7 @@
  */
 import type { Client } from '../../src/client/index.ts';
 import type { FieldsOf, ResultOf } from '../../src/protocol/index.ts';
-import { isUnknownField } from '../backup/refusal.ts';
+import { isUnknownField } from './refusal.ts';
 
 type LookupName = 'listTopics' | 'describeTopic' | 'listQueues' | 'describeGroup' | 'listLater' | 'listStreams';
 

@@ -1,8 +1,20 @@
 /** The settings of a topic that carry over to a backup or to a copy in another cluster. */
 import type { RetentionSpec, TopicInfo, TopicSpec } from '../../src/client/index.ts';
-import type { SavedTopic, TopicState } from './format.ts';
 
-export type TopicSettings = Omit<SavedTopic, 'id' | 'partitions' | 'hasLater' | 'timelines' | keyof TopicState>;
+/** Backup files store these fields under the same names. */
+export interface TopicSettings {
+  readonly name: string;
+  readonly replicas: number;
+  readonly retention: Readonly<Record<string, number | null>>;
+  /** Absent if the topic is not compacted. */
+  readonly compaction?: { readonly tombstoneRetentionMs: number };
+  /** Set if the records of each key form a stream. */
+  readonly streams?: true;
+  /** Where the streams of each partition begin, if the topic was switched to them. */
+  readonly streamsFrom?: readonly number[];
+  /** Set if retention also removes the records that all queues have settled. */
+  readonly removesSettled?: true;
+}
 
 export function settingsOf({ name, retention, compaction, streams, partitions }: TopicInfo): TopicSettings {
   const { maxBytes = null, maxAgeMs = null, maxRecords = null, streamIdleMs, settled } = retention;
