@@ -236,7 +236,8 @@ export class Broker {
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
     this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, levels, mayLead, scrubber });
     this.#compaction = CompactionDriver.of(options, removal, host, gossip);
-    this.#packing = new Packing({ env, metrics, host, options, isOverloaded: () => shedding.isShedding });
+    const isCleaning = (groupId: number): boolean => this.#compaction.isCleaning(groupId);
+    this.#packing = new Packing({ env, metrics, host, options, isOverloaded: () => shedding.isShedding, isCleaning });
     const { peerAddress, clientUrl, clientTlsUrl, version } = options;
     const { diskUuid } = directory;
     const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.#topics.change(command);

@@ -49,6 +49,7 @@ export class CompactionDriver {
   readonly #reached = new Map<number, number>();
   /** The group of the last pass. */
   #lastGroup: number | undefined;
+  #isInPass = false;
   #lookDueMs = 0;
   #reportDueMs = 0;
   #isRunning = false;
@@ -78,6 +79,11 @@ export class CompactionDriver {
       this.#reportDueMs = nowMs + periods.reportMs;
       void this.#reportProgress();
     }
+  }
+
+  /** Whether a pass over this group is running. */
+  isCleaning(groupId: number): boolean {
+    return this.#isInPass && groupId === this.#lastGroup;
   }
 
   /** Starts no more passes; a running one ends when its log is closed. */
@@ -111,6 +117,7 @@ export class CompactionDriver {
     const { env, mapBytes } = this.#parts;
     const map = new KeyMap(mapBytes);
     const startedMs = env.clock.monotonicMs();
+    this.#isInPass = true;
     try {
       const pace = (bytes: number): Promise<void> => this.#pace(bytes);
       const outcome = await cleaner.run({ policy, map, nowMs: env.clock.nowMs(), pace });
@@ -119,6 +126,8 @@ export class CompactionDriver {
       // If a write failed, storage has ended the process.
       env.logger.error({ group: groupId, err: error }, 'compaction failed');
       this.#waits.set(groupId, env.clock.monotonicMs() + this.#parts.periods.retryMs);
+    } finally {
+      this.#isInPass = false;
     }
   }
 

@@ -16,6 +16,8 @@ export interface PackingParts {
   readonly options: Pick<BrokerOptions, 'packAfterMs' | 'compactionBytesPerSecond' | 'compactionPeriods'>;
   /** Whether the node sheds load. */
   isOverloaded(): boolean;
+  /** Whether compaction or erasing is rewriting the group's segments. */
+  isCleaning(groupId: number): boolean;
 }
 
 const PERIODS = { lookMs: 2_000, retryMs: 60_000 };
@@ -67,9 +69,11 @@ export class Packing {
 
   /** The last index of the oldest segment that is due. */
   #dueIndex(partition: Partition, afterMs: number): number | undefined {
-    const { env, host } = this.#parts;
+    const { env, host, isCleaning } = this.#parts;
     // The catalog is trimmed often, and stays readable for older releases.
     if (host.catalog.topicOfGroup(partition.groupId) === undefined) return undefined;
+    // The next rewrite of the pass would cancel the packing, and wait until it has stopped.
+    if (isCleaning(partition.groupId)) return undefined;
     if ((this.#retryAtMs.get(partition) ?? 0) > env.clock.monotonicMs()) return undefined;
     const packable = new Set(partition.packable());
     if (packable.size === 0) return undefined;

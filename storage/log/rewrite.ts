@@ -74,8 +74,8 @@ export class Rewriter {
   readonly #log: RewriterLog;
   /** The last rewrite. Only one runs at a time. */
   #work: Promise<unknown> = Promise.resolve();
-  /** Number of repairs that are queued or running. */
-  #repairs = 0;
+  /** Number of rewrites that are queued or running. */
+  #rewrites = 0;
 
   constructor(parts: RewriterParts, log: RewriterLog) {
     this.#parts = parts;
@@ -92,20 +92,18 @@ export class Rewriter {
    */
   rewrite(first: LogIndex, last: LogIndex, plan: RewritePlan): Promise<Rewritten | undefined> {
     const rewriting = this.#enqueue(() => this.#rewrite(first, last, plan));
-    if (plan.supply !== undefined) {
-      const end = (): void => void this.#repairs--;
-      this.#repairs++;
-      rewriting.then(end, end);
-    }
+    const end = (): void => void this.#rewrites--;
+    this.#rewrites++;
+    rewriting.then(end, end);
     return rewriting;
   }
 
   /**
    * See pack.ts. It shares the queue with rewrites, so that no copy of erased records appears after their erasure. It
-   * is throttled, so it gives way to a repair, for which readers may be waiting.
+   * is throttled, so it gives way to any rewrite: readers may be waiting for a repair, and erasing has a deadline.
    */
   pack(index: LogIndex, pace: Throttle): Promise<Packed | undefined> {
-    return this.#enqueue(() => pack(this.#parts, this.#log, index, { pace, isPreempted: () => this.#repairs > 0 }));
+    return this.#enqueue(() => pack(this.#parts, this.#log, index, { pace, isPreempted: () => this.#rewrites > 0 }));
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {

@@ -15,6 +15,7 @@ import type { Disk } from '../../storage/index.ts';
 import { A, acked, take, withSlowCommit } from '../features/queues/workers.ts';
 import { failure, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
+import { holding } from './support/holding.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
 
 afterEach(crashAll);
@@ -58,24 +59,6 @@ async function erased(cluster: SimCluster, stream: string, withinMs = ERASE_MS):
     if (waited > withinMs) throw new Error(`${stream} is not erased within ${withinMs} ms`);
     await cluster.time.advance(100);
   }
-}
-
-/** The files on a disk that hold a text. */
-async function holding(disk: Disk, text: string, path = '/data'): Promise<string[]> {
-  const found: string[] = [];
-  for (const { name, kind } of await disk.list(path)) {
-    const inner = `${path}/${name}`;
-    if (kind === 'directory') {
-      found.push(...(await holding(disk, text, inner)));
-      continue;
-    }
-    const file = await disk.open(inner, 'read');
-    const bytes = Buffer.alloc(await file.bytes());
-    await file.read(0, bytes);
-    await file.close();
-    if (bytes.includes(text)) found.push(inner);
-  }
-  return found;
 }
 
 async function removeIndex(disk: Disk, path = '/data'): Promise<void> {
@@ -395,4 +378,29 @@ describe('after a trim, erasing and a restart', { tags: 'slow' }, () => {
     const ends = await cluster.wait(cluster.broker('n1').streamEnds(TOPIC.name, STREAM, true));
     expect(ends?.last[SEQUENCE_HEADER]).toBe('3');
   });
+});
+
+test('packing does not delay the erasing of a stream that has a record in each segment', { tags: 'slow' }, async () => {
+  const erasingMs = async (packAfterMs: number | undefined): Promise<number> => {
+    const options = { ...OPTIONS, segmentBytes: 256 * 1024, compactionBytesPerSecond: 4 * 1024 * 1024, packAfterMs };
+    const cluster = await started(['n1'], options);
+    await cluster.wait(cluster.broker('n1').run('createTopic', { ...TOPIC, streams: true }));
+    for (let turn = 0; turn < 20; turn += 1) {
+      await append(cluster, 'ann', [SECRET]);
+      await append(cluster, 'bob', ['line '.repeat(20_000)]);
+    }
+    const packed = (): number =>
+      cluster.node('n1').lines.filter(({ message }) => message === 'packed a segment').length;
+    await cluster.time.advance(10_000);
+    const [packedBefore, beganMs] = [packed(), cluster.time.nowMs];
+    await run(cluster, 'deleteStream', 'ann', 'n1');
+    await cluster.until(() => cluster.node('n1').lines.some(({ message }) => message === 'compacted'), 'a pass ends');
+    const tookMs = cluster.time.nowMs - beganMs;
+    expect(await holding(cluster.node('n1').disk, SECRET)).toEqual([]);
+    await cluster.time.advance(10_000);
+    if (packAfterMs !== undefined) expect(packed()).toBeGreaterThanOrEqual(2 * Math.max(1, packedBefore));
+    return tookMs;
+  };
+  const [plainMs, packedMs] = [await erasingMs(undefined), await erasingMs(0)];
+  expect(packedMs).toBeLessThan(Math.min(plainMs + 100, ERASE_MS));
 });

@@ -18,6 +18,7 @@ class Node {
   readonly packed: string[] = [];
   readonly failing = new Set<number>();
   isOverloaded = false;
+  cleaned: number | undefined;
 
   constructor(packAfterMs: number | undefined) {
     this.#packing = new Packing({
@@ -29,6 +30,7 @@ class Node {
       },
       options: { packAfterMs, compactionBytesPerSecond: BYTES_PER_SECOND },
       isOverloaded: () => this.isOverloaded,
+      isCleaning: (groupId: number) => groupId === this.cleaned,
     } as unknown as PackingParts);
   }
 
@@ -100,6 +102,17 @@ test('a partition that fails is retried after a minute, and does not hold up the
   await node.run(59_900);
   expect([node.started, node.packed]).toEqual([['1/1', '2/1'], ['2/1']]);
   node.failing.clear();
+  await node.run(3_500);
+  expect(node.packed).toEqual(['2/1', '1/1']);
+});
+
+test('a partition is packed after its pass of compaction or erasing, and the others meanwhile', async () => {
+  const node = new Node(0);
+  for (const groupId of [1, 2]) node.add(groupId, [1]);
+  node.cleaned = 1;
+  await node.run(10_000);
+  expect(node.started).toEqual(['2/1']);
+  node.cleaned = undefined;
   await node.run(3_500);
   expect(node.packed).toEqual(['2/1', '1/1']);
 });

@@ -169,17 +169,27 @@ describe('erasing records of a packed segment', () => {
   const isOnDisk = (disk: ModelDisk): boolean =>
     disk.files().some((path) => Buffer.from(disk.peek(path)).includes(Buffer.from(secret.subarray(1_000, 1_032))));
 
-  test('removes the packed file, also if it was requested during packing, and the result is packed again', async () => {
+  test('cancels a packing, leaves no copy, and the result is packed again', async () => {
     const disk = new ModelDisk();
     const { log } = await open(disk);
     await appendSegment(log, [secret]);
     const packing = log.pack(1, UNTHROTTLED);
     const erasing = log.rewrite(1, 1, ERASE);
-    expect([await packing, await erasing]).not.toContain(undefined);
+    expect([await packing, await erasing]).toEqual([undefined, expect.anything()]);
     for (const { disk: survivor } of disk.crashStates(20, 1)) expect(isOnDisk(survivor)).toBe(false);
     expect(log.segments()[0]!.packedBytes).toBeUndefined();
     expect(await log.pack(1, UNTHROTTLED)).toBeDefined();
     expect((await log.read(1, 1))[0]!.payload.length).toBe(0);
+  });
+
+  test('removes the packed file', async () => {
+    const disk = new ModelDisk();
+    const { log } = await open(disk);
+    await appendSegment(log, [secret]);
+    expect(await log.pack(1, UNTHROTTLED)).toBeDefined();
+    expect(await log.rewrite(1, 1, ERASE)).toBeDefined();
+    for (const { disk: survivor } of disk.crashStates(20, 1)) expect(isOnDisk(survivor)).toBe(false);
+    expect(log.segments()[0]!.packedBytes).toBeUndefined();
   });
 
   test('removes a copy that an earlier attempt could not remove', async () => {
