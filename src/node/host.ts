@@ -31,7 +31,7 @@ import { CopyRate } from './copy-rate.ts';
 import type { DiskHealth } from './disk-health.ts';
 import { EarlyMessages } from './early-messages.ts';
 import { ElectionLimit } from './election-limit.ts';
-import { logOfTerm, MachineLeaders } from './internal-topics.ts';
+import { type InternalTopic, logOfTerm, MachineLeaders } from './internal-topics.ts';
 import { reportLogEvent } from './log-events.ts';
 import { type BrokerDependencies, type BrokerOptions, ERASE_MS } from './options.ts';
 import { OrphanedLogs } from './orphaned-logs.ts';
@@ -124,6 +124,12 @@ export class Host {
   /** See CurrentCatalog. */
   get members(): readonly CatalogMember[] {
     return this.#currentCatalog.members;
+  }
+
+  /** The internal topic that a group belongs to. */
+  internalTopicOf(groupId: number): InternalTopic | undefined {
+    const name = this.catalog.topicOfGroup(groupId)?.name;
+    return name?.startsWith('.') ? this.#options.internalTopics?.find((topic) => topic.name === name) : undefined;
   }
 
   get(groupId: number): Partition | undefined {
@@ -448,7 +454,7 @@ export class Host {
       throw new LogError('INTERNAL', 'a partition was opened before the node belonged to a cluster');
     const firstOffset = this.catalog.firstOffsetOf(groupId);
     const topic = this.catalog.topicOfGroup(groupId);
-    const internal = this.#options.internalTopics?.find(({ name }) => name === topic?.name);
+    const internal = this.internalTopicOf(groupId);
     const { topicMachine } = this.#options;
     const newMachine =
       groupId === CATALOG_GROUP ? (): Catalog => new Catalog() : (internal ?? topicMachine)?.createMachine;

@@ -45,6 +45,8 @@ export interface InternalTopic {
   readonly level: number;
   /** Its partitions hold records, by stream. */
   readonly streams?: true;
+  /** Its leader trims the log by age. Only sealed segments can be removed, so a segment is sealed at this age. */
+  readonly sealAfterMs?: number;
   createMachine(): StateMachine;
   /**
    * Begins the leader's side of one partition: this node leads it, and everything committed before is applied to

@@ -136,8 +136,9 @@ export class Maintenance {
     const nowMs = env.clock.nowMs();
     const { retention, compaction, wasSwitched } = host.catalog.topicOfGroup(partition.groupId) ?? CATALOG;
     const segments = this.#segmentTimes.of(partition, partition.segments(), env.clock);
+    const sealAfterMs = host.internalTopicOf(partition.groupId)?.sealAfterMs;
     // A failed seal or trim needs no handling, since the next round checks again.
-    const rules = { logStart: partition.reads.earliest, retention, compaction, nowMs };
+    const rules = { logStart: partition.reads.earliest, retention, compaction, sealAfterMs, nowMs };
     if (isSealDue(segments.at(-1)!, rules)) void partition.snapshots.seal();
     if (!partition.isReadyLeader) return;
     if (wasSwitched === true) partition.beginStreams();

@@ -3,8 +3,8 @@
  * its records can be removed. Pure functions; maintenance.ts calls them and acts.
  *
  * Only whole sealed segments are removed. A segment is sealed when it is full. Two kinds never fill up and would stay
- * forever: segments with old records only, in an idle topic with a maximum age, and segments of a log without readable
- * records, which hold the no-ops of new leaders, trims, or records below the log start.
+ * forever: segments with old records only, in a slow topic that is trimmed by age, and segments of a log without
+ * readable records, which hold the no-ops of new leaders, trims, or records below the log start.
  */
 import type { Compaction, Retention } from '../protocol/index.ts';
 
@@ -67,15 +67,20 @@ export interface SealRules {
   readonly logStart: number;
   readonly retention: Retention;
   readonly compaction?: Compaction | undefined;
+  /** See InternalTopic. */
+  readonly sealAfterMs?: number | undefined;
   readonly nowMs: number;
 }
 
 /** Whether the active segment is to be sealed before it is full. */
-export function isSealDue(active: SegmentView, { logStart, retention, compaction, nowMs }: SealRules): boolean {
+export function isSealDue(active: SegmentView, rules: SealRules): boolean {
+  const { logStart, retention, compaction, sealAfterMs = Infinity, nowMs } = rules;
+  const hasRecords = active.nextOffset > active.firstOffset;
+  if (hasRecords && active.firstAppendTimeMs + sealAfterMs < nowMs) return true;
   if (active.nextOffset <= logStart) return active.bytes >= HOUSEKEEPING_BYTES_MAX;
   // A segment without records cannot be removed before the readable ones that precede it. Sealing it would free
   // nothing, and each seal stores a snapshot of the whole state, which may hold a million jobs.
-  if (active.nextOffset === active.firstOffset) return false;
+  if (!hasRecords) return false;
   // Compaction covers sealed segments only: without this a slow topic would keep all records of a key, and its
   // tombstones, forever.
   const ageMs = Math.min(retention.maxAgeMs ?? Infinity, compaction?.tombstoneRetentionMs ?? Infinity);

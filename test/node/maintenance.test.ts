@@ -48,6 +48,7 @@ function bench(): Bench {
         streamsSize: { streams: 0, table: 0, places: 0, files: 0 },
         limitStreams: () => undefined,
         get: () => partition,
+        internalTopicOf: () => undefined,
         open: () => [partition].values(),
         catalog: {
           topics: () => [topic],

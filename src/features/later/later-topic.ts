@@ -15,6 +15,7 @@ export const LATER_TOPIC: Omit<InternalTopic, 'lead'> = {
   partitions: 4,
   level: 8,
   streams: true,
+  sealAfterMs: 6 * 3_600_000,
   createMachine: () => new LaterMachine(),
 };
 

@@ -90,8 +90,12 @@ export class Relocator {
     const { tail } = reads;
     for await (const records of this.#read(this.#scanned, tail)) this.#noteCancellations(records);
     this.#scanned = tail;
-    for await (const records of this.#read(this.#done, before)) await this.#copy(records);
+    const passed: number[] = [];
+    for await (const records of this.#read(this.#done, before)) await this.#copy(records, passed);
     if (isEnded()) return;
+    // The next scan finds the cancellations that were copied. They are kept until here, because a batch that was
+    // canceled during its relocation follows its cancellation.
+    for (const id of passed) this.#canceled.delete(id);
     this.#done = before;
     // The leader may have loaded more buckets by now, and reads their batches at the old offsets.
     this.#near = Math.max(this.#near, nearBucket());
@@ -118,7 +122,8 @@ export class Relocator {
     }
   }
 
-  async #copy(records: readonly DecodedRecord[]): Promise<void> {
+  /** @param passed Collects the ids of `#canceled` whose cancellations are among the records. */
+  async #copy(records: readonly DecodedRecord[], passed: number[]): Promise<void> {
     const { env, isUsed, hasMoved, isDeleted, nearBucket, append, onDropped } = this.#parts;
     // A batch that fell due meanwhile may be revised, and a copy of the original would replace the revision.
     this.#near = Math.max(this.#near, nearBucket());
@@ -128,9 +133,8 @@ export class Relocator {
       const bucket = bucketOf(record);
       // The clock went back after the move. A copy of the original would bring the moved records back.
       if (bucket > this.#near && hasMoved(bucket)) this.#near = bucket;
-      // If the cancellation is copied, the next scan finds it again.
       const id = canceledBy(record);
-      if (id !== undefined) this.#canceled.delete(id);
+      if (id !== undefined && this.#canceled.has(id)) passed.push(id);
       const delayed = bucket > this.#near && isUsed(bucket) ? readDelayed(record) : undefined;
       if (delayed === undefined || (typeof delayed === 'object' && this.#canceled.has(delayed.id))) continue;
       if (typeof delayed === 'object' && isDeleted(delayed.target))

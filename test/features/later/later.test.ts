@@ -2,9 +2,12 @@
 import { afterEach, expect, test } from 'vitest';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
+import { holding } from '../../broker/support/holding.ts';
 import { cancel, later, valuesIn } from './support/later.ts';
 
 afterEach(crashAll);
+
+const HOUR_MS = 3_600_000;
 
 test('records come when they are due, in that order', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
@@ -38,4 +41,24 @@ test('a cancelled record never comes, and one that came cannot be cancelled', { 
   await cluster.time.advance(2_000);
   expect(await cluster.wait(cancel(cluster, second))).toBe(true);
   expect(await valuesIn(cluster)).toEqual(['a']);
+});
+
+test('canceled records leave every disk within two days, and the others arrive', { tags: 'slow' }, async () => {
+  const cluster = await started(THREE, { clockHoldMs: 0 });
+  await cluster.createTopic('orders');
+  const pass = async (hours: number): Promise<void> => {
+    for (const { life } of cluster.nodes.values()) life.skewMs += hours * HOUR_MS;
+    await cluster.time.advance(6_000);
+  };
+  const filesWith = async (text: string): Promise<number[]> =>
+    Promise.all(THREE.map(async (id) => (await holding(cluster.node(id).disk, text)).length));
+  const canceled = await cluster.wait(later(cluster, ['not needed'], { delayMs: 80 * 24 * HOUR_MS }));
+  await cluster.wait(later(cluster, ['still needed'], { delayMs: 72 * HOUR_MS }));
+  expect(await cluster.wait(cancel(cluster, canceled))).toBe(true);
+  expect(await filesWith('not needed')).toEqual([1, 1, 1]);
+  for (let hours = 0; hours < 48; hours += 4) await pass(4);
+  expect(await filesWith('not needed')).toEqual([0, 0, 0]);
+  expect(await cluster.wait(cancel(cluster, canceled))).toBe(true);
+  await pass(25);
+  expect(await valuesIn(cluster)).toEqual(['still needed']);
 });
