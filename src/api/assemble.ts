@@ -40,6 +40,8 @@ import { CATALOG_GROUP, type Catalog, type CatalogCommand, type CatalogOutcome }
 import {
   type BrokerDependencies,
   type BrokerOptions,
+  CatalogLag,
+  CatalogPeers,
   CompactionDriver,
   DiskHealth,
   EntryRequests,
@@ -100,6 +102,8 @@ export class Broker {
   readonly #dependencies: BrokerDependencies;
   readonly #leaders = new Leaders();
   readonly #host: Host;
+  readonly #lag: CatalogLag;
+  readonly #catalogPeers: CatalogPeers;
   readonly #replicaCreation: ReplicaCreation;
   readonly #entryRequests: EntryRequests;
   readonly #routes: Routes;
@@ -198,7 +202,18 @@ export class Broker {
     const usages = this.#topicUsages;
     this.#routes = new Routes(nodeId, host, this.#leaders, peers, env.timers);
     const routes = this.#routes;
-    const node: NodeContext = { nodeId, env, metrics, peers, host, routes };
+    const lag = new CatalogLag({
+      env,
+      metrics,
+      tickMs: options.tickMs,
+      members: () => (routes.hasLeft ? 0 : host.members.length || nodeIds.length),
+      onChange: () => this.#gossip.hasNews(),
+    });
+    this.#lag = lag;
+    const node: NodeContext = { nodeId, env, metrics, peers, host, routes, lag };
+    const hasCluster = (): boolean => directory.clusterId !== undefined;
+    const catalogPeers = new CatalogPeers({ ...node, leaders: this.#leaders, hasCluster });
+    this.#catalogPeers = catalogPeers;
     this.#entryRequests = new EntryRequests({ nodeId, dependencies, host });
     this.#rejoins = new Rejoins({ ...node, leaders: this.#leaders });
     const admission = new Admission();
@@ -206,7 +221,7 @@ export class Broker {
     const shedding = new Shedding({ env, metrics, inflightShare: () => admission.share, memoryShare });
     this.#shedding = shedding;
     const produce = new Produce({ ...node, batchBytesMax, admission, shedding, scheduler });
-    const levels = new ReadLevels({ ...node, hasLeases: options.lease !== undefined });
+    const levels = new ReadLevels({ ...node, catalogPeers, hasLeases: options.lease !== undefined });
     const isFull = (): boolean => this.#diskHealth.isFull;
     const fetch = new Fetch({ ...node, levels, isFull, usages, shedding, scheduler });
     this.#replicaCreation = new ReplicaCreation({ env, directory, host, levels, isStopping: () => this.#isStopping });
@@ -216,7 +231,7 @@ export class Broker {
       clock,
       peers,
       leaders: this.#leaders,
-      mayLead: () => !this.#isDraining && this.#diskHealth.isFitToLead && host.catalog.mayLead(nodeId),
+      mayLead: () => !this.#isDraining && !lag.isBehind && this.#diskHealth.isFitToLead && host.catalog.mayLead(nodeId),
       isFull,
       members: () => this.#nodeOperations.addresses(),
       onMembers: (nodes) => this.#nodeOperations.heardOf(nodes),
@@ -226,10 +241,21 @@ export class Broker {
     const gossip = this.#gossip;
     const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
     const leaders = this.#leaders;
-    const topics = new Topics({ ...node, levels, leaders, gossip, scheduler, keepLeadership, features });
+    const topics = new Topics({ ...node, levels, catalogPeers, leaders, gossip, scheduler, keepLeadership, features });
     this.#topics = topics;
     const removalClock = new RemovalClock(removal.env.clock);
-    const context: Context = { ...node, options, levels, topics, produce, fetch, admission, shedding, removalClock };
+    const context: Context = {
+      ...node,
+      options,
+      levels,
+      catalogPeers,
+      topics,
+      produce,
+      fetch,
+      admission,
+      shedding,
+      removalClock,
+    };
     this.features = createFeatures(context, (groupId) => this.#reassignment.stalledMs(groupId));
     this.#featureList = Object.values(this.features);
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
@@ -256,7 +282,7 @@ export class Broker {
       isFull: (node) => (node === nodeId ? isFull() : gossip.isFull(node) === true),
     });
     this.#bootstrap = new Bootstrap({ nodeId, nodeIds, segmentBytes, env, directory, peers });
-    this.#heartbeats = NodeHeartbeats.of(options, peers, host);
+    this.#heartbeats = NodeHeartbeats.of(options, peers, host, catalogPeers);
     this.#leadershipTransfer = new LeadershipTransfer({ options, dependencies, host, gossip });
     this.#reassignment = new Reassignment({
       nodeId,
@@ -266,7 +292,7 @@ export class Broker {
       change,
       leadershipTransfer: this.#leadershipTransfer,
     });
-    this.#readiness = new Readiness({ directory, peers, host, replicaCreation: this.#replicaCreation });
+    this.#readiness = new Readiness({ directory, peers, host, lag, replicaCreation: this.#replicaCreation });
     const issuerTokens = new IssuerTokens({
       env,
       keys: new IssuerKeys(env, given.fetchKeySet),
@@ -314,6 +340,7 @@ export class Broker {
     this.#invitations = new Invitations(node, this.#bootstrap);
     const callServers = [
       this.#brokerCalls(produce, fetch, levels),
+      catalogPeers.calls,
       this.#entryRequests.calls,
       this.#rejoins.calls,
       this.#bootstrap.serve(() => this.#join()),
@@ -391,9 +418,12 @@ export class Broker {
 
   #tick(): void {
     this.#host.tick();
+    this.#lag.tick();
+    this.#catalogPeers.tick();
     this.#heartbeats.tick();
     this.#diskHealth.tick();
     if (!this.#diskHealth.isFitToLead) this.#leadershipTransfer.leaveDisk(this.#diskHealth.flushes);
+    else if (this.#lag.isBehind) this.#leadershipTransfer.attempt();
     if (this.#dependencies.directory.clusterId === undefined) this.#found();
     else this.#invitations.tick();
     this.#maintenance.tick();
@@ -432,14 +462,25 @@ export class Broker {
 
   #applied(groupId: number): void {
     if (groupId !== CATALOG_GROUP) return;
+    const hasChanged = this.#reconcileCatalog();
+    // While a lost log of the catalog is filled again, the previous catalog stays in use.
+    const appliedIndex = this.#host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
+    if (appliedIndex <= this.#lag.appliedIndex) return;
+    this.#lag.applied(appliedIndex, hasChanged);
+    this.#heartbeats.sendReport();
+  }
+
+  /** @returns whether the catalog has changed. */
+  #reconcileCatalog(): boolean {
     const { catalog } = this.#host;
     // The versions of a catalog that replaced a lost one start again at 0, so the object is compared as well.
-    if (catalog === this.#seenCatalog?.catalog && catalog.version === this.#seenCatalog.version) return;
+    if (catalog === this.#seenCatalog?.catalog && catalog.version === this.#seenCatalog.version) return false;
     this.#seenCatalog = { catalog, version: catalog.version };
     this.#leaders.forgetIf((id) => this.#host.catalog.isDeleted(id));
     this.#reconcile();
     this.#nodeOperations.reconcile();
     this.#invitations.catalogChanged();
+    return true;
   }
 
   #statusChanged(groupId: number, term: number, leader: string | undefined): void {
@@ -485,6 +526,7 @@ export class Broker {
   }
 
   #peerUp(peer: string): void {
+    this.#catalogPeers.peerUp(peer);
     this.#heartbeats.peerUp(peer);
     this.#maintenance.peerUp(peer);
     this.#host.peerUp(peer);
@@ -493,6 +535,7 @@ export class Broker {
   }
 
   #peerDown(peer: string): void {
+    this.#catalogPeers.peerDown(peer);
     this.#heartbeats.peerDown(peer);
     this.#maintenance.peerDown(peer);
     this.#gossip.peerDown(peer);

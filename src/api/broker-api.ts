@@ -50,11 +50,14 @@ export interface BrokerApi {
   /** Replaces the caller's token. @throws LogError as login() does; the previous token then stays in force. */
   renew(token: string): Promise<void>;
   /**
-   * Registers a connection of the caller. Calls `onLogout` once the credential has expired or was revoked.
+   * Registers a connection of the caller.
+   * @param onLogout Closes the connection, once the credential has expired or was revoked, or the node's catalog is
+   *   behind. Clients keep sending to a partition's leader while they are connected to it.
    * @returns a function that unregisters the connection.
-   * @throws LogError OVERLOADED when the user has too many connections.
+   * @throws LogError OVERLOADED when the user has too many connections; with `onLogout`, NO_LEADER while the catalog
+   *   is behind.
    */
-  connected(onLogout: (reason: LogError) => void): () => void;
+  connected(onLogout?: (reason: LogError) => void): () => void;
   /** Returns how long the caller's quota throttles it, or undefined if it is within the quota. */
   throttleMs(rate: QuotaRate): number | undefined;
   /** Authorizes a request that a listener answers itself. @throws LogError UNAUTHENTICATED, FORBIDDEN */

@@ -15,7 +15,7 @@ import type {
   TailResult,
 } from '../broker/api.ts';
 import { withClientProducer } from '../broker/cluster-producers.ts';
-import { catchUp, expectCurrentCatalog } from '../broker/current-catalog.ts';
+import { catchUpIfReachable, expectCurrentCatalog } from '../broker/current-catalog.ts';
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
 import { expectCopy, parseCopyCondition } from '../broker/mirrored-topic.ts';
@@ -147,11 +147,12 @@ export class Guard implements BrokerApi {
     return this.#context.authenticator.renew(this.#permissions.principal, token);
   }
 
-  connected(onLogout: (reason: LogError) => void): () => void {
+  connected(onLogout?: (reason: LogError) => void): () => void {
+    if (onLogout !== undefined) this.#context.lag.expectNotBehind();
     const disconnect = this.#permissions.quota?.connect();
     const stop = this.#permissions.principal.watch(() => {
-      const reason = refusalOf(() => this.#permissions.principal.rights);
-      if (reason !== undefined) onLogout(reason);
+      const reason = refusalOf(() => this.#expect('anyone'));
+      if (reason !== undefined) onLogout?.(reason);
     });
     return () => {
       stop();
@@ -169,7 +170,7 @@ export class Guard implements BrokerApi {
 
   expectOnStream(right: StreamRight, topic: string, stream: string): Promise<void> {
     const resources = { topics: [{ name: topic }], streams: () => [stream] };
-    return this.#context.latest.confirmed(() => this.#permissions.expect(right, resources));
+    return this.#decided(() => this.#permissions.expect(right, resources));
   }
 
   append(request: AppendRequest): Promise<AppendResult> {
@@ -178,7 +179,7 @@ export class Guard implements BrokerApi {
 
   async #append(request: AppendRequest): Promise<AppendResult> {
     const permissions = this.#permissions;
-    const { admission, features, usages, isStopping } = this.#context;
+    const { admission, features, lag, usages, isStopping } = this.#context;
     const { topic } = request;
     const resources = { topics: [topic], streams: () => streamsIn(request.batch) };
     permissions.expect(NEEDED.append, resources);
@@ -189,11 +190,11 @@ export class Guard implements BrokerApi {
     // A stale catalog could bind a delayed record to a topic that has been recreated, and its delivery would drop it.
     const isDeferred = request.later !== undefined;
     const order = isDeferred ? this.#delayedOrder : this.#appendOrder;
-    if (needsCatalog || isDeferred || order.hasWaiting) {
+    if (needsCatalog || isDeferred || order.hasWaiting || !lag.isCurrent) {
       admission.admit(this.caller, request.batch.byteLength);
       try {
-        if (needsCatalog) await order.turn(expectCurrentCatalog(this.#context));
-        else await order.turn(isDeferred ? catchUp(this.#context) : undefined);
+        const confirm = needsCatalog ? expectCurrentCatalog : isDeferred ? catchUpIfReachable : undefined;
+        await order.turn(Promise.all([lag.wait(), confirm?.(this.#context)]));
       } finally {
         admission.release(this.caller, request.batch.byteLength);
       }
@@ -237,8 +238,8 @@ export class Guard implements BrokerApi {
 
   async read(request: ReadRequest): Promise<ReadResult> {
     const permissions = this.#permissions;
-    const { fetch, latest } = this.#context;
-    const expectAllowed = (): void => permissions.expect(NEEDED.read, resourcesOf(request));
+    const { fetch } = this.#context;
+    const expectAllowed = (): void => this.#expect(NEEDED.read, resourcesOf(request));
     const { recordsMax } = request;
     const readBatches = (part: ReadRequest): Promise<ReadResult> => withoutEffect(fetch.read(part, this.caller));
     const read = (signal?: AbortSignal): Promise<ReadResult> => {
@@ -248,24 +249,26 @@ export class Guard implements BrokerApi {
     // Refuses a caller whose earlier reads exceeded its quota.
     permissions.quota?.use('readBytesPerSecond', 0);
     permissions.quota?.use('requestsPerSecond', 1);
-    const result = await withoutEffect(latest.confirmed(() => permissions.whileAllowed(expectAllowed, request, read)));
+    const result = await withoutEffect(this.#decided(() => permissions.whileAllowed(expectAllowed, request, read)));
+    // The caller may have lost the permission while it waited for these records.
+    if (!this.#context.lag.isCurrent) await this.#decided(expectAllowed);
     permissions.chargeRead(result);
     return visibleStates(result, permissions);
   }
 
   async subscribe(request: SubscribeRequest): Promise<Reader> {
-    const { env, fetch, latest } = this.#context;
-    const expectAllowed = (): void => this.#permissions.expect(NEEDED.subscribe, resourcesOf(request));
-    const reader = await latest.confirmed(() => {
+    const { fetch } = this.#context;
+    const expectAllowed = (): void => this.#expect(NEEDED.subscribe, resourcesOf(request));
+    const reader = await this.#decided(() => {
       expectAllowed();
       return withoutEffect(fetch.subscribe(request, this.caller));
     });
-    return new GuardedReader(reader, this.#permissions, expectAllowed, env.timers);
+    return new GuardedReader(reader, this.#permissions, expectAllowed, this.#context);
   }
 
   take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {
     const permissions = this.#permissions;
-    const expectAllowed = (): void => permissions.expect(NEEDED.take, { topics: [request.topic] });
+    const expectAllowed = (): void => this.#expect(NEEDED.take, { topics: [request.topic] });
     const { waitMs } = request;
     const take = async (waitSignal?: AbortSignal): Promise<TakeResult> => {
       const result = await this.#takeWithinQuota(request, waitSignal);
@@ -275,7 +278,7 @@ export class Guard implements BrokerApi {
       }
       return result;
     };
-    return this.#context.latest.confirmed(() => permissions.whileAllowed(expectAllowed, { waitMs, signal }, take));
+    return this.#decided(() => permissions.whileAllowed(expectAllowed, { waitMs, signal }, take));
   }
 
   /** A worker above its quota still renews and settles its jobs, but gets no new ones. */
@@ -297,7 +300,7 @@ export class Guard implements BrokerApi {
   }
 
   tail(topic: TopicRef, partition: number, wanted?: WantedLevel): Promise<TailResult> {
-    return this.#context.latest.confirmed(() => {
+    return this.#decided(() => {
       this.#permissions.expect(NEEDED.tail, { topics: [topic] });
       this.#permissions.quota?.use('requestsPerSecond', 1);
       return withoutEffect(this.#context.fetch.tail(topic, partition, this.caller, wanted));
@@ -305,18 +308,20 @@ export class Guard implements BrokerApi {
   }
 
   streamEnds(topic: string, stream: string, findsSequence?: boolean): Promise<StreamEnds | undefined> {
-    return this.#context.latest.confirmed(() => {
+    return this.#decided(() => {
       this.#permissions.expect(NEEDED.streamEnds, { topics: [{ name: topic }] });
       return withoutEffect(this.#context.features.streams.streamEnds(topic, stream, findsSequence));
     });
   }
 
   async hasForks(topic: string, stream: string, began: number): Promise<boolean> {
+    await this.#context.lag.wait();
     this.#permissions.expect(NEEDED.hasForks, { topics: [{ name: topic }] });
     return await withoutEffect(this.#context.features.streams.hasForks(topic, stream, began));
   }
 
   async markStream(topic: string, stream: string, version: number, headers: HeaderTexts): Promise<boolean> {
+    await this.#context.lag.wait();
     this.#permissions.expect(NEEDED.markStream, { topics: [{ name: topic }], streams: () => [stream] });
     this.#permissions.quota?.use('requestsPerSecond', 1);
     const { features, operationLog } = this.#context;
@@ -327,17 +332,19 @@ export class Guard implements BrokerApi {
   }
 
   async endExpired(topic: string, stream: string, version: number): Promise<boolean> {
+    await this.#context.lag.wait();
     this.#permissions.expect(NEEDED.endExpired, { topics: [{ name: topic }], streams: () => [stream] });
     return await this.#context.features.streams.endExpired(topic, stream, version);
   }
 
   async touchStream(topic: string, stream: string, everyMs: number): Promise<number> {
+    await this.#context.lag.wait();
     this.#permissions.expect(NEEDED.touchStream, { topics: [{ name: topic }], streams: () => [stream] });
     return await this.#context.features.streams.touchStream(topic, stream, everyMs);
   }
 
   findTopic(name: string, expectedId?: number): Promise<FoundTopic> {
-    return this.#context.latest.confirmed(() => {
+    return this.#decided(() => {
       this.#permissions.expect(NEEDED.findTopic, { topics: [{ name }] });
       const { id, partitions } = this.#context.routes.topic({ name });
       if (expectedId !== undefined && expectedId !== id) {
@@ -385,12 +392,13 @@ export class Guard implements BrokerApi {
     const operation = this.#operations[name];
     const { permission, isRoutine } = OPERATIONS[name];
     if (isRoutine !== true) permissions.quota?.use('requestsPerSecond', 1);
+    if (!this.#context.lag.isCurrent) await this.#context.lag.wait();
     if (fields.linearizable === true || ifCopy !== undefined) await expectCurrentCatalog(this.#context);
     const resources = operation.resources(fields);
     const { authorize } = operation;
     if (authorize !== undefined) await this.#context.latest.confirmed(() => authorize(fields, permissions));
     const wait = { waitMs: Number(fields.waitMs ?? 0), signal };
-    const expectAllowed = (): void => permissions.expect(permission, resources);
+    const expectAllowed = (): void => this.#expect(permission, resources);
     const handle = async (waitSignal?: AbortSignal): Promise<object> => {
       if (typeof ifCopy === 'string') this.#expectCopy(ifCopy);
       const hidden = operation.hiddenTopic?.(fields, permissions.principal.rights);
@@ -405,6 +413,18 @@ export class Guard implements BrokerApi {
     );
     // The permissions are read only if needed, because a caller that has just deleted its own token has none.
     return operation.visible?.(result, permissions.principal.rights, fields) ?? result;
+  }
+
+  /** Runs a request with a catalog that has every change that this node has heard of. */
+  #decided<T>(request: () => T | Promise<T>): Promise<T> {
+    const { lag, latest } = this.#context;
+    return lag.isCurrent ? latest.confirmed(request) : lag.wait().then(() => latest.confirmed(request));
+  }
+
+  /** Checks the permission of a request that waits. A node that is behind cannot tell whether it still holds. */
+  #expect(permission: Permission, resources?: Resources): void {
+    this.#context.lag.expectNotBehind();
+    this.#permissions.expect(permission, resources);
   }
 
   #expectCopy(ifCopy: string): void {

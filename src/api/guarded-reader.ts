@@ -1,8 +1,8 @@
 /** Checks the permission before each result, ends a wait when the caller loses it, and applies the read quota. */
 
-import type { Timers } from '../base/env.ts';
 import { sleep } from '../base/sleep.ts';
 import type { Reader, ReadResult, ReadStamp } from '../broker/api.ts';
+import type { NodeContext } from '../node/index.ts';
 import { type Permissions, refusalOf } from './access/permissions.ts';
 import { visibleStates } from './access/schedule-errors.ts';
 
@@ -10,14 +10,19 @@ export class GuardedReader implements Reader {
   readonly #reader: Reader;
   readonly #permissions: Permissions;
   readonly #expectAllowed: () => void;
-  readonly #timers: Pick<Timers, 'after'>;
+  readonly #context: Pick<NodeContext, 'env' | 'lag'>;
   #throttle: AbortController | undefined;
 
-  constructor(reader: Reader, permissions: Permissions, expectAllowed: () => void, timers: Pick<Timers, 'after'>) {
+  constructor(
+    reader: Reader,
+    permissions: Permissions,
+    expectAllowed: () => void,
+    context: Pick<NodeContext, 'env' | 'lag'>,
+  ) {
     this.#reader = reader;
     this.#permissions = permissions;
     this.#expectAllowed = expectAllowed;
-    this.#timers = timers;
+    this.#context = context;
   }
 
   get topicId(): number {
@@ -57,6 +62,7 @@ export class GuardedReader implements Reader {
     try {
       await this.#pause(quota?.waitMs('readBytesPerSecond'));
       const result = await this.#reader.next(bytesMax, onWaiting);
+      if (!this.#context.lag.isCurrent) await this.#context.lag.wait();
       this.#expectAllowed();
       this.#permissions.chargeRead(result);
       return visibleStates(result, this.#permissions);
@@ -78,6 +84,6 @@ export class GuardedReader implements Reader {
   async #pause(waitMs: number | undefined): Promise<void> {
     if (waitMs === undefined) return;
     this.#throttle = new AbortController();
-    await sleep(this.#timers, waitMs, this.#throttle.signal);
+    await sleep(this.#context.env.timers, waitMs, this.#throttle.signal);
   }
 }

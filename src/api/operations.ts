@@ -3,7 +3,7 @@
  * a handler, which a feature brings. The rules here are for those whose checks or result depend on the caller.
  */
 import assert from 'node:assert/strict';
-import { catchUp, expectCurrentCatalog, UNCONFIRMED } from '../broker/current-catalog.ts';
+import { catchUp, catchUpIfReachable, expectCurrentCatalog, UNCONFIRMED } from '../broker/current-catalog.ts';
 import type { OperationHandlers } from '../broker/feature.ts';
 import {
   deadLettersOf,
@@ -300,7 +300,7 @@ async function prepare(
   const { features, routes } = context;
   caller.quota?.use('requestsPerSecond', 1);
   // A stale catalog could bind the records to a topic that has been recreated, and the commit would drop them.
-  const isCurrent = await catchUp(context);
+  const isCurrent = await catchUpIfReachable(context);
   return await features.later.outboxes.prepare(fields, undefined, {
     expectVisible: (name) => caller.expect('find', { topics: [{ name }] }),
     allowed: ({ topic, batch }) => {

@@ -31,6 +31,7 @@ export type MetricName =
   | 'logdrive_log_lines_lost_total'
   | 'logdrive_raft_leader_changes_total'
   | 'logdrive_raft_elections_total'
+  | 'logdrive_catalog_behind'
   | 'logdrive_partitions_resting'
   | 'logdrive_partitions_stopped'
   | 'logdrive_replicas'
@@ -140,6 +141,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_log_lines_lost_total: { kind: 'counter', help: 'Log lines dropped because stderr was blocked.', labels: [] },
   logdrive_raft_leader_changes_total: { kind: 'counter', help: 'Leader changes of the partitions on this node.', labels: [] },
   logdrive_raft_elections_total: { kind: 'counter', help: 'Elections in which this node was a candidate.', labels: [] },
+  logdrive_catalog_behind: { kind: 'gauge', help: '1 while this node has lacked a change of the catalog for over a second, and so refuses clients.', labels: [] },
   logdrive_partitions_resting: { kind: 'gauge', help: 'Quiescent replicas on this node.', labels: [] },
   logdrive_partitions_stopped: { kind: 'gauge', help: 'Stopped partitions on this node: the log cannot be opened, or an entry is damaged on every replica.', labels: [] },
   logdrive_replicas: { kind: 'gauge', help: 'Replicas per member, including those being copied to it. Only the catalog leader reports replica and move metrics.', labels: ['member'] },

@@ -1,6 +1,6 @@
 /** Brings this node's replica of the catalog up to date, for a request whose answer a stale catalog could change. */
 import { sleep } from '../base/sleep.ts';
-import { type NodeContext, type ReadLevels, withDeadline } from '../node/index.ts';
+import { type CatalogPeers, type NodeContext, type ReadLevels, withDeadline } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
 
 export interface CatalogContext extends Pick<NodeContext, 'env' | 'host' | 'routes'> {
@@ -34,6 +34,13 @@ export async function catchUp({ env, routes, levels }: CatalogContext): Promise<
     if (leftMs() <= RETRY_MS) return false;
     await sleep(env.timers, RETRY_MS);
   }
+}
+
+/** Like catchUp(), but does not wait for a leader that is known to be unreachable. */
+export async function catchUpIfReachable(
+  context: CatalogContext & { readonly catalogPeers: CatalogPeers },
+): Promise<boolean> {
+  return !context.catalogPeers.isLeaderUnreachable && (await catchUp(context));
 }
 
 /** Waits until this node's catalog has every change that was committed before. @throws LogError NO_LEADER */

@@ -1,6 +1,13 @@
 /** What a feature gives to the node that runs it, and what it gets from that node. */
 import type { CallServer } from '../cluster/index.ts';
-import type { BrokerOptions, InternalTopic, NodeContext, ReadLevels, TopicMachine } from '../node/index.ts';
+import type {
+  BrokerOptions,
+  CatalogPeers,
+  InternalTopic,
+  NodeContext,
+  ReadLevels,
+  TopicMachine,
+} from '../node/index.ts';
 import type { FieldsOf, OperationName, ResultOf } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
 import type { Fetch } from './fetch.ts';
@@ -14,6 +21,7 @@ import type { Topics } from './topics.ts';
 export interface Context extends NodeContext {
   readonly options: BrokerOptions;
   readonly levels: ReadLevels;
+  readonly catalogPeers: CatalogPeers;
   readonly topics: Topics;
   readonly produce: Produce;
   readonly fetch: Fetch;

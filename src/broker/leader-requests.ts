@@ -7,6 +7,7 @@ import {
   type AnyCalls,
   type Call,
   type CallOf,
+  type CallSender,
   type CallServer,
   type Decoded,
   encodeCall,
@@ -17,7 +18,9 @@ import { type InternalLog, type NodeContext, withDeadline } from '../node/index.
 import type { AppendOutcome } from '../partition/index.ts';
 import { LogError, type MissingPartition } from '../protocol/index.ts';
 
-export type LeaderRequestsParts = Pick<NodeContext, 'nodeId' | 'env' | 'peers' | 'routes'>;
+export interface LeaderRequestsParts extends Pick<NodeContext, 'nodeId' | 'env' | 'routes'> {
+  readonly peers: CallSender;
+}
 
 const RETRY_MS = 50;
 /** Time limit of a request to a leader, in addition to any time that it may long-poll. */

@@ -8,7 +8,7 @@
 
 import { sleep } from '../base/sleep.ts';
 import { type AnswerOf, ask, type CallOf } from '../cluster/index.ts';
-import { TIMELINES_LEVEL } from '../machines/index.ts';
+import { type CatalogTopic, TIMELINES_LEVEL } from '../machines/index.ts';
 import { type NodeContext, overloaded, type Route, withDeadline } from '../node/index.ts';
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
 import { baseOffsetOf, checkCopiedBatch, offsetsIn } from '../protocol/copied-batch.ts';
@@ -135,12 +135,19 @@ export class Produce {
   async onForwarded(head: CallOf<'append'>, bytes: Uint8Array): Promise<AnswerOf<'append'>> {
     const check = head.mirrorEpoch === undefined ? checkProducedBatch : checkCopiedBatch;
     const header = check(bytes, this.#limitsOf(head.producer), crc32c);
-    const { host } = this.#parts;
+    const { host, lag } = this.#parts;
     const partition = host.get(head.groupId);
     if (partition === undefined || partition.role !== 'leader') throw new LogError('NOT_LEADER');
+    const { catalogIndex = 0, partitions = 0, hasStreams = false, mirrorEpoch } = head;
+    // Neither node has the latest change, which may be the promotion that fences this mirror.
+    if (mirrorEpoch !== undefined && Math.max(catalogIndex, lag.appliedIndex) < lag.knownIndex) {
+      throw new LogError('NOT_LEADER');
+    }
+    // The newer of the two catalogs decides, so a leader that is behind still serves current nodes.
+    const layout = catalogIndex > lag.appliedIndex ? { partitions, hasStreams } : undefined;
     const topic = host.catalog.topicOfGroup(head.groupId);
-    if (topic !== undefined) expectWriter(topic, head.mirrorEpoch);
-    const outcome = await partition.append(bytes, header, head.producer, conditionsOf(head));
+    if (topic !== undefined && layout === undefined) expectWriter(topic, mirrorEpoch);
+    const outcome = await partition.append(bytes, header, head.producer, { ...conditionsOf(head), layout });
     return answerOf(outcome, head.producer, bytes);
   }
 
@@ -159,13 +166,13 @@ export class Produce {
     const { nodeId, routes, env } = this.#parts;
     const { groupId } = attempt.route.partition;
     for (;;) {
-      this.#expectTopic(attempt);
+      const topic = this.#expectTopic(attempt);
       const leader = routes.leader(groupId);
       if (leader === undefined && this.#leaderWaitMs(attempt) <= 0) throw this.#timeoutError(attempt, 0);
       const wasSent = attempt.isSent;
       try {
         if (leader === nodeId) return await this.#appendHere(attempt);
-        if (leader !== undefined) return await this.#appendThere(attempt, leader);
+        if (leader !== undefined) return await this.#appendThere(attempt, leader, topic);
       } catch (error) {
         if (!LogError.is(error)) throw error;
         if (error.outcome === 'none') attempt.isSent = wasSent;
@@ -189,9 +196,11 @@ export class Produce {
    * Checks the topic again: it may have been deleted, made a mirror or promoted while the append waited for a leader.
    * @throws LogError TOPIC_NOT_FOUND, or as expectWriter(); 'unknown' if the batch may have been in its log.
    */
-  #expectTopic({ route, isSent, mirrorEpoch }: Attempt): void {
+  #expectTopic({ route, isSent, mirrorEpoch }: Attempt): CatalogTopic {
     try {
-      expectWriter(this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition).topic, mirrorEpoch);
+      const { topic } = this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition);
+      expectWriter(topic, mirrorEpoch);
+      return topic;
     } catch (error) {
       throw LogError.is(error) && isSent ? asUnknown(error) : error;
     }
@@ -219,8 +228,8 @@ export class Produce {
     return answerOf(outcome, attempt.producer, batch);
   }
 
-  async #appendThere(attempt: Attempt, leader: string): Promise<AnswerOf<'append'>> {
-    const { peers, routes, env } = this.#parts;
+  async #appendThere(attempt: Attempt, leader: string, topic: CatalogTopic): Promise<AnswerOf<'append'>> {
+    const { peers, routes, env, lag } = this.#parts;
     const { groupId } = attempt.route.partition;
     if (attempt.redirect) {
       const leaderUrl = routes.clientUrl(leader, attempt.caller);
@@ -228,7 +237,19 @@ export class Produce {
       throw new LogError('NOT_LEADER', `Node ${leader} leads this partition.`, { details });
     }
     const { producer, ifVersion, isAnywhere, isFence, mirrorEpoch } = attempt;
-    const call = { groupId, producer, ifVersion, isAnywhere, isFence, mirrorEpoch };
+    const [catalogIndex, partitions] = [lag.appliedIndex, topic.partitions.length];
+    const hasStreams = topic.streams ?? topic.wasSwitched;
+    const call = {
+      groupId,
+      producer,
+      ifVersion,
+      isAnywhere,
+      isFence,
+      mirrorEpoch,
+      catalogIndex,
+      partitions,
+      hasStreams,
+    };
     const timeoutMs = Math.max(1, attempt.deadlineMs - env.clock.monotonicMs());
     attempt.isSent = true;
     attempt.isFrozen = true;

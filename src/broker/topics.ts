@@ -19,7 +19,7 @@ import {
   levelNeededBy,
   replicasAfterMove,
 } from '../machines/index.ts';
-import { type InternalTopic, type ReadLevels, waitApplied } from '../node/index.ts';
+import { type CatalogPeers, type InternalTopic, type ReadLevels, waitApplied } from '../node/index.ts';
 import {
   type FieldsOf,
   type Handlers,
@@ -45,6 +45,7 @@ import { TopicLeader, type TopicLeaderParts } from './topic-leader.ts';
 
 export interface TopicsParts extends TopicLeaderParts {
   readonly levels: ReadLevels;
+  readonly catalogPeers: CatalogPeers;
   readonly leaders: Leaders;
   readonly scheduler: ReadScheduler;
 }
@@ -67,6 +68,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   readonly #parts: TopicsParts;
   readonly #leader: TopicLeader;
   readonly #requests: LeaderRequests<ClusterCalls>;
+  readonly #catalogRequests: LeaderRequests<ClusterCalls>;
   readonly #growing: Background;
   /** The last version of the catalog in which every internal topic had enough replicas. */
   #checkedVersion: number | undefined;
@@ -76,6 +78,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     this.#leader = new TopicLeader(parts);
     this.calls = this.#leader.calls;
     this.#requests = new LeaderRequests(parts, this.calls, CALLS);
+    this.#catalogRequests = new LeaderRequests({ ...parts, peers: parts.catalogPeers }, this.calls, CALLS);
     this.#growing = new Background(parts.env.logger, 'adding replicas failed; retrying');
   }
 
@@ -384,8 +387,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   }
 
   /**
-   * Has the catalog's leader append a command. Resolves with its outcome once it is applied here too, so that the
-   * client finds the change on this node.
+   * Has the catalog's leader append a command. Resolves with its outcome once it is applied here and announced to
+   * the other nodes, so that every later request finds the change.
    * @param ifVersion The version of the user, issuer, queue or topic that the command is based on. If a queue or topic
    *   has another one, the outcome is 'changed'.
    * @throws LogError VERSION_CONFLICT if a user or issuer has another version
@@ -400,8 +403,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     // The level is checked here too, because an outdated leader would refuse the command without a reason.
     mustRaise(this.#parts, level);
     const call = { groupId: CATALOG_GROUP, command, ifVersion };
-    const { head } = await this.#requests.send(CATALOG_GROUP, 'catalog', call, deadlineMs);
-    await this.#applied(head.index, deadlineMs);
+    const { head } = await this.#catalogRequests.send(CATALOG_GROUP, 'catalog', call, deadlineMs);
+    await Promise.all([this.#applied(head.index, deadlineMs), this.#parts.catalogPeers.announce(head.index)]);
     return head.outcome;
   }
 

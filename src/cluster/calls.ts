@@ -21,6 +21,10 @@ const ROWS = {
       isAnywhere: 'flag?',
       isFence: 'flag?', // from feature level 10
       mirrorEpoch: 'count?',
+      // The index of the catalog with which the sender has checked the batch, and the topic there; not from 0.4.0.
+      catalogIndex: 'count?',
+      partitions: 'count?',
+      hasStreams: 'flag?',
     },
     answer: {
       baseOffset: 'baseOffset',

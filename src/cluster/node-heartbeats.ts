@@ -8,7 +8,14 @@
  * been lost. A peer that was silent and sends again is asked for its list, so that one message makes all replicas that
  * woke quiescent again.
  *
- *   heartbeat: u8 1   u8 flags (1: has a list, 2: requests one)   with a list: u32 count, then each u32 group, u53 term
+ * All other heartbeats report the state of the sender's catalog. An extra one is sent when a link opens and when the
+ * catalog changes, so a peer learns of the change before any later acknowledgment of this node.
+ *
+ *   heartbeat   u8 1   u8 flags (1: has a list, 2: requests one, 4: has a report)   then the list or the report
+ *   list        u32 count, then each u32 group, u53 term
+ *   report      u53 applied index   u53 changed index   u53 term   text leader (empty: none)
+ *
+ * Nodes of 0.4.0 and older ignore the report.
  *
  * Heartbeats travel with the control messages of Raft, under a group id that no group has. A lost one does no harm.
  */
@@ -25,7 +32,25 @@ export interface Led {
   readonly term: number;
 }
 
+/** The state of a node's catalog. */
+export interface CatalogReport {
+  readonly appliedIndex: number;
+  /** No entry after this one has changed the catalog. Elections add entries that change nothing. */
+  readonly changedIndex: number;
+  readonly term: number;
+  /** The catalog's leader, if the node has contact with it. */
+  readonly leader: string | undefined;
+}
+
+/** The source and the receiver of catalog reports. */
+export interface CatalogReports {
+  report(): CatalogReport;
+  /** Called for every heartbeat, with or without a report. */
+  onHeartbeat(peer: string, report: CatalogReport | undefined): void;
+}
+
 export interface NodeHeartbeatsParts {
+  readonly catalog: CatalogReports;
   readonly transport: Pick<Transport, 'send' | 'isUp'>;
   readonly heartbeatTicks: number;
   /**
@@ -55,6 +80,7 @@ export interface QuiescentPartitions {
 const HEARTBEAT = 1;
 const HAS_LIST = 1;
 const REQUESTS_LIST = 2;
+const HAS_REPORT = 4;
 const LIST_MS = 1_000;
 
 export class NodeHeartbeats {
@@ -70,8 +96,10 @@ export class NodeHeartbeats {
     { tickMs, timing }: { readonly tickMs: number; readonly timing: RaftTiming },
     transport: Transport,
     partitions: QuiescentPartitions,
+    catalog: CatalogReports,
   ): NodeHeartbeats {
     return new NodeHeartbeats({
+      catalog,
       transport,
       heartbeatTicks: timing.heartbeatTicks,
       silentTicks: timing.electionTicksMin,
@@ -95,6 +123,12 @@ export class NodeHeartbeats {
 
   peerUp(peer: string): void {
     this.#failureDetector.up(peer);
+    this.#send([peer], HAS_REPORT, this.#encodeReport());
+  }
+
+  /** Reports the state of the catalog to all peers now. */
+  sendReport(): void {
+    this.#send(this.#failureDetector.peers, HAS_REPORT, this.#encodeReport());
   }
 
   /** The partitions are notified of a closed link separately, so the peer does not count as silent. */
@@ -109,13 +143,19 @@ export class NodeHeartbeats {
   }
 
   tick(): void {
-    const { heartbeatTicks, onSilent } = this.#parts;
+    const { heartbeatTicks, listTicks, onSilent } = this.#parts;
     this.#ticks += 1;
     this.#failureDetector.tick((peer, ticks) => {
       this.#listMissing.add(peer);
       onSilent(peer, ticks);
     });
-    if (this.#ticks % heartbeatTicks === 0) this.#send();
+    if (this.#ticks % heartbeatTicks !== 0) return;
+    if (this.#ticks < this.#listDue) {
+      this.sendReport();
+      return;
+    }
+    this.#listDue = this.#ticks + listTicks;
+    this.#send(this.#failureDetector.peers, HAS_LIST, this.#encodeList());
   }
 
   /** A message under NODE_GROUP. One that cannot be decoded only shows that the peer is alive: the link has checked the
@@ -130,26 +170,31 @@ export class NodeHeartbeats {
       if (!(error instanceof MalformedBytes)) throw error;
       return;
     }
+    this.#parts.catalog.onHeartbeat(from, heartbeat.report);
     if (heartbeat.requestsList) this.#listDue = 0;
     if (heartbeat.led === undefined) return;
     this.#listMissing.delete(from);
     this.#parts.onList(from, heartbeat.led);
   }
 
-  #send(): void {
-    const { transport, listTicks } = this.#parts;
-    const isListDue = this.#ticks >= this.#listDue;
-    if (isListDue) this.#listDue = this.#ticks + listTicks;
-    // The list is encoded once, since all peers get the same one.
-    const list = isListDue ? this.#encodeList() : undefined;
-    // Heartbeats go to all linked peers, including those that joined later: their replicas may be quiescent under this
-    // node.
-    for (const peer of this.#failureDetector.peers) {
+  /** @param kind The flag that describes the body. */
+  #send(peers: Iterable<string>, kind: number, body: Uint8Array): void {
+    const { transport } = this.#parts;
+    for (const peer of peers) {
       if (!transport.isUp(peer)) continue;
-      const flags = (list === undefined ? 0 : HAS_LIST) + (this.#listMissing.has(peer) ? REQUESTS_LIST : 0);
-      const head = Uint8Array.of(HEARTBEAT, flags);
-      transport.send(peer, 'control', NODE_GROUP, list === undefined ? [head] : [head, list]);
+      const flags = kind + (this.#listMissing.has(peer) ? REQUESTS_LIST : 0);
+      transport.send(peer, 'control', NODE_GROUP, [Uint8Array.of(HEARTBEAT, flags), body]);
     }
+  }
+
+  #encodeReport(): Uint8Array {
+    const { appliedIndex, changedIndex, term, leader = '' } = this.#parts.catalog.report();
+    const writer = new ByteWriter(64);
+    writer.u53(appliedIndex);
+    writer.u53(changedIndex);
+    writer.u53(term);
+    writer.text(leader);
+    return writer.finish();
   }
 
   #encodeList(): Uint8Array {
@@ -168,6 +213,7 @@ interface Heartbeat {
   readonly requestsList: boolean;
   /** The groups that the sender leads; undefined without a list. */
   readonly led: ReadonlyMap<number, number> | undefined;
+  readonly report: CatalogReport | undefined;
 }
 
 /** @throws MalformedBytes */
@@ -175,7 +221,13 @@ function decodeHeartbeat(bytes: Uint8Array): Heartbeat {
   const reader = new ByteReader(bytes);
   const flags = reader.u8() === HEARTBEAT ? reader.u8() : 0;
   const requestsList = (flags & REQUESTS_LIST) !== 0;
-  return { requestsList, led: (flags & HAS_LIST) === 0 ? undefined : decodeList(reader) };
+  const led = (flags & HAS_LIST) === 0 ? undefined : decodeList(reader);
+  return { requestsList, led, report: (flags & HAS_REPORT) === 0 ? undefined : decodeReport(reader) };
+}
+
+function decodeReport(reader: ByteReader): CatalogReport {
+  const [appliedIndex, changedIndex, term] = [reader.u53(), reader.u53(), reader.u53()];
+  return { appliedIndex, changedIndex, term, leader: reader.text() || undefined };
 }
 
 function decodeList(reader: ByteReader): ReadonlyMap<number, number> {

@@ -1,6 +1,7 @@
 import type { Env } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Peers } from '../cluster/index.ts';
+import type { CatalogLag } from './catalog-lag.ts';
 import type { Host } from './host.ts';
 import type { Routes } from './routes.ts';
 
@@ -12,4 +13,5 @@ export interface NodeContext {
   readonly peers: Peers;
   readonly host: Host;
   readonly routes: Routes;
+  readonly lag: CatalogLag;
 }

@@ -1,5 +1,7 @@
 /** What other folders use of src/node. */
 
+export { CatalogLag } from './catalog-lag.ts';
+export { CatalogPeers } from './catalog-peers.ts';
 export { CompactionDriver } from './compaction.ts';
 export type { NodeContext } from './context.ts';
 export { DiskHealth } from './disk-health.ts';

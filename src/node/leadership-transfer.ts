@@ -1,7 +1,7 @@
 /**
  * Transfers leaderships to other nodes: all of them when the node drains, and those that another node can take when
- * this node's disk is too slow or too full. The successor must hold everything committed, so that a partition has no
- * leader for a round trip only, not for an election.
+ * this node's disk is too slow or too full, or its catalog is behind. The successor must hold everything committed, so
+ * that a partition has no leader for a round trip only, not for an election.
  */
 
 import type { Gossip } from '../cluster/index.ts';
@@ -76,7 +76,7 @@ export class LeadershipTransfer {
     }
   }
 
-  /** Called regularly while this node should not lead: its disk is slow or full, or the catalog has it drained. */
+  /** Called regularly while this node should not lead: its disk is slow or full, or it is behind or drained. */
   attempt(): void {
     const { options, dependencies } = this.#parts;
     const { tickMs, timing } = options;

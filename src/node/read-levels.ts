@@ -9,8 +9,7 @@
  * All waits are limited. A level that is not reached in time is refused, and never lowered silently.
  */
 
-import type { Env } from '../base/env.ts';
-import { type AnswerOf, ask, type CallOf, type Peers } from '../cluster/index.ts';
+import { type AnswerOf, ask, type CallOf, type CallSender } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import type { Replica } from '../partition/index.ts';
 import {
@@ -21,16 +20,13 @@ import {
   type ReadToken,
   type WantedLevel,
 } from '../protocol/index.ts';
-import type { Host } from './host.ts';
-import { NO_LEADER_RETRY_MS, type Route, type Routes } from './routes.ts';
+import type { NodeContext } from './context.ts';
+import { NO_LEADER_RETRY_MS, type Route } from './routes.ts';
 import { waitApplied, waitPast, withDeadline } from './waits.ts';
 
-export interface ReadLevelsParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly peers: Peers;
-  readonly host: Host;
-  readonly routes: Routes;
+export interface ReadLevelsParts extends Omit<NodeContext, 'metrics'> {
+  /** Calls the catalog's leader. */
+  readonly catalogPeers: CallSender;
   /** This node takes leases. Without them level 'lease' is refused. */
   readonly hasLeases: boolean;
 }
@@ -110,13 +106,15 @@ export class ReadLevels {
    * @throws LogError if the catalog has no reachable leader, or this node does not catch up in time.
    */
   async catchUpWithCatalog(): Promise<void> {
-    const { env, host, routes } = this.#parts;
+    const { env, host, routes, lag } = this.#parts;
     await routes.waitForLeader(CATALOG_GROUP, CATALOG_WAIT_MS);
     const index = await this.#catalogIndex();
     const catalog = host.get(CATALOG_GROUP);
     if (catalog !== undefined) await waitApplied(env.timers, catalog, index, CATALOG_WAIT_MS);
     if ((catalog?.reads.appliedIndex ?? 0) < index)
       throw new LogError('NOT_YET', 'The catalog on this node lags behind. Try again.');
+    // A later change may have been announced while the read index was on its way.
+    await lag.wait();
   }
 
   /** The catalog's read index, from a request that starts after this call. Calls during a request share the next. */
@@ -150,12 +148,12 @@ export class ReadLevels {
   }
 
   async #ask(call: CallOf<'read-index'>, timeoutMs: number): Promise<AnswerOf<'read-index'>> {
-    const { nodeId, env, peers, routes } = this.#parts;
+    const { nodeId, env, peers, catalogPeers, routes } = this.#parts;
     const leader = routes.leader(call.groupId);
     if (leader === undefined) throw routes.noLeader('The partition has no leader to ask for its commit index.');
     // The leader's own request ends with its term at the latest: without a majority it steps down.
     if (leader === nodeId) return withDeadline(env.timers, timeoutMs, this.readIndexHere(call), tooLate);
-    const asked = ask(peers, leader, 'read-index', call, { timeoutMs });
+    const asked = ask(call.groupId === CATALOG_GROUP ? catalogPeers : peers, leader, 'read-index', call, { timeoutMs });
     return (await routes.unlessLedByOther(call.groupId, leader, asked)).head;
   }
 

@@ -9,6 +9,7 @@ import { describeLinkError, type Peers } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import { type DataDirectory, describeLostEntry } from '../partition/index.ts';
 import type { ErrorCode } from '../protocol/index.ts';
+import type { CatalogLag } from './catalog-lag.ts';
 import { ARRIVING, type Host } from './host.ts';
 import type { ReplicaCreation } from './replica-creation.ts';
 
@@ -26,6 +27,7 @@ export interface ReadinessParts {
   readonly directory: Pick<DataDirectory, 'clusterId'>;
   readonly peers: Pick<Peers, 'list'>;
   readonly host: Host;
+  readonly lag: Pick<CatalogLag, 'isBehind' | 'appliedIndex' | 'knownIndex'>;
   readonly replicaCreation: Pick<ReplicaCreation, 'isCurrent' | 'detail'>;
 }
 
@@ -45,7 +47,6 @@ export class Readiness {
     const linkError = describeLinkError(peers.list);
     const groups = [...host.open()];
     const leaderless = groups.filter(({ status }) => status.leader === undefined);
-    const catalogLeader = host.get(CATALOG_GROUP)?.leader;
     return [
       {
         name: 'cluster',
@@ -53,11 +54,7 @@ export class Readiness {
         detail: clusterId ?? `belongs to no cluster yet: add it to one, or start it with --bootstrap${linkError}`,
       },
       this.#logs(),
-      {
-        name: 'catalog',
-        isOk: catalogLeader !== undefined,
-        detail: catalogLeader === undefined ? `has no leader${linkError}` : `is led by ${catalogLeader}`,
-      },
+      this.#catalog(linkError),
       {
         name: 'leaders',
         isOk: groups.length > 0 && leaderless.length === 0,
@@ -79,6 +76,17 @@ export class Readiness {
     const waits = (groupId: number): boolean =>
       host.lostEntry(groupId) !== undefined || host.diskHealth.waitCause(groupId) !== undefined;
     return host.opening.every(waits);
+  }
+
+  #catalog(linkError: string): HealthCheck {
+    const { host, lag } = this.#parts;
+    if (lag.isBehind) {
+      const state = `is behind, at entry ${lag.appliedIndex} of ${lag.knownIndex}, so clients must use other nodes`;
+      return { name: 'catalog', isOk: false, detail: `${state}; check this node's disk and links${linkError}` };
+    }
+    const leader = host.get(CATALOG_GROUP)?.leader;
+    const detail = leader === undefined ? `has no leader${linkError}` : `is led by ${leader}`;
+    return { name: 'catalog', isOk: leader !== undefined, detail };
   }
 
   #logs(): HealthCheck {

@@ -44,18 +44,19 @@ export class Routes {
   expectMember(): void {
     if (this.#host.get(CATALOG_GROUP) === undefined)
       throw this.noLeader('This node is still recovering, or belongs to no cluster yet: --bootstrap creates one.');
-    if (this.#hasLeft()) throw this.noLeader('This node was removed from the cluster: connect to another node.');
+    if (this.hasLeft) throw this.noLeader('This node was removed from the cluster: connect to another node.');
   }
 
   /**
-   * A node that was removed is not notified: it has no replicas, and no leader sends it anything. A node that was down
-   * at the time still takes itself for a member, and is refused by the others.
+   * A node that was removed usually does not learn of it: it has no replicas, and no leader sends it anything. A node
+   * that was down at the time still takes itself for a member, and is refused by the others.
    */
-  #hasLeft(): boolean {
+  get hasLeft(): boolean {
+    const { catalog } = this.#host;
+    if (catalog.isGone(this.#nodeId)) return true;
     if (this.leader(CATALOG_GROUP) !== undefined) return false;
     const removal = removalOf(this.#nodeId);
     if (this.#peers.list.some(({ lastError }) => lastError?.includes(removal))) return true;
-    const { catalog } = this.#host;
     if (catalog.node(this.#nodeId)?.state !== 'leaving') return false;
     return !catalog.topics().some(({ partitions }) => partitions.some((placed) => isPlacedOn(placed, this.#nodeId)));
   }

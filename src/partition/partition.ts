@@ -22,6 +22,7 @@ import type { Replica } from './repair/readable-part.ts';
 import { Rejoining } from './repair/rejoining.ts';
 import { AppendQueue } from './replication/append-queue.ts';
 import type { AppendOutcome, QueuedBatch } from './replication/appends.ts';
+import { CommittedEntries } from './replication/committed-entries.ts';
 import { Drive } from './replication/drive.ts';
 import { Inbox } from './replication/inbox.ts';
 import type { PeerMessage } from './replication/peer-codec.ts';
@@ -57,6 +58,7 @@ export class Partition implements Replica {
   readonly reads: Reads;
   readonly snapshots: Snapshots;
   readonly damage: DamageRepair;
+  readonly committedEntries: CommittedEntries;
   readonly membership: PartitionMembership;
   readonly #streams: LogStreams;
   readonly #eligibility: VotingEligibility;
@@ -184,10 +186,12 @@ export class Partition implements Replica {
       mayTake,
       isLeading,
       isMajorityFull: () => eligibility.isMajorityFull,
-      streamPlacement: () => {
+      streamPlacement: (layout) => {
         if (options.streamPlacement === undefined) return undefined;
         const isSwitching = clock.monotonicMs() < this.#switchingUntilMs || streams.hasKeyCheckAt(clock.nowMs());
-        const placement = options.streamPlacement(isSwitching && streams.followed === undefined);
+        const hasStreams = layout?.hasStreams === true;
+        const placement = options.streamPlacement(hasStreams || (isSwitching && streams.followed === undefined));
+        if (placement !== undefined && layout !== undefined) return { ...placement, partitions: layout.partitions };
         // According to its log the topic has streams, so this node's catalog lags, and may lack partitions too.
         return placement ?? (streams.followed && 'unknown');
       },
@@ -246,6 +250,18 @@ export class Partition implements Replica {
         this.cleaner.reset();
       },
       onApplied: () => this.#applied(),
+    });
+    this.committedEntries = new CommittedEntries({
+      raft,
+      log,
+      eligibility,
+      membershipOf,
+      isUnavailable: () => this.isClosed || this.#installing.isRunning,
+      learn: (message, { entries, snapshot }) => {
+        this.#received = snapshot;
+        this.#drive.learnCommitted(message, entries);
+        this.#received = undefined;
+      },
     });
     const propose = (payload: Uint8Array): Promise<AppendOutcome> => this.#proposeControl(payload, true);
     const rejoiningParts = { nodeId, dependencies, log, raft, state, entryRepair, run, propose, isClosed, events };
@@ -383,16 +399,16 @@ export class Partition implements Replica {
    * Appends a checked batch. Resolves when it is committed and applied here, or with a refusal.
    * @param batch Owned by the partition from now on: base offset and leader epoch are written into it.
    * @param demands The version that the records' stream must have, whether they may be in any partition,
-   *   whether they have their offsets already, and whether their producer is to be fenced instead.
+   *   whether they have their offsets already, whether their producer is to be fenced instead, and the topic's layout.
    */
   append(
     batch: Uint8Array,
     header: BatchHeader,
     producer: ProducerTuple | undefined,
-    demands: Pick<QueuedBatch, 'ifVersion' | 'isAnywhere' | 'isCopy' | 'isFence'> = {},
+    demands: Pick<QueuedBatch, 'ifVersion' | 'isAnywhere' | 'isCopy' | 'isFence' | 'layout'> = {},
   ): Promise<AppendOutcome> {
-    const { ifVersion, isAnywhere, isCopy, isFence } = demands;
-    const append = { batch, header, producer, ifVersion, isAnywhere, isCopy, isFence };
+    const { ifVersion, isAnywhere, isCopy, isFence, layout } = demands;
+    const append = { batch, header, producer, ifVersion, isAnywhere, isCopy, isFence, layout };
     const propose = (): Promise<AppendOutcome> =>
       new Promise((settle) => this.#queue.push({ kind: 'batch', ...append, settle }));
     const isFreeing = this.#log.isFull && this.#streams.followed !== undefined && endsStreams(batch);

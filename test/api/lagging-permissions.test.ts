@@ -48,7 +48,7 @@ async function sceneWith(rights: object) {
     admin,
     run,
     shop: await cluster.wait(Promise.resolve(cluster.broker(lagging).login(credential))),
-    /** From now on the user's node learns of no change to the catalog, but it still reaches the leader of `orders`. */
+    /** Cuts the link between the user's node and the catalog's leader. The node still reaches the leader of `orders`. */
     async lag(): Promise<void> {
       await cluster.wait(cluster.broker(lagging).run('listTopics', { linearizable: true }));
       cluster.disconnect(lagging, catalogLeader);
@@ -83,13 +83,11 @@ function append(api: BrokerApi, texts: HeaderTexts, producer?: ProducerTuple): P
 }
 
 test('a user who may only append deletes no stream of a topic that has just got streams', SLOW, async () => {
-  const { cluster, admin, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'] });
+  const { cluster, admin, run, shop, lag, storedHeaders } = await sceneWith({ append: ['orders'] });
   await lag();
   await run('enableStreams', { topic: 'orders' });
   await cluster.wait(append(admin, { [MARKER_HEADER]: 'create' }));
   const deletion = () => cluster.wait(failure(append(shop, { [MARKER_HEADER]: 'close', [GONE_HEADER]: 'true' })));
-  expect(await deletion()).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
-  await reconnect();
   expect(await deletion()).toMatchObject({ code: 'FORBIDDEN' });
   expect(await storedHeaders()).toEqual([[MARKER_HEADER]]);
 });
@@ -115,17 +113,22 @@ test.each([
   [QUEUE_HEADER, QUEUE],
   [DEAD_LETTER_HEADER, { topic: 'first', queue: 'second', deadLetters: 'orders' }],
 ])('a user who may only append stores no header %s once a queue reserves it', SLOW, async (header, queue) => {
-  const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'] });
+  const { cluster, run, shop, lag, storedHeaders } = await sceneWith({ append: ['orders'] });
   await run('transferLeader', { topic: 'first', partition: 0, to: cluster.broker('n1').cluster().catalogLeader });
   await lag();
   await run('createQueue', { deadLetters: false, ...queue });
-  const [forged, plain] = [append(shop, { [header]: '1-0-0', a: '' }), append(shop, { b: '' })];
-  expect(await cluster.wait(failure(forged))).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
-  // Other records do not need the catalog's leader.
-  await cluster.wait(plain);
-  await reconnect();
   await cluster.wait(append(shop, { [header]: '1-0-0', a: '' }));
-  expect(await storedHeaders()).toEqual([['b'], ['a']]);
+  expect(await storedHeaders()).toEqual([['a']]);
+});
+
+test("only a record with a reserved header needs the catalog's leader", SLOW, async () => {
+  const { cluster, shop, storedHeaders } = await sceneWith({ append: ['orders'] });
+  const unreachable = vi.spyOn(ReadLevels.prototype, 'catchUpWithCatalog').mockRejectedValue(new LogError('NO_LEADER'));
+  const [forged, plain] = [append(shop, { [ORIGIN_HEADER]: '1-0-0', a: '' }), append(shop, { b: '' })];
+  expect(await cluster.wait(failure(forged))).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
+  await cluster.wait(plain);
+  unreachable.mockRestore();
+  expect(await storedHeaders()).toEqual([['b']]);
 });
 
 test('appends keep their order while some wait for the catalog', SLOW, async () => {
@@ -149,8 +152,9 @@ test('a user who may only append prepares no header that a new queue reserves', 
     const { id } = await shop.run('prepare', { outbox, records });
     await shop.run('decide', { outbox, id, verdict: 'commit', waitMs: 1_000 });
   });
-  await cluster.wait(Promise.allSettled(commits));
-  expect(await storedHeaders()).toEqual([]);
+  const committed = (await cluster.wait(Promise.allSettled(commits))).filter(({ status }) => status === 'fulfilled');
+  expect(committed).not.toEqual([]);
+  expect(await storedHeaders()).toEqual(committed.map(() => []));
 });
 
 describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
@@ -256,15 +260,13 @@ describe('an import of delayed records', () => {
 });
 
 test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', SLOW, async () => {
-  const { cluster, admin, run, shop, lag, reconnect } = await sceneWith({ manage: ['orders'], read: ['orders'] });
+  const { cluster, admin, run, shop, lag } = await sceneWith({ manage: ['orders'], read: ['orders'] });
   await cluster.wait(append(admin, {}));
   await run('createQueue', { ...QUEUE, deadLetters: false, paused: true, originalPartitions: 1 });
   await lag();
   await run('setQueue', { ...QUEUE, deadLetters: 'secret' });
   const jobs = [{ offset: 0, state: 'rejected', timeMs: 0, deliveries: 0, losses: 0 }];
   const imported = () => cluster.wait(failure(shop.run('importJobs', { ...QUEUE, partition: 0, jobs })));
-  expect(await imported()).toMatchObject({ code: 'NO_LEADER', outcome: 'none' });
-  await reconnect();
   expect(await imported()).toMatchObject({ code: 'FORBIDDEN' });
 });
 

@@ -333,7 +333,7 @@ test('a node that has missed a rise of the feature level does not call balancing
   const { replicas } = partitions[0]!;
   const ids = [...cluster.nodes.keys()];
   const lagging = ids.find((id) => id !== leader)!;
-  cluster.cut.add(`${leader}>${lagging}`);
+  for (const id of ids) cluster.cut.add(`${id}>${lagging}`);
   await cluster.wait(cluster.broker(leader).run('startBalance', {}));
   for (const id of ids) if (id !== lagging) cluster.disconnect(lagging, id);
   const broker = cluster.broker(lagging);

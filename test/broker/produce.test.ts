@@ -56,6 +56,7 @@ function produceOn(
     batchBytesMax: 4_000_000,
     env: { clock: { monotonicMs: () => 0 }, timers },
     host: { get: () => partition },
+    lag: { appliedIndex: 1, knownIndex: 1 },
     routes: {
       partition: () => route,
       leader: () => 'n1',

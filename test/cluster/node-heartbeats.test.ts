@@ -5,6 +5,10 @@ import { Ticker } from '../../src/node/ticker.ts';
 import { batchOf, SimCluster } from '../broker/support/sim-cluster.ts';
 import { type LogLine, SimTime, simEnv } from '../broker/support/sim-env.ts';
 
+const REPORT = { appliedIndex: 9, changedIndex: 7, term: 2, leader: 'n3' };
+
+const hasList = ({ bytes }: Made['sent'][number]): boolean => (bytes[1]! & 1) === 1;
+
 interface Made {
   readonly beats: NodeHeartbeats;
   readonly sent: { readonly to: string; readonly bytes: Uint8Array }[];
@@ -17,6 +21,7 @@ function beatsOf(peers: readonly string[], changes: Partial<NodeHeartbeatsParts>
   const silent: string[] = [];
   const lists: Made['lists'] = [];
   const beats = new NodeHeartbeats({
+    catalog: { report: () => REPORT, onHeartbeat: () => undefined },
     transport: {
       isUp: () => true,
       send: (to, _lane, _group, chunks) => {
@@ -34,6 +39,7 @@ function beatsOf(peers: readonly string[], changes: Partial<NodeHeartbeatsParts>
     ...changes,
   });
   for (const peer of peers) beats.peerUp(peer);
+  sent.length = 0;
   return { beats, sent, silent, lists };
 }
 
@@ -48,7 +54,7 @@ describe('heartbeats between nodes', () => {
     ticks(made, 400);
     expect(made.sent).toHaveLength(2 * 100);
     // The lists of four seconds, and a few bytes otherwise.
-    expect(made.sent.filter(({ bytes }) => bytes.length > 2)).toHaveLength(2 * 4);
+    expect(made.sent.filter(hasList)).toHaveLength(2 * 4);
   });
 
   test('a silent peer is reported repeatedly, until it sends a message or its link closes', () => {
@@ -70,10 +76,10 @@ describe('heartbeats between nodes', () => {
     there.beats.receive('a', here.sent.at(-1)!.bytes);
     expect(there.lists).toEqual([['a', new Map([[3, 2 ** 40]])]]);
     ticks(here, 4);
-    expect(here.sent.at(-1)!.bytes).toHaveLength(2);
+    expect(hasList(here.sent.at(-1)!)).toBe(false);
     here.beats.lostLeadership();
     ticks(here, 4);
-    expect(here.sent.at(-1)!.bytes.length).toBeGreaterThan(2);
+    expect(hasList(here.sent.at(-1)!)).toBe(true);
   });
 
   test('a node that joined later receives heartbeats and lists', () => {
@@ -82,8 +88,18 @@ describe('heartbeats between nodes', () => {
     made.beats.peerUp('c');
     ticks(made, 400);
     const { length } = made.sent.filter(({ to }) => to === 'c');
-    expect(length).toBe(100);
-    expect(made.sent.filter(({ to, bytes }) => to === 'c' && bytes.length > 2)).toHaveLength(4);
+    expect(length).toBe(1 + 100);
+    expect(made.sent.filter((one) => one.to === 'c' && hasList(one))).toHaveLength(4);
+  });
+
+  test('the first message on a link reports the catalog, and a heartbeat of an older node has no report', () => {
+    const received: unknown[] = [];
+    const here = beatsOf([]);
+    const there = beatsOf(['a'], { catalog: { report: () => REPORT, onHeartbeat: (_, one) => received.push(one) } });
+    here.beats.peerUp('b');
+    there.beats.receive('a', here.sent[0]!.bytes);
+    there.beats.receive('a', Uint8Array.of(1, 0));
+    expect(received).toEqual([REPORT, undefined]);
   });
 
   test('any message of a node shows that it is alive', () => {
@@ -112,7 +128,7 @@ describe('heartbeats between nodes', () => {
     silent.beats.receive('b', other.sent.at(-1)!.bytes);
     ticks(silent, 4);
     // No further request: a heartbeat without a list.
-    expect(silent.sent.at(-1)!.bytes).toHaveLength(2);
+    expect(hasList(silent.sent.at(-1)!)).toBe(false);
   });
 
   test('a message that cannot be decoded only shows that its sender is alive', () => {

@@ -13,7 +13,7 @@ import { type AccessSource, type Credential, type Holder, Principal } from './pr
 import { isToken } from './tokens.ts';
 import { UserTokens } from './user-tokens.ts';
 
-export interface AuthenticatorParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host'> {
+export interface AuthenticatorParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'lag'> {
   readonly issuerTokens: IssuerTokens;
   readonly anonymous: NonNullable<BrokerOptions['anonymous']>;
   readonly ownerTokenHash: BrokerOptions['ownerTokenHash'];
@@ -41,6 +41,7 @@ export class Authenticator implements AccessSource {
   #current: Catalog | undefined;
   #ticked: AccessState | undefined;
   #tickedKeys = 0;
+  #wasBehind = false;
   #dueMs = 0;
   #hasWarned = false;
 
@@ -120,13 +121,14 @@ export class Authenticator implements AccessSource {
   /** Called at every tick of the node. */
   tick(): void {
     const { access, keysVersion } = this;
-    const { env, issuerTokens } = this.#parts;
+    const { env, issuerTokens, lag } = this.#parts;
     issuerTokens.tick();
     const monotonicMs = env.clock.monotonicMs();
-    const isChanged = access !== this.#ticked || keysVersion !== this.#tickedKeys;
+    const isChanged = access !== this.#ticked || keysVersion !== this.#tickedKeys || lag.isBehind !== this.#wasBehind;
     if (!isChanged && monotonicMs < this.#dueMs) return;
     this.#ticked = access;
     this.#tickedKeys = keysVersion;
+    this.#wasBehind = lag.isBehind;
     this.#dueMs = monotonicMs + EXPIRY_MS;
     const nowMs = this.nowMs();
     for (const { principal, onChange } of [...this.#watchers]) {

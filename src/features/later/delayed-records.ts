@@ -31,6 +31,7 @@ import {
   parseLaterId,
 } from '../../protocol/index.ts';
 import { LATER_CALLS, type LaterCalls } from './calls.ts';
+import { expectTargetsExist } from './deleted-targets.ts';
 import { publicIdOf, timelineOf } from './ids.ts';
 import type { ImportedBatch } from './importer.ts';
 import { LATER_TOPIC, ROUTING_LEVEL } from './later-topic.ts';
@@ -143,6 +144,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       const deadlineMs = env.clock.monotonicMs() + Math.min(timeoutMs, REQUEST_MS);
       const options = { bytes: [batch], isRepeatable: producer !== undefined };
       const { head } = await this.#leaders.ask(groupId, 'accept', call, deadlineMs, options);
+      await expectTargetsExist(this.#context, [target]);
       const { id: baseOffset, ...accepted } = head.accepted;
       const { id: topicId, name: topic } = route.topic;
       return { topicId, topic, partition: request.partition, recordCount: 1, baseOffset, ...accepted };
@@ -170,6 +172,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const batches = imported.map(({ batch, ...rest }) => ({ ...rest, bytes: batch.length }));
     const call = { groupId, importTo: { target, partition, timeline }, batches };
     await this.#leaders.ask(groupId, 'import', call, this.#deadlineMs, { bytes: imported.map(({ batch }) => batch) });
+    await expectTargetsExist(this.#context, [target]);
     return {};
   }
 

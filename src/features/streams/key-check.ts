@@ -30,13 +30,14 @@ const NOTICE_MS = 2_000;
 const COMMIT_MS = 5_000;
 
 /**
- * The partition of a key depends on the number of partitions, so a replica that knows too few catches up first.
+ * The partition of a key depends on the number of partitions, so a replica that knows too few catches up first. A
+ * node that is behind cannot, and need not: it gets appends only from current nodes, which send their number.
  * @param partitions The number that the caller knows. Nodes of 0.3.0 and older send none.
  * @throws LogError NO_LEADER
  */
 export async function expectPartitions(context: Context, groupId: number, partitions = 0): Promise<void> {
   const known = context.host.catalog.topicOfGroup(groupId)?.partitions.length ?? 0;
-  if (known < partitions) await expectCurrentCatalog(context);
+  if (known < partitions && !context.lag.isBehind) await expectCurrentCatalog(context);
 }
 
 /** Checks one chunk, on the leader of the partition. */

@@ -60,7 +60,7 @@ export interface AppendQueueParts {
   readonly clock: Clock;
   readonly timers: Timers;
   /** Returns undefined if the topic has no streams, and 'unknown' if this node's catalog does not show them yet. */
-  streamPlacement(): StreamPlacement | 'unknown' | undefined;
+  streamPlacement(layout: QueuedBatch['layout']): StreamPlacement | 'unknown' | undefined;
   /** False while the disk is full. Entries that free space are accepted longer than others. */
   mayTake(isFreeing: boolean): boolean;
   /** Whether too few replicas have space for records. They still accept entries that free space. */
@@ -249,7 +249,7 @@ export class AppendQueue {
     // The source has committed these records. Its streams may have been trimmed since, and its limits may be higher.
     if (append.isCopy === true && append.ifVersion === undefined) return append;
     const { streams, state, pending } = this.#parts;
-    const placement = append.isAnywhere === true ? undefined : this.#parts.streamPlacement();
+    const placement = append.isAnywhere === true ? undefined : this.#parts.streamPlacement(append.layout);
     if (placement === 'unknown') {
       append.settle({ kind: 'not-leader' });
       return undefined;

@@ -56,6 +56,8 @@ export interface QueuedBatch {
   readonly isCopy?: boolean | undefined;
   /** Unless the log has the batch already, an entry that fences the producer's epoch is appended in its place. */
   readonly isFence?: boolean | undefined;
+  /** The topic according to the node that forwarded the batch, if its catalog is newer than this node's. */
+  readonly layout?: { readonly partitions: number; readonly hasStreams: boolean } | undefined;
   readonly settle: (outcome: AppendOutcome) => void;
 }
 

@@ -11,6 +11,7 @@ import assert from 'node:assert';
 import { encodeEntry, type Log, type LogEntry } from '../../../storage/index.ts';
 import { UnsupportedEntry } from '../../machines/index.ts';
 import type {
+  Append,
   HardState,
   InstallSnapshot,
   LogIndex,
@@ -105,9 +106,18 @@ export class Drive {
 
   /** Steps a message with its entries, and carries out the result before the next message. */
   step(message: Message, entries: readonly LogEntry[]): void {
+    this.#receive(entries, () => this.#parts.raft.step(message));
+  }
+
+  /** Like step(), for committed entries from a replica that need not lead. */
+  learnCommitted(message: Append | InstallSnapshot, entries: readonly LogEntry[]): void {
+    this.#receive(entries, () => this.#parts.raft.learnCommitted(message));
+  }
+
+  #receive(entries: readonly LogEntry[], step: () => void): void {
     if (this.#isStopped) return;
     this.#received = entries;
-    this.#parts.raft.step(message);
+    step();
     this.run();
     this.#received = [];
   }

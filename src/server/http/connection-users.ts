@@ -17,7 +17,7 @@ export class ConnectionUsers {
   add(broker: BrokerApi): () => void {
     const { name } = broker.caller;
     // A revoked token does not close the connection: its next request is refused.
-    const slot = this.#slots.get(name) ?? { logins: 0, disconnect: broker.connected(() => undefined) };
+    const slot = this.#slots.get(name) ?? { logins: 0, disconnect: broker.connected() };
     this.#slots.set(name, slot);
     slot.logins++;
     return () => {

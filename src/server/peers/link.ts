@@ -54,6 +54,7 @@ export const METHODS: readonly PeerMethod[] = [
   'outbox',
   'inventory',
   'attempts',
+  'catalog-peers',
 ];
 
 interface PendingCall {

@@ -391,7 +391,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     try {
       this.#stopWatching = broker.connected((reason) => this.#refuse(reason));
     } catch (error) {
-      this.#client.onQuotaFull?.(broker.caller.name);
+      if (LogError.is(error) && error.code === 'OVERLOADED') this.#client.onQuotaFull?.(broker.caller.name);
       throw error;
     }
     this.#broker = broker;
@@ -569,7 +569,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** Sends the error, then closes. */
   #refuse(error: LogError, closeCode: number = closeCodeOf(error)): void {
     if (this.#state === 'closed') return;
-    const isInvalid = error.code !== 'UNAUTHENTICATED' && error.code !== 'OVERLOADED';
+    const isInvalid = !['UNAUTHENTICATED', 'OVERLOADED', 'NO_LEADER'].includes(error.code);
     if (isInvalid) this.#metrics.add('logdrive_ws_protocol_errors_total');
     this.#env.logger.debug(
       { code: error.code, reason: error.message, ...callerFields(this.#caller) },

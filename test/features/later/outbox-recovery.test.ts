@@ -5,7 +5,7 @@ import { crashAll } from '../../broker/support/endings.ts';
 
 afterEach(crashAll);
 
-test('a recovering node answers NO_LEADER, and the commit succeeds once it has caught up', {
+test('a node that has just restarted finds a prepared transaction', {
   tags: 'slow',
 }, async () => {
   const cluster = await started(THREE);
@@ -17,10 +17,6 @@ test('a recovering node answers NO_LEADER, and the commit succeeds once it has c
   await cluster.crash('n2');
   await cluster.launch('n2');
   const api = cluster.broker('n2');
-  const commit = () => api.run('decide', { ...transaction, verdict: 'commit' });
-  const answers = [commit(), api.run('takeChecks', { outbox: 'shop' }), api.run('listPrepared', {})];
-  const settled = await cluster.wait(Promise.allSettled(answers));
-  expect(settled).toMatchObject(answers.map(() => ({ status: 'rejected', reason: { code: 'NO_LEADER' } })));
-  await cluster.ready();
-  expect(await cluster.wait(commit())).toEqual({ verdict: 'commit' });
+  expect(await cluster.wait(api.run('listPrepared', {}))).toMatchObject({ prepared: [transaction] });
+  expect(await cluster.wait(api.run('decide', { ...transaction, verdict: 'commit' }))).toEqual({ verdict: 'commit' });
 });

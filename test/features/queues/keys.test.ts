@@ -4,6 +4,7 @@ import { ReadScheduler } from '../../../src/api/index.ts';
 import { RangeReader } from '../../../src/features/queues/leader/range-reader.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { takeJobs } from '../../../src/server/http/take.ts';
+import { withoutCatalogReports } from '../../broker/support/catalog-reports.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
@@ -718,6 +719,7 @@ test('an order applies to the jobs that are appended right after it was set', as
 });
 
 test('setQueue reports a partition whose leader has not seen the change', { tags: 'slow' }, async () => {
+  withoutCatalogReports();
   const cluster = await withQueue(0);
   await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 3 }));
   await cluster.ready();

@@ -1,6 +1,7 @@
 /** A node takes over a partition while its catalog lacks recent changes of the partition's queues. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
+import { withoutCatalogReports } from '../../broker/support/catalog-reports.ts';
 import { failure, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { appendTo, PLACE, recordsOf, textOf, valuesFrom } from './dead-letters/support/queue-cluster.ts';
@@ -10,6 +11,7 @@ afterEach(crashAll);
 
 /** Three jobs in a topic. After cutOff(), the node `lagging` still follows that topic, but no longer the catalog. */
 async function scenario() {
+  withoutCatalogReports();
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [current, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];

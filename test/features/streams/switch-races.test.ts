@@ -9,6 +9,7 @@ import {
   partitionOfKey,
   type TopicInfo,
 } from '../../../src/protocol/index.ts';
+import { withoutCatalogReports } from '../../broker/support/catalog-reports.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
@@ -129,6 +130,7 @@ async function withLaggingReplica(): Promise<{
   lagging: string;
   reconnect: () => void;
 }> {
+  withoutCatalogReports();
   const cluster = await withTopic(2);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [leader, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];

@@ -37,6 +37,7 @@ import {
   VERDICTS,
   type Verdict,
 } from '../../../protocol/index.ts';
+import { expectTargetsExist } from '../deleted-targets.ts';
 import { LATER_TOPIC } from '../later-topic.ts';
 import type { LaterLeader } from '../leader.ts';
 import type { TargetBatch } from '../records.ts';
@@ -137,6 +138,10 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     const transaction = { outbox, id, ref, records: records.length, checkAfterMs };
     const call = { groupId: groupOf(internal, outbox), prepare: transaction };
     const { head } = await this.#leaders.ask(call.groupId, 'prepare', call, this.#deadlineMs, { bytes: [bytes] });
+    await expectTargetsExist(
+      this.#context,
+      parts.map(({ target }) => target),
+    );
     return head.prepared[0]!;
   }
 
