@@ -48,7 +48,7 @@ async function sceneWith(rights: object) {
     admin,
     run,
     shop: await cluster.wait(Promise.resolve(cluster.broker(lagging).login(credential))),
-    /** Cuts the link between the user's node and the catalog's leader. The node still reaches the leader of `orders`. */
+    /** Cuts the link between the user's node and the catalog's leader, but not that to the leader of `orders`. */
     async lag(): Promise<void> {
       await cluster.wait(cluster.broker(lagging).run('listTopics', { linearizable: true }));
       cluster.disconnect(lagging, catalogLeader);

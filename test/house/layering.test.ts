@@ -132,7 +132,18 @@ const MODULES: readonly Module[] = [
   {
     name: 'node',
     at: 'src/node/',
-    modules: ['cluster', 'partition', 'machines', 'protocol', 'env', 'metrics', 'byte-fields', 'sleep', 'background'],
+    modules: [
+      'cluster',
+      'partition',
+      'machines',
+      'protocol',
+      'env',
+      'fifo',
+      'metrics',
+      'byte-fields',
+      'sleep',
+      'background',
+    ],
     packages: ['node:assert'],
   },
   {
