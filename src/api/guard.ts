@@ -14,8 +14,8 @@ import type {
   SubscribeRequest,
   TailResult,
 } from '../broker/api.ts';
+import { catchUpIfReachable, expectCurrentCatalog } from '../broker/catalog-sync.ts';
 import { withClientProducer } from '../broker/cluster-producers.ts';
-import { catchUpIfReachable, expectCurrentCatalog } from '../broker/current-catalog.ts';
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
 import { expectCopy, parseCopyCondition } from '../broker/mirrored-topic.ts';

@@ -3,7 +3,7 @@
  * a handler, which a feature brings. The rules here are for those whose checks or result depend on the caller.
  */
 import assert from 'node:assert/strict';
-import { catchUp, catchUpIfReachable, expectCurrentCatalog, UNCONFIRMED } from '../broker/current-catalog.ts';
+import { catchUp, catchUpIfReachable, expectCurrentCatalog, UNCONFIRMED } from '../broker/catalog-sync.ts';
 import type { OperationHandlers } from '../broker/feature.ts';
 import {
   deadLettersOf,

@@ -6,7 +6,7 @@
 import type { CatalogPartition, CatalogTopic } from '../machines/index.ts';
 import type { InternalTopic } from '../node/index.ts';
 import type { MissingPartition } from '../protocol/index.ts';
-import { type CatalogContext, catchUp, UNCONFIRMED } from './current-catalog.ts';
+import { type CatalogContext, catchUp, UNCONFIRMED } from './catalog-sync.ts';
 
 export interface ListSources {
   readonly sources: readonly CatalogPartition[];

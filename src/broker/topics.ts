@@ -33,7 +33,7 @@ import {
   type TopicInfo,
   topicNameProblem,
 } from '../protocol/index.ts';
-import { expectCurrentCatalog } from './current-catalog.ts';
+import { expectCurrentCatalog } from './catalog-sync.ts';
 import { canRaise, mustRaise, seemsBlocked } from './feature-level.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';

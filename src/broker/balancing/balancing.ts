@@ -18,7 +18,7 @@ import {
   type FieldsOf,
   LogError,
 } from '../../protocol/index.ts';
-import { expectCurrentCatalog } from '../current-catalog.ts';
+import { expectCurrentCatalog } from '../catalog-sync.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../feature.ts';
 import { mustRaise, seemsBlocked } from '../feature-level.ts';
 import { failAsUnknown } from '../leader-requests.ts';

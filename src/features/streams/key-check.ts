@@ -12,7 +12,7 @@
  */
 
 import type { Clock } from '../../base/env.ts';
-import { expectCurrentCatalog } from '../../broker/current-catalog.ts';
+import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
 import type { Context } from '../../broker/feature.ts';
 import { unreadable } from '../../broker/stored-records.ts';
 import { sendCall } from '../../cluster/index.ts';
