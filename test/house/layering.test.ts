@@ -24,25 +24,10 @@ interface Module {
   readonly homes?: Readonly<Record<string, readonly string[]>>;
 }
 
-const BELOW_BROKER: readonly string[] = [
-  ...['node', 'cluster', 'partition', 'machines', 'protocol'],
-  ...['env', 'metrics', 'byte-fields', 'chunks', 'fifo', 'due-queue', 'json', 'url', 'sleep', 'backoff', 'background'],
-  'serial-queue',
-  'error-info',
-];
+const BELOW_BROKER: readonly string[] = ['node', 'cluster', 'partition', 'machines', 'protocol', 'base'];
 
 /** What backups and mirrors may import. Of 'bin', they use the errors and formats of the command line. */
-const BELOW_BIN: readonly string[] = [
-  'bin',
-  'client',
-  'protocol',
-  'storage',
-  'env',
-  'sleep',
-  'serial-queue',
-  'config',
-  'config-text',
-];
+const BELOW_BIN: readonly string[] = ['bin', 'client', 'protocol', 'storage', 'config', 'config-text', 'base'];
 
 /** Each folder of src/features is a module, so a new feature needs no entry here. */
 const FEATURES: readonly string[] = readdirSync(join(ROOT, 'src/features'));
@@ -54,7 +39,7 @@ function modulesOfFeature(name: string): readonly Module[] {
   const others = name === 'queues' ? ['streams'] : [];
   const homes = name === 'later' ? { 'outbox/verdicts.ts': ['node:crypto'] } : {};
   return [
-    { name: machine, at: `${at}machine/`, modules: ['machines', 'protocol', 'chunks', 'byte-fields'], packages },
+    { name: machine, at: `${at}machine/`, modules: ['machines', 'protocol', 'base'], packages },
     { name, at, modules: [machine, ...others, 'broker', ...BELOW_BROKER], packages, homes },
   ];
 }
@@ -85,16 +70,22 @@ const MODULES: readonly Module[] = [
     packages: [],
     homes: { 'wire.ts': ['protobufjs'] },
   },
-  { name: 'env', at: 'src/base/env.ts', modules: [], packages: [] },
-  { name: 'metrics', at: 'src/base/metrics.ts', modules: [], packages: [] },
-  { name: 'long-timers', at: 'src/base/long-timers.ts', modules: ['env'], packages: [] },
-  { name: 'config', at: 'src/config/config.ts', modules: ['config-keys', 'config-text', 'url'], packages: ['typebox'] },
+  {
+    name: 'base',
+    at: 'src/base/',
+    isOpen: true,
+    modules: ['protocol'],
+    packages: [],
+    homes: { 'json.ts': ['node:buffer'], 'byte-fields.ts': ['node:assert'] },
+  },
+  {
+    name: 'config',
+    at: 'src/config/config.ts',
+    modules: ['config-keys', 'config-text', 'base'],
+    packages: ['typebox'],
+  },
   { name: 'config-keys', at: 'src/config/keys.ts', modules: ['config-text'], packages: ['typebox'] },
   { name: 'config-text', at: 'src/config/text.ts', modules: [], packages: [] },
-  { name: 'control-characters', at: 'src/base/control-characters.ts', modules: [], packages: [] },
-  { name: 'error-info', at: 'src/base/error-info.ts', modules: ['protocol'], packages: [] },
-  { name: 'json', at: 'src/base/json.ts', modules: ['protocol'], packages: ['node:buffer'] },
-  { name: 'times', at: 'src/base/times.ts', modules: [], packages: [] },
   { name: 'pem', at: 'src/config/pem.ts', modules: ['config-text'], packages: ['node:crypto'] },
   {
     name: 'text-file',
@@ -102,48 +93,28 @@ const MODULES: readonly Module[] = [
     modules: ['config-text', 'pem', 'protocol'],
     packages: ['node:crypto', 'node:fs'],
   },
-  { name: 'sleep', at: 'src/base/sleep.ts', modules: ['env'], packages: [] },
-  { name: 'serial-queue', at: 'src/base/serial-queue.ts', modules: [], packages: [] },
-  { name: 'backoff', at: 'src/base/backoff.ts', modules: [], packages: [] },
-  { name: 'background', at: 'src/base/background.ts', modules: ['env', 'protocol'], packages: [] },
-  { name: 'fifo', at: 'src/base/fifo.ts', modules: [], packages: [] },
-  { name: 'due-queue', at: 'src/base/due-queue.ts', modules: [], packages: [] },
-  { name: 'chunks', at: 'src/base/chunks.ts', modules: ['env'], packages: [] },
-  { name: 'url', at: 'src/base/url.ts', modules: [], packages: [] },
-  { name: 'byte-fields', at: 'src/base/byte-fields.ts', modules: [], packages: ['node:assert'] },
   {
     name: 'machines',
     at: 'src/machines/',
-    modules: ['storage', 'protocol', 'chunks', 'byte-fields'],
+    modules: ['storage', 'protocol', 'base'],
     packages: ['node:assert'],
   },
   {
     name: 'partition',
     at: 'src/partition/',
-    modules: ['machines', 'raft', 'storage', 'protocol', 'env', 'metrics', 'chunks', 'byte-fields', 'fifo'],
+    modules: ['machines', 'raft', 'storage', 'protocol', 'base'],
     packages: ['node:assert'],
   },
   {
     name: 'cluster',
     at: 'src/cluster/',
-    modules: ['partition', 'machines', 'protocol', 'env', 'metrics', 'byte-fields'],
+    modules: ['partition', 'machines', 'protocol', 'base'],
     packages: ['node:assert'],
   },
   {
     name: 'node',
     at: 'src/node/',
-    modules: [
-      'cluster',
-      'partition',
-      'machines',
-      'protocol',
-      'env',
-      'fifo',
-      'metrics',
-      'byte-fields',
-      'sleep',
-      'background',
-    ],
+    modules: ['cluster', 'partition', 'machines', 'protocol', 'base'],
     packages: ['node:assert'],
   },
   {
@@ -166,9 +137,17 @@ const MODULES: readonly Module[] = [
     name: 'server',
     at: 'src/server/',
     modules: [
-      ...['api', 'node', 'cluster', 'partition', 'storage', 'protocol'],
-      ...['config', 'config-text', 'env', 'long-timers', 'metrics', 'json', 'error-info'],
-      ...['control-characters', 'pem', 'text-file', 'times', 'url'],
+      'api',
+      'node',
+      'cluster',
+      'partition',
+      'storage',
+      'protocol',
+      'config',
+      'config-text',
+      'pem',
+      'text-file',
+      'base',
     ],
     packages: ['node:*', 'ws', 'prom-client', 'pino', 'pino-pretty'],
   },
@@ -177,10 +156,7 @@ const MODULES: readonly Module[] = [
     at: 'src/client/',
     // For Node.js alone.
     entries: ['browser.ts', 'local-node.ts', 'tokens/index.ts', 'webhook/index.ts'],
-    modules: [
-      ...['protocol', 'env', 'long-timers', 'fifo', 'error-info'],
-      ...['config-text', 'control-characters', 'pem', 'text-file', 'times', 'url'],
-    ],
+    modules: ['protocol', 'config-text', 'pem', 'text-file', 'base'],
     packages: [],
     homes: {
       'tokens/minter.ts': ['node:crypto'],
@@ -192,20 +168,20 @@ const MODULES: readonly Module[] = [
       'webhook/webhook.ts': ['node:net'],
       'connection/socket-node.ts': ['ws', 'node:http', 'node:tls'],
       'connection/tls-node.ts': ['node:tls'],
-      // The real clock, timers, chance and checksum of Node; platform-browser.ts has those of a browser.
+      // The real clock, timers, randomness and checksum of Node; platform-browser.ts has those of a browser.
       'connection/platform-node.ts': ['node:crypto', 'node:module', 'node:os', '@node-rs/crc32'],
     },
   },
   {
     name: 'console',
     at: 'src/console/',
-    modules: ['client', 'times', 'error-info'],
+    modules: ['client', 'base'],
     packages: ['preact', '@preact/signals'],
   },
   {
     name: 'testing',
     at: 'src/testing/',
-    modules: ['server', 'api', 'client', 'storage', 'protocol', 'env', 'long-timers', 'due-queue'],
+    modules: ['server', 'api', 'client', 'storage', 'protocol', 'base'],
     packages: ['node:*'],
   },
   { name: 'embedded', at: 'src/index.ts', modules: ['server', 'client'], packages: [] },
@@ -226,9 +202,18 @@ const MODULES: readonly Module[] = [
     at: 'bin/',
     isOpen: true,
     modules: [
-      ...['backup', 'mirror'],
-      ...['server', 'client', 'storage', 'protocol', 'env', 'sleep', 'long-timers', 'serial-queue', 'error-info'],
-      ...['config', 'config-keys', 'config-text', 'json', 'control-characters', 'pem', 'text-file', 'times'],
+      'backup',
+      'mirror',
+      'server',
+      'client',
+      'storage',
+      'protocol',
+      'config',
+      'config-keys',
+      'config-text',
+      'pem',
+      'text-file',
+      'base',
     ],
     packages: ['node:*', 'yargs'],
     homes: {
@@ -318,6 +303,12 @@ describe('layering', () => {
       return whole.length > 0 && (!path.endsWith('/index.ts') || whole.some((from) => !from.startsWith('./')));
     });
     expect(wrong.map((file) => file.path)).toEqual([]);
+  });
+
+  test('state machines import only the encoding utilities of src/base', () => {
+    const imports = sources.filter(({ path }) => /^src\/.*machines?\//.test(path)).flatMap((file) => file.imports);
+    const fromBase = new Set(imports.filter((path) => path.startsWith('src/base/')));
+    expect(fromBase).toEqual(new Set(['src/base/byte-fields.ts', 'src/base/chunks.ts']));
   });
 
   test('in the server only the composition root knows storage', () => {
