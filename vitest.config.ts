@@ -7,6 +7,7 @@
  * With TEST_SCALE, which `npm run test:long` sets, the long suite runs instead: the files `*.long.test.ts`, and the
  * files that use test/support/amount.ts, which then try more. Files `*.whole.test.ts` cannot be scaled down.
  */
+import { needsRealTime } from './test/support/real-time.ts';
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -22,10 +23,14 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((path) => path.endsWith('.test.ts'))
   .map((path) => `test/${path}`);
 
-const usesProcesses = (path: string): boolean => path.startsWith('test/processes/');
+const usesProcesses = (path: string): boolean => path.startsWith('test/processes/') && needsRealTime(path);
+const isVirtual = (path: string): boolean => !needsRealTime(path) && /testBroker|shareBroker/.test(readFileSync(path, 'utf8'));
 /** This suite has deadlines of half a second that we cannot change, and does not retry when a busy node sheds load. */
 const runsAlone = (path: string): boolean => path === 'test/server/durable-streams-suite.long.test.ts';
 const runsSeeds = (path: string): boolean => /^test\/sim\/(first-)?seeds\.test\.ts$/.test(path);
+
+const setupFiles = SUITE === undefined ? [] : ['test/support/capture-stderr.ts'];
+const onVirtualTime = { setupFiles: ['test/support/virtual-time.ts', ...setupFiles] };
 
 function project(name: string, include: string[], options: TestProjectInlineConfiguration['test'] = {}) {
   return {
@@ -38,9 +43,9 @@ function project(name: string, include: string[], options: TestProjectInlineConf
       hookTimeout: 60_000,
       // The files of a worker share their modules, because loading all of them takes seconds.
       isolate: false,
+      setupFiles,
       ...(SUITE !== undefined && {
         server: { deps: { external: [COMPILED] } },
-        setupFiles: ['test/support/capture-stderr.ts'],
         runner: 'test/support/suite-runner.ts',
       }),
       sequence: { groupOrder: include.some(usesProcesses) ? 1 : 0 },
@@ -54,7 +59,8 @@ function usualProjects() {
   const chosen = usual.filter((path) => SUITE !== 'fast' || !isSlowFile(path));
   const unit = chosen.filter((path) => !usesProcesses(path) && !runsSeeds(path));
   return [
-    project('unit', unit),
+    project('virtual', unit.filter(isVirtual), onVirtualTime),
+project('unit', unit.filter((path) => !isVirtual(path))),
     project('seeds', chosen.filter(runsSeeds), { execArgv, isolate: true }),
     project('cluster', chosen.filter(usesProcesses)),
   ];

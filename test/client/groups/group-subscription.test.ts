@@ -1,4 +1,5 @@
 /** Consumers in a group, as applications use them, on a real broker in memory. */
+
 import { describe, expect, test, vi } from 'vitest';
 import {
   type Client,
@@ -8,6 +9,7 @@ import {
   type StandardSchema,
   utf8,
 } from '../../../src/client/index.ts';
+import { eventually } from '../../support/eventually.ts';
 import { MEASURED } from '../../support/measured.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
 
@@ -55,14 +57,6 @@ function consume(
   return { client, subscription, seen, done };
 }
 
-async function until(isReached: () => boolean, what: string, withinMs = 10_000): Promise<void> {
-  const endMs = Date.now() + withinMs;
-  while (!isReached()) {
-    if (Date.now() > endMs) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
-
 const numbers = (count: number) => Array.from({ length: count }, (_, at) => String(at)).sort();
 const all = (...consumers: readonly Consumer[]) => consumers.flatMap(({ seen }) => seen).sort();
 
@@ -70,15 +64,15 @@ describe('consumers of a group', () => {
   test('handle each record once, in whatever number they come and go', { tags: 'slow' }, async () => {
     const topic = await topicWith(6, 300);
     const first = consume(topic);
-    await until(() => first.seen.length > 50, 'the first one works');
+    await eventually(() => first.seen.length > 50, { what: 'the first one works' });
     const second = consume(topic);
-    await until(() => second.subscription.partitions.length === 3, 'the second has half');
+    await eventually(() => second.subscription.partitions.length === 3, { what: 'the second has half' });
     await append(first.client, topic, 300, 600);
-    await until(() => all(first, second).length >= 600, 'all records are handled');
+    await eventually(() => all(first, second).length >= 600, { what: 'all records are handled' });
     await first.subscription.drain();
     await first.done;
     await append(second.client, topic, 600, 700);
-    await until(() => all(first, second).length >= 700, 'the other one handles the rest');
+    await eventually(() => all(first, second).length >= 700, { what: 'the other one handles the rest' });
     expect(all(first, second)).toEqual(numbers(700));
     expect(second.subscription.partitions).toEqual([0, 1, 2, 3, 4, 5]);
   });
@@ -86,13 +80,13 @@ describe('consumers of a group', () => {
   test('go on from the saved positions after a restart', { tags: 'slow' }, async () => {
     const topic = await topicWith(3, 100);
     const first = consume(topic);
-    await until(() => first.seen.length === 100, 'all are handled');
+    await eventually(() => first.seen.length === 100, { what: 'all are handled' });
     await first.subscription.drain();
     const { partitions } = await first.client.admin.describeGroup(`${topic}-group`);
     expect(partitions.map(({ lag }) => lag)).toEqual([0, 0, 0]);
     await append(first.client, topic, 100, 150);
     const second = consume(topic);
-    await until(() => second.seen.length >= 50, 'the new ones are handled');
+    await eventually(() => second.seen.length >= 50, { what: 'the new ones are handled' });
     expect(all(first, second)).toEqual(numbers(150));
   });
 
@@ -103,15 +97,15 @@ describe('consumers of a group', () => {
     const topic = await topicWith(2, 100);
     const options = { saveMs: false, sessionMs: 1_000 } as const;
     const first = consume(topic, options, () => new Promise((resolve) => setTimeout(resolve, 1)));
-    await until(() => first.seen.length >= 20, 'some are handled');
+    await eventually(() => first.seen.length >= 20, { what: 'some are handled' });
     await first.subscription.save();
     const saved = new Set(first.seen.slice(0, 20));
-    await until(() => first.seen.length >= 40, 'more are handled');
+    await eventually(() => first.seen.length >= 40, { what: 'more are handled' });
     const second = consume(topic, { sessionMs: 1_000 });
     // As a process that is killed: nothing more is sent.
     await first.client.close();
     const sinceMs = Date.now();
-    await until(() => new Set(all(first, second)).size === 100, 'all are handled');
+    await eventually(() => new Set(all(first, second)).size === 100, { what: 'all are handled' });
     expect(Date.now() - sinceMs).toBeLessThan(1_000 + 2_000);
     expect(second.seen.filter((value) => saved.has(value))).toEqual([]);
   });
@@ -136,7 +130,7 @@ describe('consumers of a group', () => {
     });
     await expect(failed.done).rejects.toThrow('no');
     const next = consume(topic);
-    await until(() => next.seen.length === 2, 'the rest is handled');
+    await eventually(() => next.seen.length === 2, { what: 'the rest is handled' });
     expect(next.seen).toEqual(['3', '4']);
   });
 
@@ -146,7 +140,7 @@ describe('consumers of a group', () => {
     const expiry = async (): Promise<unknown> =>
       (await first.client.admin.describeGroup(`${topic}-group`)).expiresAfterMs;
     await first.subscription.started();
-    await expect.poll(expiry, { timeout: 10_000 }).toBe(60_000);
+    await eventually(async () => (await expiry()) === 60_000, { what: 'the expiry of the group' });
     await first.client.admin.setGroup(`${topic}-group`, { expiresAfterMs: null });
     expect(await expiry()).toBeUndefined();
   });
@@ -158,7 +152,7 @@ describe('consumers of a group', () => {
     const { client } = first;
     await client.admin.setPartitions(topic, 4);
     await append(connect(), topic, 5, 45);
-    await until(() => first.seen.length >= 40, 'all new records are handled');
+    await eventually(() => first.seen.length >= 40, { what: 'all new records are handled' });
     expect(all(first)).toEqual(numbers(45).filter((value) => Number(value) >= 5));
   });
 
@@ -173,9 +167,9 @@ describe('consumers of a group', () => {
       },
       onLost: async (partitions) => void events.push(`lost ${partitions}`),
     });
-    await until(() => first.subscription.partitions.length === 2, 'it has both');
+    await eventually(() => first.subscription.partitions.length === 2, { what: 'it has both' });
     const second = consume(topic);
-    await until(() => second.subscription.partitions.length === 1, 'each has one');
+    await eventually(() => second.subscription.partitions.length === 1, { what: 'each has one' });
     expect(events).toEqual(['gained 0,1', `lost ${second.subscription.partitions}`]);
     expect(signals.map(({ aborted }) => aborted)).toEqual([false, false]);
     expect(first.subscription.signalOf(second.subscription.partitions[0]!).aborted).toBe(true);
@@ -215,7 +209,7 @@ describe('consumers of a group', () => {
         goOn = resolve;
       });
       const { subscription, loops, seen, saved } = await twoLoops((value) => (value === '0' ? slow : undefined));
-      await until(() => seen.length === 30, 'the second loop has handled the rest');
+      await eventually(() => seen.length === 30, { what: 'the second loop has handled the rest' });
       const drained = subscription.drain();
       goOn();
       await Promise.all([drained, ...loops]);
@@ -245,11 +239,11 @@ describe('a consumer', () => {
   test('saves where the application says, and not by itself, with saveMs false', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 10);
     const first = consume(topic, { saveMs: false });
-    await until(() => first.seen.length === 10, 'all are handled');
+    await eventually(() => first.seen.length === 10, { what: 'all are handled' });
     await first.subscription.save({ 0: 4 });
     await first.subscription.drain();
     const second = consume(topic, { saveMs: false });
-    await until(() => second.seen.length === 6, 'the rest is repeated');
+    await eventually(() => second.seen.length === 6, { what: 'the rest is repeated' });
     expect(second.seen).toEqual(['4', '5', '6', '7', '8', '9']);
     await expect(second.subscription.save({ 3: 1 })).rejects.toMatchObject({ code: 'CONSUMER_FENCED' });
   });
@@ -319,31 +313,31 @@ describe('a consumer', () => {
     });
     expect(consumer.seen).toEqual([]);
     const next = consume(topic);
-    await until(() => next.seen.length === 1, 'another one gets the partition');
+    await eventually(() => next.seen.length === 1, { what: 'another one gets the partition' });
   });
 
   test('can go back, and continues there after a restart', { tags: 'slow' }, async () => {
     const topic = await topicWith(1, 10);
     const first = consume(topic);
-    await until(() => first.seen.length === 10, 'all are handled');
+    await eventually(() => first.seen.length === 10, { what: 'all are handled' });
     await first.subscription.save();
     first.subscription.pause();
     first.subscription.seek({ offset: 2 });
-    await until(() => first.subscription.position.get(0) === 2, 'it is there');
+    await eventually(() => first.subscription.position.get(0) === 2, { what: 'it is there' });
     await first.subscription.drain();
     const second = consume(topic);
-    await until(() => second.seen.length === 8, 'they are repeated');
+    await eventually(() => second.seen.length === 8, { what: 'they are repeated' });
     expect(second.seen[0]).toBe('2');
   });
 
   test('is replaced by a new process with its instance, and does not come back', { tags: 'slow' }, async () => {
     const topic = await topicWith(2, 10);
     const first = consume(topic, { instance: 'worker-1' });
-    await until(() => first.seen.length === 10, 'all are handled');
+    await eventually(() => first.seen.length === 10, { what: 'all are handled' });
     const second = consume(topic, { instance: 'worker-1' });
     await expect(first.done).rejects.toMatchObject({ code: 'CONSUMER_FENCED' });
     await append(second.client, topic, 10, 20);
-    await until(() => second.seen.length >= 10, 'the second handles the rest');
+    await eventually(() => second.seen.length >= 10, { what: 'the second handles the rest' });
     expect(second.subscription.partitions).toEqual([0, 1]);
   });
 
@@ -351,11 +345,13 @@ describe('a consumer', () => {
     const topic = await topicWith(4, 0);
     const other = consume(topic, { instance: 'a' });
     const first = consume(topic, { instance: 'b' });
-    await until(() => [other, first].every(({ subscription }) => subscription.partitions.length === 2), 'each has two');
+    await eventually(() => [other, first].every(({ subscription }) => subscription.partitions.length === 2), {
+      what: 'each has two',
+    });
     const before = first.subscription.partitions;
     await first.subscription.drain();
     const second = consume(topic, { instance: 'b' });
-    await until(() => second.subscription.partitions.length === 2, 'it has them again');
+    await eventually(() => second.subscription.partitions.length === 2, { what: 'it has them again' });
     expect(second.subscription.partitions).toEqual(before);
     expect(other.subscription.partitions).toHaveLength(2);
   });
@@ -368,14 +364,14 @@ describe('a consumer', () => {
     const strict = consume(topic);
     await expect(strict.done).rejects.toMatchObject({ code: 'TRIMMED', details: { earliest: 6 } });
     const lenient = consume(topic, { onTrimmed: 'earliest' });
-    await until(() => lenient.seen.length === 4, 'the rest is handled');
+    await eventually(() => lenient.seen.length === 4, { what: 'the rest is handled' });
     expect(lenient.seen[0]).toBe('6');
   });
 
   test('fails with TOPIC_NOT_FOUND when its topic is deleted', async () => {
     const topic = await topicWith(2, 4);
     const consumer = consume(topic);
-    await until(() => consumer.seen.length === 4, 'all are handled');
+    await eventually(() => consumer.seen.length === 4, { what: 'all are handled' });
     await consumer.client.admin.deleteTopic(topic);
     await expect(consumer.done).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
   });
@@ -393,12 +389,14 @@ describe('a consumer', () => {
       }
     };
     const loops = [loop(), loop(), loop()];
-    await until(() => subscription.lag === 0 && held.size === 1, 'one is in hand, the others are handled');
+    await eventually(() => subscription.lag === 0 && held.size === 1, {
+      what: 'one is in hand, the others are handled',
+    });
     await subscription.save();
     const nextOf = async () => (await client.admin.describeGroup(`${topic}-group`)).partitions[0]!.next;
     expect(await nextOf()).toBe(5);
     held.get('5')!();
-    await until(() => subscription.position.get(0) === 20, 'all are handled');
+    await eventually(() => subscription.position.get(0) === 20, { what: 'all are handled' });
     await subscription.save();
     expect(await nextOf()).toBe(20);
     await client.drain();
@@ -435,7 +433,7 @@ describe('a consumer', () => {
     const loop = (async () => {
       for await (const batch of subscription.batches()) batches.push(batch);
     })();
-    await until(() => checking.length > 0, 'a batch is checked');
+    await eventually(() => checking.length > 0, { what: 'a batch is checked' });
     const drained = client.drain();
     for (const end of checking) end();
     await Promise.all([drained, loop]);

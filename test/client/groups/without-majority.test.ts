@@ -1,8 +1,10 @@
 /** What consumers do while their group has no leader. */
 // @module-tag slow
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
 
 let broker: TestBroker;
 
@@ -38,14 +40,14 @@ test('they stop with their session, since others may have the rest, and go on wh
   await subscription.started();
   const signal = subscription.signalOf(0);
   // All records came with the first one.
-  await expect.poll(() => seen.length, { timeout: 10_000 }).toBeGreaterThan(0);
+  await eventually(() => seen.length > 0, { what: 'more records' });
   await broker.kill('n1');
   await broker.kill('n2');
   // A periodic save may have stored everything so far, and then save() has nothing to send.
   const atKill = seen.length;
-  await expect.poll(() => seen.length, { timeout: 10_000 }).toBeGreaterThan(atKill + 1);
+  await eventually(() => seen.length > atKill + 1, { what: 'more records' });
   await expect(subscription.save()).rejects.toMatchObject({ retriable: true });
-  await expect.poll(() => signal.aborted, { timeout: 10_000 }).toBe(true);
+  await eventually(() => signal.aborted, { what: 'the end of the session' });
   const before = seen.length;
   // The consumer has no partition now. If it kept this call for later, it would skip the remaining records.
   subscription.seek('latest');

@@ -1,8 +1,10 @@
 /** Work queues, as applications use them, on a real broker in memory. */
+
 import { describe, expect, test } from 'vitest';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { BATCH_OVERHEAD_BYTES, crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
 
 shareBroker();
@@ -18,14 +20,6 @@ async function queueWith(records: number, settings = {}, partitions = 3): Promis
   for (let at = 0; at < records; at += 1) void producer.send({ key: `k${at}`, value: String(at) });
   await producer.close();
   return topic;
-}
-
-async function until(isReached: () => boolean, what: string, withinMs = 10_000): Promise<void> {
-  const endMs = Date.now() + withinMs;
-  while (!isReached()) {
-    if (Date.now() > endMs) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }
 
 /** Value and reason. */
@@ -52,7 +46,7 @@ describe('workers', () => {
           seen.push(job.value);
         }),
     );
-    await until(() => seen.length >= 500, 'all are handled');
+    await eventually(() => seen.length >= 500, { what: 'all are handled' });
     await Promise.all(workers.map((worker) => worker.drain()));
     expect(seen.sort()).toEqual(numbers(500));
     const { partitions } = await connect().admin.describeQueue(topic, 'send');
@@ -74,7 +68,7 @@ describe('workers', () => {
         if (job.value === '0' && job.deliveries < 3) throw new Error('not yet');
         if (job.value === '1') throw new Reject('never');
       });
-    await until(() => seen.length === 4, 'all is done');
+    await eventually(() => seen.length === 4, { what: 'all is done' });
     await worker.drain();
     expect(seen.sort()).toEqual(['0.1', '0.2', '0.3', '1.1']);
     expect(await firstDeadLetter(topic)).toEqual(['1', 'never']);
@@ -95,7 +89,7 @@ describe('workers', () => {
           throw new Error('too late to matter');
         }
       });
-    await until(() => seen.length === 5, 'all is done');
+    await eventually(() => seen.length === 5, { what: 'all is done' });
     await worker.drain();
     expect(seen.sort()).toEqual(['0.1', '0.2', '1.1', '1.1', '2.1']);
     expect(await firstDeadLetter(topic)).toEqual(['2', 'never']);
@@ -120,10 +114,10 @@ describe('workers', () => {
           seen.push(`${queue} ${job.id}`);
         });
     const workers = [work('send'), work('other')];
-    await until(() => seen.length === 3 && rejected === 3, 'both queues have had all jobs');
+    await eventually(() => seen.length === 3 && rejected === 3, { what: 'both queues have had all jobs' });
     isBroken = false;
     for (let sent = 0; sent < 3; ) sent += await client.admin.redriveQueue(topic, 'send');
-    await until(() => seen.length >= 6, 'all are handled');
+    await eventually(() => seen.length >= 6, { what: 'all are handled' });
     for (let open = 1; open > 0; ) {
       const { partitions } = await client.admin.describeQueue(topic, 'other');
       open = partitions.reduce((sum, { held, lag }) => sum + held + lag, 0);
@@ -142,7 +136,7 @@ describe('workers', () => {
       aborted.push(job.signal.aborted);
     };
     const worker = connect().topic(topic, utf8).queue('send').work(handler, { timeoutMs: 100 });
-    await until(() => aborted.length === 1, 'its signal is aborted');
+    await eventually(() => aborted.length === 1, { what: 'its signal is aborted' });
     const { admin } = connect();
     const isDone = async () => (await admin.describeQueue(topic, 'send')).partitions[0]!;
     while ((await isDone()).held + (await isDone()).waiting > 0)
@@ -168,7 +162,7 @@ describe('workers', () => {
       .topic(topic, utf8)
       .queue('send')
       .work((job) => void seen.push(job.value), { concurrency: 1 });
-    await until(() => seen.length === 2, 'the others are handled');
+    await eventually(() => seen.length === 2, { what: 'the others are handled' });
     const letters = client.topic(`${topic}.dead`, utf8);
     const { records } = await letters.read({ waitMs: 5_000 });
     const [header] = records[0]!.headers;
@@ -195,7 +189,7 @@ describe('workers', () => {
         },
         { concurrency: 5 },
       );
-    await until(() => begun.length === 5, 'it has begun some');
+    await eventually(() => begun.length === 5, { what: 'it has begun some' });
     const drained = slow.drain();
     finish();
     await drained;
@@ -204,7 +198,7 @@ describe('workers', () => {
       .topic(topic, utf8)
       .queue('send')
       .work((job) => void seen.push(`${job.value}.${job.deliveries}`));
-    await until(() => seen.length === 30 - begun.length, 'the others are handled');
+    await eventually(() => seen.length === 30 - begun.length, { what: 'the others are handled' });
     expect(seen.every((value) => value.endsWith('.1'))).toBe(true);
     await worker.drain();
   });
@@ -222,14 +216,14 @@ describe('workers', () => {
         signal = job.signal;
         await new Promise(() => undefined);
       });
-    await until(() => signal !== undefined, 'it has the job');
+    await eventually(() => signal !== undefined, { what: 'it has the job' });
     const seen: number[] = [];
     const worker = connect()
       .topic(topic, utf8)
       .queue('send')
       .work((job) => void seen.push(job.deliveries));
     await dying.close();
-    await until(() => seen.length === 1, 'another worker has it', 4 * holdMs);
+    await eventually(() => seen.length === 1, { what: 'another worker has it', timeoutMs: 4 * holdMs });
     expect(seen).toEqual([2]);
     await worker.drain();
   });
@@ -248,7 +242,7 @@ describe('workers', () => {
         },
         { concurrency: 5 },
       );
-    await until(() => begun.length > 0, 'it has begun some');
+    await eventually(() => begun.length > 0, { what: 'it has begun some' });
     await client.close();
     await worker.closed;
   });
@@ -264,7 +258,7 @@ test('a worker ends when no node answers', { tags: 'slow' }, async () => {
   let finish: (() => void) | undefined;
   const handler = () => new Promise<void>((resolve) => (finish = resolve));
   const worker = client.topic('mails', utf8).queue('send').work(handler);
-  await until(() => finish !== undefined, 'it has the job');
+  await eventually(() => finish !== undefined, { what: 'it has the job' });
   await alone.kill('n1');
   finish!();
   await expect(worker.drain()).rejects.toMatchObject({ retriable: true });
@@ -306,7 +300,7 @@ test('a worker goes on whatever its handler throws', async () => {
       },
       { concurrency: 1, onFailed: () => undefined },
     );
-  await until(() => begun === thrown.length, 'all have failed');
+  await eventually(() => begun === thrown.length, { what: 'all have failed' });
   await worker.drain();
   const { partitions } = await connect().admin.describeQueue(topic, 'send');
   expect(partitions.map(({ held, lag }) => [held, lag])).toEqual([[0, 0]]);
@@ -337,7 +331,7 @@ test('a job that is in hand when the loop ends can still be settled, and no othe
     .topic(topic, utf8)
     .queue('send')
     .work((job) => void seen.push(`${job.value}.${job.deliveries}`));
-  await until(() => seen.length === 9, 'the others are handled');
+  await eventually(() => seen.length === 9, { what: 'the others are handled' });
   // Longer than the queue waits for a silent worker.
   await new Promise((resolve) => setTimeout(resolve, 4_500));
   await inHand!.ack();

@@ -1,8 +1,10 @@
 /** The dead letters of a copy may name jobs that its topic never received. */
+
 import { expect, test } from 'vitest';
 import { utf8 } from '../../../../src/client/index.ts';
 import { testBroker } from '../../../../src/testing/index.ts';
 import { copyTopic, listOf } from '../../../support/copies.ts';
+import { eventually } from '../../../support/eventually.ts';
 
 test('the dead letter of a lost job is not taken for the new job at its offset', async () => {
   await using first = await testBroker();
@@ -18,7 +20,7 @@ test('the dead letter of a lost job is not taken for the new job at its offset',
     await job.reject('no');
     if (ids.push(job.id) === 2) break;
   }
-  await expect.poll(async () => (await eu.topic('orders.dead').tail()).offset, { timeout: 20_000 }).toBe(2);
+  await eventually(async () => (await eu.topic('orders.dead').tail()).offset === 2, { what: 'two dead letters' });
   await copyTopic(eu, us, 'orders.dead');
   for (const topic of ['orders', 'orders.dead']) await us.admin.promoteTopic(topic);
   await us.topic('orders', utf8).append({ value: 'new' });
