@@ -46,7 +46,7 @@ export class RecordBatchBuilder {
   /** Where the next record goes; also the bytes of the batch so far. Invariant: <= bytesMax once a record is in. */
   #at = BATCH_OVERHEAD_BYTES;
   #recordCount = 0;
-  #baseTimestampMs = 0;
+  #baseTimestampMs: number | undefined;
   #maxTimestampMs = 0;
   #isSpent = false;
 
@@ -54,19 +54,22 @@ export class RecordBatchBuilder {
    * @param options bytesMax bounds the whole batch, recordsMax its records. `buffer`: bytesMax bytes that the builder
    * may keep; what is
    *   in it does not matter. Without one, a small buffer grows with the batch. `isStored`: the records are those of a
-   *   log, and may have more headers and other timestamps than this client gives them.
+   *   log, and may have more headers and other timestamps than this client gives them. `baseTimestampMs` defaults to
+   *   the first record's timestamp.
    */
   constructor(options: {
     readonly bytesMax: number;
     readonly recordsMax: number;
     readonly buffer?: Uint8Array | undefined;
     readonly isStored?: boolean | undefined;
+    readonly baseTimestampMs?: number | undefined;
   }) {
     assert(options.bytesMax > BATCH_OVERHEAD_BYTES, 'bytesMax leaves room for a record');
     assert(options.recordsMax >= 1, 'recordsMax allows a record');
     this.#bytesMax = options.bytesMax;
     this.#recordsMax = options.recordsMax;
     this.#isStored = options.isStored ?? false;
+    this.#baseTimestampMs = options.baseTimestampMs;
     assert(
       (options.buffer?.length ?? options.bytesMax) === options.bytesMax,
       'a given buffer is as large as the batch',
@@ -95,7 +98,7 @@ export class RecordBatchBuilder {
     const headerKeys = encodeHeaderKeys(record, this.#isStored ? Number.POSITIVE_INFINITY : RECORD_HEADERS_MAX);
     if (this.#recordCount >= this.#recordsMax) return false;
 
-    const timestampDelta = this.#recordCount === 0 ? 0 : timestampMs - this.#baseTimestampMs;
+    const timestampDelta = timestampMs - (this.#baseTimestampMs ?? timestampMs);
     const keyLength = key === undefined ? -1 : key.length;
     const length =
       1 +
@@ -128,7 +131,7 @@ export class RecordBatchBuilder {
     // This avoids assert(), whose message would be built for every record.
     if (at !== end) throw new Error(`invariant broken: a record measured to end at ${end} ends at ${at}`);
 
-    if (this.#recordCount === 0) this.#baseTimestampMs = timestampMs;
+    this.#baseTimestampMs ??= timestampMs;
     if (timestampMs > this.#maxTimestampMs) this.#maxTimestampMs = timestampMs;
     this.#at = at;
     this.#recordCount++;
@@ -145,7 +148,7 @@ export class RecordBatchBuilder {
     this.#buffer = batch;
     const header = {
       recordCount: this.#recordCount,
-      baseTimestampMs: this.#baseTimestampMs,
+      baseTimestampMs: this.#baseTimestampMs!,
       maxTimestampMs: this.#maxTimestampMs,
     };
     writeBatchHeader(batch, header, crc32c);
@@ -166,11 +169,20 @@ export function encodeRecordBatch(
 ): Uint8Array {
   if (records.length === 0) throw new LogError('INVALID', 'A record batch has at least one record.');
   let bytesMax = BATCH_OVERHEAD_BYTES;
+  let baseTimestampMs = records[0]!.timestampMs ?? options.nowMs;
   for (const record of records) {
-    if (options.isStored !== true) checkRecord(record, record.timestampMs ?? options.nowMs);
+    const timestampMs = record.timestampMs ?? options.nowMs;
+    if (options.isStored !== true) checkRecord(record, timestampMs);
+    // Stored timestamps may be negative, and then too far apart to encode. The distance from 0 always fits.
+    else if (!Number.isSafeInteger(timestampMs - baseTimestampMs)) baseTimestampMs = 0;
     bytesMax += recordBytes(record);
   }
-  const builder = new RecordBatchBuilder({ bytesMax, recordsMax: records.length, isStored: options.isStored });
+  const builder = new RecordBatchBuilder({
+    bytesMax,
+    recordsMax: records.length,
+    isStored: options.isStored,
+    baseTimestampMs,
+  });
   for (const record of records) {
     assert(builder.tryAdd(record, options.nowMs), 'recordBytes() is an upper bound');
   }
