@@ -171,6 +171,20 @@ function rulesOf(context: ApiContext): Rules {
       },
     },
     prepare: { handle: (fields, _signal, caller) => prepare(context, fields, caller) },
+    decide: {
+      handle: async (fields, signal, caller) => {
+        try {
+          return await later.outboxes.decide(fields, signal, appendPatternsOf(caller));
+        } catch (error) {
+          if (!LogError.is(error) || error.code !== 'FORBIDDEN') throw error;
+          // The error names no topic, because the caller may not know it.
+          throw caller.deny('append', `the topics of all records of transaction "${fields.id}"`);
+        }
+      },
+    },
+    takeChecks: {
+      handle: (fields, signal, caller) => later.outboxes.takeChecks(fields, signal, appendPatternsOf(caller)),
+    },
   };
 }
 
@@ -226,6 +240,11 @@ function expectMayImport(fields: FieldsOf<'importJobs'>, deadLetters: string | f
 
 function base64BytesIn(rows: readonly { readonly batch?: unknown }[]): number {
   return rows.reduce((sum, { batch }) => sum + (typeof batch === 'string' ? Buffer.byteLength(batch, 'base64') : 0), 0);
+}
+
+/** Undefined if the caller may append everywhere. */
+function appendPatternsOf({ principal: { rights } }: Permissions): readonly string[] | undefined {
+  return rights.admin === true ? undefined : (rights.append ?? []);
 }
 
 function mayManage({ admin, manage }: Rights, topic: string): boolean {

@@ -18,10 +18,11 @@ const ROWS = {
     isRepeatable: true,
   },
   // `check` and `list` name an outbox. An empty `list` means all.
+  // `patterns` are the `append` permissions of a caller who is not an administrator.
   'take-checks': {
     method: 'outbox',
     form: 'check',
-    fields: { groupId: 'count', check: 'text' },
+    fields: { groupId: 'count', check: 'text', patterns: 'text[]?' },
     answer: { prepared: 'preparedInfo[]' },
     isRepeatable: true,
   },
@@ -36,7 +37,7 @@ const ROWS = {
   decide: {
     method: 'outbox',
     form: 'decide',
-    fields: { groupId: 'count', decide: 'decision', waitMs: 'count?' },
+    fields: { groupId: 'count', decide: 'decision', waitMs: 'count?', patterns: 'text[]?' },
     answer: { delivery: 'text?' },
     isRepeatable: true,
   },

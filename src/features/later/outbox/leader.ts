@@ -52,6 +52,7 @@ import {
 import { offsetsAfter, readAt, withoutIndex } from '../bucket.ts';
 import type { LaterLeader } from '../leader.ts';
 import { deletionOf, type TargetBatch } from '../records.ts';
+import { type Destination, firstForbidden, type MayAppend } from './permission.ts';
 import { type Outcome, Verdicts } from './verdicts.ts';
 
 export interface OutboxLeaderParts {
@@ -76,6 +77,8 @@ interface OpenTransaction {
   /** The monotonic time of the next check, so that a jump of the wall clock causes no early check. */
   checkMs: number;
   checks: number;
+  /** Why the last caller was refused, so that its polls do not read the records again. */
+  forbidden?: Destination;
 }
 
 /** The streams that list the open transactions. Each is rewritten in one batch, so there are many short ones. */
@@ -201,8 +204,8 @@ export class OutboxLeader {
     return this.#infoOf(added);
   }
 
-  /** @throws LogError DECIDED when it has the other verdict, NOT_FOUND */
-  decide({ outbox, id }: Pick<Transaction, 'outbox' | 'id'>, verdict: Verdict): Promise<void> {
+  /** @throws LogError DECIDED when it has the other verdict, NOT_FOUND, FORBIDDEN */
+  decide({ outbox, id }: Pick<Transaction, 'outbox' | 'id'>, verdict: Verdict, mayAppend?: MayAppend): Promise<void> {
     const name = nameOf({ outbox, id });
     return this.#serialized(name, async () => {
       const attempt = this.#attempts.get(name);
@@ -214,12 +217,30 @@ export class OutboxLeader {
         const what = `Outbox "${outbox}" has no transaction ${JSON.stringify(id)}, or it was decided over a day ago.`;
         throw new LogError('NOT_FOUND', what);
       }
+      if (mayAppend !== undefined && !(await this.#mayDecide(name, mayAppend))) throw new LogError('FORBIDDEN');
       await this.#serialized(refOf(attempt.open), async () => {
         if (verdict === 'commit') await this.#commit(name);
         else await this.#discard(name, 'rollback');
         this.#remove(name);
       });
     });
+  }
+
+  /** Needs the lock of the transaction. It is false for one that is no longer open. */
+  async #mayDecide(name: string, mayAppend: MayAppend): Promise<boolean> {
+    const attempt = this.#attempts.get(name);
+    if (attempt === undefined) return false;
+    const forbidden = firstForbidden(await this.#partsOf(name), mayAppend);
+    if (forbidden !== undefined) attempt.forbidden = forbidden;
+    return forbidden === undefined;
+  }
+
+  async #partsOf(name: string): Promise<readonly TargetBatch[]> {
+    const row = this.#parts.log.reads.streamRow(Buffer.from(name));
+    if (row === undefined) throw withoutIndex();
+    // The transaction is open in memory, so a verdict in the log is that of another leader.
+    if (row.isDeleted) throw new LogError('NOT_LEADER');
+    return decodeParts((await this.#recordAt(row.last)).value);
   }
 
   /** Reports what became of the records of a committed transaction. The wait holds no lock. */
@@ -244,7 +265,7 @@ export class OutboxLeader {
   }
 
   async #commit(name: string): Promise<void> {
-    const { env, log, later } = this.#parts;
+    const { env, later } = this.#parts;
     // The attempt may have been marked while it waited for the lock.
     const { open } = this.#attempts.get(name)!;
     // A mark is missing if an older version prepared the attempt, or a leader died between two batches of marks.
@@ -256,9 +277,7 @@ export class OutboxLeader {
       this.#track(name, Promise.resolve('repeated'));
       return;
     }
-    const row = log.reads.streamRow(Buffer.from(name));
-    if (row === undefined) throw withoutIndex();
-    const parts = decodeParts((await this.#recordAt(row.last)).value);
+    const parts = await this.#partsOf(name);
     const verdict = [...this.#verdictRecords(name, 'commit'), this.#verdicts.recordOf(refOf(open), 'commit')];
     const refStream = refStreamOf(open);
     if (refStream !== undefined && open.ref !== open.id) verdict.push(deletionOf(refStream));
@@ -322,16 +341,25 @@ export class OutboxLeader {
     return offset >= oldest.offset;
   }
 
-  /** Returns the transactions whose check is due. They are returned again, with backoff, until they get a verdict. */
-  async takeChecks(outbox: string): Promise<readonly PreparedInfo[]> {
+  /**
+   * Returns the transactions whose check is due, and that the caller may decide. They are returned again, with backoff,
+   * until they get a verdict.
+   */
+  async takeChecks(outbox: string, mayAppend?: MayAppend): Promise<readonly PreparedInfo[]> {
     await this.#loaded;
     const nowMs = this.#parts.env.clock.monotonicMs();
     const due: PreparedInfo[] = [];
-    for (const attempt of this.#attempts.values()) {
-      const { open, checkMs, checks } = attempt;
+    for (const [name, attempt] of this.#attempts) {
+      const { open, checkMs, checks, forbidden } = attempt;
       if (checkMs > nowMs || open.outbox !== outbox) continue;
       if (open.isRepeated !== true && attempt !== this.#oldestWith(open)) continue;
       if (due.length === CHECKED_AT_ONCE) break;
+      if (mayAppend !== undefined) {
+        if (forbidden !== undefined && !mayAppend(forbidden)) continue;
+        const isAllowed = await this.#serialized(name, () => this.#mayDecide(name, mayAppend));
+        // Another caller may have taken the check meanwhile.
+        if (!isAllowed || attempt.checkMs !== checkMs) continue;
+      }
       attempt.checks += 1;
       const againMs = Math.min(open.checkAfterMs, CHECK_AGAIN_MS_MIN) * 2 ** Math.min(checks, 20);
       attempt.checkMs = nowMs + Math.min(againMs, CHECK_AGAIN_MS_MAX);

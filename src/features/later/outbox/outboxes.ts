@@ -43,6 +43,7 @@ import type { LaterLeader } from '../leader.ts';
 import type { TargetBatch } from '../records.ts';
 import { OUTBOX_CALLS, type OutboxCalls } from './calls.ts';
 import { decodeParts, encodeParts, OutboxLeader } from './leader.ts';
+import { type MayAppend, mayAppendWith } from './permission.ts';
 
 /** Records of one request that go to one partition. */
 export interface PreparedBatch {
@@ -69,14 +70,18 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
 
   constructor(context: Context) {
     this.#context = context;
+    const mayAppend = (patterns: readonly string[] | undefined): MayAppend | undefined =>
+      patterns && mayAppendWith(() => context.host.catalog, patterns);
     this.#leaders = new LocalLeaders(context, OUTBOX_CALLS, ({ groupId }) => groupId, {
       prepare: async (leader, { prepare }, bytes) => ({
         prepared: [await leader.prepare(prepare, decodeParts(bytes))],
       }),
-      'take-checks': async (leader, { check }) => ({ prepared: await leader.takeChecks(check) }),
+      'take-checks': async (leader, { check, patterns }) => ({
+        prepared: await leader.takeChecks(check, mayAppend(patterns)),
+      }),
       list: async (leader, { list }) => ({ prepared: await leader.list(list) }),
-      decide: async (leader, { decide, waitMs }) => {
-        await leader.decide(decide, decide.isCommit ? 'commit' : 'rollback');
+      decide: async (leader, { decide, waitMs, patterns }) => {
+        await leader.decide(decide, decide.isCommit ? 'commit' : 'rollback', mayAppend(patterns));
         return waitMs === undefined ? {} : { delivery: await leader.delivery(decide, waitMs) };
       },
     });
@@ -180,7 +185,12 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     });
   }
 
-  async decide({ outbox, id, verdict, waitMs }: FieldsOf<'decide'>): Promise<Decided> {
+  /** @param patterns The caller's `append` permissions. Absent: the caller may do everything. */
+  async decide(
+    { outbox, id, verdict, waitMs }: FieldsOf<'decide'>,
+    _signal?: AbortSignal,
+    patterns?: readonly string[],
+  ): Promise<Decided> {
     expectNames(outbox, id);
     if (waitMs !== undefined && waitMs > DELIVERY_WAIT_MS_MAX) {
       throw new LogError('INVALID', `waitMs is at most ${DELIVERY_WAIT_MS_MAX}, not ${waitMs}.`);
@@ -189,7 +199,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     const decide = { outbox, id, isCommit: verdict === 'commit' };
     const internal = await findInternalTopic(this.#context, LATER_TOPIC.name);
     if (internal === undefined) throw new LogError('NOT_FOUND');
-    const call = { groupId: groupOf(internal, outbox), decide };
+    const call = { groupId: groupOf(internal, outbox), decide, patterns };
     await this.#leaders.ask(call.groupId, 'decide', call, this.#deadlineMs);
     if (waitMs === undefined || !decide.isCommit) return { verdict };
     return { verdict, delivery: await this.#deliveryOf(call, waitMs) };
@@ -208,13 +218,19 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     }
   }
 
-  async takeChecks({ outbox }: FieldsOf<'takeChecks'>): Promise<PreparedList> {
+  /** @param patterns See decide(). */
+  async takeChecks(
+    { outbox }: FieldsOf<'takeChecks'>,
+    _signal?: AbortSignal,
+    patterns?: readonly string[],
+  ): Promise<PreparedList> {
     // Checks are polled, so a node whose catalog lags only delays them.
     this.#context.routes.expectMember();
     const internal = this.#context.host.catalog.topic(LATER_TOPIC.name);
     if (internal === undefined) return { prepared: [] };
     const groupId = groupOf(internal, outbox);
-    const { head } = await this.#leaders.ask(groupId, 'take-checks', { groupId, check: outbox }, this.#deadlineMs);
+    const call = { groupId, check: outbox, patterns };
+    const { head } = await this.#leaders.ask(groupId, 'take-checks', call, this.#deadlineMs);
     return { prepared: head.prepared };
   }
 
