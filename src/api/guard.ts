@@ -45,7 +45,7 @@ import {
 import { Permissions, type Resources, refusalOf, streamsIn } from './access/permissions.ts';
 import type { Credential, Principal } from './access/principal.ts';
 import type { QuotaRate } from './access/quotas.ts';
-import { visibleStates } from './access/schedule-errors.ts';
+import { visibleStates } from './access/schedule-secrets.ts';
 import { admitScheduleState } from './access/schedule-states.ts';
 import { VISIBLE, withoutTopic } from './access/visible-results.ts';
 import { AppendOrder } from './append-order.ts';

@@ -4,7 +4,7 @@ import { sleep } from '../base/sleep.ts';
 import type { Reader, ReadResult, ReadStamp } from '../broker/api.ts';
 import type { NodeContext } from '../node/index.ts';
 import { type Permissions, refusalOf } from './access/permissions.ts';
-import { visibleStates } from './access/schedule-errors.ts';
+import { visibleStates } from './access/schedule-secrets.ts';
 
 export class GuardedReader implements Reader {
   readonly #reader: Reader;

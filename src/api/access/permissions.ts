@@ -24,6 +24,7 @@ import {
   type TopicRight,
   visitKeys,
 } from '../../protocol/index.ts';
+import { isSharedId } from '../../protocol/schedule/index.ts';
 import type { Audit } from './audit.ts';
 import type { Principal } from './principal.ts';
 import type { Quotas, UserQuota } from './quotas.ts';
@@ -213,6 +214,7 @@ export class Permissions {
   scopedProducer(topic: TopicRef, producer: ProducerTuple | undefined): ProducerTuple | undefined {
     const { identity, rights } = this.principal;
     if (producer === undefined || this.#covered.append.get(keyOf(topic)) === rights) return producer;
+    if (isSharedId(producer.id)) return producer;
     const id = digestOf(`${identity.name} ${producer.id}`).toString('hex').slice(0, producer.id.length);
     return { ...producer, id };
   }

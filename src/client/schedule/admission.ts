@@ -6,22 +6,36 @@ import {
   type Rights,
   readTopicNameProblem,
   shown,
+  TOPIC_NAME_BYTES_MAX,
 } from '../../protocol/index.ts';
 import { lockNameOf, type RunnerHost, type ScheduleHandler } from './runner.ts';
 import { type AnyScheduledRecord, type EncodedRecord, encodeScheduled } from './scheduled-record.ts';
 
 /** Users cannot create a topic whose name begins with a dot. */
 const NO_TOPIC = '.none';
+const HANDLER_NAME_CHARS_MAX = TOPIC_NAME_BYTES_MAX - lockNameOf('').length;
 const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers'];
 
-/** A topic that does not exist yet, or has no leader, is accepted. @throws LogError INVALID, TOO_LARGE, FORBIDDEN */
-export async function admit(host: RunnerHost, name: string, run: AnyScheduledRecord | ScheduleHandler): Promise<void> {
+/**
+ * A topic that does not exist yet, or has no leader, is accepted.
+ * @returns undefined for a schedule with a handler.
+ * @throws LogError INVALID, TOO_LARGE, FORBIDDEN
+ */
+export async function admit(
+  host: RunnerHost,
+  name: string,
+  run: AnyScheduledRecord | ScheduleHandler,
+): Promise<EncodedRecord | undefined> {
+  if (typeof run === 'function' && name.length > HANDLER_NAME_CHARS_MAX) {
+    const what = `The name of a schedule with a handler has at most ${HANDLER_NAME_CHARS_MAX} characters`;
+    throw new LogError('INVALID', `${what}, because it is part of a lock's name; this one has ${name.length}.`);
+  }
   const record = typeof run === 'function' ? undefined : await checkRecord(host, name, run);
-  if (missingPermission(await host.requests.run('whoami', {}), name, record) === undefined) return;
+  if (missingPermission(await host.requests.run('whoami', {}), name, record) === undefined) return record;
   await catchUp(host);
   const caller = await host.requests.run('whoami', {});
   const missing = missingPermission(caller, name, record);
-  if (missing === undefined) return;
+  if (missing === undefined) return record;
   throw new LogError('FORBIDDEN', `User "${caller.name}" needs the permission ${missing} to run schedule "${name}".`);
 }
 

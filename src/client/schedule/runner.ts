@@ -18,6 +18,7 @@ import {
   requestedMsOf,
   runAfter,
   type ScheduleState,
+  type Series,
   type Step,
   settledUntil,
 } from '../../protocol/schedule/index.ts';
@@ -48,6 +49,7 @@ export interface Task {
   readonly name: string;
   readonly run: AnyScheduledRecord | ScheduleHandler;
   readonly timeoutMs: number | undefined;
+  readonly abandonAfterMs: number;
 }
 
 /** 'retry': the run has failed and is still unsettled. */
@@ -77,6 +79,10 @@ export class Runner {
   readonly #aborted = new AbortController();
   #timer: TimerHandle | undefined;
   #retryMs = RETRY_MS_MIN;
+  /** The due time of the run that `#retryMs` belongs to. */
+  #attemptedMs: number | undefined;
+  /** The times of the schedule, as last read. */
+  #series: Series | undefined;
   #noticedVersion = -1;
   #work: Promise<void> = Promise.resolve();
 
@@ -140,12 +146,15 @@ export class Runner {
 
   /** @param isBackingOff A run that is due is attempted only if that was requested. */
   async #wake(isBackingOff: boolean): Promise<void> {
+    const startMs = this.#nowMs;
     try {
       if ((await this.#runDue(isBackingOff)) === 'continue') return;
     } catch (error) {
       if (!this.#paused.signal.aborted) this.#report(asLogError(error));
     }
-    this.#wakeIn(this.#retryMs);
+    // The back-off must not hold up the next run.
+    const nextMs = this.#series === undefined ? Number.POSITIVE_INFINITY : runAfter(this.#series, startMs);
+    this.#wakeIn(Math.min(this.#retryMs, nextMs - this.#nowMs));
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
   }
 
@@ -154,6 +163,7 @@ export class Runner {
     const { run } = this.#task;
     for (let mayRun = !isBackingOff; ; mayRun = true) {
       const known = await this.#store.read();
+      this.#series = known?.state;
       if (known === undefined) this.#retryMs = RETRY_MS_MIN;
       if (known === undefined || this.#paused.signal.aborted) return 'continue';
       const step = nextStep(known.state, this.#nowMs, this.#joinedMs);
@@ -162,7 +172,9 @@ export class Runner {
         this.#wakeIn(step.dueMs - this.#nowMs, step.dueMs);
         return 'continue';
       }
-      if (step.kind === 'run' && !mayRun) return 'continue';
+      if (step.dueMs !== this.#attemptedMs) this.#retryMs = RETRY_MS_MIN;
+      else if (step.kind === 'run' && !mayRun) return 'continue';
+      this.#attemptedMs = step.dueMs;
       this.#timer?.cancel();
       const outcome =
         typeof run === 'function'
@@ -288,7 +300,7 @@ export class Runner {
       // A later state may have other times, under which beginning this run would skip earlier ones.
       const attempted = state === known.state ? begun(state, dueMs) : state;
       const failed = { ...attempted, failure, lastError: { ...captured, runs: state.runs } };
-      return isCharged ? charged(failed, dueMs, this.#nowMs) : failed;
+      return isCharged ? charged(failed, dueMs, this.#nowMs, this.#task.abandonAfterMs) : failed;
     });
     if (stored === undefined || isSettled(stored.state, dueMs)) return 'continue';
     return requestedMsOf(stored.state) === undefined ? 'retry' : 'continue';

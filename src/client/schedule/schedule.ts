@@ -5,11 +5,8 @@
 import { captureError } from '../../base/error-info.ts';
 import { type ErrorInfo, LogError, nameProblem, SCHEDULES_TOPIC, shown } from '../../protocol/index.ts';
 import {
-  cronError,
   type Missed,
   nextDueMs,
-  parseExpression,
-  redefined,
   requested,
   requestedMsOf,
   type ScheduleState,
@@ -19,9 +16,9 @@ import {
   timesOf,
 } from '../../protocol/schedule/index.ts';
 import { checkOptions, integer } from '../connection/options.ts';
-import { randomProducerId } from '../producer/producer-options.ts';
 import { typedTopicOf } from '../topic-record.ts';
 import { admit } from './admission.ts';
+import { define } from './definition.ts';
 import { Runner, type RunnerHost, type ScheduleHandler } from './runner.ts';
 import type { AnyScheduledRecord } from './scheduled-record.ts';
 import { ScheduleStore, unreadableError } from './store.ts';
@@ -42,6 +39,8 @@ export interface ScheduleOptions {
   readonly missed?: Missed;
   /** Time limit of one attempt of a handler. Then its signal aborts and the attempt has failed. Default: none. */
   readonly timeoutMs?: number;
+  /** With `missed: 'all'`, how long a failing handler is retried before later runs proceed. Default: an hour. */
+  readonly abandonAfterMs?: number;
 }
 
 /** This process's participation in a schedule. */
@@ -75,7 +74,8 @@ export interface ScheduleHost extends RunnerHost {
   onScheduleClosed(schedule: OpenSchedule): void;
 }
 
-const TIMEOUT_MS_MAX = 366 * 86_400_000;
+const DURATION_MS_MAX = 366 * 86_400_000;
+const ABANDON_AFTER_MS_DEFAULT = 3_600_000;
 const WATCHERS = new WeakMap<ScheduleHost, Watcher>();
 
 /** Resolves when the schedule is durable: from then on some process runs it, as long as one is alive. */
@@ -86,22 +86,33 @@ export async function openSchedule(
   run: AnyScheduledRecord | ScheduleHandler,
 ): Promise<Schedule> {
   checkName(name);
-  checkOptions('schedule()', options, { cron: true, everyMs: true, timeZone: true, missed: true, timeoutMs: true });
+  checkOptions('schedule()', options, {
+    cron: true,
+    everyMs: true,
+    timeZone: true,
+    missed: true,
+    timeoutMs: true,
+    abandonAfterMs: true,
+  });
   if (typeof run !== 'function' && typeof run?.topic !== 'string' && typedTopicOf(run?.topic) === undefined) {
     throw new LogError('INVALID', `A schedule runs a function, or appends { topic, value }, not ${shown(run)}.`);
   }
   const times = timesOf(options);
-  const { timeoutMs } = options;
+  const { timeoutMs, abandonAfterMs = ABANDON_AFTER_MS_DEFAULT } = options;
   if (timeoutMs !== undefined) {
     if (typeof run !== 'function') throw new LogError('INVALID', 'timeoutMs limits a handler, not a record.');
-    integer('timeoutMs', timeoutMs, 1, TIMEOUT_MS_MAX);
+    integer('timeoutMs', timeoutMs, 1, DURATION_MS_MAX);
   }
+  if (options.abandonAfterMs !== undefined && (typeof run !== 'function' || times.missed !== 'all')) {
+    throw new LogError('INVALID', "abandonAfterMs applies only to a handler with missed: 'all'.");
+  }
+  integer('abandonAfterMs', abandonAfterMs, 0, DURATION_MS_MAX);
   const store = new ScheduleStore(host, name);
-  const runner = new Runner(host, store, { name, run, timeoutMs });
+  const runner = new Runner(host, store, { name, run, timeoutMs, abandonAfterMs });
   // The first lookup in a cluster creates the topic.
   await host.directory.lookup(SCHEDULES_TOPIC);
-  await admit(host, name, run);
-  await define(host, name, store, times);
+  const record = await admit(host, name, run);
+  await define(host, store, { name, times, topic: record?.topic });
   host.checkOpen();
   return start(host, name, runner);
 }
@@ -162,24 +173,6 @@ function infoOf(name: string, state: ScheduleState, nowMs: number): ScheduleInfo
     nextMs: nextDueMs(state),
     status: statusOf(state)(nowMs),
   };
-}
-
-async function define({ platform }: ScheduleHost, name: string, store: ScheduleStore, times: Times): Promise<void> {
-  const { cron } = times;
-  const flaw = cron === undefined ? undefined : parseExpression(cron).flaw;
-  const flawed = flaw === undefined ? undefined : cronError(cron!, flaw);
-  for (;;) {
-    const last = await store.inspect();
-    // A schedule that version 0.3.0 accepted keeps running.
-    if (flawed !== undefined && last?.state?.cron !== cron) throw flawed;
-    const nowMs = platform.clock.nowMs();
-    const state =
-      last?.state === undefined
-        ? { ...times, id: randomProducerId(platform), runs: 0, afterMs: nowMs }
-        : redefined(last.state, times, nowMs);
-    if ((await store.write(last, state)) !== undefined) break;
-  }
-  if (flawed !== undefined) platform.warn(`logdrive: Schedule "${name}" has a faulty ${flawed.message}`);
 }
 
 function start(host: ScheduleHost, name: string, runner: Runner): Schedule {

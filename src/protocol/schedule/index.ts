@@ -2,6 +2,7 @@
 export * from './cron.ts';
 export * from './cron-expression.ts';
 export * from './format.ts';
+export * from './shared-id.ts';
 export * from './state.ts';
 export * from './status.ts';
 export * from './times.ts';

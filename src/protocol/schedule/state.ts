@@ -16,7 +16,7 @@
 import { runAfter, runUntil, type Series, type Times } from './times.ts';
 
 export interface ScheduleState extends Times {
-  /** The producer id of its records. It changes when the schedule is deleted and created again. */
+  /** The producer id of its records. It changes when the schedule is created again, or gets a shared id. */
   readonly id: string;
   /** The cursor: under the current times, the first unsettled run is the first one after it. */
   readonly afterMs: number;
@@ -152,12 +152,13 @@ export function done(state: ScheduleState, dueMs: number): ScheduleState {
 
 /**
  * Counts a failed attempt against a run. With `missed: 'all'` no later run supersedes it, so it is abandoned here: when
- * it still fails at the next scheduled time. That gives a run from a backlog as long as one that began on time.
+ * it still fails at the next scheduled time, and `abandonAfterMs` after its first failure.
  */
-export function charged(state: ScheduleState, dueMs: number, nowMs: number): ScheduleState {
+export function charged(state: ScheduleState, dueMs: number, nowMs: number, abandonAfterMs: number): ScheduleState {
   if (state.missed !== 'all') return state;
   if (state.firstFailure?.dueMs !== dueMs) return { ...state, firstFailure: { dueMs, atMs: nowMs } };
-  return runAfter(state, state.firstFailure.atMs) <= nowMs ? settledUntil(state, dueMs) : state;
+  const { atMs } = state.firstFailure;
+  return Math.max(runAfter(state, atMs), atMs + abandonAfterMs) <= nowMs ? settledUntil(state, dueMs) : state;
 }
 
 /** Moves the cursor to a run. A begun run that it passes is abandoned, and the others are skipped. */

@@ -64,9 +64,9 @@ test('a later run abandons a begun one, and a process whose clock is behind does
 });
 
 test("with missed: 'all', a run from a backlog is retried until the next scheduled time", () => {
-  const failed = charged(begun(hourly('all'), at(1)), at(1), at(5.2));
-  expect(nextDueMs(charged(failed, at(1), at(5.9)))).toBe(at(1));
-  const abandoned = charged(failed, at(1), at(6));
+  const failed = charged(begun(hourly('all'), at(1)), at(1), at(5.2), 0);
+  expect(nextDueMs(charged(failed, at(1), at(5.9), 0))).toBe(at(1));
+  const abandoned = charged(failed, at(1), at(6), 0);
   expect([abandoned.abandoned, runsOf(abandoned, at(6))]).toEqual([1, [2, 3, 4, 5, 6]]);
 });
 
@@ -130,7 +130,7 @@ describe('a request to run now', () => {
   test('leads to a run that is abandoned or owed like any other', () => {
     expect(done(begun(extra('one'), at(1)), at(1))).toMatchObject({ runs: 1, abandoned: 1, owed: undefined });
     expect(runsOf(extra('all'), at(1))).toEqual([0.5, 1]);
-    expect(runsOf(charged(charged(extra('all'), at(0.5), at(0.5)), at(0.5), at(1)), at(1))).toEqual([1]);
+    expect(runsOf(charged(charged(extra('all'), at(0.5), at(0.5), 0), at(0.5), at(1), 0), at(1))).toEqual([1]);
     expect(runsOf(redefined(extra('all'), timesOf({ cron: '45 * * * *', missed: 'all' }), at(0.6)), at(1))).toEqual([
       0.5, 0.75,
     ]);

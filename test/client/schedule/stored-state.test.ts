@@ -41,7 +41,7 @@ test('an error whose message alone exceeds limits.recordBytesMax does not hold u
     for await (const _ of client.events());
   })();
   let firstMs: number | undefined;
-  await client.schedule('s', { everyMs: 1_000, missed: 'all' }, ({ dueMs }) => {
+  await client.schedule('s', { everyMs: 1_000, missed: 'all', abandonAfterMs: 0 }, ({ dueMs }) => {
     firstMs ??= dueMs;
     if (dueMs === firstMs) throw new Error('é'.repeat(3_000));
   });

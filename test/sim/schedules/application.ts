@@ -54,7 +54,13 @@ export class Application implements Work {
     const it = this.#it;
     const { name, versions } = oracle.timetable;
     const isLimited = typeof run === 'function' && this.#parts.hangChance > 0;
-    const options = { ...it.random.pick(versions), ...(isLimited && { timeoutMs: TIMEOUT_MS }) };
+    const version = it.random.pick(versions);
+    const mayAbandon = typeof run === 'function' && version.missed === 'all';
+    const options = {
+      ...version,
+      ...(isLimited && { timeoutMs: TIMEOUT_MS }),
+      ...(mayAbandon && { abandonAfterMs: it.random.pick([0, 0, 5 * MINUTE_MS]) }),
+    };
     for (; !this.#stopping.signal.aborted; await it.sleep(100)) {
       it.countOperation();
       const schedule = await it.sdk.schedule(name, options, run).catch(none);
