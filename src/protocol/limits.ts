@@ -48,9 +48,6 @@ export const CONNECTION_INFLIGHT_BYTES_MAX: number = 32 * MiB;
 export const NODE_INFLIGHT_BYTES_MAX: number = 128 * MiB;
 /** Bytes of messages and bodies that have arrived in part, over all clients of a node. Above: one is cut off. */
 export const NODE_HALF_SENT_BYTES_MAX: number = 256 * MiB;
-/** Bytes queued towards one client socket above which no more is read for the client until the queue drained. */
-export const CONNECTION_SEND_BYTES_MAX: number = 8 * MiB;
-export const CONNECTIONS_MAX = 10_000;
 export const READ_RECORDS_DEFAULT = 1_000;
 export const READ_RECORDS_MAX = 10_000;
 export const READ_BYTES_MAX: number = 4 * MiB;

@@ -459,12 +459,6 @@ export type SubscribeMessage = MessageOf<'subscribe'>;
 export type DataMessage = MessageOf<'data'>;
 export type CreditMessage = MessageOf<'credit'>;
 export type PositionMessage = MessageOf<'position'>;
-export type UnsubscribeMessage = MessageOf<'unsubscribe'>;
-export type EndMessage = MessageOf<'end'>;
-export type PingMessage = MessageOf<'ping'>;
-export type PongMessage = MessageOf<'pong'>;
-export type GoawayMessage = MessageOf<'goaway'>;
-export type ErrorMessage = MessageOf<'error'>;
 export type RequestMessage = MessageOf<'request'>;
 export type ResponseMessage = MessageOf<'response'>;
 

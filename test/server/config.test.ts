@@ -10,12 +10,7 @@ import {
   parseAddress,
 } from '../../src/config/config.ts';
 import { CONFIG_KEYS } from '../../src/config/keys.ts';
-import {
-  BATCH_BYTES_MAX,
-  CONNECTION_SEND_BYTES_MAX,
-  CONNECTIONS_MAX,
-  RECORD_BYTES_MAX,
-} from '../../src/protocol/index.ts';
+import { BATCH_BYTES_MAX, RECORD_BYTES_MAX } from '../../src/protocol/index.ts';
 
 const file = (value: unknown): { path: string; text: string } => ({
   path: 'logdrive.json',
@@ -334,8 +329,6 @@ test('the default limits equal those of the protocol', () => {
   expect(limits).toMatchObject({
     recordBytesMax: RECORD_BYTES_MAX,
     batchBytesMax: BATCH_BYTES_MAX,
-    sendBytesMax: CONNECTION_SEND_BYTES_MAX,
-    connectionsMax: CONNECTIONS_MAX,
   });
   expect(CONFIG_KEYS.find(({ key }) => key === 'limits.batchBytesMax')?.range).toBe(`4096..${BATCH_BYTES_MAX}`);
 });
