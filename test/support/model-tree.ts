@@ -3,17 +3,14 @@
  * trees after a crash, with the files in them (model-inode.ts). `Choose` decides what survives: random draws, or every
  * possible sequence of choices.
  */
+
+import { Prng } from '../../bin/crash-lab/prng.ts';
 import type { Choose, Inode } from './model-inode.ts';
 
-/** A small seeded random generator (mulberry32). */
+/** Returns a generator of numbers in [0, 1) that depend only on the seed. */
 export function seededRandom(seed: number): () => number {
-  let state = seed >>> 0;
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let t = Math.imul(state ^ (state >>> 15), state | 1);
-    t ^= t + Math.imul(t ^ (t >>> 7), t | 61);
-    return ((t ^ (t >>> 14)) >>> 0) / 0x1_0000_0000;
-  };
+  const random = new Prng(seed);
+  return () => random.next();
 }
 
 /** Runs `work` once with every possible sequence of choices. */

@@ -1,23 +1,14 @@
-/** The environment of one simulated process: simulated time, chance from a seed, and a log that tests read. */
+/** The environment of one simulated process: simulated time, seeded randomness, and a log that tests read. */
 import type { Env, Logger, TimerHandle } from '../../../src/base/env.ts';
 import { SimTime } from '../../../src/testing/sim-time.ts';
+import { seededRandom } from '../../support/model-tree.ts';
 
-export { SimTime };
+export { SimTime, seededRandom };
 
 export interface LogLine {
   readonly level: string;
   readonly message: string;
   readonly fields: object;
-}
-
-export function seededRandom(seed: number): () => number {
-  let state = seed >>> 0;
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 0x1_0000_0000;
-  };
 }
 
 /** The life of one simulated process: once it is over, its timers are silent. */

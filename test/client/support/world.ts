@@ -4,6 +4,7 @@
  */
 
 import { createHash } from 'node:crypto';
+import { Prng } from '../../../bin/crash-lab/prng.ts';
 import type { TimerHandle } from '../../../src/base/env.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import type { SocketLike } from '../../../src/client/connection/socket.ts';
@@ -28,10 +29,10 @@ export class World {
   readonly warnings: string[] = [];
   readonly #timers = new Set<Timer>();
   #soon: (() => void)[] = [];
-  #seed: number;
+  readonly #random: Prng;
 
   constructor(seed = 1) {
-    this.#seed = seed;
+    this.#random = new Prng(seed);
     this.platform = {
       clock: { nowMs: () => 1_700_000_000_000 + Math.floor(this.nowMs), monotonicMs: () => this.nowMs },
       timers: {
@@ -61,12 +62,8 @@ export class World {
     this.#soon.push(fn);
   }
 
-  /** mulberry32 */
   next(): number {
-    this.#seed = (this.#seed + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(this.#seed ^ (this.#seed >>> 15), 1 | this.#seed);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 4_294_967_296;
+    return this.#random.next();
   }
 
   /** Runs everything that needs no time. */

@@ -1,20 +1,16 @@
 /** What the fuzz tests share: a seeded source of bytes, and the one outcome damaged input may have. */
 import { expect } from 'vitest';
+import { Prng } from '../../../bin/crash-lab/prng.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { firstSeed } from '../../support/amount.ts';
 
 /** Printed by every failure; `TEST_SEED=n` tries another. */
 export const SEED: number = firstSeed(20_251_121);
 
-/** Uniform integers below `end`, the same for the same seed (mulberry32). */
+/** Uniform integers below `end`, the same for the same seed. */
 export function randomBelow(seed: number): (end: number) => number {
-  let state = seed >>> 0;
-  return (end) => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 0x1_0000_0000) * end);
-  };
+  const random = new Prng(seed);
+  return (end) => random.below(end);
 }
 
 export function randomBytes(below: (end: number) => number, length: number): Uint8Array {
