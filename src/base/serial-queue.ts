@@ -7,4 +7,9 @@ export class SerialQueue {
     this.#last = done.catch(() => undefined);
     return done;
   }
+
+  /** Resolves when the tasks queued so far have ended. It never rejects. */
+  settled(): Promise<unknown> {
+    return this.#last;
+  }
 }

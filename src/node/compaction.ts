@@ -9,9 +9,8 @@
  * one to repair its own may hold old records. If it was sent before the first round ended, the second one notices.
  */
 
-import type { Env } from '../base/env.ts';
-import type { Metrics } from '../base/metrics.ts';
-import { ask, type Gossip, type Peers } from '../cluster/index.ts';
+import { sleep } from '../base/sleep.ts';
+import { ask, type Gossip } from '../cluster/index.ts';
 import {
   type CompactionOutcome,
   type CompactionPolicy,
@@ -20,15 +19,11 @@ import {
   type Partition,
 } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
+import type { NodeContext } from './context.ts';
 import type { Host } from './host.ts';
 import { type BrokerDependencies, type BrokerOptions, type CompactionPeriods, ERASE_MS } from './options.ts';
 
-export interface CompactionDriverParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly metrics: Metrics;
-  readonly peers: Peers;
-  readonly host: Host;
+export interface CompactionDriverParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'peers' | 'host'> {
   readonly bytesPerSecond: number;
   readonly mapBytes: number;
   readonly eraseMs: number;
@@ -147,7 +142,7 @@ export class CompactionDriver {
   /** Waits for the time that these bytes take at the allowed rate, at least until the end of this event-loop tick. */
   #pace(bytes: number): Promise<void> {
     const delayMs = (1_000 * bytes) / this.#parts.bytesPerSecond;
-    return new Promise((resolve) => this.#parts.env.timers.after(delayMs, resolve));
+    return sleep(this.#parts.env.timers, delayMs);
   }
 
   /** Records new progress of all replicas in the log of each cleaned partition that this node leads. */

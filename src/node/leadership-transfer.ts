@@ -4,6 +4,7 @@
  * that a partition has no leader for a round trip only, not for an election.
  */
 
+import { sleep } from '../base/sleep.ts';
 import type { Gossip } from '../cluster/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { Host } from './host.ts';
@@ -53,12 +54,12 @@ export class LeadershipTransfer {
         const willing = others.filter((node) => gossip.isWilling(node));
         this.#offer(partition, willing.length > 0 ? willing : others, round);
       }
-      await new Promise<void>((resolve) => timers.after(options.tickMs, resolve));
+      await sleep(timers, options.tickMs);
     }
     // Within a heartbeat every node knows the new leaders. Requests that were sent here before arrive earlier than the
     // answers to them.
     const heartbeatMs = options.tickMs * options.timing.heartbeatTicks;
-    await new Promise<void>((resolve) => timers.after(heartbeatMs, resolve));
+    await sleep(timers, heartbeatMs);
     await gossip.tellAll();
   }
 

@@ -3,21 +3,15 @@
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
 import { Background } from '../base/background.ts';
-import type { Env } from '../base/env.ts';
-import type { Metrics } from '../base/metrics.ts';
 import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
-import type { Host } from './host.ts';
+import type { NodeContext } from './context.ts';
 import type { ReadLevels } from './read-levels.ts';
 import { isSealDue, type SegmentView, trimTarget } from './retention.ts';
 import type { Scrubber } from './scrubber.ts';
 import { SegmentTimes } from './segment-times.ts';
 
-export interface MaintenanceParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly metrics: Metrics;
-  readonly host: Host;
+export interface MaintenanceParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'host'> {
   readonly levels: Pick<ReadLevels, 'catchUpWithCatalog'>;
   readonly scrubber: Pick<Scrubber, 'tick'>;
   /** Whether a peer takes leaderships. */

@@ -1,17 +1,11 @@
-/**
- * Packs the sealed segments of this node once they are old enough (storage/log/pack.ts): one segment at a time, the
- * partitions in round robin, at a limited rate. Each replica packs its own files; nothing replicated changes.
- */
-import type { Env } from '../base/env.ts';
-import type { Metrics } from '../base/metrics.ts';
+import { sleep } from '../base/sleep.ts';
 import type { Partition } from '../partition/index.ts';
+import type { NodeContext } from './context.ts';
 import type { Host } from './host.ts';
 import type { BrokerOptions } from './options.ts';
 import { SegmentTimes } from './segment-times.ts';
 
-export interface PackingParts {
-  readonly env: Env;
-  readonly metrics: Metrics;
+export interface PackingParts extends Pick<NodeContext, 'env' | 'metrics'> {
   readonly host: Pick<Host, 'open' | 'catalog'>;
   readonly options: Pick<BrokerOptions, 'packAfterMs' | 'compactionBytesPerSecond' | 'compactionPeriods'>;
   /** Whether the node sheds load. */
@@ -110,7 +104,7 @@ export class Packing {
   async #pace(bytes: number): Promise<void> {
     const { env, options, isOverloaded } = this.#parts;
     const delayMs = (1_000 * bytes) / (RATE_SHARE * options.compactionBytesPerSecond);
-    await new Promise<void>((resolve) => env.timers.after(delayMs, resolve));
+    await sleep(env.timers, delayMs);
     if (isOverloaded()) throw new Overloaded();
   }
 }

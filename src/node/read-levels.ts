@@ -9,6 +9,7 @@
  * All waits are limited. A level that is not reached in time is refused, and never lowered silently.
  */
 
+import { sleep } from '../base/sleep.ts';
 import { type AnswerOf, ask, type CallOf, type CallSender } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import type { Replica } from '../partition/index.ts';
@@ -177,7 +178,7 @@ export class ReadLevels {
           throw routes.noLeader(what);
         }
       }
-      await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
+      await sleep(env.timers, RETRY_MS);
     }
   }
 

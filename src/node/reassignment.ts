@@ -13,7 +13,6 @@
  */
 
 import { Background } from '../base/background.ts';
-import type { Env } from '../base/env.ts';
 import {
   CATALOG_GROUP,
   type CatalogCommand,
@@ -23,14 +22,11 @@ import {
 } from '../machines/index.ts';
 import { isJoint, isMember, type Membership, type Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
-import type { Host } from './host.ts';
+import type { NodeContext } from './context.ts';
 import type { LeadershipTransfer } from './leadership-transfer.ts';
 import type { ReadLevels } from './read-levels.ts';
 
-export interface ReassignmentParts {
-  readonly nodeId: string;
-  readonly env: Env;
-  readonly host: Host;
+export interface ReassignmentParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host'> {
   readonly levels: Pick<ReadLevels, 'catchUpWithCatalog' | 'readIndexHere'>;
   /** Sends a command to the catalog's leader, wherever it is. */
   change(command: CatalogCommand): Promise<CatalogOutcome>;

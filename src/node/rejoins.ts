@@ -4,27 +4,12 @@
  * src/partition/repair/rejoining.ts and docs/raft.md, "Rejoining", explain the steps and why they are safe.
  */
 
-import type { Env } from '../base/env.ts';
-import type { Metrics } from '../base/metrics.ts';
-import {
-  type AnswerOf,
-  ask,
-  CALLS,
-  type CallOf,
-  type CallServer,
-  type Leaders,
-  type Peers,
-  serveCalls,
-} from '../cluster/index.ts';
+import { type AnswerOf, ask, CALLS, type CallOf, type CallServer, type Leaders, serveCalls } from '../cluster/index.ts';
 import { isMember, type LostAcks, type Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
-import type { Host } from './host.ts';
+import type { NodeContext } from './context.ts';
 
-export interface RejoinsParts {
-  readonly env: Env;
-  readonly metrics: Metrics;
-  readonly peers: Peers;
-  readonly host: Host;
+export interface RejoinsParts extends Pick<NodeContext, 'env' | 'metrics' | 'peers' | 'host'> {
   readonly leaders: Pick<Leaders, 'get'>;
 }
 

@@ -9,6 +9,7 @@
  */
 
 import type { Env } from '../base/env.ts';
+import { sleep } from '../base/sleep.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import type { DataDirectory } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
@@ -71,7 +72,7 @@ export class ReplicaCreation {
       } catch (error) {
         if (LogError.is(error)) env.logger.debug({ err: error }, 'the catalog is not up to date yet');
         else env.logger.error({ err: error }, 'updating the catalog failed; retrying');
-        await new Promise<void>((resolve) => env.timers.after(RETRY_MS, resolve));
+        await sleep(env.timers, RETRY_MS);
       }
     }
   }

@@ -4,6 +4,7 @@
  */
 import type { Env } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
+import { sleep } from '../base/sleep.ts';
 import type { Partition } from '../partition/index.ts';
 
 export interface ScrubberParts {
@@ -76,6 +77,6 @@ export class Scrubber {
   #pace(bytes: number): Promise<void> {
     const { env, metrics, scrub } = this.#parts;
     metrics.add('logdrive_scrub_bytes_total', bytes);
-    return new Promise((resolve) => env.timers.after((1_000 * bytes) / scrub.bytesPerSecond, resolve));
+    return sleep(env.timers, (1_000 * bytes) / scrub.bytesPerSecond);
   }
 }

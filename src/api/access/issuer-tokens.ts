@@ -1,5 +1,6 @@
 /** Finds the holder of a token that an issuer signed: a JSON Web Token. */
 import type { Env } from '../../base/env.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import type { AccessState, Revocation } from '../../machines/index.ts';
 import {
   ISSUER_CLOCK_MS,
@@ -50,7 +51,7 @@ export class IssuerTokens {
   /** The verified tokens by digest, the oldest first. */
   readonly #checked = new Map<string, CheckedToken>();
   /** Serializes signature checks, because they run in the thread pool that also flushes the log. */
-  #lastCheck: Promise<unknown> = Promise.resolve();
+  readonly #signatureChecks = new SerialQueue();
   #revocations: { readonly list: readonly Revocation[]; readonly bySubject: ReadonlyMap<string, Revocation> } = {
     list: [],
     bySubject: new Map(),
@@ -111,7 +112,7 @@ export class IssuerTokens {
     const found = await keys.find(issuer, head.kid);
     let isSigned = false;
     const checkWith = (candidates: readonly PublicKey[]): Promise<CheckedToken> => {
-      const checking = this.#lastCheck.then(async () => {
+      return this.#signatureChecks.run(async () => {
         const known = this.#find(digest);
         if (known !== undefined) return known;
         const signed = await verified(text, head, candidates);
@@ -122,8 +123,6 @@ export class IssuerTokens {
         if (this.#checked.size > CHECKED_MAX) this.#checked.delete(oldest!);
         return token;
       });
-      this.#lastCheck = checking.catch(() => undefined);
-      return checking;
     };
     try {
       return await checkWith(found);

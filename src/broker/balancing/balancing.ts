@@ -3,6 +3,7 @@
  * begins the moves, and reassignment.ts carries them out. This node's zone and machine reach the catalog from here too.
  */
 import { runInChunks } from '../../base/chunks.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { CallServer } from '../../cluster/index.ts';
 import {
   BALANCING_LEVEL,
@@ -198,7 +199,7 @@ export class Balancing implements Feature {
       const hasSeenItLeave = target.appliedIndex >= (host.catalog.partitionOf(groupId)?.movedAt ?? 0);
       if (hasSeenItLeave && target.vacant.includes(groupId)) return target.appliedIndex;
       if (env.clock.monotonicMs() >= deadlineMs) throw busy(`Node "${node}" is still removing its old replica.`);
-      await new Promise<void>((resolve) => env.timers.after(POLL_MS, resolve));
+      await sleep(env.timers, POLL_MS);
     }
   }
 

@@ -3,6 +3,7 @@
  * leader nothing is saved, and the next save includes all positions.
  */
 import type { TimerHandle } from '../../base/env.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import type { LogError, PositionUpdate } from '../../protocol/index.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { GroupMember } from './group-member.ts';
@@ -38,8 +39,8 @@ export interface PositionSaverParts {
 
 export class PositionSaver {
   readonly #parts: PositionSaverParts;
-  /** The latest save. Saves run one at a time, so that none overtakes another. */
-  #last: Promise<unknown> = Promise.resolve();
+  /** Saves run one at a time, so that none overtakes another. */
+  readonly #saves = new SerialQueue();
   #timer: TimerHandle | undefined;
   /** The monotonic time since which saves have been failing. */
   #failingSinceMs: number | undefined;
@@ -61,10 +62,7 @@ export class PositionSaver {
    * @throws LogError CONSUMER_FENCED when a partition belongs to another consumer; the others are saved.
    */
   save(chosen?: ReadonlyMap<number, number>): Promise<void> {
-    const saved = this.#last.then(() => this.#save(chosen));
-    // Its caller gets the failure, and the next save begins anyway.
-    this.#last = saved.catch(() => undefined);
-    return saved;
+    return this.#saves.run(() => this.#save(chosen));
   }
 
   async #save(chosen: ReadonlyMap<number, number> | undefined): Promise<void> {

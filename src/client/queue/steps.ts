@@ -13,6 +13,8 @@
  * When a worker dies between a call and the acknowledgement of its result, nobody knows of that call. The next attempt
  * makes it again, with the same key.
  */
+
+import { SerialQueue } from '../../base/serial-queue.ts';
 import {
   answerStreamOf,
   LogError,
@@ -96,8 +98,8 @@ export class JobSteps {
   readonly #begun = new Set<string>();
   /** The stream's version after the claim. Undefined before the claim, and after an append with an unknown outcome. */
   #version: StreamVersion | undefined;
-  /** The latest operation that uses the version. These run one at a time. */
-  #last: Promise<unknown> = Promise.resolve();
+  /** Operations that use the version run one at a time. */
+  readonly #versioned = new SerialQueue();
 
   /** @param open Opens a stream of the steps topic. */
   constructor(host: StepsHost, job: SteppedJob, open: (name: string) => StepsStream) {
@@ -281,9 +283,7 @@ export class JobSteps {
    * as the worker has the lease.
    */
   async #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(() => this.#tryOn(work));
-    this.#last = done.catch(() => undefined);
-    await done;
+    await this.#versioned.run(() => this.#tryOn(work));
   }
 
   async #tryOn(work: () => Promise<void>): Promise<void> {

@@ -2,6 +2,7 @@
 
 import { runInChunks, sortedInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
@@ -53,7 +54,7 @@ export class Bucket {
   #lastOffset = -1;
   /** Every batch that is due by this time has been loaded. */
   #untilMs = -1;
-  #loading: Promise<unknown> = Promise.resolve();
+  readonly #loads = new SerialQueue();
   #isReleased = false;
 
   constructor(bucket: number, usage: CacheUsage, timers: Pick<Timers, 'soon'>) {
@@ -89,14 +90,12 @@ export class Bucket {
    */
   load(reads: LaterReads, untilMs: number): Promise<void> {
     const neededMs = Math.min(untilMs, (this.#number + 1) * BUCKET_MS - 1);
-    const loaded = this.#loading.then(async () => {
+    return this.#loads.run(async () => {
       if (untilMs === Number.POSITIVE_INFINITY) return await this.#load(reads);
       if (neededMs <= this.#untilMs) return;
       await this.#load(reads);
       this.#untilMs = neededMs;
     });
-    this.#loading = loaded.catch(() => undefined);
-    return loaded;
   }
 
   async #load(reads: LaterReads): Promise<void> {

@@ -15,6 +15,7 @@ import {
   StorageError,
 } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { InstallSnapshot, LogIndex, Membership, Message, NodeId, Raft } from '../../raft/index.ts';
 import type { SnapshotWanted } from '../snapshots/snapshot-codec.ts';
 import { SNAPSHOT_CHUNK_BYTES, type SnapshotPace } from '../snapshots/snapshot-pace.ts';
@@ -124,7 +125,7 @@ export class Replicator {
     const reservation = pace.reserve(peer, bytesOf(entries));
     // The peer may become a voter meanwhile, and commits must not wait for the backlogs of other partitions.
     for (let sleepMs = reservation?.(); sleepMs; sleepMs = reservation?.()) {
-      await new Promise<void>((resolve) => timers.after(sleepMs, resolve));
+      await sleep(timers, sleepMs);
       if (isClosed() || !raft.membership.learners.includes(peer)) break;
     }
     if (isClosed() || raft.term !== term) return;

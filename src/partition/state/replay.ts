@@ -7,6 +7,7 @@
 
 import { type Log, type LogEntry, type LogIndex, StorageError } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
+import { sleep } from '../../base/sleep.ts';
 import type { EntryRepair } from '../repair/entry-repair.ts';
 import { isTermKnown } from '../repair/entry-supply.ts';
 import type { PartitionState } from './partition-state.ts';
@@ -78,7 +79,7 @@ async function waitForPeers({ entryRepair, timers, isStopping }: ReplayParts, in
   if (isStopping()) throw new StorageError('CLOSED', 'stopped while waiting for a peer to supply damaged entries');
   const why = entryRepair.whyBeyondRepair(index);
   if (why !== undefined) throw new StorageError('CORRUPT', `entry ${index} is damaged, and ${why}`, { index });
-  await new Promise<void>((resolve) => timers.after(RETRY_MS, resolve));
+  await sleep(timers, RETRY_MS);
 }
 
 async function readIntact(parts: ReplayParts, from: LogIndex): Promise<LogEntry[]> {

@@ -6,6 +6,7 @@
 import { type Disk, isStorageError, type Offset } from '../../../storage/index.ts';
 import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import {
   type BlockCache,
   FILE_SPAN_MAX,
@@ -80,8 +81,8 @@ export class IndexFiles {
   #dropped: readonly IndexFile[] = [];
   /** The running searches. They may still read files that have been replaced. */
   readonly #searches = new Set<Promise<unknown>>();
-  /** The latest change of the files. Changes run one at a time. */
-  #change: Promise<unknown> = Promise.resolve();
+  /** Changes of the files run one at a time. */
+  readonly #changes = new SerialQueue();
 
   private constructor(parts: IndexFilesParts, files: readonly IndexFile[]) {
     this.#parts = parts;
@@ -257,7 +258,7 @@ export class IndexFiles {
       } finally {
         this.#searches.delete(search);
       }
-      await this.#serialized(() => this.#rebuild(rebuilt));
+      await this.#changes.run(() => this.#rebuild(rebuilt));
     }
   }
 
@@ -274,7 +275,7 @@ export class IndexFiles {
 
   /** Writes a file for a range after the last one. */
   add(range: IndexRange, secret: HashSecret): Promise<void> {
-    return this.#serialized(async () => this.#replace([], [await this.#store(range, secret)]));
+    return this.#changes.run(async () => this.#replace([], [await this.#store(range, secret)]));
   }
 
   async #store(range: IndexRange, secret: HashSecret): Promise<IndexFile> {
@@ -297,7 +298,7 @@ export class IndexFiles {
    * file has entries of the stream, because loading would otherwise bring the stream back.
    */
   join(forgotten: Offset = 0): Promise<void> {
-    return this.#serialized(async () => {
+    return this.#changes.run(async () => {
       for (let files = this.#joinable(); files !== undefined; files = this.#joinable()) {
         try {
           await this.#replace(files, [await this.#joined(files, forgotten)]);
@@ -350,13 +351,6 @@ export class IndexFiles {
     return range;
   }
 
-  #serialized(change: () => Promise<void>): Promise<void> {
-    const changed = this.#change.then(change);
-    // The caller gets the failure, and the next change runs regardless.
-    this.#change = changed.catch(() => undefined);
-    return changed;
-  }
-
   /** Returns adjacent files that fill a longer range, preferring the shortest such range. */
   #joinable(): readonly IndexFile[] | undefined {
     for (let span = this.span * JOINED; span <= FILE_SPAN_MAX; span *= JOINED) {
@@ -407,7 +401,7 @@ export class IndexFiles {
 
   /** Removes the files that end below an offset. */
   trim(logStart: Offset): Promise<void> {
-    return this.#serialized(() => {
+    return this.#changes.run(() => {
       const old = this.#files.filter(({ to }) => to <= logStart);
       return this.#replace(old, []);
     });
@@ -420,7 +414,7 @@ export class IndexFiles {
   }
 
   async close(): Promise<void> {
-    await this.#change;
+    await this.#changes.settled();
     await Promise.allSettled(this.#searches);
     for (const file of [...this.#files, ...this.#dropped]) await file.close();
   }

@@ -9,6 +9,7 @@ import { createServer as createHttpServer, type IncomingMessage, type Server, ST
 import { createServer, type Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
 import type { BrokerApi } from '../../api/index.ts';
+import { sleep } from '../../base/sleep.ts';
 import { APPEND_TIMEOUT_MS, checkNames, LogError, STREAM_NAME_BYTES_MAX } from '../../protocol/index.ts';
 import { Refusal } from '../durable-streams/refusal.ts';
 import { toLogError } from '../socket/client-errors.ts';
@@ -245,7 +246,7 @@ export class HttpListener {
       const nowMs = clock.monotonicMs();
       const leftMs = Math.min(this.#keptUseMs + IN_USE_MS, endMs) - nowMs;
       if (leftMs <= 0) return;
-      await new Promise<void>((resolve) => timers.after(leftMs, resolve));
+      await sleep(timers, leftMs);
     }
   }
 
@@ -402,7 +403,7 @@ export class HttpListener {
 
   async #opened(): Promise<void> {
     const { env, opened } = this.#world;
-    const late = new Promise<void>((resolve) => env.timers.after(APPEND_TIMEOUT_MS, resolve));
+    const late = sleep(env.timers, APPEND_TIMEOUT_MS);
     await Promise.race([opened, late]);
   }
 

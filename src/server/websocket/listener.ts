@@ -15,6 +15,7 @@ import { type ServerOptions, type WebSocket, WebSocketServer } from 'ws';
 import type { BrokerApi } from '../../api/index.ts';
 import type { Env, Timers } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import { sleep } from '../../base/sleep.ts';
 import { CLOSE_CODES, FRAME_BYTES_MAX, LogError, SUBPROTOCOL } from '../../protocol/index.ts';
 import { httpError, problemOf, rawAnswer } from '../http/problem.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
@@ -115,7 +116,7 @@ export class WsListener {
     const beganMs = clock.monotonicMs();
     for (const [at, session] of sessions.entries()) {
       const waitMs = beganMs + at * stepMs - clock.monotonicMs();
-      if (waitMs >= 1) await new Promise<void>((resolve) => timers.after(waitMs, resolve));
+      if (waitMs >= 1) await sleep(timers, waitMs);
       session.goAway(reason, 0);
     }
   }

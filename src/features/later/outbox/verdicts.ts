@@ -16,6 +16,7 @@
  */
 import { createHash } from 'node:crypto';
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
+import { SerialQueue } from '../../../base/serial-queue.ts';
 import { type DecodedRecord, LogError, type NewRecord } from '../../../protocol/index.ts';
 import { type LaterReads, offsetsAfter, readAt, withoutIndex } from '../bucket.ts';
 
@@ -84,7 +85,7 @@ class Shard {
   #packs: Pack[] = [];
   /** The offset of the last entry that was read, by itself or in a pack. */
   #lastEntry = -1;
-  #lookups: Promise<unknown> = Promise.resolve();
+  readonly #lookups = new SerialQueue();
   #isPacking = false;
 
   constructor(number: number, reads: LaterReads, write: Write) {
@@ -100,13 +101,11 @@ class Shard {
 
   /** Finds the newest entry of a digest. Lookups run one at a time, because each first reads the log's new records. */
   find(digest: Buffer): Promise<Remembered | undefined> {
-    const found = this.#lookups.then(async () => {
+    return this.#lookups.run(async () => {
       await this.#catchUp();
       this.#pack();
       return this.#unpacked.findLast((entry) => entry.digest.equals(digest)) ?? (await this.#findPacked(digest));
     });
-    this.#lookups = found.catch(() => undefined);
-    return found;
   }
 
   async #findPacked(digest: Buffer): Promise<Entry | undefined> {
