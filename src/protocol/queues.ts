@@ -228,6 +228,18 @@ function coveringTimeline({ timelines }: JobSource, offset: number): PartitionTi
   return timelines?.filter(({ firstOffset }) => firstOffset <= offset).at(-1) ?? timelines?.[0];
 }
 
+/**
+ * The headers without those of a redrive. Handlers get only these, because they forward headers to the jobs that they
+ * append, which would then share one id.
+ */
+export function producerHeaders<Header extends RecordHeader>(headers: readonly Header[]): readonly Header[] {
+  return headers.every(isOfProducer) ? headers : headers.filter(isOfProducer);
+}
+
+function isOfProducer({ key }: RecordHeader): boolean {
+  return key !== ORIGIN_HEADER && key !== QUEUE_HEADER;
+}
+
 /** False for a dead letter that was sent back for another queue of the topic, which has handled the record before. */
 export function isForQueue({ headers }: { readonly headers: readonly RecordHeader[] }, queue: string): boolean {
   const header = headers.find(({ key }) => key === QUEUE_HEADER);

@@ -40,6 +40,11 @@ export function expectJob(catalog: Pick<Catalog, 'clusterId'>, topic: CatalogTop
   throw new LogError('INVALID', `Topic "${topic.name}" has no job of this id. The ids are in the list of jobs.`);
 }
 
+/** Removes the leading zeros that findJob() accepts, because the names of a job's streams contain its id. */
+export function canonicalJobId(id: string): string {
+  return id.replace(/\b0+(?=\d)/g, '');
+}
+
 /** The ids under which a job may be answered: its own, and the one that workers before 0.4.0 know it by. */
 export function answeredIdsAt(
   catalog: Pick<Catalog, 'clusterId'>,

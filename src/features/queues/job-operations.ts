@@ -22,7 +22,7 @@ import {
 import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
-import { expectJob } from './job-ids.ts';
+import { canonicalJobId, expectJob } from './job-ids.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
 import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
 import { expectQueue } from './settings.ts';
@@ -134,10 +134,11 @@ export class JobOperations {
    * Each answer is stored in its own stream, whose first record counts, even if that is a timeout. It is stored before
    * the job is woken. If this node dies in between, the leader's next sweep finds the answer.
    */
-  async answer({ topic: name, queue, job, name: question, value }: FieldsOf<'answerJob'>): Promise<Answered> {
+  async answer({ topic: name, queue, job: id, name: question, value }: FieldsOf<'answerJob'>): Promise<Answered> {
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
-    const { partition, offset } = expectJob(this.#context.host.catalog, topic, job);
+    const { partition, offset } = expectJob(this.#context.host.catalog, topic, id);
+    const job = canonicalJobId(id);
     await this.#context.jobsLevel.raise();
     const { groupId } = topic.partitions[partition]!;
     // With `max` 0 this only reads the state of the job.

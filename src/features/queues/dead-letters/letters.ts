@@ -8,8 +8,8 @@ import {
   MARKER_HEADER,
   type NewRecord,
   ORIGIN_HEADER,
+  producerHeaders,
   QUEUE_HEADER,
-  type RecordHeader,
   readBatchHeader,
 } from '../../../protocol/index.ts';
 
@@ -66,7 +66,7 @@ export function deadLetter(found: Found, about: DeadLetter): NewRecord {
     return { value: NO_BYTES, headers: [headerOf(DEAD_LETTER_HEADER, JSON.stringify({ ...about, missing: found }))] };
   }
   const header = headerOf(DEAD_LETTER_HEADER, JSON.stringify(about));
-  return { ...found, headers: [...found.headers.filter(isOfProducer), header] };
+  return { ...found, headers: [...producerHeaders(found.headers), header] };
 }
 
 /** Parses the header of a dead letter. Undefined: the record is not a dead letter. */
@@ -106,12 +106,7 @@ export function recordIn(letter: DecodedRecord): DecodedRecord | undefined {
  */
 function originalHeaders({ headers }: DecodedRecord): DecodedRecord['headers'] {
   const last = headers.findLastIndex(({ key }) => key === DEAD_LETTER_HEADER);
-  return headers.filter((header, at) => at !== last && isOfProducer(header) && header.key !== MARKER_HEADER);
-}
-
-/** Whether the producer set this header, and not a redrive. */
-function isOfProducer({ key }: RecordHeader): boolean {
-  return key !== ORIGIN_HEADER && key !== QUEUE_HEADER;
+  return producerHeaders(headers.filter(({ key }, at) => at !== last && key !== MARKER_HEADER));
 }
 
 function headerOf(key: string, value: string): DecodedRecord['headers'][number] {
