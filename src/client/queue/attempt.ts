@@ -1,8 +1,14 @@
 /**
  * One attempt of a job that uses steps or answers. It tracks the calls that have begun, so that the job stays with its
  * worker until they have ended, and it decides how the attempt ends.
+ *
+ * An unfinished wait throws, and from then on blocks the job. If another wait of its group is over, it may have lost a
+ * race that cannot be seen from here. So its error is withheld while the handler makes progress. A handler that ends
+ * meanwhile has not needed the wait, and cannot have swallowed its error.
  */
+import type { TimerHandle, Timers } from '../../base/env.ts';
 import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.ts';
+import { type Races, WaitGroup } from './races.ts';
 import type { WaitResult } from './waits.ts';
 
 export type Outcome = { readonly kind: 'done' } | { readonly kind: 'failed'; readonly error: unknown } | Waiting;
@@ -20,8 +26,8 @@ export type HandlerEnd = Exclude<Outcome, { kind: 'waiting' }>;
 
 /** A call of waitFor() or sleep(). */
 export interface Wait extends Pick<WaitEvent, 'kind' | 'name'> {
-  /** The races that the call takes part in: see watchRaces(). */
-  readonly races: ReadonlySet<unknown>;
+  readonly races: Races;
+  readonly group: WaitGroup;
 }
 
 /** A waitFor() that found no answer, or a sleep() that is not over. */
@@ -30,10 +36,22 @@ interface Miss extends Wait {
   readonly error: LogError;
 }
 
+/** A miss whose error has not been thrown yet. */
+interface Withheld {
+  readonly miss: Miss;
+  /** How many steps had failed when the wait began. */
+  readonly earlierErrors: number;
+  release(): void;
+}
+
+/** A handler that runs no step or wait for this long is taken to await a withheld miss. */
+const STALL_MS = 1_000;
 /** How deep a thrown value is searched for the error of a waitFor(). */
 const CAUSES_MAX = 8;
 
 export class Attempt {
+  readonly #timers: Timers;
+  readonly #mayWithhold: boolean;
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
   readonly #lookups = new Set<Promise<unknown>>();
@@ -44,6 +62,29 @@ export class Attempt {
   #hiddenFailure: HandlerEnd | undefined;
   /** The error for new calls, once the attempt accepts none. */
   #closed: LogError | undefined;
+  #group: WaitGroup | undefined;
+  /** The calls that were running when the first wait of a group was over. They may be awaiting that group. */
+  readonly #enclosing = new Map<WaitGroup, ReadonlySet<unknown>>();
+  readonly #withheld = new Set<Withheld>();
+  #stallTimer: TimerHandle | undefined;
+  /** The error for a handler that goes on although it was taken to await a nested Promise.all(). */
+  #misjudged: LogError | undefined;
+
+  /** @param mayWithhold False if nothing marks the end of the handler, as in a loop over jobs(). */
+  constructor(timers: Timers, mayWithhold: boolean) {
+    this.#timers = timers;
+    this.#mayWithhold = mayWithhold;
+  }
+
+  /** The group of a wait that begins now. */
+  currentGroup(): WaitGroup {
+    if (this.#group !== undefined) return this.#group;
+    this.#group = new WaitGroup();
+    void Promise.resolve().then(() => {
+      this.#group = undefined;
+    });
+    return this.#group;
+  }
 
   get isIdle(): boolean {
     return this.#running.size === 0;
@@ -65,23 +106,27 @@ export class Attempt {
   }
 
   async step<T>(run: () => Promise<T>): Promise<T> {
+    if (this.#misjudged !== undefined) this.#hiddenFailure ??= { kind: 'failed', error: this.#misjudged };
     const refusal = this.#openMisses[0]?.error ?? this.#closed;
     if (refusal !== undefined) throw refusal;
     const watched = run().catch((error: unknown) => {
       this.#stepFailed(error);
       throw error;
     });
-    return await tracked(this.#running, watched);
+    return await this.#track(watched);
   }
 
   waitFor(wait: Wait, lookUp: () => Promise<WaitResult>): Promise<unknown> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
-    return tracked(this.#running, this.#answer(wait, lookUp()));
+    return this.#track(this.#answer(wait, lookUp())).then(({ result }) => result);
   }
 
   /** Refuses further calls. Resolves when those that have begun have ended. */
   async close(): Promise<void> {
     this.#closed ??= new LogError('NOT_HELD', 'This attempt of the job is over.');
+    this.#stallTimer?.cancel();
+    // If the job waits, these answers and deadlines wake it too, because their race may be undecided.
+    for (const withheld of this.#withheld) this.#release(withheld);
     await Promise.allSettled(this.#running);
   }
 
@@ -96,6 +141,7 @@ export class Attempt {
     const open = this.#openMisses;
     const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
     if (!needsAll && open.length === 0) return () => end;
+    if (end.kind === 'done' && this.#misjudged !== undefined) return () => ({ kind: 'failed', error: this.#misjudged });
     return () => {
       const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
       // The step that failed may be the one that asks for the answer.
@@ -103,22 +149,72 @@ export class Attempt {
     };
   }
 
-  async #answer(wait: Wait, lookup: Promise<WaitResult>): Promise<unknown> {
+  /** @returns the answer, or the promise of a withheld miss, which no longer counts as running. */
+  async #answer(wait: Wait, lookup: Promise<WaitResult>): Promise<{ readonly result: unknown }> {
+    const { group, races } = wait;
     const earlierErrors = this.#stepErrors.length;
     const answer = await tracked(this.#lookups, lookup);
     if (answer.isOver) {
       this.#answered.push(wait);
-      return answer.value;
+      group.markOver(races);
+      if (!this.#enclosing.has(group)) this.#enclosing.set(group, new Set(this.#running));
+      return { result: answer.value };
     }
     // Answers come before misses, so that Promise.race() does not depend on which read is faster.
     await Promise.allSettled(this.#lookups);
     const error = new LogError('NOT_HELD', `The job ${reasonOf([wait])}: this attempt is over.`);
-    this.#misses.push({ ...wait, dueMs: answer.dueMs, error });
-    // The outcome must not depend on whether a step fails just before the lookup ends or just after.
-    if (this.isBlocked && this.#stepErrors.length > earlierErrors) {
+    const miss = { ...wait, dueMs: answer.dueMs, error };
+    if (this.#mayWithhold && this.#closed === undefined && group.mayContinue) {
+      const result = new Promise((_, reject) =>
+        this.#withheld.add({ miss, earlierErrors, release: () => reject(error) }),
+      );
+      return { result };
+    }
+    this.#misses.push(miss);
+    this.#keepFailureSince(earlierErrors);
+    throw error;
+  }
+
+  /** The outcome must not depend on whether a step fails just before a wait throws or just after. */
+  #keepFailureSince(earlierErrors: number): void {
+    if (this.#stepErrors.length > earlierErrors && this.isBlocked) {
       this.#hiddenFailure ??= { kind: 'failed', error: this.#stepErrors[earlierErrors] };
     }
-    throw error;
+  }
+
+  #track<T>(call: Promise<T>): Promise<T> {
+    const restartTimer = (): void => {
+      this.#stallTimer?.cancel();
+      if (this.#withheld.size > 0) this.#stallTimer = this.#timers.after(STALL_MS, () => this.#releaseStalled());
+    };
+    tracked(this.#running, call).then(restartTimer, restartTimer);
+    return call;
+  }
+
+  #releaseStalled(): void {
+    const running = [...this.#running];
+    const stalled = [...this.#withheld].filter(({ miss }) =>
+      running.every((call) => this.#enclosing.get(miss.group)!.has(call)),
+    );
+    for (const withheld of stalled) {
+      this.#release(withheld);
+      this.#keepFailureSince(withheld.earlierErrors);
+    }
+    const nested = this.#openMisses.filter(({ group }) => group.mayContinue && group.hasNestedAll);
+    if (nested.length === 0) return;
+    // A handler that did await these waits gets their error before the next event-loop tick.
+    this.#timers.soon(() => {
+      if (this.#closed !== undefined) return;
+      const what = `After a Promise.all() inside a Promise.race() or Promise.any(), the handler spent ${STALL_MS} ms outside of steps`;
+      const doubt = `so it is unknown whether the job still ${reasonOf(nested)}`;
+      this.#misjudged = new LogError('INVALID', `${what}, ${doubt}. Move that work into a step.`);
+    });
+  }
+
+  #release(withheld: Withheld): void {
+    this.#withheld.delete(withheld);
+    this.#misses.push(withheld.miss);
+    withheld.release();
   }
 
   #stepFailed(error: unknown): void {
@@ -151,7 +247,12 @@ function tracked<T>(set: Set<Promise<unknown>>, promise: Promise<T>): Promise<T>
 /** A thrown value, with what it wraps as `cause` or in the `errors` of an AggregateError. */
 function causesOf(thrown: unknown, depth = CAUSES_MAX): readonly unknown[] {
   if (typeof thrown !== 'object' || thrown === null || depth === 0) return [thrown];
-  const { cause, errors } = thrown as { readonly cause?: unknown; readonly errors?: unknown };
-  const wrapped: readonly unknown[] = Array.isArray(errors) ? errors : cause === undefined ? [] : [cause];
-  return [thrown, ...wrapped.flatMap((each) => causesOf(each, depth - 1))];
+  try {
+    const { cause, errors } = thrown as { readonly cause?: unknown; readonly errors?: unknown };
+    const wrapped: readonly unknown[] = Array.isArray(errors) ? errors : cause === undefined ? [] : [cause];
+    return [thrown, ...wrapped.flatMap((each) => causesOf(each, depth - 1))];
+  } catch {
+    // A revoked Proxy, or a getter that throws, hides what it wraps.
+    return [thrown];
+  }
 }

@@ -6,16 +6,16 @@ import {
   jobIdOf,
   LogError,
   NUMBER_MAX,
+  producerHeaders,
   REASON_CHARS_MAX,
 } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { checkOptions, number } from '../connection/options.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { StreamHost } from '../stream/stream.ts';
-import { Attempt, type Outcome, type Waiting } from './attempt.ts';
+import { Attempt, type Outcome, type Wait, type Waiting } from './attempt.ts';
 import { settlementOfFailure } from './failure.ts';
 import type { Job, PostponeOptions, RetryOptions, WaitOptions } from './job.ts';
-import { watchRaces } from './races.ts';
 import type { HowSettled } from './settlements.ts';
 import { type JobSteps, stepsOf } from './steps.ts';
 import { JobWaits, limitOf, type WaitCall } from './waits.ts';
@@ -123,7 +123,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     this.appendTime = record.appendTime;
     this.key = record.key;
     this.value = record.value;
-    this.headers = record.headers;
+    this.headers = producerHeaders(record.headers);
     this.grant = held.grant;
     this.deliveries = held.deliveries;
     this.#held = held;
@@ -132,11 +132,11 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get id(): string {
-    return jobIdOf(this, this.#held.source);
+    return jobIdOf(this.#held.record, this.#held.source);
   }
 
   get eventId(): string {
-    return eventIdOf(this, this.#held.source, this.#origin.host.pool.clusterId);
+    return eventIdOf(this.#held.record, this.#held.source, this.#origin.host.pool.clusterId);
   }
 
   /** The value as it is stored, before the codec decoded it. Webhooks send it. */
@@ -168,17 +168,17 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   /** @param checked Checks the arguments. Its error rejects the result. */
   #wait<T>(checked: () => WaitCall): Promise<T> {
-    const races = new Set<unknown>();
-    return watchRaces(this.#resultOf<T>(checked, races), races);
+    const [races, group] = [new Set<unknown>(), this.#ownAttempt.currentGroup()];
+    return group.watch(this.#resultOf<T>(checked, { races, group }), races);
   }
 
-  async #resultOf<T>(checked: () => WaitCall, races: ReadonlySet<unknown>): Promise<T> {
+  async #resultOf<T>(checked: () => WaitCall, combined: Pick<Wait, 'races' | 'group'>): Promise<T> {
     const call = checked();
     const attempt = this.#ownAttempt;
     const waits = this.#waits ?? new JobWaits(this.#ownSteps, this.#origin.host.platform.timers, () => this.#clusterMs);
     this.#waits = waits;
     try {
-      return (await attempt.waitFor({ ...call, races }, () => waits.lookUp(call))) as T;
+      return (await attempt.waitFor({ ...call, ...combined }, () => waits.lookUp(call))) as T;
     } catch (error) {
       if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });
@@ -202,7 +202,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get #ownAttempt(): Attempt {
-    this.#attempt ??= new Attempt();
+    this.#attempt ??= new Attempt(this.#origin.host.platform.timers, this.hasHandler);
     return this.#attempt;
   }
 

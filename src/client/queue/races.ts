@@ -1,20 +1,63 @@
 /**
- * Finds out which promises are alternatives in one Promise.any() or Promise.race(). A handler that returns normally
- * after such a race looks the same from outside as one that has swallowed the rejection of a Promise.all(). The
- * difference is in the calls of then(): a race passes one resolve function to all its promises, Promise.all() a
- * different one to each.
+ * Finds out how a handler combines its waits. A handler that returns normally after a Promise.race() looks the same
+ * from outside as one that has swallowed the rejection of a Promise.all(). The difference is in the calls of then():
+ * race() and any() pass one resolve function to all their promises, and all() passes only one reject function to all.
+ * What becomes of the combined promise is invisible.
  */
 
-/**
- * Adds to `races` the resolve function of each race that the promise, or one derived from it by then(), takes part in.
- */
-export function watchRaces<T>(promise: Promise<T>, races: Set<unknown>): Promise<T> {
-  const then = (onValue?: (value: T) => unknown, onError?: (error: unknown) => unknown): Promise<unknown> => {
-    if (isBuiltIn(onValue)) races.add(onValue);
-    return watchRaces(Promise.prototype.then.call(promise, onValue, onError), races);
-  };
-  // An own `then` property would turn off the fast paths of V8 for all promises of the process.
-  return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
+/** The resolve functions of the combinators that one wait takes part in. It also identifies that wait. */
+export type Races = Set<unknown>;
+
+interface Combinator {
+  readonly waits: Set<Races>;
+  readonly resolvers: Set<unknown>;
+}
+
+/** Waits that began together, before the handler yielded. */
+export class WaitGroup {
+  /** The combinators by their reject function, innermost first. */
+  readonly #combinators = new Map<unknown, Combinator>();
+  readonly #over = new Set<Races>();
+  #mayContinue: boolean | undefined;
+
+  /** Records each combinator that the promise of a wait, or one derived from it by then(), takes part in. */
+  watch<T>(promise: Promise<T>, races: Races): Promise<T> {
+    const then = (onValue?: (value: T) => unknown, onError?: (error: unknown) => unknown): Promise<unknown> => {
+      if (isBuiltIn(onValue)) {
+        const { waits = new Set<Races>(), resolvers = new Set() } = this.#combinators.get(onError) ?? {};
+        this.#combinators.set(onError, { waits: waits.add(races), resolvers: resolvers.add(onValue) });
+        races.add(onValue);
+      }
+      return this.watch(Promise.prototype.then.call(promise, onValue, onError), races);
+    };
+    // An own `then` property would turn off the fast paths of V8 for all promises of the process.
+    return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
+  }
+
+  markOver(wait: Races): void {
+    this.#over.add(wait);
+    this.#mayContinue = undefined;
+  }
+
+  /** Whether the handler may get past the group: a wait is over that is not just part of an incomplete all(). */
+  get mayContinue(): boolean {
+    if (this.#mayContinue !== undefined) return this.#mayContinue;
+    const alls = [...this.#combinators.values()].filter(isAll).map(({ waits }) => [...waits]);
+    const inAll = new Set(alls.flat());
+    this.#mayContinue =
+      alls.some((waits) => waits.every((wait) => this.#over.has(wait))) ||
+      [...this.#over].some((wait) => !inAll.has(wait) || wait.size > 1);
+    return this.#mayContinue;
+  }
+
+  /** Whether a Promise.all() is followed by another combinator, which may contain it. */
+  get hasNestedAll(): boolean {
+    return [...this.#combinators.values()].slice(0, -1).some(isAll);
+  }
+}
+
+function isAll({ resolvers }: Combinator): boolean {
+  return resolvers.size > 1;
 }
 
 /**

@@ -1,0 +1,106 @@
+/** Waits in nested combinators, on a real broker in memory. */
+// @module-tag slow
+import { expect, onTestFinished, test } from 'vitest';
+import { type Job, utf8 } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { listOf } from '../../support/copies.ts';
+import { eventually } from '../../support/eventually.ts';
+
+type Flow = (job: Job<string, string>) => Promise<unknown>;
+
+const DAY_MS = 86_400_000;
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+const both: Flow = (job) => Promise.all([job.waitFor('ann'), job.waitFor('bob')]);
+const deadline: Flow = (job) => job.sleep('deadline', DAY_MS);
+
+/** Runs one job through the flow and two steps. */
+async function scene(flow: Flow, answers: readonly string[] = []) {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const { admin } = client;
+  await admin.createTopic({ name: 'orders' });
+  await admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true, backoffMs: [DAY_MS] });
+  await client.topic('orders', utf8).append({ value: 'book' });
+  const queue = client.topic('orders', utf8).queue('ship');
+  const id = (await listOf(admin.listJobs('orders', 'ship', { state: 'waiting' })))[0]!.job;
+  for (const name of answers) await queue.answer(id, name, name);
+  const [results, failures]: [unknown[], string[]] = [[], []];
+  const handler: Flow = async (job) => {
+    const result = await flow(job);
+    await job.step('first', () => undefined);
+    await job.step('second', () => results.push(result));
+  };
+  queue.work(handler, { onFailed: (_, error) => void failures.push(String(error)) });
+  const reaches = (state: string) =>
+    eventually(
+      async () => {
+        const job = await admin.getJob('orders', 'ship', id);
+        return job.state === state && job;
+      },
+      { what: `the job is ${state}` },
+    );
+  return { broker, queue, id, results, failures, reaches };
+}
+
+const RACES: [string, Flow][] = [
+  ['all() in race()', (job) => Promise.race([both(job), deadline(job)])],
+  ['all() in any()', (job) => Promise.any([deadline(job), both(job)])],
+  ['two all() in race()', (job) => Promise.race([both(job), Promise.all([deadline(job), job.sleep('now', 0)])])],
+  ['async functions in race()', (job) => Promise.race([both, deadline].map(async (flow) => await flow(job)))],
+];
+
+test.each(RACES)('%s ends at the deadline if an answer is missing', async (_, flow) => {
+  const { broker, results, failures, reaches } = await scene(flow, ['ann']);
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', dueMs: expect.any(Number) });
+  await broker.advance(2 * DAY_MS);
+  await reaches('completed');
+  expect([results.length, failures]).toEqual([1, []]);
+});
+
+test.each(RACES)('%s ends before the deadline with all answers', async (_, flow) => {
+  const { results, failures, reaches } = await scene(flow, ['ann', 'bob']);
+  await reaches('completed');
+  expect([results, failures]).toEqual([[['ann', 'bob']], []]);
+});
+
+test('the winner of a race may run a slow step in then()', async () => {
+  const { reaches } = await scene(
+    (job) => Promise.race([both(job).then(() => job.step('slow', () => pause(1_500))), job.waitFor('canceled')]),
+    ['ann', 'bob'],
+  );
+  expect(await reaches('completed')).toMatchObject({ attempts: [] });
+});
+
+const raceAndBob: Flow = (job) => Promise.all([Promise.race([job.waitFor('ann'), deadline(job)]), job.waitFor('bob')]);
+
+test.each<[string, Flow]>([
+  ['race() in all()', raceAndBob],
+  ['race() in all() in a step', (job) => job.step('ask', () => raceAndBob(job))],
+  ['race() in all() with a slow catch', (job) => raceAndBob(job).catch(() => pause(20))],
+  ['all() in all() with a catch', (job) => Promise.all([both(job), job.sleep('now', 0)]).catch(() => undefined)],
+])('%s keeps waiting for the missing answer', async (_, flow) => {
+  const { queue, id, results, failures, reaches } = await scene(flow, ['ann']);
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"' });
+  expect([results, failures]).toEqual([[], []]);
+  await queue.answer(id, 'bob', 'bob');
+  await reaches('completed');
+});
+
+test('slow work outside of steps after all() in race() fails with an error that names the combination', async () => {
+  const { results, failures, reaches } = await scene(async (job) => {
+    const loser = both(job);
+    await Promise.race([loser, job.sleep('now', 0)]);
+    await loser.catch(() => pause(20));
+  });
+  await reaches('postponed');
+  expect([results, failures]).toEqual([[], [expect.stringContaining('Promise.all() inside a Promise.race()')]]);
+});
+
+test('an answer reaches its job under an id with leading zeros', async () => {
+  const { queue, id, results, reaches } = await scene((job) => job.waitFor('ann'));
+  await reaches('postponed');
+  await queue.answer(id.replace(/\d+/g, '0$&'), 'ann', 'yes');
+  await reaches('completed');
+  expect(results).toEqual(['yes']);
+});
