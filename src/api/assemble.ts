@@ -7,6 +7,7 @@ import { Admission } from '../broker/admission.ts';
 import type { Caller } from '../broker/api.ts';
 import { Balancing } from '../broker/balancing/balancing.ts';
 import type { Context, Feature } from '../broker/feature.ts';
+import { pendingInitialLevel } from '../broker/feature-level.ts';
 import { Fetch } from '../broker/fetch.ts';
 import { IncomingCalls } from '../broker/incoming-calls.ts';
 import { Invitations } from '../broker/invitations.ts';
@@ -241,12 +242,24 @@ export class Broker {
     const gossip = this.#gossip;
     const keepLeadership = (groupId: number): void => this.#maintenance.keepLeadership(groupId);
     const leaders = this.#leaders;
-    const topics = new Topics({ ...node, levels, catalogPeers, leaders, gossip, scheduler, keepLeadership, features });
+    const topics = new Topics({
+      ...node,
+      options,
+      directory,
+      levels,
+      catalogPeers,
+      leaders,
+      gossip,
+      scheduler,
+      keepLeadership,
+      features,
+    });
     this.#topics = topics;
     const removalClock = new RemovalClock(removal.env.clock);
     const context: Context = {
       ...node,
       options,
+      directory,
       levels,
       catalogPeers,
       topics,
@@ -281,7 +294,8 @@ export class Broker {
       tryRaiseLevel: (level) => this.#topics.tryRaiseLevel(level),
       isFull: (node) => (node === nodeId ? isFull() : gossip.isFull(node) === true),
     });
-    this.#bootstrap = new Bootstrap({ nodeId, nodeIds, segmentBytes, env, directory, peers });
+    const levelMax = Math.min(options.initialLevel ?? FEATURE_LEVEL, options.featureLevelMax ?? FEATURE_LEVEL);
+    this.#bootstrap = new Bootstrap({ nodeId, nodeIds, segmentBytes, levelMax, env, directory, peers });
     this.#heartbeats = NodeHeartbeats.of(options, peers, host, catalogPeers);
     this.#leadershipTransfer = new LeadershipTransfer({ options, dependencies, host, gossip });
     this.#reassignment = new Reassignment({
@@ -292,7 +306,15 @@ export class Broker {
       change,
       leadershipTransfer: this.#leadershipTransfer,
     });
-    this.#readiness = new Readiness({ directory, peers, host, lag, replicaCreation: this.#replicaCreation });
+    this.#readiness = new Readiness({
+      directory,
+      peers,
+      host,
+      lag,
+      replicaCreation: this.#replicaCreation,
+      // Below this level, the leader may be of an older release, which raises no level while a node is down.
+      awaitsInitialLevel: () => pendingInitialLevel(context) === FEATURE_LEVEL,
+    });
     const issuerTokens = new IssuerTokens({
       env,
       keys: new IssuerKeys(env, given.fetchKeySet),
@@ -463,6 +485,9 @@ export class Broker {
   #applied(groupId: number): void {
     if (groupId !== CATALOG_GROUP) return;
     const hasChanged = this.#reconcileCatalog();
+    const { directory, env } = this.#dependencies;
+    // The next tick would do this too, but would delay the start of a new cluster.
+    if (this.#host.catalog.level < directory.initialLevel) env.timers.soon(() => this.#topics.commitInitialLevel());
     // While a lost log of the catalog is filled again, the previous catalog stays in use.
     const appliedIndex = this.#host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
     if (appliedIndex <= this.#lag.appliedIndex) return;
@@ -501,7 +526,7 @@ export class Broker {
 
   #peerHandler(): PeerHandler {
     const { directory } = this.#dependencies;
-    const { nodeId, peerAddress, clientUrl, clientTlsUrl, version } = this.#options;
+    const { nodeId, peerAddress, clientUrl, clientTlsUrl, version, featureLevelMax } = this.#options;
     return {
       onMessage: (from, groupId, bytes) => {
         if (groupId === NODE_GROUP) return this.#heartbeats.receive(from, bytes);
@@ -520,6 +545,7 @@ export class Broker {
         clientTlsUrl,
         version,
         featureLevel: FEATURE_LEVEL,
+        featureLevelMax,
       }),
       admits: (peer) => this.#nodeOperations.admits(peer),
     };

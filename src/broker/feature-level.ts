@@ -1,36 +1,53 @@
 /**
- * The cluster's feature level rises when a feature that needs it is first used. A separate command raises it first.
- * From then on, the handshake refuses nodes that support less, so they never see an entry that they do not understand.
- * While a member is too old or unreachable, the caller gets UNSUPPORTED with the names of those nodes, and a downgrade
- * is still possible.
+ * The rules by which the cluster's feature level rises. A new cluster starts at the level that its founders agreed on.
+ * Later, the level rises when a feature that needs it is first used, or on an operator's request. A separate command
+ * raises it first. From then on, the handshake refuses nodes that support less, so they never see an entry that they do
+ * not understand. While a member is too old, is unreachable or holds the level, the caller gets UNSUPPORTED with the
+ * names of those nodes, and a downgrade is still possible.
  */
 import type { Peers } from '../cluster/index.ts';
 import type { Catalog } from '../machines/index.ts';
+import type { BrokerOptions } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
 
 export interface FeatureLevelParts {
   readonly nodeId: string;
+  readonly options: Pick<BrokerOptions, 'featureLevelMax'>;
+  readonly directory: { readonly initialLevel: number };
   readonly peers: Pick<Peers, 'list'>;
   readonly host: { readonly catalog: Catalog };
 }
 
-/** Returns the members that prevent a level: those that are too old, and those that are unreachable. */
-function obstaclesTo({ nodeId, peers, host }: FeatureLevelParts, level: number): { old: string[]; down: string[] } {
-  const old: string[] = [];
-  const down: string[] = [];
-  for (const { id } of host.catalog.nodes) {
+/** The members that prevent a level. */
+type Obstacles = Record<'old' | 'holding' | 'down', string[]>;
+
+function obstaclesTo({ nodeId, options, directory, peers, host }: FeatureLevelParts, level: number): Obstacles {
+  const obstacles: Obstacles = { old: [], holding: [], down: [] };
+  const { nodes, founding } = host.catalog;
+  // The founders have agreed to the initial level, so they need not be up for it.
+  const agreed = level <= directory.initialLevel ? (founding?.birth.nodes ?? []) : [];
+  if ((options.featureLevelMax ?? level) < level) obstacles.holding.push(nodeId);
+  for (const { id } of nodes) {
     if (id === nodeId) continue;
     const peer = peers.list.find((other) => other.id === id);
-    if (peer?.isUp !== true) down.push(id);
-    else if ((peer.featureLevel ?? 0) < level) old.push(`${id} (version ${peer.version})`);
+    if (peer?.isUp !== true) {
+      if (!agreed.some((founder) => founder.id === id)) obstacles.down.push(id);
+    } else if ((peer.featureLevel ?? 0) < level) obstacles.old.push(`${id} (version ${peer.version})`);
+    else if ((peer.featureLevelMax ?? level) < level) obstacles.holding.push(id);
   }
-  return { old, down };
+  return obstacles;
 }
 
-/** Whether every member is up and supports the level. */
+/** Whether no member prevents the level. */
 export function canRaise(parts: FeatureLevelParts, level: number): boolean {
-  const { old, down } = obstaclesTo(parts, level);
-  return old.length + down.length === 0;
+  const { old, holding, down } = obstaclesTo(parts, level);
+  return old.length + holding.length + down.length === 0;
+}
+
+/** The initial level of a new cluster while it is still to be committed, or else 0. */
+export function pendingInitialLevel(parts: FeatureLevelParts): number {
+  const { initialLevel } = parts.directory;
+  return parts.host.catalog.level < initialLevel && canRaise(parts, initialLevel) ? initialLevel : 0;
 }
 
 /**
@@ -53,14 +70,15 @@ export function expectRunningSupport(parts: FeatureLevelParts, level: number): v
 
 /**
  * Whether the cluster's level has to rise first.
- * @throws LogError UNSUPPORTED when a member is too old for that.
+ * @throws LogError UNSUPPORTED when a member prevents that.
  */
 export function mustRaise(parts: FeatureLevelParts, level: number): boolean {
   if (parts.host.catalog.level >= level) return false;
-  const { old, down } = obstaclesTo(parts, level);
-  if (old.length + down.length === 0) return true;
+  if (canRaise(parts, level)) return true;
+  const { old, holding, down } = obstaclesTo(parts, level);
   const what = [`This needs feature level ${level} on every node.`];
   if (old.length > 0) what.push(`It is missing on ${old.join(', ')}: upgrade first.`);
+  if (holding.length > 0) what.push(`featureLevelMax holds the level on ${holding.join(', ')}: raise or remove it.`);
   if (down.length > 0) what.push(`${down.join(', ')} cannot be reached: every node must run when this is first used.`);
   throw new LogError('UNSUPPORTED', what.join(' '));
 }

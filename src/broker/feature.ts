@@ -10,6 +10,7 @@ import type {
 } from '../node/index.ts';
 import type { FieldsOf, OperationName, ResultOf } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
+import type { FeatureLevelParts } from './feature-level.ts';
 import type { Fetch } from './fetch.ts';
 import type { Produce } from './produce.ts';
 import type { RemovalClock } from './removal-clock.ts';
@@ -20,6 +21,7 @@ import type { Topics } from './topics.ts';
 /** The dependencies of every feature. A part that needs few of them takes `Pick<Context, ...>`. */
 export interface Context extends NodeContext {
   readonly options: BrokerOptions;
+  readonly directory: FeatureLevelParts['directory'];
   readonly levels: ReadLevels;
   readonly catalogPeers: CatalogPeers;
   readonly topics: Topics;

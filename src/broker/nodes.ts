@@ -90,11 +90,11 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
       return peer.clusterId === clusterId ? true : 'this node is still recovering its catalog';
     }
     const member = host.catalog.node(peer.nodeId);
-    if (member?.diskUuid === peer.diskUuid) {
-      const { level } = host.catalog;
-      if (peer.featureLevel >= level) return true;
-      return `node ${peer.nodeId} supports feature level ${peer.featureLevel}, the cluster is at ${level}: upgrade it`;
-    }
+    const { level } = host.catalog;
+    const verdict =
+      peer.featureLevel >= level ||
+      `node ${peer.nodeId} supports feature level ${peer.featureLevel}, the cluster is at ${level}: upgrade it`;
+    if (member?.diskUuid === peer.diskUuid) return verdict;
     if (host.catalog.isGone(peer.nodeId)) {
       return `${removalOf(peer.nodeId)} ${clusterId}; its id is never used again`;
     }
@@ -102,7 +102,9 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
       // A node gets the cluster's id when it becomes a member. If this node does not know it, it was added while this
       // one was down, and may lead the catalog by now: then only it can send the missing entries.
       const isNew = peer.clusterId === clusterId || this.#invited.has(peer.nodeId);
-      return isNew || `node ${peer.nodeId} is not a member of cluster ${clusterId}; logdrive cluster add makes it one`;
+      return isNew
+        ? verdict
+        : `node ${peer.nodeId} is not a member of cluster ${clusterId}; logdrive cluster add makes it one`;
     }
     // The text omits the expected disk id, because the peer receives it and could pose as the member.
     return (

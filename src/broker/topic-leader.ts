@@ -12,7 +12,7 @@ import {
 import { type NodeContext, waitApplied } from '../node/index.ts';
 import type { Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
-import { mustRaise } from './feature-level.ts';
+import { type FeatureLevelParts, mustRaise, pendingInitialLevel } from './feature-level.ts';
 import { expectAppended } from './leader-requests.ts';
 import { Placement } from './placement.ts';
 import { mustChange } from './versions.ts';
@@ -32,7 +32,7 @@ export interface CatalogHooks {
   proposeChange?(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined;
 }
 
-export interface TopicLeaderParts extends NodeContext {
+export interface TopicLeaderParts extends NodeContext, Pick<FeatureLevelParts, 'options' | 'directory'> {
   readonly gossip: Gossip;
   features(): readonly CatalogHooks[];
   /** A caller asked for this node to lead the group, so the leadership is not returned to the preferred node. */
@@ -127,6 +127,14 @@ export class TopicLeader {
     if (problem !== undefined)
       throw new LogError('UNSUPPORTED', `A catalog command that is ${problem} to this version.`);
     const level = levelNeededBy(command);
+    const initialLevel = pendingInitialLevel(this.#parts);
+    if (initialLevel > 0) {
+      // This entry is accepted on a full disk too, because no node is ready without it.
+      const { index } = expectAppended(
+        await catalog.proposeCommand({ kind: 'raise-level', level: initialLevel }, true),
+      );
+      if (command.kind === 'raise-level' && level <= initialLevel) return { outcome: 'done', index };
+    }
     if (mustRaise(this.#parts, level)) {
       const text = 'the feature level of the cluster rises: nodes of versions that do not support it are refused';
       this.#parts.env.logger.warn({ featureLevel: level, command: command.kind }, text);

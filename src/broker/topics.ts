@@ -21,6 +21,7 @@ import {
 } from '../machines/index.ts';
 import { type CatalogPeers, type InternalTopic, type ReadLevels, waitApplied } from '../node/index.ts';
 import {
+  FEATURE_LEVEL,
   type FieldsOf,
   type Handlers,
   LogError,
@@ -34,7 +35,7 @@ import {
   topicNameProblem,
 } from '../protocol/index.ts';
 import { expectCurrentCatalog } from './catalog-sync.ts';
-import { canRaise, mustRaise, seemsBlocked } from './feature-level.ts';
+import { canRaise, mustRaise, pendingInitialLevel, seemsBlocked } from './feature-level.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 import { expectWriter } from './mirrored-topic.ts';
@@ -70,6 +71,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   readonly #requests: LeaderRequests<ClusterCalls>;
   readonly #catalogRequests: LeaderRequests<ClusterCalls>;
   readonly #growing: Background;
+  readonly #starting: Background;
   /** The last version of the catalog in which every internal topic had enough replicas. */
   #checkedVersion: number | undefined;
 
@@ -80,12 +82,24 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     this.#requests = new LeaderRequests(parts, this.calls, CALLS);
     this.#catalogRequests = new LeaderRequests({ ...parts, peers: parts.catalogPeers }, this.calls, CALLS);
     this.#growing = new Background(parts.env.logger, 'adding replicas failed; retrying');
+    this.#starting = new Background(parts.env.logger, 'committing the initial feature level failed; retrying');
   }
 
   tick(): void {
     const catalog = this.#parts.host.get(CATALOG_GROUP);
     this.#leader.placement.tick(catalog);
     if (catalog?.isReadyLeader === true && !this.#growing.isBusy) this.#growInternal();
+    this.commitInitialLevel();
+  }
+
+  /** Brings a new cluster to its initial feature level. A leader of an older release has to be asked for that. */
+  commitInitialLevel(): void {
+    const { host, peers } = this.#parts;
+    const level = pendingInitialLevel(this.#parts);
+    const catalog = host.get(CATALOG_GROUP);
+    if (level === 0 || catalog?.leader === undefined) return;
+    const mustAsk = level < FEATURE_LEVEL && peers.list.every(({ isUp }) => isUp);
+    if (catalog.isReadyLeader || mustAsk) this.#starting.run(() => this.change({ kind: 'raise-level', level }));
   }
 
   /** Adds replicas to an internal topic that was created while the cluster had too few nodes. Users cannot do that. */

@@ -9,11 +9,14 @@
  * each node has the same entry 1. A crash at any step does no harm: either nothing was written and the bootstrap starts
  * again, or the nodes that have entry 1 go on sending it. Entry 1 has the same bytes on every node, so it is committed
  * as soon as it exists.
+ *
+ * The cluster starts at the highest feature level that all founders allow. Each founder stores that level together with
+ * the cluster id, so whichever of them leads the catalog can commit it, after any crash and without the others.
  */
 import type { Env } from '../base/env.ts';
 import { type BootstrapCall, CATALOG_GROUP, type CatalogNode } from '../machines/index.ts';
 import { type DataDirectory, encodeFirstEntry } from '../partition/index.ts';
-import { LogError } from '../protocol/index.ts';
+import { FEATURE_LEVEL, LogError } from '../protocol/index.ts';
 import { type CallServer, serveCalls } from './call-server.ts';
 import { type AnswerOf, ask, CALLS, type CallOf } from './calls.ts';
 import type { PeerDescription, Peers } from './peers.ts';
@@ -22,6 +25,8 @@ export interface BootstrapParts {
   readonly nodeId: string;
   readonly nodeIds: readonly string[];
   readonly segmentBytes: number;
+  /** The highest initial feature level that this node allows. */
+  readonly levelMax: number;
   readonly env: Env;
   readonly directory: DataDirectory;
   readonly peers: Peers;
@@ -50,7 +55,7 @@ export class Bootstrap {
 
   /** Creates the cluster when every peer is connected and agrees. Resolves with true when it exists. */
   async tryFound(): Promise<boolean> {
-    const { nodeId, nodeIds, directory, peers, env } = this.#parts;
+    const { nodeId, nodeIds, levelMax, directory, peers, env } = this.#parts;
     if (nodeIds[0] !== nodeId || this.#writing !== undefined) return false;
     const missing = peers.list.find(({ isUp }) => !isUp);
     if (missing !== undefined) {
@@ -70,7 +75,12 @@ export class Bootstrap {
     }
     nodes.sort((a, b) => nodeIds.indexOf(a.id) - nodeIds.indexOf(b.id));
     const clusterId = Buffer.from(env.random.bytes(CLUSTER_ID_BYTES)).toString('hex');
-    await this.#write({ birth: { kind: 'birth', clusterId, nodes }, bornAtMs: env.clock.nowMs() });
+    const allowed = peers.list.flatMap(({ featureLevel = 0, featureLevelMax = levelMax }) => [
+      featureLevel,
+      featureLevelMax,
+    ]);
+    const initialLevel = Math.min(levelMax, ...allowed);
+    await this.#write({ birth: { kind: 'birth', clusterId, nodes }, bornAtMs: env.clock.nowMs(), initialLevel });
     env.logger.info({ clusterId, nodes: nodes.map(({ id }) => id) }, 'formed a cluster');
     return true;
   }
@@ -93,7 +103,8 @@ export class Bootstrap {
   }
 
   /** Sends the first entry to a founding member without one. True: the peer has it now. */
-  async sendFirstEntry(peer: string, call: BootstrapCall): Promise<boolean> {
+  async sendFirstEntry(peer: string, founding: BootstrapCall): Promise<boolean> {
+    const call = { ...founding, initialLevel: this.#parts.directory.initialLevel };
     try {
       await ask(this.#parts.peers, peer, 'birth', call, { timeoutMs: CALL_TIMEOUT_MS });
       return true;
@@ -165,7 +176,7 @@ export class Bootstrap {
   }
 
   /** @returns true when this node has become a member. */
-  async #onFirstEntry(call: BootstrapCall): Promise<boolean> {
+  async #onFirstEntry(call: CallOf<'birth'>): Promise<boolean> {
     const { nodeId, directory } = this.#parts;
     const { clusterId, nodes } = call.birth;
     if (directory.clusterId === clusterId) return false;
@@ -176,6 +187,12 @@ export class Bootstrap {
     if (self?.diskUuid !== directory.diskUuid) {
       throw new LogError('INVALID', `Node ${nodeId} with this disk is not a founding member of cluster ${clusterId}.`);
     }
+    if ((call.initialLevel ?? 0) > FEATURE_LEVEL) {
+      throw new LogError(
+        'UNSUPPORTED',
+        `Cluster ${clusterId} starts at feature level ${call.initialLevel}: upgrade node ${nodeId}.`,
+      );
+    }
     await this.#write(call);
     return true;
   }
@@ -184,14 +201,14 @@ export class Bootstrap {
    * Writes entry 1 before the cluster id, because a node with a cluster id opens the catalog and needs entry 1. A crash
    * in between leaves a log without a cluster id, which the next bootstrap removes.
    */
-  async #write(call: BootstrapCall): Promise<void> {
+  async #write(call: CallOf<'birth'>): Promise<void> {
     const { directory, env, segmentBytes } = this.#parts;
     if (this.#writing !== undefined || directory.clusterId !== undefined) {
       throw new LogError('NOT_YET', 'This node is writing a bootstrap entry, or already has one.');
     }
     await this.#alone(async () => {
       await directory.removeLog(CATALOG_GROUP);
-      const { birth, bornAtMs } = call;
+      const { birth, bornAtMs, initialLevel } = call;
       const voters = birth.nodes.map(({ id }) => id);
       const log = await directory.openLog(CATALOG_GROUP, {
         segmentBytes,
@@ -208,7 +225,7 @@ export class Bootstrap {
       } finally {
         await log.close();
       }
-      await directory.setClusterId(birth.clusterId);
+      await directory.setClusterId(birth.clusterId, initialLevel);
     });
   }
 

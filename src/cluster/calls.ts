@@ -115,7 +115,7 @@ const ROWS = {
   // A leader tells a follower that its log ends before an entry that it acknowledged.
   'lost-acks': { fields: { groupId: 'count', term: 'count' }, answer: {}, isRepeatable: true },
   // Sends the bootstrap entry, entry 1 of the catalog, to a founding member that lacks it.
-  birth: { fields: { birth: 'birth', bornAtMs: 'count' }, answer: {}, isRepeatable: true },
+  birth: { fields: { birth: 'birth', bornAtMs: 'count', initialLevel: 'count?' }, answer: {}, isRepeatable: true },
   // Asks for consent to create a cluster of these nodes. A peer refuses with INVALID.
   consent: {
     method: 'birth',

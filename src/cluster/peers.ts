@@ -25,6 +25,8 @@ export interface PeerDescription extends ClientUrls {
   readonly version: string | undefined;
   /** The feature level that the peer supports; undefined before the first handshake, 0 for the first release. */
   readonly featureLevel: number | undefined;
+  /** The level above which the peer's configuration lets the cluster rise no further. */
+  readonly featureLevelMax?: number | undefined;
   /** Why there is no link, when that is known. */
   readonly lastError?: string | undefined;
 }
@@ -57,6 +59,7 @@ export interface PeerHandler {
     readonly clusterId: string | undefined;
     readonly version: string;
     readonly featureLevel: number;
+    readonly featureLevelMax?: number | undefined;
   };
   /** Whether a node with that disk may connect: only members after the bootstrap, any configured peer before it. */
   admits(peer: {

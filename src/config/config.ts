@@ -40,6 +40,7 @@ export interface Config {
   readonly advertise?: string;
   readonly peers: Readonly<Record<string, string>>;
   readonly bootstrap: boolean;
+  readonly featureLevelMax?: number;
   readonly insecure: boolean;
   readonly tls: { readonly dir?: string; readonly clientDir?: string; readonly plaintext: 'no' | 'yes' };
   readonly auth: { readonly anonymous: 'auto' | 'yes' | 'no' };

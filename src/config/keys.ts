@@ -60,6 +60,14 @@ const schema = group({
       'also needs `bootstrap`.',
   }),
   bootstrap: flag(false, 'Lets the first of `peers` form the cluster. It has no effect on later starts.'),
+  featureLevelMax: Type.Optional(
+    Type.Integer({
+      minimum: 0,
+      maximum: 255,
+      description:
+        "The cluster's feature level does not rise above this, so a rollback stays possible. 0 holds it where it is.",
+    }),
+  ),
   insecure: flag(
     false,
     'Accepts clients without TLS or a token, even from other machines. With `tls.dir`, TLS and tokens work too.',

@@ -28,6 +28,10 @@ export interface BrokerOptions extends ClientUrls {
   readonly nodeIds: readonly string[];
   /** Whether this node may start a new cluster if it is the first of `nodeIds`. */
   readonly bootstrap: boolean;
+  /** The cluster's feature level does not rise above this while this node is a member. */
+  readonly featureLevelMax?: number | undefined;
+  /** Lets tests found a cluster at a lower feature level, from which it rises as an upgraded cluster does. */
+  readonly initialLevel?: number;
   readonly version: string;
   /** Replicas of a partition are spread over zones, and then over machines. */
   readonly zone?: string | undefined;

@@ -29,6 +29,8 @@ export interface ReadinessParts {
   readonly host: Host;
   readonly lag: Pick<CatalogLag, 'isBehind' | 'appliedIndex' | 'knownIndex'>;
   readonly replicaCreation: Pick<ReplicaCreation, 'isCurrent' | 'detail'>;
+  /** Whether a new cluster is about to commit its initial feature level. */
+  awaitsInitialLevel(): boolean;
 }
 
 export class Readiness {
@@ -85,6 +87,9 @@ export class Readiness {
       return { name: 'catalog', isOk: false, detail: `${state}; check this node's disk and links${linkError}` };
     }
     const leader = host.get(CATALOG_GROUP)?.leader;
+    if (leader !== undefined && this.#parts.awaitsInitialLevel()) {
+      return { name: 'catalog', isOk: false, detail: 'has not reached its initial feature level yet' };
+    }
     const detail = leader === undefined ? `has no leader${linkError}` : `is led by ${leader}`;
     return { name: 'catalog', isOk: leader !== undefined, detail };
   }

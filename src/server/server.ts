@@ -478,6 +478,7 @@ export class NodeServer {
       nodeId,
       nodeIds: nodeIds.length === 0 ? [nodeId] : nodeIds,
       bootstrap,
+      featureLevelMax: this.#config.featureLevelMax,
       version: VERSION,
       ...this.#clientUrls(),
       anonymous: anonymousOf(this.#config),

@@ -181,6 +181,11 @@ export class DataDirectory {
     return this.#identity.clusterId;
   }
 
+  /** The feature level on which the founders of the cluster agreed, or 0. */
+  get initialLevel(): number {
+    return this.#identity.initialLevel ?? 0;
+  }
+
   /** Number of the flush that has been running longest. The same number later means the same flush. */
   get oldestFlush(): number | undefined {
     return this.#scheduler.oldest;
@@ -190,13 +195,13 @@ export class DataDirectory {
    * Stores the cluster id durably. Fails with FOREIGN when the directory belongs to another cluster: the id never
    * changes.
    */
-  async setClusterId(id: string): Promise<void> {
+  async setClusterId(id: string, initialLevel = 0): Promise<void> {
     this.#assertOpen();
     if (this.#identity.clusterId === id) return;
     if (this.#identity.clusterId !== undefined) {
       throw new StorageError('FOREIGN', `${this.#path} belongs to cluster ${this.#identity.clusterId}, not to ${id}`);
     }
-    const identity = { ...this.#identity, clusterId: id };
+    const identity = { ...this.#identity, clusterId: id, ...(initialLevel > 0 && { initialLevel }) };
     await storeIdentity(this.#disk, this.#path, identity);
     this.#identity = identity;
   }

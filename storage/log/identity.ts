@@ -2,7 +2,9 @@
  * The identity of a data directory: node id, disk UUID, and the cluster that it joined. A two-copy file
  * (small-file.ts), body:
  *
- *   text node id, 16B disk UUID, u8 1 when a cluster id follows, text cluster id
+ *   text node id, 16B disk UUID, u8 1 when a cluster id follows, text cluster id, optional u8 initial level
+ *
+ * Releases before 0.5.0 ignore the initial level.
  *
  * The disk UUID is random and set once, when the directory is created. An emptied disk gets another one, so the cluster
  * does not confuse it with the old one.
@@ -22,12 +24,15 @@ export interface Identity {
   /** 32 hex digits. */
   readonly diskUuid: string;
   readonly clusterId: string | undefined;
+  /** The feature level on which the founders of the cluster agreed. Only founders have it. */
+  readonly initialLevel?: number;
 }
 
 export function encodeIdentity(identity: Identity): Uint8Array {
   const body = new FieldWriter().text(identity.nodeId).bytes(fromHex(identity.diskUuid, 16));
   body.u8(identity.clusterId === undefined ? 0 : 1);
   if (identity.clusterId !== undefined) body.text(identity.clusterId);
+  if (identity.initialLevel !== undefined) body.u8(identity.initialLevel);
   return encodeTwoCopies(KIND, body.finish());
 }
 
@@ -42,7 +47,8 @@ export function decodeIdentity(
   const nodeId = fields.text();
   const diskUuid = toHex(fields.bytes(16));
   const clusterId = fields.u8() === 0 ? undefined : fields.text();
-  return { identity: { nodeId, diskUuid, clusterId }, isWhole: decoded.isWhole };
+  const level = fields.left > 0 && { initialLevel: fields.u8() };
+  return { identity: { nodeId, diskUuid, clusterId, ...level }, isWhole: decoded.isWhole };
 }
 
 /** The identity of a data directory, or undefined when it has none yet. CORRUPT when the file exists and is damaged. */

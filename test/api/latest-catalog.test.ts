@@ -6,6 +6,7 @@ import { append, failure, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
 import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
 import { simEnv } from '../broker/support/sim-env.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
 
 afterEach(crashAll);
 
@@ -306,6 +307,7 @@ test('a node that lacks a topic lets no stranger delete the groups that read it'
 });
 
 test('a node that has missed a rise of the feature level does not call the feature unsupported', async () => {
+  foundClustersAt(0);
   const cluster = await started(THREE);
   const leader = cluster.broker('n1').cluster().catalogLeader!;
   const [lagging, other] = THREE.filter((id) => id !== leader) as [string, string];
@@ -326,6 +328,7 @@ test('a node that has missed a rise of the feature level does not call the featu
 test('a node that has missed a rise of the feature level does not call balancing unsupported', {
   tags: 'slow',
 }, async () => {
+  foundClustersAt(0);
   const cluster = await started([...THREE, 'n4']);
   const leader = cluster.broker('n1').cluster().catalogLeader!;
   await cluster.createTopic('orders', { replicas: 3 });

@@ -3,6 +3,7 @@
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics.ts';
 import { LogError } from '../../src/protocol/index.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
 import { killAll } from './support/endings.ts';
 import { Growing, MIB } from './support/growth.ts';
 
@@ -24,6 +25,7 @@ function move(cluster: Growing, from: string, to: string, on = 'n1'): Promise<ob
 
 describe('a run', () => {
   test('spreads three nodes over six as the dry run said, and a second one moves nothing', async () => {
+    foundClustersAt(0);
     const cluster = await Growing.of(3, { partitions: 12, replicas: 3 });
     for (let partition = 0; partition < 12; partition += 1) await cluster.append(partition, 1_000);
     for (const id of ['n4', 'n5', 'n6']) await cluster.add(id);
@@ -126,6 +128,7 @@ describe('zones', () => {
   });
 
   test('a machine alone does not raise the feature level', async () => {
+    foundClustersAt(0);
     const cluster = await Growing.of(3, {}, (id) => ({ machine: id }));
     expect(await cluster.run('stopBalance', {})).toEqual({ isRunning: false, canceled: 0 });
     await cluster.time.advance(1_000);
@@ -387,6 +390,7 @@ describe('fewer replicas', () => {
 });
 
 test('a transfer changes the preferred leader, once the cluster can store that', async () => {
+  foundClustersAt(0);
   const cluster = await Growing.of(3, {}, () => ({ zone: 'z' }));
   await cluster.until(() => cluster.broker('n1').cluster().featureLevel === 10, 'the level is raised');
   await cluster.run('transferLeader', { topic: 't', partition: 0, to: 'n3' });

@@ -129,7 +129,10 @@ describe('the feature level', () => {
       { ...unknown, id: 'n2', featureLevel: 1, ...n2 },
       { ...unknown, id: 'n3', featureLevel: 1, ...n3 },
     ];
-    return mustRaise({ nodeId: 'n1', peers: { list }, host: { catalog } }, 1);
+    return mustRaise(
+      { nodeId: 'n1', options: {}, directory: { initialLevel: 0 }, peers: { list }, host: { catalog } },
+      1,
+    );
   };
 
   test('does not rise while a member is too old or out of reach, and names it', () => {

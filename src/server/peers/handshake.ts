@@ -42,6 +42,8 @@ export interface PeerHello {
   readonly version: string;
   /** The first release does not name it, and supports 0. */
   readonly featureLevel: number;
+  /** The sender's configuration key of this name. */
+  readonly featureLevelMax?: number | undefined;
 }
 
 export function encodeHello(
@@ -77,6 +79,7 @@ export function decodeHello(body: Uint8Array): PeerHello | string {
     clientTlsUrl,
     version,
     featureLevel = 0,
+    featureLevelMax,
   } = fields as Record<string, unknown>;
   if (!Number.isSafeInteger(versionMin) || !Number.isSafeInteger(versionMax)) return 'hello names no versions';
   if (lane !== 'control' && lane !== 'bulk') return 'hello names no lane';
@@ -85,6 +88,8 @@ export function decodeHello(body: Uint8Array): PeerHello | string {
   if (typeof diskUuid !== 'string' || !/^[0-9a-f]{32}$/.test(diskUuid)) return 'hello names no disk';
   if (typeof version !== 'string') return 'hello names no software version';
   if (!Number.isSafeInteger(featureLevel)) return 'hello names no feature level';
+  if (featureLevelMax !== undefined && !Number.isSafeInteger(featureLevelMax))
+    return 'hello has an invalid featureLevelMax';
   return {
     versionMin: versionMin as number,
     versionMax: versionMax as number,
@@ -100,6 +105,7 @@ export function decodeHello(body: Uint8Array): PeerHello | string {
     clientTlsUrl: typeof clientTlsUrl === 'string' ? clientTlsUrl : undefined,
     version,
     featureLevel: featureLevel as number,
+    featureLevelMax: featureLevelMax as number | undefined,
   };
 }
 

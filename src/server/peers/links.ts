@@ -157,6 +157,7 @@ export class PeerLinks implements Peers {
       clientTlsUrl: hello?.clientTlsUrl,
       version: hello?.version,
       featureLevel: hello?.featureLevel,
+      featureLevelMax: hello?.featureLevelMax,
       lastError: link === undefined ? lastError : undefined,
     }));
   }

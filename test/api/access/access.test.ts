@@ -163,6 +163,7 @@ describe('a change that names a version', () => {
 });
 
 test('a right on streams waits for the feature level that knows it', async () => {
+  cluster = await started(THREE, { initialLevel: 0 });
   await run('setUser', { user: 'a', admin: true, read: ['chats'] });
   expect((await run('cluster', {})).featureLevel).toBeLessThan(6);
   await run('setUser', { user: 'page', read: ['chats/u42~*'] });

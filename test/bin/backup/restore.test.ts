@@ -7,6 +7,7 @@ import { type Client, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { intercepted } from '../mirror/support.ts';
 import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
@@ -317,6 +318,7 @@ test.each([4, 5])(
 );
 
 test('a source with a node down saves each job, and such a target says that it restores a summary', async () => {
+  foundClustersAt(0);
   await using scene = await Scene.start();
   await using eu = await testBroker({ nodes: 3 });
   await using us = await testBroker({ nodes: 3 });

@@ -5,6 +5,7 @@ import type { FailedAttempt, JobExport, JobSettlement, TakenRange } from '../../
 import { append, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { A, B, leaderOf, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
@@ -134,6 +135,7 @@ test('while reads of attempts hang, jobs are exported without them before a clie
 });
 
 test('workers of 0.3.0, and jobs that succeed, do not raise the feature level', async () => {
+  foundClustersAt(0);
   const cluster = await withQueue(1, { backoffMs: [1] });
   await settle(cluster, [{ ...(await takeOne(cluster))[0]!, how: 'retry', reason: 'down' }]);
   await settle(cluster, [{ ...(await takeOne(cluster))[0]!, how: 'ack' }]);
@@ -142,6 +144,7 @@ test('workers of 0.3.0, and jobs that succeed, do not raise the feature level', 
 });
 
 test('while a node is down below feature level 10, a failure is settled as before', async () => {
+  foundClustersAt(0);
   const cluster = await withQueue(1, { backoffMs: [60_000] });
   cluster.kill('n3');
   await cluster.time.advance(5_000);

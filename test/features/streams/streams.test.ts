@@ -12,6 +12,7 @@ import {
 import { failure, PRODUCER, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 
 afterEach(crashAll);
 
@@ -404,6 +405,7 @@ describe('the streams of a topic', () => {
   });
 
   test('are listed with cursors that a node of 0.2.0 takes, while there is one', { tags: 'slow' }, async () => {
+    foundClustersAt(0);
     const { cluster, listPages } = await madeRooms(3, NAMES);
     const lengths = new Set<number>();
     const count = (next = '') => next !== '' && lengths.add(next.split('-').length);

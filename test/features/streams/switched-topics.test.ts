@@ -15,6 +15,7 @@ import { failure, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { damageFile, segmentsOf } from '../../broker/support/files.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 
 afterEach(crashAll);
 
@@ -278,6 +279,7 @@ describe('while the keys of a topic are checked', () => {
   );
 
   test('a node that is down keeps the feature level where it is, and the topic is switched', async () => {
+    foundClustersAt(0);
     const { cluster } = await madeTopic();
     await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'other', streams: true }));
     await cluster.crash('n3');
