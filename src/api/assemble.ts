@@ -7,7 +7,7 @@ import { Admission } from '../broker/admission.ts';
 import type { Caller } from '../broker/api.ts';
 import { Balancing } from '../broker/balancing/balancing.ts';
 import type { Context, Feature } from '../broker/feature.ts';
-import { pendingInitialLevel } from '../broker/feature-level.ts';
+import { availableUpgrade, pendingInitialLevel } from '../broker/feature-level.ts';
 import { Fetch } from '../broker/fetch.ts';
 import { IncomingCalls } from '../broker/incoming-calls.ts';
 import { Invitations } from '../broker/invitations.ts';
@@ -292,6 +292,7 @@ export class Broker {
       clusterId,
       change,
       tryRaiseLevel: (level) => this.#topics.tryRaiseLevel(level),
+      availableUpgrade: () => availableUpgrade(context),
       isFull: (node) => (node === nodeId ? isFull() : gossip.isFull(node) === true),
     });
     const levelMax = Math.min(options.initialLevel ?? FEATURE_LEVEL, options.featureLevelMax ?? FEATURE_LEVEL);

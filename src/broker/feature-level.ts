@@ -8,7 +8,7 @@
 import type { Peers } from '../cluster/index.ts';
 import type { Catalog } from '../machines/index.ts';
 import type { BrokerOptions } from '../node/index.ts';
-import { LogError } from '../protocol/index.ts';
+import { type ClusterInfo, FEATURE_LEVEL, LogError } from '../protocol/index.ts';
 
 export interface FeatureLevelParts {
   readonly nodeId: string;
@@ -48,6 +48,14 @@ export function canRaise(parts: FeatureLevelParts, level: number): boolean {
 export function pendingInitialLevel(parts: FeatureLevelParts): number {
   const { initialLevel } = parts.directory;
   return parts.host.catalog.level < initialLevel && canRaise(parts, initialLevel) ? initialLevel : 0;
+}
+
+/** The upgrade that waits only for an operator, if there is one. */
+export function availableUpgrade(parts: FeatureLevelParts): ClusterInfo['upgrade'] {
+  const { level, nodes } = parts.host.catalog;
+  if (nodes.length === 0 || Math.max(level, pendingInitialLevel(parts)) >= FEATURE_LEVEL) return undefined;
+  const { old, holding, down } = obstaclesTo(parts, FEATURE_LEVEL);
+  return old.length + down.length === 0 ? { level: FEATURE_LEVEL, heldBy: holding.sort() } : undefined;
 }
 
 /**

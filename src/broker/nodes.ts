@@ -28,6 +28,7 @@ import {
 import type { Host, Routes } from '../node/index.ts';
 import {
   type ClusterInfo,
+  FEATURE_LEVEL,
   type FieldsOf,
   type Handlers,
   LogError,
@@ -50,6 +51,7 @@ export interface NodeOperationsParts {
   change(command: CatalogCommand): Promise<CatalogOutcome>;
   /** See Topics. */
   tryRaiseLevel(level: number): Promise<boolean>;
+  availableUpgrade(): ClusterInfo['upgrade'];
   /** Whether a node has reported that it has no space for appends. */
   isFull(node: string): boolean;
 }
@@ -196,6 +198,13 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     return { id, state: isDrained ? 'drained' : 'member' };
   }
 
+  async upgradeCluster(): Promise<object> {
+    const { host, routes, change } = this.#parts;
+    routes.expectMember();
+    if (host.catalog.level < FEATURE_LEVEL) await change({ kind: 'raise-level', level: FEATURE_LEVEL });
+    return { featureLevel: FEATURE_LEVEL };
+  }
+
   cluster(): ClusterInfo {
     return this.clusterFor({});
   }
@@ -209,12 +218,14 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
         return this.#describeNode({ id, url: urlFor(client, node), peerAddress, diskUuid, version, isUp });
       })
       .sort((a, b) => (a.id < b.id ? -1 : 1));
+    const upgrade = this.#parts.availableUpgrade();
     return {
       clusterId: clusterId(),
       nodeId: self.id,
       nodes,
       catalogLeader: routes.leader(CATALOG_GROUP),
       featureLevel: host.catalog.level,
+      ...(upgrade && { upgrade }),
     };
   }
 

@@ -309,6 +309,11 @@ export interface Admin {
   replaceNode(id: string, by: string, options?: { readonly peerAddress?: string } & AdminCallOptions): Promise<void>;
   /** Drains a node, or ends the drain with `false`. A drained node leads nothing and receives no new replicas. */
   drainNode(id: string, isDrained?: boolean, options?: AdminCallOptions): Promise<void>;
+  /**
+   * Raises the feature level to that of the nodes' release. Afterward, no node can go back to an older release.
+   * @throws LogError UNSUPPORTED while a member is down, is too old, or has a lower `featureLevelMax`
+   */
+  upgradeCluster(options?: AdminCallOptions): Promise<void>;
   /** Drains a node and moves its replicas away. It stays a member, and `drainNode(id, false)` ends the drain. */
   emptyNode(id: string, options?: AdminCallOptions): Promise<void>;
   /** Returns what startBalance() would move, without changing anything. @throws LogError NODE_DOWN, CHANGE_IN_FLIGHT */
@@ -655,6 +660,10 @@ export class ClientAdmin implements Admin {
 
   async drainNode(id: string, isDrained = true, options?: AdminCallOptions): Promise<void> {
     await this.#run('drainNode', { node: id, drained: isDrained }, options);
+  }
+
+  async upgradeCluster(options?: AdminCallOptions): Promise<void> {
+    await this.#run('upgradeCluster', {}, options);
   }
 
   async emptyNode(id: string, options?: AdminCallOptions): Promise<void> {

@@ -24,6 +24,7 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   removeNode: 'Move the replicas of a node to other nodes, then remove it.',
   replaceNode: 'Move all replicas of a node to another node, then remove it.',
   drainNode: 'Move all leaderships away from a node, or allow them again.',
+  upgradeCluster: 'Raise the feature level to that of this release, which rules out a rollback.',
   planBalance: 'Show what balancing would move.',
   startBalance: 'Spread replicas and leaders evenly over nodes, zones and machines, once.',
   stopBalance: 'Stop balancing, and abort the moves in progress.',

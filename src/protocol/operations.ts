@@ -301,6 +301,15 @@ export const NODE_OPERATIONS = {
     fields: { node: 'text', drained: 'flag?' },
     result: 'done',
   },
+  upgradeCluster: {
+    http: 'POST /v1/cluster/upgrade',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'admin',
+    fields: {},
+    result: 'done',
+    level: 11,
+  },
 } as const;
 
 export const BALANCE_OPERATIONS = {

@@ -93,4 +93,6 @@ export interface ClusterInfo {
   readonly catalogLeader: string | undefined;
   /** The current feature level. It is undefined if a 0.1.0 node responded. */
   readonly featureLevel?: number | undefined;
+  /** Set if every member is up and supports a higher level. `heldBy` lists those whose `featureLevelMax` forbids it. */
+  readonly upgrade?: { readonly level: number; readonly heldBy: readonly string[] } | undefined;
 }

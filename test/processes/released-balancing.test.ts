@@ -36,7 +36,7 @@ test.runIf(hasReleased)('a node of 0.3.0 holds back balancing, is removed the ol
   await eventually(isLed, { what: 'leaders among the remaining nodes' });
   await client.admin.removeNode('n3');
   await eventually(hasLeft('n3'), { what: 'n3 to leave' });
-  expect(await send('GET', '')).toMatchObject({ featureLevel: 0 });
+  expect(await send('GET', '')).toMatchObject({ featureLevel: 9 });
 
   expect(await send('POST', '/balance')).toMatchObject({ isRunning: true });
   await eventually(async () => (await send('GET', '/balance')).isDone === true, { what: 'the run to end' });

@@ -117,7 +117,7 @@ function fieldsOf(name: OperationName, { params: path, query, body }: HttpReques
 }
 
 /** The fields `nodeId` and `isUp` have other names over HTTP. */
-function clusterAnswer({ clusterId, nodeId, nodes, catalogLeader, featureLevel }: ClusterInfo): object {
+function clusterAnswer({ clusterId, nodeId, nodes, catalogLeader, featureLevel, upgrade }: ClusterInfo): object {
   return {
     clusterId,
     node: nodeId,
@@ -133,5 +133,6 @@ function clusterAnswer({ clusterId, nodeId, nodes, catalogLeader, featureLevel }
     })),
     catalogLeader,
     featureLevel,
+    upgrade,
   };
 }
