@@ -138,6 +138,7 @@ describe('zones', () => {
 
 describe('one replica', () => {
   test('is copied at the rate limit, and replaces the old one only when it has the records', async () => {
+    foundClustersAt(0);
     const cluster = await large();
     const beganMs = cluster.time.nowMs;
     await cluster.run('replaceNode', { node: 'n3', by: 'n4' });

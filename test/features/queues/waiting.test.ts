@@ -1,5 +1,6 @@
 /** Jobs that wait for an answer, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { AnswerWatcher } from '../../../src/features/queues/leader/answer-watcher.ts';
 import { awaitedIn } from '../../../src/features/queues/leader/awaited-names.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
@@ -118,6 +119,7 @@ describe('a waiting job', () => {
   });
 
   test('keeps its delay while a node is down, and is woken by its answer alone', { tags: 'slow' }, async () => {
+    foundClustersAt(0);
     const scene = await Scene.create();
     scene.on = await leaderOf(scene.cluster);
     await scene.cluster.crash(scene.on === 'n3' ? 'n2' : 'n3');
