@@ -105,6 +105,8 @@ export interface ReadRequest extends WantedLevel, StreamView {
   readonly recordsMax?: number | undefined;
   /** How long to wait at the tail before returning an empty result. Clamped to WAIT_MS_MAX. */
   readonly waitMs: number;
+  /** A wait that ends without records fails with NO_LEADER if the replica receives no new ones. */
+  readonly isFollowing?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -85,6 +85,7 @@ export class Fetch implements LocalReads {
     else from = await waitForStream(timers, source.partition, stream, result.nextOffset, leftMs, signal);
     // This throws if the topic was deleted during the wait, instead of returning an empty result.
     const later = this.refresh(source);
+    if (request.isFollowing && later.partition.reads.tail <= result.tail) this.#refuseIfStranded(later.partition);
     // A replica that was reopened may have fewer records than the one that had reached the level.
     const laterLevel = later.partition === source.partition ? level : await this.#parts.levels.reach(later, request, 0);
     return this.scheduler.run(caller, () => this.readHere(later, from, bytesMax, laterLevel, stream, request));
@@ -134,8 +135,8 @@ export class Fetch implements LocalReads {
     // A read is forwarded only once, so this node refuses what it cannot serve itself.
     if (!routes.isHosted(route.partition)) throw routes.noLeader('The node asked has no replica of this partition.');
     const { partition } = this.#source(route);
-    if (unlessStranded && this.isStranded(partition)) throw routes.noLeader('This replica receives no new records.');
-    const { batches, ...answer } = await this.read({ ...rest, topic: { id: topicId } }, caller);
+    if (unlessStranded) this.#refuseIfStranded(partition);
+    const { batches, ...answer } = await this.read({ ...rest, topic: { id: topicId }, isFollowing: true }, caller);
     return new WithBytes(answer, batches);
   }
 
@@ -356,6 +357,10 @@ export class Fetch implements LocalReads {
   /** Whether the replica receives no new records, because it has no leader or its disk is full. */
   isStranded({ leader, role }: Replica): boolean {
     return leader === undefined || (role !== 'leader' && this.#parts.isFull());
+  }
+
+  #refuseIfStranded(partition: Replica): void {
+    if (this.isStranded(partition)) throw this.#parts.routes.noLeader('This replica receives no new records.');
   }
 
   async #remoteReader(route: Route, request: SubscribeRequest, caller: Caller): Promise<Reader> {

@@ -109,6 +109,7 @@ describe('a worker', () => {
       expect((await take('w1', { held, waitMs: 1_000 })).json).toEqual({
         jobs: [],
         notHeld: [],
+        unavailable: [],
         holdMs: 1_500,
         topicId: expect.any(Number),
       });

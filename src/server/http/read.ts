@@ -54,6 +54,7 @@ export async function readRecords(
     bytesMax: Math.min(numberOf(query.maxBytes, 'maxBytes', READ_BYTES_MAX), READ_BYTES_MAX),
     recordsMax: limit,
     waitMs: Math.min(numberOf(query.waitMs, 'waitMs', 0), WAIT_MS_MAX, leftMs),
+    isFollowing: true,
     ...levelOf(query),
     signal: form.signal,
   });

@@ -69,6 +69,8 @@ interface TakeFields {
   readonly settle: readonly Settlement[];
   readonly max: number;
   readonly waitMs: number;
+  /** The worker repeats its settlements for unavailable partitions, so these need not fail the request. */
+  readonly partial: boolean;
 }
 
 interface TakenJob extends JobRef {
@@ -123,25 +125,31 @@ class Taking {
   readonly #worker: Pick<TakeFields, 'worker' | 'workerName'>;
   readonly #partitions: readonly number[];
   readonly #max: number;
+  readonly #isPartial: boolean;
   /**
    * All jobs that the worker has in flight. A lost job stays listed, because the worker runs it until it gets the
    * response, and the leader frees the key of a removed job that is no longer listed.
    */
   readonly #held: Map<string, JobRef>;
   #unsettled: Settlement[];
+  /**
+   * Partitions that have not confirmed their settlements and renewals. They get no further call, because it would not
+   * list the settled jobs, and the leader would send those again.
+   */
+  readonly #unavailable = new Set<number>();
   readonly #taken = new Map<string, TakenJob>();
   /** The lost jobs, each once, although every call to their partition reports them. */
   readonly #notHeld = new Map<string, JobRef>();
   readonly #batches: { readonly source: JobSource; readonly batch: Uint8Array }[] = [];
   #bytesLeft = READ_BYTES_MAX;
-  /** The lease duration; undefined until a partition has answered. */
+  /** The shortest lease duration of the partitions; undefined until one has answered. */
   #holdMs: number | undefined;
   #failure: LogError | undefined;
 
   constructor(
     { broker, env }: TakeDependencies,
     names: QueueNames,
-    { worker, workerName, held, settle, max }: TakeFields,
+    { worker, workerName, held, settle, max, partial }: TakeFields,
     partitions: readonly number[],
   ) {
     this.#broker = broker;
@@ -149,6 +157,7 @@ class Taking {
     this.#names = names;
     this.#worker = { worker, workerName };
     this.#partitions = partitions;
+    this.#isPartial = partial && partitions.length > 1;
     this.#unsettled = [...settle];
     const settled = new Set(settle.map(keyOf));
     this.#held = new Map(held.map((job) => [keyOf(job), job] as const).filter(([key]) => !settled.has(key)));
@@ -166,7 +175,18 @@ class Taking {
     const room = this.#max - this.#taken.size;
     // The response needs `holdMs`, also when there is nothing to keep or to take.
     if (named.size === 0 && room <= 0 && this.#holdMs === undefined) named.add(first!);
-    await Promise.all([...named].map((partition) => this.#ask(partition, partition === first ? room : 0)));
+    const confirm = async (partition: number): Promise<void> => {
+      this.#unavailable.add(partition);
+      try {
+        await this.#ask(partition, partition === first ? room : 0);
+        this.#unavailable.delete(partition);
+      } catch (error) {
+        if (!this.#isPartial || !LogError.is(error) || !error.retriable) throw error;
+        this.#failure = error;
+      }
+    };
+    const confirmed = Promise.all([...named].filter((partition) => !this.#unavailable.has(partition)).map(confirm));
+    await (this.#isPartial ? this.#waitAtMost(PARTITION_MS, confirmed) : confirmed);
   }
 
   async take(): Promise<void> {
@@ -232,23 +252,28 @@ class Taking {
         });
       }
     }
-    const answer = JSON.stringify({ jobs, notHeld: [...this.#notHeld.values()], holdMs: this.#holdMs, topicId });
+    const [notHeld, unavailable] = [[...this.#notHeld.values()], [...this.#unavailable]];
+    const answer = JSON.stringify({ jobs, notHeld, unavailable, holdMs: this.#holdMs, topicId });
     for (const partition of new Set(this.#unsettled.map((job) => job.partition))) await this.#tryToAsk(partition, 0);
     return answer;
   }
 
   /** A partition that fails does not keep the others from giving work. */
   async #tryToAsk(partition: number, max: number, waitMs = 0): Promise<void> {
-    let timer: TimerHandle | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = this.#env.timers.after(waitMs + PARTITION_MS, resolve);
-    });
+    if (this.#unavailable.has(partition)) return;
     const asked = this.#ask(partition, max, waitMs).catch((error: unknown) => {
       if (!LogError.is(error)) throw error;
       this.#failure = error;
     });
-    await Promise.race([asked, late]);
-    timer?.cancel();
+    await this.#waitAtMost(waitMs + PARTITION_MS, asked);
+  }
+
+  async #waitAtMost(limitMs: number, call: Promise<unknown>): Promise<void> {
+    let timer: TimerHandle | undefined;
+    const late = new Promise<void>((resolve) => {
+      timer = this.#env.timers.after(limitMs, resolve);
+    });
+    await Promise.race([call, late]).finally(() => timer?.cancel());
   }
 
   async #ask(partition: number, max: number, waitMs = 0): Promise<void> {
@@ -270,7 +295,7 @@ class Taking {
       recordsMax: max,
       bytesMax: Math.max(1, this.#bytesLeft),
     });
-    this.#holdMs = holdMs;
+    this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);
     for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(`${keyOf(job)}-${job.grant}`, job);
     for (const { deliveries, ...range } of taken) {
       for (const job of jobsIn(partition, [range])) {
@@ -301,8 +326,9 @@ const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return
 /** @throws LogError INVALID */
 function fieldsOf(body: unknown): TakeFields {
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
-  const allowed = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs'];
-  const { worker, topicId, partition, held, settle, max, waitMs } = objectOf(parseJson(bytes), allowed, 'the body');
+  const allowed = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs', 'partial'];
+  const given = objectOf(parseJson(bytes), allowed, 'the body');
+  const { worker, topicId, partition, held, settle, max, waitMs, partial } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
   const settled = listOf(settle, 'settle').map((job) => objectOf(job, SETTLEMENT, 'each of settle'));
   const failures = settled.filter(({ reason, error }) => (reason ?? error) !== undefined).length;
@@ -326,6 +352,7 @@ function fieldsOf(body: unknown): TakeFields {
     }),
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
+    partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),
   };
 }
 

@@ -1,0 +1,71 @@
+/** HTTP workers and readers while a part of a simulated cluster is unreachable. */
+import { afterEach, expect, test } from 'vitest';
+import { ReadScheduler } from '../../src/api/index.ts';
+import { readRecords } from '../../src/server/http/read.ts';
+import { type TakeDependencies, takeJobs } from '../../src/server/http/take.ts';
+import { append, started, THREE } from '../broker/support/clients.ts';
+import { crashAll } from '../broker/support/endings.ts';
+import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
+import { simEnv } from '../broker/support/sim-env.ts';
+
+afterEach(crashAll);
+
+const { signal } = new AbortController();
+
+function dependenciesOf(cluster: SimCluster): TakeDependencies {
+  const env = simEnv(cluster.time, 1, []);
+  return { broker: cluster.broker('n1'), env, turns: new ReadScheduler(env), onRead: () => undefined };
+}
+
+async function isolate(cluster: SimCluster, node: string): Promise<void> {
+  for (const other of THREE) cluster.cut.add(`${node}>${other}`).add(`${other}>${node}`);
+  await cluster.time.advance(3_000);
+}
+
+test('a partial take gets the jobs of other partitions, and says which settlements to repeat', async () => {
+  const cluster = await started(THREE);
+  const dependencies = dependenciesOf(cluster);
+  const names = { topic: 'mails', queue: 'send' };
+  const take = async (fields: object) => {
+    const body = Buffer.from(JSON.stringify({ worker: 'w', waitMs: 2_000, ...fields }));
+    return JSON.parse(await cluster.wait(takeJobs(dependencies, names, body, signal), 60_000));
+  };
+  await cluster.createTopic('mails', { partitions: 3, replicas: 1 });
+  await cluster.wait(dependencies.broker.run('createQueue', { ...names, holdMs: 600_000 }));
+  const { partitions } = await cluster.wait(dependencies.broker.run('describeTopic', { topic: 'mails' }));
+  const appendTo = (node: string, value: string) => {
+    const where = { topic: { name: 'mails' }, partition: partitions.findIndex(({ leader }) => leader === node) };
+    return cluster.wait(dependencies.broker.append({ ...where, batch: batchOf([value]), redirect: false }));
+  };
+  await appendTo('n3', 'first');
+  const [{ partition, offset, grant }] = (await take({})).jobs;
+  const settle = [{ partition, offset, grant }];
+
+  await isolate(cluster, 'n3');
+  await appendTo('n2', 'second');
+  expect(await take({ settle, partial: true })).toMatchObject({
+    jobs: [{ value: 'second' }],
+    unavailable: [partition],
+  });
+  await expect(take({ settle })).rejects.toMatchObject({ retriable: true });
+
+  cluster.cut.clear();
+  await cluster.time.advance(5_000);
+  expect(await take({ settle, partial: true, max: 0 })).toMatchObject({ unavailable: [] });
+  expect(await take({ partition })).toMatchObject({ jobs: [] });
+});
+
+test('a cut-off node serves the records that it has, but fails a long poll at its tail', async () => {
+  const cluster = await started(THREE);
+  const read = async (query: Record<string, string>) => {
+    const reading = readRecords(dependenciesOf(cluster), 'mails', query, { isNdjson: false, signal });
+    return JSON.parse(Buffer.from((await cluster.wait(reading)).body).toString()).records;
+  };
+  await cluster.createTopic('mails');
+  await cluster.wait(append(cluster, 'mails', ['first']));
+  expect(await read({ offset: '1', waitMs: '500' })).toEqual([]);
+  await isolate(cluster, 'n1');
+  expect(await read({ offset: '0', waitMs: '500' })).toMatchObject([{ value: 'first' }]);
+  expect(await read({ offset: '1' })).toEqual([]);
+  await expect(read({ offset: '1', waitMs: '500' })).rejects.toMatchObject({ code: 'NO_LEADER' });
+});
