@@ -10,12 +10,31 @@ export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP'] as const;
 export const EXIT_SIGNALLED = 128;
 
 /**
- * Calls `stop` at the first of these signals, with the exit code of a program that it ends. The second one ends the
- * process at once, except SIGHUP: when a terminal closes, both the shell and the kernel may send it.
+ * Signals within this time of the first are copies of it: a terminal or supervisor signals the whole process group, and
+ * a wrapper such as `npm run` forwards the signal as well.
+ */
+const COPY_MS = 500;
+
+/**
+ * Wraps a signal listener, so that it gets one call for each request to stop. SIGHUP is never a second request: when a
+ * terminal closes, both the shell and the kernel may send it.
+ */
+export function withoutCopies(listener: (signal: NodeJS.Signals) => void): (signal: NodeJS.Signals) => void {
+  let firstMs: number | undefined;
+  return (signal) => {
+    if (firstMs !== undefined && (signal === 'SIGHUP' || performance.now() - firstMs < COPY_MS)) return;
+    firstMs ??= performance.now();
+    listener(signal);
+  };
+}
+
+/**
+ * Calls `stop` at the first of these signals, with the exit code of a program that it ends. A second request to stop, as
+ * withoutCopies() counts them, finds no listener and so ends the process at once.
  * @returns a function that removes the listeners.
  */
 export function onStopSignal(
-  process: Pick<CommandProcess, 'once' | 'off'>,
+  process: Pick<CommandProcess, 'on' | 'off'>,
   stop: (exitCode: number) => void,
 ): () => void {
   const listeners = STOP_SIGNALS.map((signal) => [signal, () => onSignal(signal)] as const);
@@ -23,12 +42,16 @@ export function onStopSignal(
     for (const [signal, listener] of listeners) process.off(signal, listener);
   };
   const onSignal = (signal: NodeJS.Signals): void => {
+    // These listeners outlast off(), because the command may still flush or save.
+    const ignore = (): void => undefined;
+    for (const copy of STOP_SIGNALS) {
+      process.on(copy, ignore);
+      if (copy !== 'SIGHUP') setTimeout(() => process.off(copy, ignore), COPY_MS).unref();
+    }
     off();
-    // This listener outlasts off(), because the command may still flush or save.
-    process.once('SIGHUP', () => undefined);
     stop(EXIT_SIGNALLED + constants.signals[signal]);
   };
-  for (const [signal, listener] of listeners) process.once(signal, listener);
+  for (const [signal, listener] of listeners) process.on(signal, listener);
   return off;
 }
 

@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { cpus, release } from 'node:os';
 import { join } from 'node:path';
+import { onStopSignal } from '../cli/signals.ts';
 import type { DiskKind } from './disks.ts';
 import { EpisodeFailure, type EpisodePlan, runEpisode } from './episode.ts';
 import type { Fault, FaultGroup } from './faults/fault.ts';
@@ -68,11 +69,10 @@ export async function runLab(options: LabOptions): Promise<LabReport> {
     selector.areGoalsMet &&
     reports.reduce((sum, { acked }) => sum + acked, 0) >= options.acks;
   let running: Lab | undefined;
-  const onSignal = (signal: string): void => {
-    log(`interrupted by ${signal}; stopping the cluster`);
+  onStopSignal(process, () => {
+    log('interrupted by a signal; stopping the cluster');
     void Promise.resolve(running?.[Symbol.asyncDispose]()).finally(() => process.exit(EXIT_INTERRUPTED));
-  };
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => onSignal(signal));
+  });
   for (let episode = 0; episode < options.episodes && elapsedMinutes() < options.minutes && !areGoalsMet(); episode++) {
     const seed = options.seed + episode;
     const { faults: selected, network } = selector.together(FAULTS_PER_EPISODE);

@@ -4,7 +4,7 @@
  */
 import type { Client, Job, WorkOptions } from '../../src/client/index.ts';
 import { EXIT_INTERRUPTED, ExitError } from '../cli/exit.ts';
-import { STOP_SIGNALS } from '../cli/signals.ts';
+import { STOP_SIGNALS, withoutCopies } from '../cli/signals.ts';
 
 export interface WorkPlan {
   readonly topic: string;
@@ -21,16 +21,14 @@ export async function workUntilSignal(client: Client, plan: WorkPlan): Promise<v
   const worker = client.topic(topic).queue(queue).work(handle, options);
   let signals = 0;
   const stopped = new Promise<void>((resolve) => {
-    const onSignal = (signal: NodeJS.Signals): void => {
-      // When a terminal closes, both the shell and the kernel may send SIGHUP.
-      if (signal === 'SIGHUP' && signals > 0) return;
+    const onSignal = withoutCopies(() => {
       signals += 1;
       if (signals === 1) worker.drain().then(resolve, resolve);
       else {
         onSecondSignal?.();
         resolve();
       }
-    };
+    });
     for (const signal of STOP_SIGNALS) process.on(signal, onSignal);
   });
   await Promise.race([worker.closed, stopped]);

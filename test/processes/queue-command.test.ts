@@ -165,12 +165,9 @@ test('a signal lets programs end that run, and a second one stops them', async (
   rmSync(file);
   const second = start(words('queue work signals work --json', '--', 'sh', '-c', script));
   await eventually(() => second.stdout.toString().includes('"value":"b"'), { what: 'the second program' });
-  second.process.kill('SIGTERM');
-  // The kernel merges a signal with one of the same kind that is still pending.
-  const isDelivered = (): boolean => /^ShdPnd:\s+0+$/m.test(readFileSync(`/proc/${second.process.pid}/status`, 'utf8'));
-  await eventually(isDelivered, { what: 'the delivery of the first signal' });
-  second.process.kill('SIGTERM');
-  const { code, stdout } = await second.finished();
+  // The signals of the first half second count as one.
+  const signals = setInterval(() => second.process.kill('SIGTERM'), 100);
+  const { code, stdout } = await second.finished().finally(() => clearInterval(signals));
   expect([code, stdout.toString()]).toEqual([130, expect.not.stringContaining('done')]);
 });
 
