@@ -107,6 +107,10 @@ describe('a record', () => {
     expect(partition.values()).toEqual(['a', 'a', 'a']);
   });
 
+  test('that has a byte order mark is read by the JSON codec', () => {
+    expect(json().decodeValue(new TextEncoder().encode('\ufeff[1]\r\n'), {} as never)).toEqual([1]);
+  });
+
   test('that is not JSON is named without its content by the JSON codec', () => {
     const value = new TextEncoder().encode('secret');
     expect(() => json().decodeValue(value, {} as never)).toThrow(/^the value is not JSON in UTF-8\.$/);

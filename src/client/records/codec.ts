@@ -45,6 +45,8 @@ export interface Codec<V, K = Uint8Array, In = V> extends Encoder<In, K>, Decode
 const ENCODER = new TextEncoder();
 /** Fails for bytes that are not UTF-8, instead of replacing them. */
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+/** Skips a byte order mark, which Windows programs write before JSON. */
+const JSON_DECODER = new TextDecoder('utf-8', { fatal: true });
 
 /** The default codec, which passes values and keys through as bytes. */
 export const bytes: Codec<Uint8Array, Uint8Array> = {
@@ -108,7 +110,7 @@ const JSON_CODEC: Codec<unknown, string> = {
   },
   decodeValue(value) {
     try {
-      return value.length === 0 ? undefined : JSON.parse(DECODER.decode(value));
+      return value.length === 0 ? undefined : JSON.parse(JSON_DECODER.decode(value));
     } catch {
       // The parser's own message would quote the value.
       throw new TypeError('the value is not JSON in UTF-8.');

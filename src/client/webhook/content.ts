@@ -11,7 +11,7 @@ export interface Content {
 /** A job that the application or a test has built has no stored value. */
 type SentJob = Pick<Job<unknown, unknown>, 'value' | 'headers'> & { readonly storedValue?: Uint8Array };
 
-const TEXT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const TEXT = new TextDecoder('utf-8', { fatal: true });
 /** A string or a number in valid JSON. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
@@ -37,10 +37,10 @@ function bodyOf({ value, storedValue }: SentJob): Uint8Array {
   if (typeof value === 'string') return Buffer.from(value);
   const json = JSON.stringify(value) ?? '';
   const stored = storedValue && parse(storedValue);
-  if (storedValue === undefined || stored === undefined || json === '') return Buffer.from(json);
+  if (stored === undefined || json === '') return Buffer.from(json);
   const sent: unknown = JSON.parse(json);
   // A schema may have changed only the order of the fields.
-  if (JSON.stringify(stored.value) === json || isDeepStrictEqual(stored.value, sent)) return storedValue;
+  if (JSON.stringify(stored.value) === json || isDeepStrictEqual(stored.value, sent)) return Buffer.from(stored.text);
   const literals: unknown = JSON.parse(
     stored.text.replace(TOKEN, (token) => (token[0] === '"' ? token : `"${token}"`)),
   );
