@@ -13,7 +13,7 @@ function refused(act: () => void): LogError {
 }
 
 describe('admission', () => {
-  test('takes a connection up to its cap, exactly, and again what it gave back', () => {
+  test('admits bytes of a connection exactly up to its limit, and more after a release', () => {
     const admission = new Admission();
     const client = { inflightBytes: 0 };
     admission.admit(client, CONNECTION_INFLIGHT_BYTES_MAX);
@@ -25,7 +25,7 @@ describe('admission', () => {
     expect(client.inflightBytes).toBe(CONNECTION_INFLIGHT_BYTES_MAX);
   });
 
-  test('takes the node up to its cap, whoever fills it, and what is refused counts for nothing', () => {
+  test("applies the node's limit across connections, and does not count refused bytes", () => {
     const admission = new Admission();
     const clients = Array.from({ length: NODE_INFLIGHT_BYTES_MAX / CONNECTION_INFLIGHT_BYTES_MAX }, () => ({
       inflightBytes: 0,

@@ -71,7 +71,7 @@ async function expectWhole(cluster: SimCluster): Promise<void> {
 }
 
 describe('a deleted sealed segment', () => {
-  test('on one node is named and fetched again, and its replica votes meanwhile', async () => {
+  test('on one node is reported and restored, while its replica keeps voting', async () => {
     const cluster = await filled();
     const path = (await segmentsOf(cluster, 'n2', LOG))[1]!;
     const before = await fileBytes(cluster, 'n2', path);
@@ -90,7 +90,7 @@ describe('a deleted sealed segment', () => {
     expect(errors(cluster, 'n2')).not.toContain('the log of a replica is lost');
   });
 
-  test('on each node another one heals: the data is there, only not in one place', async () => {
+  test('is restored if each node has lost a different one', async () => {
     const cluster = await filled();
     for (const id of THREE) await cluster.crash(id);
     for (const [at, id] of THREE.entries()) await removeFile(cluster, id, (await segmentsOf(cluster, id, LOG))[at]!);
@@ -156,7 +156,7 @@ const HARMS: readonly { readonly what: string; readonly harm: Harm }[] = [
   },
 ];
 
-describe('a stopped node comes back whole from', () => {
+describe('a stopped node recovers fully from', () => {
   test.each(HARMS)('$what', async ({ harm }) => {
     const cluster = await filled();
     await cluster.stop('n2');
@@ -167,7 +167,7 @@ describe('a stopped node comes back whole from', () => {
   });
 });
 
-test('two swapped segment files are damage of all their entries, and heal', async () => {
+test('two swapped segment files count as damage to all their entries, and are repaired', async () => {
   const cluster = await filled();
   const [first, second] = await segmentsOf(cluster, 'n2', LOG);
   await cluster.stop('n2');

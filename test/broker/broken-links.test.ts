@@ -51,7 +51,7 @@ describe('links that break', () => {
     expect((await append(cluster, followers[0]!, 'b')).baseOffset).toBe(1);
   });
 
-  test('for a moment, between the two nodes that are left, stop the group for little longer than that', {
+  test('briefly between the two remaining nodes interrupt the group for little longer than the outage', {
     tags: 'slow',
   }, async () => {
     const all = await started();

@@ -9,7 +9,7 @@ import { batchOf, SimCluster } from './support/sim-cluster.ts';
 afterEach(crashAll);
 
 describe('a cluster', () => {
-  test('is founded once, when every peer is there and has none, and is the same after a restart', async () => {
+  test('is bootstrapped once, when all peers are up and empty, and keeps its identity after a restart', async () => {
     const cluster = new SimCluster(THREE);
     endLater(cluster);
     await cluster.start('n1');
@@ -27,7 +27,7 @@ describe('a cluster', () => {
     expect(cluster.broker('n2').cluster().clusterId).toBe(ids[0]);
   });
 
-  test('is not founded anew by wiped nodes while one remembers the old one', async () => {
+  test('is not bootstrapped again by wiped nodes while one node has the old state', async () => {
     const cluster = await started(THREE);
     const before = cluster.broker('n3').cluster().clusterId;
     for (const id of THREE) await cluster.crash(id);
@@ -43,7 +43,7 @@ describe('a cluster', () => {
     expect(cluster.node('n3').lines.some(({ message }) => message.includes('new disk'))).toBe(true);
   });
 
-  test('goes on being born when the founder stops before it told everybody', async () => {
+  test('finishes its bootstrap if the founder stops before all nodes are informed', async () => {
     const cluster = new SimCluster(THREE);
     endLater(cluster);
     await cluster.startAll();
@@ -96,7 +96,7 @@ describe('append and read', () => {
     ['an unknown topic', 'nope', 0, 'TOPIC_NOT_FOUND'],
     ['a missing partition', 't', 7, 'PARTITION_NOT_FOUND'],
     ['a partition of -1', 't', -1, 'PARTITION_NOT_FOUND'],
-  ])('%s is refused and nothing is done', async (_, topic, partition, code) => {
+  ])('%s is refused without any effect', async (_, topic, partition, code) => {
     const cluster = await started(['n1']);
     await cluster.createTopic('t');
     const request = {
@@ -110,7 +110,7 @@ describe('append and read', () => {
     expect([error.code, error.outcome]).toEqual([code, 'none']);
   });
 
-  test('reads below the start, past the tail and at the tail are told apart', async () => {
+  test('reads before the start, past the tail and at the tail have distinct results', async () => {
     const cluster = await started(['n1'], { segmentBytes: 65_536 });
     await cluster.createTopic('t');
     for (let i = 0; i < 5; i += 1) await cluster.wait(append(cluster, 't', [`v${i}`]));
@@ -176,7 +176,7 @@ describe('append and read', () => {
 });
 
 describe('faults', () => {
-  test('what was acknowledged survives any one crash, and all of them, without a hole or a duplicate', {
+  test('acknowledged records survive a crash of one or all nodes, without gaps or duplicates', {
     tags: 'slow',
   }, async () => {
     const cluster = await started(THREE, { segmentBytes: 65_536 });
@@ -212,7 +212,7 @@ describe('faults', () => {
     expect(error.outcome).toBe('unknown');
   });
 
-  test('a follower that was away for longer than the leader keeps records is brought back by a snapshot', async () => {
+  test("a follower that is behind the leader's log start catches up from a snapshot", async () => {
     const cluster = await started(THREE, { segmentBytes: 65_536 });
     await cluster.createTopic('t');
     const leader = (await leaderOf(cluster, 't'))!;
@@ -251,7 +251,7 @@ describe('faults', () => {
   });
 });
 
-test('a leadership that a caller moved stays where it was moved to', { tags: 'slow' }, async () => {
+test('a requested leadership transfer is not reverted', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('t');
   await cluster.time.advance(5_000);
@@ -263,7 +263,7 @@ test('a leadership that a caller moved stays where it was moved to', { tags: 'sl
 });
 
 describe('draining', () => {
-  test('hands every leadership over before it is done, and goes on to take appends', async () => {
+  test('transfers all leaderships before it returns, and keeps accepting appends', async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t', { partitions: 3 });
     const draining = cluster.node('n2').broker!.drain();
@@ -275,7 +275,7 @@ describe('draining', () => {
     expect(partitions.map(({ leader }) => leader)).not.toContain('n2');
   });
 
-  test('is for good: no other node hands leaderships back to a node that is about to go', {
+  test('is final: no leadership is transferred back to a node that is shutting down', {
     tags: 'slow',
   }, async () => {
     const cluster = await started(THREE);

@@ -59,25 +59,21 @@ describe('damage in a sealed segment', () => {
   test.each([
     ['a payload', 20_000],
     ['another payload', 50_001],
-  ])(
-    'of %s on one replica is repaired from a peer when it is read, and the file is as it was',
-    { tags: 'slow' },
-    async (_, position) => {
-      const cluster = await filled();
-      const path = await firstSegment(cluster, 'n2');
-      const before = await contents(cluster, 'n2', path);
-      await flip(cluster, 'n2', path, position);
-      expect(await contents(cluster, 'n2', path)).not.toEqual(before);
-      expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
-      expect(await contents(cluster, 'n2', path)).toEqual(before);
-      expect(cluster.node('n2').lines.some(({ message }) => message.includes('damaged'))).toBe(true);
-    },
-  );
+  ])('of %s on one replica is repaired from a peer on read, byte for byte', { tags: 'slow' }, async (_, position) => {
+    const cluster = await filled();
+    const path = await firstSegment(cluster, 'n2');
+    const before = await contents(cluster, 'n2', path);
+    await flip(cluster, 'n2', path, position);
+    expect(await contents(cluster, 'n2', path)).not.toEqual(before);
+    expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
+    expect(await contents(cluster, 'n2', path)).toEqual(before);
+    expect(cluster.node('n2').lines.some(({ message }) => message.includes('damaged'))).toBe(true);
+  });
 
   test.each([
     ['two replicas', THREE.slice(1)],
     ['every replica', THREE],
-  ])('at different places on %s still heals', { tags: 'slow' }, async (_, struck) => {
+  ])('at different positions on %s is repaired', { tags: 'slow' }, async (_, struck) => {
     const cluster = await filled();
     const before = new Map<string, Uint8Array>();
     for (const [at, id] of struck.entries()) {
@@ -90,7 +86,7 @@ describe('damage in a sealed segment', () => {
       expect(await contents(cluster, id, await firstSegment(cluster, id))).toEqual(bytes);
   });
 
-  test('of the same entry on every replica is named, not skipped, and everything else is served', async () => {
+  test('of the same entry on every replica is reported, not skipped, and all other entries are served', async () => {
     const cluster = await filled();
     for (const id of THREE) await flip(cluster, id, await firstSegment(cluster, id), 20_000);
     const failure = await cluster.wait(
@@ -139,7 +135,7 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     );
   });
 
-  test('that all others have trimmed is not waited for: the replica starts again with their state', {
+  test('that all peers have trimmed makes the replica restart from their snapshot', {
     tags: 'slow',
   }, async () => {
     const cluster = await filled();
@@ -164,7 +160,7 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     await fill(cluster);
   });
 
-  test('at different places on every replica heals although none of them can lead at first', {
+  test('at different positions on every replica is repaired, although none can lead at first', {
     tags: 'slow',
   }, async () => {
     const cluster = await filled();

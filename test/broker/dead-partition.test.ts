@@ -55,7 +55,7 @@ test('operations on several partitions answer soon, and name the one that is mis
   await soon('cluster', (api) => api.run('cluster', {}));
 });
 
-test('a caller that needs every partition gets the reason before its time is over', async () => {
+test('a caller that needs every partition gets the reason before its deadline', async () => {
   const { cluster, dead } = await withDeadPartition();
   const sinceMs = cluster.time.nowMs;
   const error = await cluster.wait(failure(cluster.broker('n1').run('describeQueue', { ...QUEUE })));

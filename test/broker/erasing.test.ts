@@ -84,7 +84,9 @@ async function valuesOf(cluster: SimCluster, on: string): Promise<Map<number, st
 }
 
 describe('the records of a deleted stream', () => {
-  test('leave every disk within the stated time, and the others keep their offsets', { tags: 'slow' }, async () => {
+  test('are erased from every disk within the stated time, and other records keep their offsets', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await made();
     const expected = new Map<number, string>();
     for (let turn = 0; turn < 60; turn += 1) {
@@ -107,7 +109,7 @@ describe('the records of a deleted stream', () => {
     expect(await failure(run(cluster, 'describeStream', 'unknown'))).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  test('leave the disks in time, also when thousands are deleted together', { tags: 'slow' }, async () => {
+  test('are erased in time even if thousands of streams are deleted together', { tags: 'slow' }, async () => {
     const cluster = await made();
     const names = Array.from({ length: 3_000 }, (_, at) => `s${at}`);
     const appendAll = (value: string, headers: RecordHeader[]): Promise<unknown> => {
@@ -122,7 +124,7 @@ describe('the records of a deleted stream', () => {
     for (const id of THREE) expect(await holding(cluster.node(id).disk, SECRET)).toEqual([]);
   });
 
-  test('count as there while a node that has them is away, and do not come back with it', {
+  test('do not count as erased while a replica is down, and do not reappear when it returns', {
     tags: 'slow',
   }, async () => {
     const cluster = await made();
@@ -145,7 +147,9 @@ describe('the records of a trimmed stream', () => {
   const trim = (cluster: SimCluster, stream: string, before: number): Promise<StreamInfo> =>
     cluster.wait(cluster.broker('n3').run('trimStream', { topic: TOPIC.name, stream, before }));
 
-  test('leave every disk, also the last one, and the stream keeps its version', { tags: 'slow' }, async () => {
+  test('are erased from every disk, including the last record, and the stream keeps its version', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await made();
     for (let turn = 0; turn < 60; turn += 1) {
       await append(cluster, 'bob', [`${turn} `.padEnd(400, '.')]);
@@ -187,7 +191,7 @@ describe('the records of a trimmed stream', () => {
     ]);
   });
 
-  test('leave without the marker that the stream begins with', async () => {
+  test("are erased, except for the stream's first marker", async () => {
     const cluster = await made();
     const headers = [{ key: MARKER_HEADER, value: Buffer.from('create') }];
     const marker = { key: Buffer.from('ann'), value: Buffer.alloc(0), headers };
@@ -205,7 +209,7 @@ describe('the records of a trimmed stream', () => {
     });
   });
 
-  test('leave together with those of streams that were deleted', async () => {
+  test('are erased together with those of deleted streams', async () => {
     const cluster = await made();
     for (let turn = 0; turn < 20; turn += 1) {
       for (const stream of ['ann', 'bob', 'cid']) await append(cluster, stream, [`${SECRET} ${stream} ${turn}`]);
@@ -224,7 +228,7 @@ describe('the records of a trimmed stream', () => {
   });
 });
 
-test.each([{}, { order: 'key' }] as const)('a queue %o goes on behind records that were erased', async (settings) => {
+test.each([{}, { order: 'key' }] as const)('a queue %o continues after erased records', async (settings) => {
   const cluster = await made();
   await cluster.wait(cluster.broker('n1').run('createQueue', { topic: TOPIC.name, queue: 'send', ...settings }));
   const appendMixed = async (rows: readonly string[]): Promise<void> => {
@@ -275,7 +279,7 @@ test('an ordered queue continues a stream whose postponed job was erased', { tag
   expect(next.values).toEqual(['ann 2']);
 });
 
-test('a reader of a stream rests while its replica gets entries without erased records', async () => {
+test('a stream reader stays idle while its replica receives entries whose records were erased', async () => {
   // One entry a message, so that the replica is behind for a while.
   const cluster = await started(THREE, { ...OPTIONS, appendBytesMax: 1 });
   await cluster.wait(cluster.broker('n1').run('createTopic', { ...TOPIC, streams: true }));

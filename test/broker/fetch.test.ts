@@ -54,7 +54,7 @@ function outsider(cluster: SimCluster): Promise<string> {
 }
 
 describe('a reader at the tail', () => {
-  test('of a node that stops ends, and does not keep the node from stopping', async () => {
+  test('ends when its node shuts down, and does not delay the shutdown', async () => {
     const cluster = await started(['n1']);
     const reader = await subscribe(cluster, 'n1', 0);
     const failure = failureOf(reader.next(1_000));
@@ -65,7 +65,7 @@ describe('a reader at the tail', () => {
     expect([failure.code, late.code]).toEqual(['NO_LEADER', 'NO_LEADER']);
   });
 
-  test('of a topic that is deleted hears that', async () => {
+  test('is notified when the topic is deleted', async () => {
     const cluster = await started(['n1']);
     const reader = await subscribe(cluster, 'n1', 0);
     const failure = failureOf(reader.next(1_000));
@@ -78,7 +78,7 @@ describe('a reader at the tail', () => {
   test.each([
     ['with a replica', undefined],
     ['without a replica', 2],
-  ])('on a node %s is ended by close(), once and for all', async (_, replicas) => {
+  ])('on a node %s is ended permanently by close()', async (_, replicas) => {
     const cluster = await started(THREE, replicas);
     const on = replicas === undefined ? 'n1' : await outsider(cluster);
     const reader = await subscribe(cluster, on, 0);
@@ -95,7 +95,7 @@ describe('a reader at the tail', () => {
     await cluster.time.advance(15_000);
   });
 
-  test('on a node without a replica gets what is appended, in order and without a hole', async () => {
+  test('on a node without a replica receives new records in order and without gaps', async () => {
     const cluster = await started(THREE, 2);
     const on = await outsider(cluster);
     const reader = await subscribe(cluster, on, 0);
@@ -110,7 +110,7 @@ describe('a reader at the tail', () => {
 });
 
 describe('a read that waits', () => {
-  test('ends with the first record, with its time, or with whoever asked', async () => {
+  test('ends at the first record, at its timeout, or when the caller aborts', async () => {
     const cluster = await started(THREE);
     const soon = read(cluster, 'n1', 0, 5_000);
     await cluster.time.advance(20);
@@ -125,7 +125,7 @@ describe('a read that waits', () => {
     expect(await cluster.wait(read(cluster, 'n1', 1, 30_000, giveUp.signal), 100)).toMatchObject({ batches: [] });
   });
 
-  test('for an offset that the leader has and this replica not yet waits for it, or says so', async () => {
+  test('for an offset that only the leader has so far gets it later, or reports the lag', async () => {
     const cluster = await started(THREE);
     const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
     const leader = partitions[0]!.leader!;
@@ -152,7 +152,7 @@ describe('a read that waits', () => {
 });
 
 describe('an offset past the tail', () => {
-  test('is not called that by a leader that was replaced and does not know it yet', async () => {
+  test('is not reported by a deposed leader that is unaware of its successor', async () => {
     const cluster = await started(THREE);
     await append(cluster, 'n1', 'a');
     const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
@@ -174,7 +174,7 @@ describe('an offset past the tail', () => {
     expect((await cluster.wait(read(cluster, others[0]!, 2, 0))).batches).toEqual([]);
   });
 
-  test('is called that by a leader that can show it leads, and by its followers', async () => {
+  test('is reported by a confirmed leader and by its followers', async () => {
     const cluster = await started(THREE);
     await append(cluster, 'n1', 'a');
     await cluster.time.advance(100);
@@ -185,7 +185,7 @@ describe('an offset past the tail', () => {
 });
 
 describe('start positions', () => {
-  test('earliest, latest, last and times mean what is there', async () => {
+  test('earliest, latest, last and timestamps resolve to the right offsets', async () => {
     const cluster = await started(['n1']);
     const times: number[] = [];
     for (let i = 0; i < 4; i += 1) {
@@ -208,7 +208,7 @@ describe('start positions', () => {
   });
 });
 
-test('a read that is lost with the node that served it has no effect, and says so', async () => {
+test('a read that fails with its serving node reports that it had no effect', async () => {
   const cluster = await started(THREE, 2);
   const from = await outsider(cluster);
   const failed = read(cluster, from, 0, 5_000).then(

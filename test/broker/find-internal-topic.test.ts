@@ -6,7 +6,7 @@ import { crashAll } from './support/endings.ts';
 
 afterEach(crashAll);
 
-test('a node that is cut off answers NO_LEADER, and the truth once it is back', { tags: 'slow' }, async () => {
+test('an isolated node answers NO_LEADER until it is reconnected', { tags: 'slow' }, async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];

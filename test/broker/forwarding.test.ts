@@ -121,7 +121,7 @@ describe('an append without a producer tuple', () => {
 });
 
 describe('an append with a producer tuple', () => {
-  test('is sent again, the same bytes, until somebody knows', async () => {
+  test('is resent unchanged until its outcome is known', async () => {
     const made = bench([CUT, DEPOSED, DOWN, ANSWER]);
     expect(await append(made, { producer: TUPLE })).toMatchObject({ baseOffset: 7, recordCount: 1 });
     expect(made.sent).toHaveLength(4);
@@ -135,17 +135,17 @@ describe('an append with a producer tuple', () => {
     ['a gap', new LogError('SEQUENCE_GAP'), 'SEQUENCE_GAP unknown'],
     ['a full disk', new LogError('STORAGE_FULL'), 'STORAGE_FULL unknown'],
     ['too much in flight', new LogError('OVERLOADED'), 'OVERLOADED unknown'],
-  ])('that ends in %s after an attempt nobody answered may have been done all the same', async (_, reply, told) => {
+  ])('that fails with %s after an unanswered attempt has an unknown outcome', async (_, reply, told) => {
     expect(await append(bench([CUT, reply]), { producer: TUPLE })).toBe(told);
   });
 
-  test('that ends in a gap at the first attempt was surely not done', async () => {
+  test('that fails with a sequence gap at the first attempt had no effect', async () => {
     expect(await append(bench([new LogError('SEQUENCE_GAP')]), { producer: TUPLE })).toBe('SEQUENCE_GAP none');
     const made = bench([DOWN, new LogError('SEQUENCE_GAP')]);
     expect(await append(made, { producer: TUPLE })).toBe('SEQUENCE_GAP none');
   });
 
-  test('goes on here when this node takes over, with a batch of its own', async () => {
+  test('continues locally with a copy of the batch when this node becomes leader', async () => {
     const outcome = { ...ANSWER, kind: 'appended', index: 3 } as const;
     const made = bench([CUT], [outcome]);
     const appending = append(made, { producer: TUPLE });
@@ -156,7 +156,7 @@ describe('an append with a producer tuple', () => {
 });
 
 describe('a client that follows leaders by itself', () => {
-  test('is told who leads, and nothing is sent for it', async () => {
+  test('is redirected to the leader, and nothing is forwarded', async () => {
     const made = bench([ANSWER]);
     expect(await append(made, { redirect: true })).toBe('NOT_LEADER none');
     expect(made.sent).toEqual([]);
@@ -164,13 +164,13 @@ describe('a client that follows leaders by itself', () => {
 });
 
 describe('without a leader', () => {
-  test('an append is given up in time, and was surely not done', async () => {
+  test('an append fails by its deadline without any effect', async () => {
     const made = bench([]);
     made.leader = undefined;
     expect(await append(made, { timeoutMs: 300 })).toBe('NO_LEADER none');
   });
 
-  test('that comes late, it is done then', async () => {
+  test('an append waits, and succeeds after a late election', async () => {
     const made = bench([ANSWER]);
     made.leader = undefined;
     made.time.add(500, undefined, () => {
@@ -180,7 +180,7 @@ describe('without a leader', () => {
   });
 });
 
-describe('what is no batch', () => {
+describe('a malformed batch', () => {
   test.each([
     ['too large', batchOf(['x'.repeat(2_000)]), 'TOO_LARGE none'],
     ['damaged', batchOf(['a']).map((byte, at) => (at === 66 ? byte ^ 1 : byte)), 'CRC none'],
@@ -192,8 +192,8 @@ describe('what is no batch', () => {
   });
 });
 
-describe('the answer to a forwarded append', () => {
-  test('is given by a leader only: it is never sent on', async () => {
+describe('a forwarded append', () => {
+  test('is handled only by a leader, and never forwarded again', async () => {
     const made = bench([ANSWER], [{ kind: 'not-leader' }]);
     await expect(made.produce.onForwarded({ groupId: 9 }, batchOf(['a']))).rejects.toMatchObject({
       code: 'NOT_LEADER',
@@ -202,7 +202,7 @@ describe('the answer to a forwarded append', () => {
     expect(made.sent).toEqual([]);
   });
 
-  test('checks the bytes again: every hop does', async () => {
+  test('is validated again at every hop', async () => {
     const batch = batchOf(['a']);
     batch[66]! ^= 1;
     await expect(bench([]).produce.onForwarded({ groupId: 9 }, batch)).rejects.toMatchObject({ code: 'CRC' });

@@ -80,7 +80,7 @@ async function expectWhole(filling: Filling): Promise<void> {
   expect(held[0]).toBeGreaterThanOrEqual(filling.acked.length);
 }
 
-describe('free space below the rung', () => {
+describe('free space below the threshold', () => {
   test('on the leader moves its leaderships to nodes with space, and appends continue there', {
     tags: 'slow',
   }, async () => {
@@ -119,7 +119,7 @@ describe('free space below the rung', () => {
     await expectWhole(filling);
   });
 
-  test('on every node refuses appends and nothing else, and ends by itself', { tags: 'slow' }, async () => {
+  test('on every node refuses only appends, and recovers without an operator', { tags: 'slow' }, async () => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) disk.freeBytes = MiB;
@@ -214,7 +214,7 @@ describe('disks without a free byte', () => {
     ['a trim', 'trim', { topic: 't', partition: 0, before: 2 }],
     ['a shorter retention', 'setRetention', { topic: 't', ...shorter }],
     ['the deletion of a topic', 'deleteTopic', { topic: 't' }],
-  ] as const)('take %s on every node, behind the appends that wait', { tags: 'slow' }, async (_, operation, fields) => {
+  ] as const)('accept %s on every node while appends are waiting', { tags: 'slow' }, async (_, operation, fields) => {
     const filling = await start();
     const { cluster, disks } = filling;
     for (const disk of disks.values()) takeLastByte(disk);
@@ -234,7 +234,7 @@ describe('disks without a free byte', () => {
         disk.freeBytes = MiB;
       },
     ],
-  ])('%s on a majority take a trim behind the appends that wait', { tags: 'slow' }, async (_, fill) => {
+  ])('%s on a majority accept a trim while appends are waiting', { tags: 'slow' }, async (_, fill) => {
     const filling = await start();
     const { cluster, disks } = filling;
     const leader = (await leaderOf(filling, 'n1'))!;
@@ -258,7 +258,7 @@ describe('disks without a free byte', () => {
         disk.freeBytes = MiB;
       },
     ],
-  ])('%s take the end of a stream, and no other record of it', { tags: 'slow' }, async (_, fill) => {
+  ])('%s accept the end of a stream, but no other record', { tags: 'slow' }, async (_, fill) => {
     const { cluster, disks } = await start();
     const broker = cluster.broker('n1');
     await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
@@ -322,7 +322,7 @@ describe('disks without a free byte', () => {
     expect(await partition()).toMatchObject({ earliest: 1 });
   });
 
-  test('keep the reserve of a leader for what frees space', async () => {
+  test("use a leader's reserve only for entries that free space", async () => {
     const cluster = new SimCluster(['n1'], { segmentBytes: 65_536, cacheBytesMax: 1, space: SPACE });
     endLater(cluster);
     const disk = new FaultyDisk();
@@ -476,7 +476,7 @@ describe('a file system that becomes read-only', () => {
     },
   );
 
-  test('does not keep the node from stopping, nor what was acknowledged from being there at the next start', {
+  test('does not block a shutdown, and acknowledged records survive the restart', {
     tags: 'slow',
   }, async () => {
     const filling = await start();

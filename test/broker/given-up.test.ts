@@ -63,7 +63,7 @@ async function trimmedElsewhere(cluster: SimCluster): Promise<void> {
   }
 }
 
-describe('a damaged end that all others have trimmed', () => {
+describe('a damaged tail that all peers have trimmed', () => {
   test('is found while the log is open: it is set aside, and the replica rejoins with an empty one', async () => {
     const cluster = await filled();
     await damaged(cluster);

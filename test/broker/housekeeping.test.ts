@@ -70,7 +70,7 @@ async function idlePartition(): Promise<{
   };
 }
 
-describe('a partition in which nothing happens', () => {
+describe('an idle partition', () => {
   test('holds a bounded log after 20,000 leader changes, a day apart each', { tags: 'slow' }, async () => {
     const idle = await idlePartition();
     let most = 0;
@@ -85,7 +85,7 @@ describe('a partition in which nothing happens', () => {
     expect(most).toBeGreaterThan(HOUSEKEEPING_BYTES_MAX);
   });
 
-  test('gives up the segment with its records, too, once they are trimmed', async () => {
+  test('also removes the segment with its records once they are trimmed', async () => {
     const idle = await idlePartition();
     for (let i = 0; i < 300; i += 1) await idle.append({ values: ['x'.repeat(10_000)] });
     const before = await idle.diskBytes();

@@ -22,7 +22,7 @@ describe('idempotent producers', () => {
     expect(await valuesOn(cluster, survivor, 't')).toEqual(['0:a', '1:b']);
   });
 
-  test('two copies of a batch in one turn become one entry', async () => {
+  test('two copies of a batch in one event-loop tick become one entry', async () => {
     const cluster = await started(['n1']);
     await cluster.createTopic('t');
     const both = [
@@ -36,7 +36,7 @@ describe('idempotent producers', () => {
     ]);
   });
 
-  test('gaps are refused with what was expected, old epochs are fenced, a higher epoch begins at 0', async () => {
+  test('gaps are refused with the expected sequence, old epochs are fenced, and a new epoch starts at 0', async () => {
     const cluster = await started(['n1']);
     await cluster.createTopic('t');
     await cluster.wait(append(cluster, 't', ['a'], { producer: tuple(0) }));
@@ -60,7 +60,7 @@ describe('idempotent producers', () => {
     expect((await valuesOn(cluster, 'n1', 't')).length).toBe(8);
   });
 
-  test('an entry that was cut from the log with its leader can be sent again', async () => {
+  test('a batch that was truncated after a leader change can be resent', async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t');
     const old = (await leaderOf(cluster, 't'))!;

@@ -92,7 +92,7 @@ async function rolledBack(): Promise<SimCluster> {
 const said = (cluster: SimCluster, id: string, text: string): boolean =>
   cluster.node(id).lines.some(({ message }) => message.includes(text));
 
-test('a follower on an old copy of its disk is found by the leader, named on both, and taken back', async () => {
+test('a follower restored from a stale disk is detected by the leader, reported on both, and rejoins', async () => {
   const cluster = await rolledBack();
   await cluster.start('n2');
   await cluster.until(() => said(cluster, 'n2', 'a replica has rejoined'), 'n2 has rejoined');

@@ -80,7 +80,7 @@ async function expectHealed(cluster: SimCluster): Promise<void> {
 }
 
 describe('the same entry damaged on every replica', () => {
-  test('in a sealed segment stops the partition when it is read, and one good file heals all', async () => {
+  test('in a sealed segment stops the partition on read, and one intact file repairs all replicas', async () => {
     const cluster = await filled();
     const [path] = await segmentsOf(cluster, 'n3', LOG);
     const good = await fileBytes(cluster, 'n3', path!);
@@ -97,7 +97,7 @@ describe('the same entry damaged on every replica', () => {
     await expectHealed(cluster);
   });
 
-  test('in the end of the log stops it from the start on, with all ends where they were, until one is back', async () => {
+  test('in the tail stops the partition at startup, without truncation, until one copy is restored', async () => {
     const cluster = await filled();
     for (const id of THREE) await cluster.crash(id);
     const path = (await segmentsOf(cluster, 'n3', LOG)).at(-1)!;
@@ -118,7 +118,7 @@ describe('the same entry damaged on every replica', () => {
     await expectHealed(cluster);
   });
 
-  test('as far as is known is waited for while a replica is down, which is named, and not called lost', async () => {
+  test('that is up is not declared lost while another replica is down, which is reported', async () => {
     const cluster = await filled();
     const path = (await segmentsOf(cluster, 'n1', LOG))[0]!;
     await cluster.crash('n3');

@@ -129,7 +129,7 @@ describe('while it rejoins, a replica', () => {
     return cluster;
   }
 
-  test('does not vote: without a majority of the others there is no leader, and no end of the log is guessed', {
+  test('does not vote, so an election needs a majority without it', {
     tags: 'slow',
   }, async () => {
     const cluster = await rejoiningAlone();
@@ -148,7 +148,7 @@ describe('while it rejoins, a replica', () => {
     expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
   });
 
-  test('stays marked over restarts, and what was set aside is kept until it is back', { tags: 'slow' }, async () => {
+  test('stays marked across restarts, and keeps its old log until it has rejoined', { tags: 'slow' }, async () => {
     const cluster = await rejoiningAlone();
     await cluster.start('n2');
     await cluster.time.advance(1_000);
@@ -167,7 +167,7 @@ describe('while it rejoins, a replica', () => {
     expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
   });
 
-  test('acks nothing that counts: with one other node up, no append is acknowledged', async () => {
+  test('does not count toward a quorum: with one other node up, no append is acknowledged', async () => {
     const cluster = await filled();
     await cluster.crash('n2');
     await removeFiles(cluster, 'n2', TOPIC_LOG, /./);
@@ -183,7 +183,7 @@ describe('while it rejoins, a replica', () => {
 });
 
 test.each([{ lostBy: ['n1', 'n2'] }, { lostBy: ['n1', 'n2', 'n3'] }])(
-  'lost by $lostBy the group waits, invents nothing, and what was lost lies untouched',
+  'lost by $lostBy makes the group wait, and the remaining files stay untouched',
   { tags: 'slow' },
   async ({ lostBy }) => {
     const cluster = await filled();
@@ -224,7 +224,7 @@ test('the only replica of a group never starts empty: it stops, with the reason'
   expect(await files(cluster, 'n1', TOPIC_LOG)).toEqual(before);
 });
 
-test('one that became alone, since the others left, is not either', async () => {
+test('the last replica after all others left never starts empty either', async () => {
   const cluster = new SimCluster(['n1', 'n2']);
   endLater(cluster);
   await cluster.startAll();

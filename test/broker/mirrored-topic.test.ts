@@ -93,7 +93,7 @@ test('a batch is appended at its own offset or not at all, whoever sends it and 
   expect(shown(target)).toEqual(shown(source).slice(0, 3));
 });
 
-test('retention does not trim it: that follows the source', { tags: 'slow' }, async () => {
+test('retention does not trim it, since trims follow the source', { tags: 'slow' }, async () => {
   const { admin } = client;
   const retention = { maxAgeMs: 60_000 };
   await admin.createTopic({ name: 'kept', retention });

@@ -106,8 +106,8 @@ async function codeOf(cluster: SimCluster, verb: Promise<unknown>): Promise<stri
   );
 }
 
-describe('a node that slept while another was added', () => {
-  test('is told by the others where to find it, though that one alone can tell what happened', {
+describe('a node that was down while another was added', () => {
+  test("learns the new node's address from its peers, even if only the new node can update it", {
     tags: 'slow',
   }, async () => {
     const cluster = await born();
@@ -128,7 +128,7 @@ describe('a node that slept while another was added', () => {
 
 describe('a node whose --peers names some of the members', () => {
   // The founder that it did not know was refused for ever, could not hand its partitions over, and never left.
-  test('hears of the founders that are left out, and takes the place of one', { tags: 'slow' }, async () => {
+  test('discovers the omitted founders, and replaces one', { tags: 'slow' }, async () => {
     const cluster = await born();
     cluster.network.ids.splice(cluster.network.ids.indexOf('n3'), 1);
     await newcomer(cluster, 'n4');
@@ -144,7 +144,7 @@ describe('a node whose --peers names some of the members', () => {
 
 describe('a node whose --peers names only nodes that have left', () => {
   // It waited for ever otherwise, not ready, and asked again and again for what only those could have who left.
-  test('has its damaged catalog mended by a member that the sound part of it names', { tags: 'slow' }, async () => {
+  test('repairs its damaged catalog from a member listed in the intact part', { tags: 'slow' }, async () => {
     const cluster = await born();
     await newcomer(cluster, 'n4');
     await cluster.wait(cluster.broker('n2').run('addNode', { id: 'n4', peerAddress: 'n4:1' }));
@@ -191,7 +191,7 @@ describe('a node that is added', () => {
     expect(cluster.broker('n5').cluster().clusterId).toBe(cluster.broker('n3').cluster().clusterId);
   });
 
-  test('must be there, be new, be empty, and come alone', { tags: 'slow' }, async () => {
+  test('must be reachable, new and empty, and be added one at a time', { tags: 'slow' }, async () => {
     const cluster = await born();
     const { broker } = { broker: cluster.broker('n1') };
     expect(await codeOf(cluster, broker.run('addNode', { id: 'n4', peerAddress: 'n4:1' }))).toBe('NODE_DOWN');
@@ -224,7 +224,7 @@ describe('a node that is added', () => {
 });
 
 describe('a node that is removed', () => {
-  test('leaves its replicas to the others and is gone; a cluster shrinks from five to three', {
+  test('hands its replicas to the others; a cluster shrinks from five to three', {
     tags: 'slow',
   }, async () => {
     const cluster = await born(['n1', 'n2', 'n3', 'n4', 'n5']);
@@ -245,7 +245,7 @@ describe('a node that is removed', () => {
     await load.expectAllThere('n2');
   });
 
-  test('may be the leader of everything', async () => {
+  test('may lead every partition', async () => {
     const cluster = await born();
     const load = new Load(cluster);
     const { catalogLeader } = cluster.broker('n1').cluster();
@@ -258,7 +258,7 @@ describe('a node that is removed', () => {
     expect(await replicasOf(cluster, others[0]!)).toEqual([others, others, others, others]);
   });
 
-  test('and runs on knows nothing of later changes: whoever asks it to make one is to ask elsewhere', async () => {
+  test('but keeps running misses later changes, and sends requests for changes elsewhere', async () => {
     const cluster = await born();
     await cluster.wait(cluster.broker('n1').run('removeNode', { node: 'n3' }));
     await settledAs(cluster, 'n1', ['n1', 'n2']);
@@ -323,7 +323,7 @@ describe('a node that is removed', () => {
     await load.expectAllThere('n4');
   });
 
-  test('never comes back: neither its process nor its id', async () => {
+  test('cannot return, and its id cannot be reused', async () => {
     const cluster = await born();
     await cluster.wait(cluster.broker('n1').run('removeNode', { node: 'n3' }));
     await settledAs(cluster, 'n1', ['n1', 'n2']);
@@ -361,7 +361,9 @@ describe('a node that is removed', () => {
 });
 
 describe('a node whose disk was lost', () => {
-  test('is a stranger under its old id, founds nothing, and is replaced by a new one', { tags: 'slow' }, async () => {
+  test('is refused under its old id, bootstraps no cluster, and is replaced by a new node', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await born();
     const load = new Load(cluster);
     await load.append('n1', 12);
@@ -415,7 +417,7 @@ describe('a node whose disk was lost', () => {
 });
 
 describe('a replacement', () => {
-  test('survives the crash of anybody at any step', { tags: 'slow' }, async () => {
+  test('survives a crash of any node at any step', { tags: 'slow' }, async () => {
     for (let step = 1; step <= 8; step += 1) {
       const cluster = await born();
       const load = new Load(cluster);
@@ -440,7 +442,7 @@ describe('a replacement', () => {
 });
 
 describe('a topic of one replica', () => {
-  test('is kept on three nodes when it is told to, and outlives the first one', async () => {
+  test('can be expanded to three replicas, and then survives the loss of the first', async () => {
     const cluster = new SimCluster(THREE, { nodeIds: THREE });
     endLater(cluster);
     await cluster.startAll();
@@ -462,7 +464,7 @@ describe('a topic of one replica', () => {
 });
 
 describe('a node that is drained', () => {
-  test('leads nothing and is given nothing, until it is drained no more', { tags: 'slow' }, async () => {
+  test('gets no leaderships or new replicas until the drain ends', { tags: 'slow' }, async () => {
     const cluster = await born();
     const led = (id: string): number =>
       cluster

@@ -99,7 +99,7 @@ describe('a leader that fails while it creates a topic', () => {
     expect(log.catalog.passingDrains).toEqual([]);
   });
 
-  test('and an operator who drains that node meanwhile has it drained', async () => {
+  test("does not undo an operator's concurrent drain of that node", async () => {
     const log = new FailingLog();
     const parts = { host: log, isUp: (node: string) => node !== 'n3', isWilling: () => true };
     log.left = 1;
@@ -113,7 +113,7 @@ describe('a leader that fails while it creates a topic', () => {
     expect(log.catalog.node('n3')?.isDrained).toBe(true);
   });
 
-  test('the mark is no part of what the log computes', () => {
+  test('the mark does not affect the replicated state', () => {
     const [marked, plain] = [new FailingLog(), new FailingLog()];
     void marked.proposeCommand({ kind: 'drain-node', id: 'n3', isDrained: true, isPassing: true });
     void plain.proposeCommand({ kind: 'drain-node', id: 'n3', isDrained: true });

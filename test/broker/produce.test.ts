@@ -72,7 +72,7 @@ function produceOn(
   return { produce: new Produce(parts as unknown as ProduceParts), batches };
 }
 
-test('a batch that may lie in the log already is offered again as a copy, also when it came as a Buffer', async () => {
+test('a batch that may already be in the log is retried as a copy, even if it is a Buffer', async () => {
   const { produce, batches } = produceOn([{ kind: 'unknown' } as AppendOutcome, APPENDED]);
   const batch = Buffer.from(batchOf(['a']));
   const result = await produce.append(
@@ -86,7 +86,7 @@ test('a batch that may lie in the log already is offered again as a copy, also w
   expect(batches[1]!.buffer).not.toBe(batches[0]!.buffer);
 });
 
-test('a batch that a peer refused is appended here as a copy: what left in a frame stays as it was', async () => {
+test('a batch that a peer refused is appended locally as a copy, so the sent frame stays unchanged', async () => {
   const leaders = ['n2', 'n1'];
   const sent: Uint8Array[] = [];
   const { produce, batches } = produceOn(
@@ -107,13 +107,13 @@ test('a batch that a peer refused is appended here as a copy: what left in a fra
   expect(batches[0]!.buffer).not.toBe(sent[0]!.buffer);
 });
 
-test('a gap is told by the number that was expected and the one that came', async () => {
+test('a sequence gap is reported with the expected and the actual number', async () => {
   const { produce } = produceOn([{ kind: 'gap', expected: 4 } as AppendOutcome]);
   const append = produce.append({ ...APPEND, producer: { id: 'ab'.repeat(16), epoch: 0, sequence: 6 } }, CALLER);
   await expect(append).rejects.toMatchObject({ code: 'SEQUENCE_GAP', details: { expected: 4, received: 6 } });
 });
 
-test('an append whose topic is deleted meanwhile says so at once, and that it may have been appended before', async () => {
+test('an append whose topic is deleted fails immediately with an unknown outcome', async () => {
   let asked = 0;
   const route = { topic: { id: 1, name: 't' }, partition: { groupId: 9, partition: 0, replicas: ['n1'] } };
   // First asked what the request means, then before each attempt.
@@ -127,7 +127,7 @@ test('an append whose topic is deleted meanwhile says so at once, and that it ma
   expect(batches).toHaveLength(1);
 });
 
-test('an append that was answered as late is not sent after that, although the clock is still before the deadline', async () => {
+test('an append is not sent after its timeout, even if the clock is still before the deadline', async () => {
   let lead = (): void => undefined;
   const waitForLeader = (): Promise<void> => new Promise((resolve) => (lead = resolve));
   const leaders: (string | undefined)[] = [undefined, 'n1'];

@@ -6,7 +6,7 @@ import { SimTime, simEnv } from './support/sim-env.ts';
 
 const WORK_MS = 5;
 
-describe('reads of one turn', () => {
+describe('reads in one event-loop tick', () => {
   let time: SimTime;
   let env: Env;
   let scheduler: ReadScheduler;
@@ -32,7 +32,7 @@ describe('reads of one turn', () => {
     served.push(client);
   };
 
-  test('leave time for everything else, and all of them are served', async () => {
+  test('leave time for other work, and are all served eventually', async () => {
     for (let i = 0; i < 300; i++) void scheduler.run(undefined, () => work('any'));
     await time.advance(10_000);
     expect(served).toHaveLength(300);
@@ -40,7 +40,7 @@ describe('reads of one turn', () => {
     expect(longestMs).toBeLessThan(20);
   });
 
-  test('are those of each client in turn, however many one of them has', async () => {
+  test('are served round robin by client, however many one client has', async () => {
     for (let i = 0; i < 100; i++) void scheduler.run('greedy', () => work('greedy'));
     void scheduler.run('modest', () => work('modest'));
     await time.advance(10_000);
@@ -48,7 +48,7 @@ describe('reads of one turn', () => {
     expect(served.indexOf('modest')).toBeLessThan(5);
   });
 
-  test('wait while connections are accepted, of which a turn brings one', { tags: 'slow' }, async () => {
+  test('yield to incoming connections, which are accepted one per tick', { tags: 'slow' }, async () => {
     const [CONNECTIONS, ACCEPT_MS] = [500, 0.2];
     let accepted = 0;
     let acceptedAtMs = 0;
@@ -67,7 +67,7 @@ describe('reads of one turn', () => {
     expect(acceptedAtMs - beganMs).toBeLessThan(2 * CONNECTIONS * ACCEPT_MS);
   });
 
-  test('let an append end, which needs several turns', async () => {
+  test('yield to an append that needs several ticks', async () => {
     for (let i = 0; i < 300; i++) void scheduler.run(undefined, () => work('any'));
     let turnsLeft = 10;
     let answeredMs: number | undefined;
@@ -86,14 +86,14 @@ describe('reads of one turn', () => {
     expect(served).toHaveLength(300);
   });
 
-  test('go on beside an append that does not end', async () => {
+  test('continue while an append hangs', async () => {
     scheduler.onAppend();
     for (let i = 0; i < 300; i++) void scheduler.run(undefined, () => work('any'));
     await time.advance(300 * WORK_MS * 6);
     expect(served).toHaveLength(300);
   });
 
-  test('do not rest for an append while none of them waits', async () => {
+  test('do not pause for an append if none is queued', async () => {
     scheduler.onAppend();
     for (let i = 1; i <= 3; i++) {
       void scheduler.run(undefined, () => work('any'));
@@ -102,7 +102,7 @@ describe('reads of one turn', () => {
     }
   });
 
-  test('rest for an append no longer when the machine is busy', async () => {
+  test('do not pause longer for an append on a busy machine', async () => {
     scheduler.onAppend();
     void scheduler.run(undefined, () => {
       time.nowMs += 200;
@@ -129,7 +129,7 @@ describe('reads of one turn', () => {
     expect(begun).toEqual(begun.toSorted((a, b) => a - b));
   });
 
-  test('may fail, and the next one goes on', async () => {
+  test('continue after one of them fails', async () => {
     const fail = (): never => {
       time.nowMs += 3 * WORK_MS;
       throw new Error('no such offset');

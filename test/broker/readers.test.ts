@@ -31,7 +31,7 @@ describe.each([
   ['on the replica of its node', local],
   ['of another node', remote],
 ])('a reader %s', (_which, open) => {
-  test('says that it waits behind a hole that reaches to the tail, and goes on behind it', async () => {
+  test('reports its position after a gap that extends to the tail, and continues there', async () => {
     const reader = open();
     let waits = 0;
     const onWaiting = (): void => {

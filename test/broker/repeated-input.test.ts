@@ -38,7 +38,7 @@ function run(cluster: SimCluster, random: Prng, end: number): Sent[] {
   return sent;
 }
 
-describe('input that is repeated with other batch borders', () => {
+describe('input that is resent with different batch boundaries', () => {
   test.each(Array.from({ length: 12 }, (_, at) => at + 1))('is in the log once and in order: %i', async (seed) => {
     const random = new Prng(seed);
     const cluster = await started(THREE);

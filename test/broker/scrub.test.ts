@@ -88,7 +88,7 @@ describe('the scrub', () => {
     expect(cluster.damageOn('n3')).toBe('no damage known');
   });
 
-  test('reads no faster than it may, and begins one round a period', async () => {
+  test('stays within its rate limit, and starts one round per period', async () => {
     const { cluster } = await filled();
     const rounds = (): number =>
       cluster.node('n1').lines.filter(({ message }) => message === 'scrubbed all sealed segments').length;

@@ -39,7 +39,7 @@ function node() {
   return { state, lines, shedding, refused, second };
 }
 
-test('refuses one kind of work more each second, and takes it on again in reverse', () => {
+test('sheds one more kind of work each second, and restores them in reverse order', () => {
   const { refused, second, lines, shedding } = node();
   second(10);
   expect(refused()).toEqual([]);
@@ -59,7 +59,7 @@ test('refuses one kind of work more each second, and takes it on again in revers
   });
 });
 
-test('a process that stood still once refuses nothing', () => {
+test('a single process pause sheds nothing', () => {
   const { refused, second } = node();
   second(10);
   second(5_000);

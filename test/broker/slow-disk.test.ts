@@ -62,7 +62,7 @@ async function appendFor(cluster: SimCluster, on: string, ms: number): Promise<(
   return took;
 }
 
-describe('a disk that takes long', () => {
+describe('a slow disk', () => {
   test.each([300, 1_000, 10_000])(
     'flushes of %i ms on the leader move it to a fast node within 10 s',
     { tags: 'slow' },
@@ -96,7 +96,7 @@ describe('a disk that takes long', () => {
     expect(await leaderAsSeenBy(cluster, leader)).toBe(leader);
   });
 
-  test('two of three that take longer than an election timeout: a vote that is late is waited for, and appends go on', {
+  test('on two of three nodes delays votes beyond an election timeout, but appends continue', {
     tags: 'slow',
   }, async () => {
     const { cluster, flushMs } = await slowCluster();
@@ -109,7 +109,7 @@ describe('a disk that takes long', () => {
     expect(await appendFor(cluster, 'n3', 5_000)).toContainEqual(expect.toSatisfy((ms) => ms <= 20));
   });
 
-  test('on every node costs time: nothing is acknowledged early, and no leader is replaced in vain', {
+  test('on every node causes no early acknowledgment and no needless leader change', {
     tags: 'slow',
   }, async () => {
     const { cluster, flushMs } = await slowCluster();
@@ -154,7 +154,7 @@ describe('a flush that never returns', () => {
     expect(took.filter((ms) => ms !== undefined)).toEqual([]);
   });
 
-  test('leaves appends that no majority had in time with an unknown outcome', async () => {
+  test('gives appends an unknown outcome if they miss a majority by their deadline', async () => {
     const { cluster, flushMs } = await slowCluster();
     const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
     const others = IDS.filter((id) => id !== leader);
@@ -183,7 +183,7 @@ describe('a flush that never returns', () => {
   });
 });
 
-describe('the watch over flushes', () => {
+describe('the slow-disk detector', () => {
   async function watched(
     step: (flushing: { oldestFlush: number | undefined }, ms: number) => void,
     forMs: number,
@@ -207,14 +207,14 @@ describe('the watch over flushes', () => {
     return told;
   }
 
-  test('is content with many quick flushes, however busy the disk is', async () => {
+  test('accepts many fast flushes, however busy the disk is', async () => {
     const told = await watched((flushing, ms) => {
       flushing.oldestFlush = ms / 10;
     }, 5_000);
     expect(told).toEqual([]);
   });
 
-  test('does not mind two long flushes, and minds the third', async () => {
+  test('tolerates two slow flushes, and reports the third', async () => {
     const told = await watched((flushing, ms) => {
       flushing.oldestFlush = ms < 600 ? Math.floor(ms / 300) : undefined;
     }, 5_000);
@@ -225,7 +225,7 @@ describe('the watch over flushes', () => {
     expect(third).toEqual(['slow 900', expect.stringMatching(/^well/)]);
   });
 
-  test('does not take for the disk what passes while the process does not come to look', async () => {
+  test('does not attribute a process pause to the disk', async () => {
     const seldom = await watched(
       (flushing, ms) => {
         flushing.oldestFlush = Math.floor(ms / 600);
@@ -244,7 +244,7 @@ describe('the watch over flushes', () => {
     expect(never).toEqual(['slow 3000']);
   });
 
-  test('speaks up about one that does not return after an election timeout', async () => {
+  test('reports a flush that hangs for an election timeout', async () => {
     const told = await watched((flushing) => {
       flushing.oldestFlush = 1;
     }, 2_000);

@@ -70,8 +70,8 @@ async function untilRestored(cluster: SimCluster, id: string): Promise<void> {
   }
 }
 
-describe('a state that travels in chunks', () => {
-  test('arrives at the pace of its sender, and not faster', async () => {
+describe('a chunked snapshot', () => {
+  test("stays within the sender's rate limit", async () => {
     const { cluster, away } = await behind();
     await cluster.start(away);
     const beganMs = cluster.time.nowMs;
@@ -84,7 +84,7 @@ describe('a state that travels in chunks', () => {
     expect(cluster.time.nowMs - beganMs).toBeGreaterThan(1_000);
   });
 
-  test('arrives when its chunks wait for longer than a follower is waited for, as behind those of many others', async () => {
+  test('arrives even if its chunks are queued for longer than the follower timeout', async () => {
     // Half a second each, and an election timeout is 400 ms.
     const { cluster, away } = await behind(BYTES_PER_SECOND / 2);
     const leader = await leaderOf(cluster);
@@ -94,7 +94,7 @@ describe('a state that travels in chunks', () => {
     await untilRestored(cluster, away);
   });
 
-  test('continues where it was, however often the follower crashes', async () => {
+  test('resumes at its position, however often the follower crashes', async () => {
     const { cluster, away } = await behind();
     const seen: number[] = [];
     for (let crashes = 0; crashes < 10; crashes += 1) {
@@ -124,7 +124,7 @@ describe('a state that travels in chunks', () => {
     await untilRestored(cluster, away);
   });
 
-  test('comes from another replica when it has rotted on the leader', async () => {
+  test("comes from another replica if the leader's copy is corrupt", async () => {
     const { cluster, away } = await behind();
     const leader = await leaderOf(cluster);
     // With a later one the leader reads the state at its log's start from disk.
@@ -138,7 +138,7 @@ describe('a state that travels in chunks', () => {
     await untilRestored(cluster, away);
   });
 
-  test('goes on when the link comes back', async () => {
+  test('resumes after a reconnect', async () => {
     const { cluster, away } = await behind();
     await cluster.start(away);
     for (let cuts = 0; cuts < 5; cuts += 1) {

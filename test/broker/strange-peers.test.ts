@@ -51,7 +51,7 @@ test.each([
     },
   ],
   ['leaderships without a term', 't', 'status', { leads: [{ groupId: 1 }], mayLead: true, groups: [] }],
-] as const)('%s is refused, and all goes on', async (_what, of, method, head) => {
+] as const)('%s is refused, and the node keeps running', async (_what, of, method, head) => {
   const cluster = await withTopic();
   expect(await ask(cluster, of, method, head, method === 'append' ? [batchOf(['strange'])] : [])).toBeInstanceOf(Error);
   await cluster.wait(append(cluster, 't', ['a']));
@@ -66,7 +66,7 @@ test.each([
   ['no JSON', [Buffer.from([0, 0, 0, 1]), Buffer.from('{')]],
   ['nothing', []],
 ] as const)(
-  'an answer that is %s fails the question, and the node that asked goes on',
+  'a response that is %s fails the call, and the caller keeps running',
   { tags: 'slow' },
   async (_what, answer) => {
     const cluster = await withTopic();

@@ -9,7 +9,7 @@ const KEEP_ALL = { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefin
 afterEach(crashAll);
 
 describe('topics', () => {
-  test('one name is one topic; made again after deletion it is another one', async () => {
+  test('names are unique, and a recreated topic is a new topic', async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t');
     const exists = await cluster.wait(
@@ -51,7 +51,7 @@ describe('topics', () => {
     expect(error.code).toBe('INVALID');
   });
 
-  test('more partitions take records at once, on every node', async () => {
+  test('added partitions accept records immediately, on every node', async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t');
     await cluster.wait(append(cluster, 't', ['a']));
@@ -105,7 +105,7 @@ describe('topics', () => {
     }
   });
 
-  test('retention by age removes what is older, as append times say', async () => {
+  test('retention by age removes records by their append time', async () => {
     const cluster = await started(['n1'], { segmentBytes: 65_536 });
     await cluster.wait(
       cluster.broker('n1').run('createTopic', {
@@ -124,7 +124,7 @@ describe('topics', () => {
     expect(values.at(-1)).toMatch(/^59:59-/);
   });
 
-  test('retention that is changed counts for what is there, at rest or not, and a longer one keeps it', {
+  test('changed retention applies to existing records, even in idle partitions, and can be extended', {
     tags: 'slow',
   }, async () => {
     const timing = { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks: 50 };
@@ -155,7 +155,7 @@ describe('topics', () => {
     });
   });
 
-  test('retention that cannot be changes nothing, nor does that of a topic that is not there', async () => {
+  test('invalid retention, or retention for an unknown topic, changes nothing', async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t');
     const set = (name: string, maxBytes: number): Promise<LogError> =>
@@ -167,7 +167,7 @@ describe('topics', () => {
 });
 
 describe('a change of the catalog', () => {
-  test.each(THREE)('who is told by %s of a topic made or deleted finds it so there at once', async (id) => {
+  test.each(THREE)('a topic created or deleted through %s is immediately visible as such there', async (id) => {
     const cluster = await started(THREE);
     const broker = cluster.broker(id);
     const names = async (): Promise<readonly string[]> =>
@@ -178,7 +178,7 @@ describe('a change of the catalog', () => {
     expect(await cluster.wait(deleted)).toEqual([]);
   });
 
-  test('a change that this node does not hear of in time is told as late, not as undone', async () => {
+  test('a change that this node does not apply in time is reported as a timeout, not as without effect', async () => {
     const cluster = await started(THREE);
     await cluster.createTopic('t');
     const leader = cluster.broker('n2').cluster().catalogLeader!;

@@ -35,7 +35,7 @@ async function soFar<T>(replica: Replica, promise: Promise<T>): Promise<T | 'wai
 const ALONE = { voters: ['n1'] } as const;
 
 describe('appending', () => {
-  test('what arrives in one turn gets consecutive offsets and shares a flush', async () => {
+  test('appends of one event-loop tick get consecutive offsets and share a flush', async () => {
     const replica = await leader(ALONE);
     replica.events.length = 0;
     const outcomes = await replica.wait(
@@ -45,7 +45,7 @@ describe('appending', () => {
     expect(replica.events.filter(({ kind }) => kind === 'flush')).toHaveLength(1);
   });
 
-  test('the leader fills in offset and epoch, and the checksum of the producer still holds', async () => {
+  test("the leader sets offset and epoch without invalidating the producer's checksum", async () => {
     const replica = await leader(ALONE);
     await replica.wait(replica.append(['a', 'b']));
     const batch = batchOf(['c']);
@@ -53,7 +53,7 @@ describe('appending', () => {
     expect(verifyBatch(batch, crc32cPortable)).toMatchObject({ baseOffset: 2, leaderEpoch: replica.partition.term });
   });
 
-  test('no producer is answered before a majority has flushed, and all are then', async () => {
+  test('producers are acknowledged exactly when a majority has flushed', async () => {
     const replica = await leader();
     const append = replica.append(['a']);
     expect(await soFar(replica, append)).toBe('waiting');
@@ -74,14 +74,14 @@ describe('appending', () => {
     expect(second).toMatchObject({ appendTimeMs: (first as { appendTimeMs: number }).appendTimeMs });
   });
 
-  test('a follower takes nothing', async () => {
+  test('a follower refuses appends', async () => {
     const replica = await Replica.open();
     opened.push(replica);
     expect(await replica.wait(replica.append(['a']))).toEqual({ kind: 'not-leader' });
     expect(replica.partition.status.lastIndex).toBe(0);
   });
 
-  test('more than the cap of what is uncommitted is refused, and taken again once it is committed', async () => {
+  test('appends beyond the uncommitted limit are refused until the backlog is committed', async () => {
     const replica = await leader({ uncommittedBytesMax: 700 });
     const first = replica.append(['x'.repeat(300)]);
     expect(await replica.wait(replica.append(['y'.repeat(300)]))).toEqual({ kind: 'overloaded' });
@@ -138,7 +138,7 @@ describe('rounds', () => {
     expect(await sentIn(replica, 1)).toEqual([1]);
   });
 
-  test('behind many in flight, small appends leave together, as soon as those are committed', async () => {
+  test('small appends behind many in flight are sent together as soon as those commit', async () => {
     const replica = await withInFlight(16);
     void replica.append(['b']);
     expect(await sentIn(replica, 1)).toEqual([]);
@@ -147,7 +147,7 @@ describe('rounds', () => {
     expect(await sentIn(replica, 1)).toEqual([2]);
   });
 
-  test('with distant replicas they leave 4 ms after those before them', async () => {
+  test('small appends wait at most 4 ms for distant replicas', async () => {
     const replica = await withInFlight(16);
     for (let n = 0; n < 2; n += 1) {
       void replica.append(['b']);
@@ -159,7 +159,7 @@ describe('rounds', () => {
     expect(await sentIn(replica, 1)).toEqual([1]);
   });
 
-  test('large ones leave at once', async () => {
+  test('large appends are sent immediately', async () => {
     const replica = await withInFlight(16);
     void replica.append(['b'.repeat(64 * 1024)]);
     expect(await sentIn(replica, 1)).toEqual([1]);
@@ -189,7 +189,7 @@ describe('a full disk', () => {
 });
 
 describe('duplicates', () => {
-  test('of a batch in the same turn become one entry, answered together', async () => {
+  test('of a batch in the same event-loop tick become one entry and are answered together', async () => {
     const replica = await leader();
     const both = [replica.append(['a'], tuple(0)), replica.append(['a'], tuple(0))];
     await replica.settle(5);
@@ -211,7 +211,7 @@ describe('duplicates', () => {
     expect(await soFar(replica, again)).toMatchObject({ baseOffset: 0, isDuplicate: true });
   });
 
-  test('too old to be remembered are not answered either while their entry is not committed', async () => {
+  test('older than the deduplication window also wait for the commit of their entry', async () => {
     const replica = await leader();
     // More batches in flight than are remembered: the first ones are known by their sequence alone.
     const first = Array.from({ length: 8 }, (_, sequence) => replica.append([`v${sequence}`], tuple(sequence)));
@@ -226,7 +226,7 @@ describe('duplicates', () => {
     expect(await soFar(replica, old)).toMatchObject({ kind: 'appended', baseOffset: undefined, isDuplicate: true });
   });
 
-  test('too old to be remembered and cut otherwise are answered once all of what they hold is committed', async () => {
+  test('older than the window and batched differently are answered once all their records are committed', async () => {
     const replica = await leader();
     void Promise.all(Array.from({ length: 9 }, (_, sequence) => replica.append(['v'], tuple(sequence))));
     await replica.settle(5);
@@ -238,7 +238,7 @@ describe('duplicates', () => {
     expect(await soFar(replica, both)).toMatchObject({ kind: 'appended', baseOffset: undefined, isDuplicate: true });
   });
 
-  test('of a batch that is known in part only the new records are appended, and all offsets are returned', async () => {
+  test('of part of a batch append only the new records, and return all offsets', async () => {
     const replica = await leader(ALONE);
     await replica.wait(replica.append(['a', 'b', 'c'], tuple(0)));
     expect(await replica.wait(replica.append(['b', 'c', 'd', 'e'], tuple(1)))).toMatchObject({
@@ -259,7 +259,7 @@ describe('duplicates', () => {
     expect(await replica.wait(replica.append(['g'], tuple(6)))).toMatchObject({ baseOffset: 7, isDuplicate: false });
   });
 
-  test('known in part are not answered before what is known is committed, and never when the entries are lost', async () => {
+  test('of part of a batch wait for the commit of that part, and are not acknowledged if it is lost', async () => {
     const replica = await leader();
     void replica.append(['a', 'b'], tuple(0));
     await replica.settle(5);
@@ -270,7 +270,7 @@ describe('duplicates', () => {
     expect(await both).toEqual({ kind: 'unknown' });
   });
 
-  test('of which the rest would have to be taken from bytes that are no records are refused', async () => {
+  test('of part of a batch are refused if the remaining records are malformed', async () => {
     const replica = await leader(ALONE);
     await replica.wait(replica.append(['a', 'b'], tuple(0)));
     const batch = batchOf(['b', 'c']);
@@ -281,7 +281,7 @@ describe('duplicates', () => {
     expect(await replica.wait(replica.append(['c'], tuple(2)))).toMatchObject({ baseOffset: 2 });
   });
 
-  test('are told that their fate is unknown, like the first, when leadership is lost', async () => {
+  test('get an unknown outcome, like the original, when leadership is lost', async () => {
     const replica = await leader();
     const first = replica.append(['a'], tuple(0));
     await replica.settle(5);
@@ -290,7 +290,7 @@ describe('duplicates', () => {
     expect(await Promise.all([first, again])).toEqual([{ kind: 'unknown' }, { kind: 'unknown' }]);
   });
 
-  test('gaps and old epochs are refused by number', async () => {
+  test('sequence gaps and stale epochs are refused with the expected number', async () => {
     const replica = await leader(ALONE);
     await replica.wait(replica.append(['a', 'b'], tuple(0, 1)));
     expect(await replica.wait(replica.append(['c'], tuple(3, 1)))).toEqual({ kind: 'gap', expected: 2 });

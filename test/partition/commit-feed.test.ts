@@ -64,7 +64,7 @@ describe('waiting for the high watermark', () => {
     expect(woken).toEqual([0, 1]);
   });
 
-  test('closing wakes all waiters for good, also later ones', () => {
+  test('closing wakes all current and future waiters', () => {
     const feed = new CommitFeed();
     const woken = watched(feed, 3, 9);
     feed.close();

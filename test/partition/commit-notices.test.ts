@@ -18,7 +18,7 @@ describe('a commit notice', () => {
     return { kind: 'heartbeat', from: 'n1', to, term: 1, commit, round: 1, isNotice: true };
   }
 
-  test('leaves within two milliseconds when nothing else tells of the commit', () => {
+  test('is sent within 2 ms if no other message carries the commit index', () => {
     notices.hold(notice('n2', 7));
     notices.hold(notice('n3', 7));
     time.advance(1);
@@ -29,7 +29,7 @@ describe('a commit notice', () => {
     expect(sent).toHaveLength(2);
   });
 
-  test('is not sent when the next append carries it: none for a thousand appends one after the other', () => {
+  test('is never sent during 1,000 sequential appends, which carry the commit index', () => {
     for (let commit = 1; commit <= 1_000; commit++) {
       notices.hold(notice('n2', commit));
       time.advance(commit % 2);
@@ -47,7 +47,7 @@ describe('a commit notice', () => {
     expect(sent).toEqual(['n2 7']);
   });
 
-  test('takes the place of an older one', () => {
+  test('replaces an older notice', () => {
     notices.hold(notice('n2', 7));
     time.advance(1);
     notices.hold(notice('n2', 8));
@@ -55,7 +55,7 @@ describe('a commit notice', () => {
     expect(sent).toEqual(['n2 8']);
   });
 
-  test('that is dropped never leaves', () => {
+  test('is not sent after it is dropped', () => {
     notices.hold(notice('n2', 7));
     time.advance(1);
     notices.hold(notice('n3', 7));

@@ -166,7 +166,7 @@ function live(records: readonly Put[]): Record<string, string> {
 
 const puts = (pairs: readonly (readonly [string, string])[]): Put[] => pairs.map(([key, value]) => ({ key, value }));
 
-describe('a pass of compaction', () => {
+describe('a compaction pass', () => {
   test('leaves the latest record of each key, and every entry with its header', async () => {
     const bench = await Bench.open();
     await bench.put(
@@ -202,7 +202,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('keeps a tombstone for its time, then until all replicas are compacted, then lets it go', async () => {
+  test('removes a tombstone only after its retention time, once all replicas are compacted', async () => {
     const bench = await Bench.open();
     await bench.put(
       puts([
@@ -255,7 +255,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('leaves nothing of what it looked at in memory, where old records are whole still', async () => {
+  test('evicts the compacted range from the cache, which still holds the old records', async () => {
     const bench = await Bench.open();
     await bench.put(puts([['a', '1']]));
     await bench.put(puts([['a', '']]));
@@ -271,7 +271,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('never takes out the last record it knows, so that behind a hole there is one', async () => {
+  test('never removes the last record, so that every gap is followed by a record', async () => {
     const bench = await Bench.open();
     await bench.put(puts([['a', '1']]));
     await bench.put(puts([['a', '']]));
@@ -284,7 +284,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('takes several rounds when the table is too small, and comes to the same end', { tags: 'slow' }, async () => {
+  test('reaches the same result in several rounds if the key map is too small', { tags: 'slow' }, async () => {
     const bench = await Bench.open();
     const all: Put[] = [];
     for (let i = 0; i < 400; i++) {
@@ -337,7 +337,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('does not write what stays as it is, and is due only when half of the log is new', async () => {
+  test('does not rewrite unchanged segments, and is due only when half of the log is dirty', async () => {
     const disk = new MemoryDisk();
     const bench = await Bench.open(disk);
     const policy = { tombstoneRetentionMs: HOUR_MS };
@@ -355,7 +355,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('makes one of small neighbours also when nothing is taken out of them, and leaves that one alone', async () => {
+  test('merges small adjacent segments once, even if no record is removed', async () => {
     const bench = await Bench.open();
     for (let i = 0; i < 8; i++) {
       await bench.put(puts([[`k${i}`, 'x']]));
@@ -368,7 +368,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('removes nothing more after an entry came from a peer, and starts again', async () => {
+  test('stops removing records and restarts after an entry is repaired from a peer', async () => {
     const bench = await Bench.open();
     for (const value of ['1', '']) {
       await bench.put(puts([['a', value]]));
@@ -390,7 +390,7 @@ describe('a pass of compaction', () => {
     await bench.close();
   });
 
-  test('stops without harm when the log is damaged or closed meanwhile', async () => {
+  test('stops safely if the log is damaged or closed during the pass', async () => {
     const bench = await Bench.open();
     for (let i = 0; i < 10; i++) await bench.put(puts([['a', `${i}`]]));
     await bench.log.roll();
@@ -409,7 +409,7 @@ describe('a pass of compaction', () => {
   });
 });
 
-describe('compaction, whatever is written', () => {
+describe('compaction of random writes', () => {
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f');
   const put = fc.record({ key, value: fc.constantFrom('', '1', '2', '3', 'a longer value') });
   const step = fc.oneof(
@@ -425,7 +425,7 @@ describe('compaction, whatever is written', () => {
     { weight: 1, arbitrary: fc.record({ do: fc.constantFrom('wait', 'agree', 'restart', 'no-op') }) },
   );
 
-  test('shows a reader the latest value of each key, and every tombstone that is young', { tags: 'slow' }, async () => {
+  test('preserves the latest value of each key and every unexpired tombstone', { tags: 'slow' }, async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
         const bench = await Bench.open();
@@ -460,7 +460,7 @@ describe('compaction, whatever is written', () => {
     );
   });
 
-  test('shows it to a replica that was sent the log by several others, each compacted as far as it liked', {
+  test('preserves them on a replica that copied its log from peers at different stages of compaction', {
     tags: 'slow',
   }, async () => {
     await fc.assert(

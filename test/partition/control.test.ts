@@ -15,7 +15,7 @@ describe('control entries', () => {
     [{ kind: 'trim', before: 0 }],
     [{ kind: 'trim', before: Number.MAX_SAFE_INTEGER }],
     [{ kind: 'machine', command: { kind: 'create-topic', name: 'ä', nested: [1, { a: null }] } }],
-  ] as const)('%j comes out as it went in', (control) => {
+  ] as const)('%j survives a round trip', (control) => {
     expect(decodeControl(encodeControl(control))).toEqual(control);
   });
 
@@ -32,7 +32,7 @@ describe('control entries', () => {
     ['null', 'null'],
     ['something that is not JSON', '{'],
     ['nothing', ''],
-  ])('%s stops the partition by name', (_, text) => {
+  ])('%s stops the partition with a specific error', (_, text) => {
     expect(() => decodeControl(bytes(text))).toThrow(UnsupportedEntry);
   });
 });
@@ -40,13 +40,13 @@ describe('control entries', () => {
 describe('membership entries', () => {
   const membership = { voters: ['n1', 'n2'], votersOutgoing: [], learners: ['n3'] };
 
-  test('come out as they went in, with and without a birth', () => {
+  test('survive a round trip, with and without a bootstrap command', () => {
     const birth = { kind: 'birth', clusterId: 'c' };
     expect(decodeMembershipEntry(encodeMembershipEntry({ membership, birth }))).toEqual({ membership, birth });
     expect(decodeMembershipEntry(encodeMembershipEntry({ membership, birth: undefined }))).toEqual({ membership });
   });
 
-  test('of a newer version stop the partition by name, broken ones are malformed', () => {
+  test('stop the partition if a newer version wrote them, and are malformed if corrupt', () => {
     expect(() => decodeMembershipEntry(bytes('{"v":9,"voters":[]}'))).toThrow(UnsupportedEntry);
     expect(() => decodeMembershipEntry(bytes('{"v":1,"voters":["n1"],"votersOutgoing":[1],"learners":[]}'))).toThrow(
       MalformedBytes,

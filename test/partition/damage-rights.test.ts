@@ -10,7 +10,7 @@ import { Replica } from './support/replica.ts';
 
 const SEGMENT = '/data/logs/0000000001/0000000000000001.segment';
 
-test('it grants no vote in the turn in which the damage is found', async () => {
+test('it grants no vote in the event-loop tick that detects the damage', async () => {
   const disk = new ModelDisk();
   let asked: (() => void) | undefined;
   const replica = await Replica.open({ disk, cacheBytesMax: 0, onLogEvent: () => asked?.() });
@@ -32,7 +32,7 @@ test('it grants no vote in the turn in which the damage is found', async () => {
   expect(replica.take('vote-reply').filter(({ message }) => message.message.granted)).toEqual([]);
 });
 
-test('a vote that is on its way to the disk when the log is found to differ is not sent', async () => {
+test('a vote is not sent if divergence is detected while it is being persisted', async () => {
   const replica = await Replica.open();
   const [one, two] = entriesAfter({}, { values: ['one'] }, { values: ['two'] });
   replica.feed([one!, two!], { commit: 1 });

@@ -167,7 +167,7 @@ describe('mending', () => {
     expect([await again, made.troubles.length]).toEqual([false, 2]);
   });
 
-  test('of an entry that does not fit is refused', async () => {
+  test('with a mismatching entry is refused', async () => {
     const made = bench(region(2, 2));
     made.failRepair = new StorageError('OUT_OF_RANGE', 'another chain');
     const mended = made.entryRepair.repair(2);
@@ -189,10 +189,10 @@ describe('mending', () => {
     expect(await next).toBe(true);
   });
 
-  describe('of an entry in whose place a peer holds one of another term', () => {
+  describe('of an entry that has a different term on a peer', () => {
     const other = entries({ term: 2 }, { term: 2 }, { term: 2 });
 
-    test('cuts it away when that one is committed and nothing rests on the log yet', async () => {
+    test("truncates it if the peer's entry is committed and the log is not in use yet", async () => {
       const made = bench(region(2, 3));
       made.mayCut = true;
       const mended = made.entryRepair.repair(3);
@@ -204,7 +204,7 @@ describe('mending', () => {
       ['that one is not committed', (made: Bench) => Object.assign(made, { isCommitted: false }), 2],
       ['a Raft core works on the log', (made: Bench) => Object.assign(made, { mayCut: false }), 2],
       ['it is known committed here', (made: Bench) => Object.assign(made, {}), 1],
-    ])('cuts nothing when %s', async (_, change, index) => {
+    ])('truncates nothing when %s', async (_, change, index) => {
       const made = bench(region(index, index));
       made.mayCut = true;
       change(made);
@@ -231,7 +231,7 @@ describe('mending', () => {
       return made.cuts;
     }
 
-    test('cuts it away when another entry than the one here was committed before it', async () => {
+    test('truncates it if an earlier entry conflicts with a committed one', async () => {
       expect(await cutsOf(behind())).toEqual([4]);
     });
 
@@ -245,12 +245,12 @@ describe('mending', () => {
         { damage: [{ ...region(2, 3), where: 'tail' }, region(4, 4)], termAt: (at: number) => (at < 2 ? 1 : 3) },
       ],
       ['a Raft core works on the log', { mayCut: false }],
-    ])('cuts nothing when %s', async (_, change) => {
+    ])('truncates nothing when %s', async (_, change) => {
       expect(await cutsOf(Object.assign(behind(), change))).toEqual([]);
     });
   });
 
-  describe('of a tail whose terms are guesses', () => {
+  describe('of a tail with uncertain terms', () => {
     /** Between an entry of term 1 and one of term 3: what the log says of entry 2 is only that. */
     function guessing(): Bench {
       const made = bench({ ...region(2, 3), where: 'tail' });
@@ -260,14 +260,14 @@ describe('mending', () => {
     }
     const committed = entries({ term: 1 }, { term: 2 }, { term: 2 });
 
-    test('cuts nothing away because of a guess: what is committed there may be what was acked', async () => {
+    test('does not truncate because of an uncertain term, since the entry may have been acknowledged', async () => {
       const made = guessing();
       const mended = made.entryRepair.repair(2);
       await made.supply(committed[1]);
       expect([await mended, made.cuts, made.repairs]).toEqual([true, [], 1]);
     });
 
-    test('cuts where the committed entry does not fit, or where the term is known and another one', async () => {
+    test('truncates where the committed entry does not fit, or where a known term conflicts', async () => {
       const unfit = guessing();
       unfit.failRepair = new StorageError('OUT_OF_RANGE', 'too long');
       const mended = unfit.entryRepair.repair(2);
@@ -280,7 +280,7 @@ describe('mending', () => {
       expect([await all, last.cuts, last.repairs]).toEqual([true, [3], 1]);
     });
 
-    test('does not take a place that the medium does not give back for one of another entry', async () => {
+    test('does not mistake an unreadable region for a conflicting entry', async () => {
       const made = guessing();
       made.failRepair = new StorageError('IO', 'a bad sector');
       const mended = made.entryRepair.repair(2);
@@ -292,7 +292,7 @@ describe('mending', () => {
       expect([await again, made.cuts, made.damage]).toEqual([true, [], []]);
     });
 
-    test('does not take the size of a compacted entry for another one', async () => {
+    test('does not mistake the size of a compacted entry for a conflict', async () => {
       const made = guessing();
       made.failRepair = new StorageError('OUT_OF_RANGE', 'too short');
       const mended = made.entryRepair.repair(2);
@@ -302,7 +302,7 @@ describe('mending', () => {
     });
   });
 
-  describe('of an entry that comes back only with all of its segment', () => {
+  describe('of an entry that requires rewriting its segment', () => {
     const elsewhere = new StorageError('OUT_OF_RANGE', 'the end is another one', { index: 4 });
     const atHint = new StorageError('OUT_OF_RANGE', 'the end is another one', { index: 1 });
 
@@ -320,7 +320,7 @@ describe('mending', () => {
       return made.entryRepair.whyBeyondRepair(2);
     }
 
-    test('is in vain when others have committed something else in it', async () => {
+    test('fails if peers have committed a conflicting entry in the segment', async () => {
       expect(await whyNot(FOUR[3])).toContain('something else');
       expect(await whyNot(undefined, { committed: { index: 3, term: 2 } })).toContain('something else');
     });
@@ -335,7 +335,7 @@ describe('mending', () => {
       ['it is known committed here', FOUR[3], { alsoDamaged: { index: 4, outcome: atHint } }],
       ['nobody has it yet', undefined, { committed: { index: 3, term: 1 } }],
       ['a Raft core works on the log', FOUR[3], { mayCut: false }],
-    ])('is tried again when %s', async (_, supplied, change) => {
+    ])('is retried when %s', async (_, supplied, change) => {
       expect(await whyNot(supplied, change)).toBe(undefined);
     });
   });
@@ -383,7 +383,7 @@ describe('an entry that no peer supplied', () => {
     expect(made.losses).toEqual([2, 2, undefined]);
   });
 
-  test('that is lost everywhere is named before one that is waited for', async () => {
+  test('is reported before a pending entry if it is lost on all replicas', async () => {
     const made = bench(region(1, 1), region(3, 3));
     const all = made.entryRepair.repairAll();
     await made.supply(undefined);
@@ -393,7 +393,7 @@ describe('an entry that no peer supplied', () => {
     expect(made.losses).toEqual([1, 3]);
   });
 
-  test('is lost no more once it is cut off or trimmed', async () => {
+  test('no longer counts as lost once it is truncated or trimmed', async () => {
     const made = bench(region(2, 2));
     made.unreachable = [];
     const mended = made.entryRepair.repair(2);

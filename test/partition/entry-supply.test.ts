@@ -39,7 +39,7 @@ describe('an entry for a peer', () => {
     expect(await supplyEntry(made, asked(3, 1), 1)).toBeUndefined();
   });
 
-  test('that is not committed is supplied when an entry behind it shows that the logs are one (paper 5.3)', async () => {
+  test('that is not committed is supplied if a later entry proves that the logs match (paper 5.3)', async () => {
     const made = await log();
     expect(await supplyEntry(made, { index: 2, witness: { index: 3, term: 2 } }, 1)).toMatchObject({
       entry: { header: { index: 2, term: 1 } },
@@ -47,7 +47,7 @@ describe('an entry for a peer', () => {
     expect(await supplyEntry(made, { index: 2, witness: { index: 3, term: 1 } }, 1)).toBeUndefined();
   });
 
-  test('is not supplied by a log that can only guess at the term of the entry that is to show it', async () => {
+  test('is not supplied if the term of that later entry is uncertain', async () => {
     const made = await log();
     const damage = [{ file: '/log', position: 512, firstIndex: 2, lastIndex: 3, where: 'tail' }] as const;
     Object.defineProperty(made, 'damage', { value: damage });
@@ -56,25 +56,25 @@ describe('an entry for a peer', () => {
     expect(await supplyEntry(made, { index: 1, witness: { index: 3, term: 2 } }, 0)).toBeDefined();
   });
 
-  test('that cannot be read for want of a handle is not said to be missing', async () => {
+  test('is not reported as missing when file descriptors run out', async () => {
     const made = await log();
     const cause = Object.assign(new Error('EMFILE'), { code: 'EMFILE' });
     made.read = () => Promise.reject(new StorageError('IO', 'open failed', { cause }));
     await expect(supplyEntry(made, asked(1, 1), 1)).rejects.toThrow('open failed');
   });
 
-  test('that was trimmed away is said to be', async () => {
+  test('that was trimmed is reported as trimmed', async () => {
     const made = await log();
     Object.defineProperty(made, 'firstIndex', { value: 3 });
     expect(await supplyEntry(made, asked(2, 1), 3)).toBe('trimmed');
   });
 
-  test('that is not there is not supplied', async () => {
+  test('that does not exist is not supplied', async () => {
     const made = await log();
     for (const index of [4, 99]) expect(await supplyEntry(made, asked(index, 1), 3)).toBeUndefined();
   });
 
-  test('that is replaced while it is read is not supplied for the other one', async () => {
+  test('that is overwritten during the read is not supplied', async () => {
     const made = await log();
     const read = made.read.bind(made);
     made.read = async (from, bytesMax) => {
@@ -101,7 +101,7 @@ describe('the term of an entry', () => {
     termAt: (index: number) => THREE[index - 1]?.header.term ?? 0,
   });
 
-  test('is a guess in a damaged tail between two terms, but for the last of it', () => {
+  test('is uncertain in a damaged tail between two terms, except for the last entry', () => {
     const log = region('tail', 2, 3);
     expect([1, 2, 3].map((index) => isTermKnown({ ...log, termAt: (at) => (at < 2 ? 1 : 2) }, index))).toEqual([
       true,
@@ -114,7 +114,7 @@ describe('the term of an entry', () => {
     });
   });
 
-  test('is known where the terms on both sides are one, and in sealed segments', () => {
+  test('is known between two entries of the same term, and in sealed segments', () => {
     expect(isTermKnown({ ...region('tail', 2, 3), termAt: () => 1 }, 2)).toBe(true);
     expect(isTermKnown({ ...region('sealed', 2, 3), termAt: (at) => (at < 2 ? 1 : 2) }, 2)).toBe(true);
     expect(wantedEntry(region('sealed', 2, 3), 2)).toEqual(asked(2, 1));

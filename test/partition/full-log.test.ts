@@ -60,7 +60,7 @@ describe('a leader whose log is full', () => {
     expect(waiting).toMatchObject([{ kind: 'appended', baseOffset: 0 }]);
   });
 
-  test('ends a change that the others have committed when there is space, and not before', async () => {
+  test('completes a committed membership change only when there is space', async () => {
     const made = await leader();
     const { replica, disk } = made;
     const { partition } = replica;

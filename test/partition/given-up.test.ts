@@ -20,7 +20,7 @@ async function damaged(voters: readonly string[]): Promise<Replica> {
   return replica;
 }
 
-test('once the leader has committed the entry that names its marker, which it asked for, and not before', async () => {
+test('only after the leader has committed the rejoin marker that it requested', async () => {
   const replica = await damaged(['n1', 'n2', 'n3']);
   const { rejoining } = replica.partition;
   // The marker is being made durable.
@@ -38,15 +38,18 @@ test('once the leader has committed the entry that names its marker, which it as
   expect(replica.rejoined).toBe(0);
 });
 
-test.each([[['n1', 'n2']], [['n1']]])('never by a voter of %j: no other replica could take it back', async (voters) => {
-  const replica = await damaged(voters);
-  const { rejoining } = replica.partition;
-  for (let i = 0; i < 3; i += 1) {
-    expect(rejoining.poll()).toBe(undefined);
-    await replica.settle(500);
-  }
-  expect([rejoining.reason, replica.givenUp]).toEqual([undefined, []]);
-});
+test.each([[['n1', 'n2']], [['n1']]])(
+  'never by a voter of %j, since no other replica could restore it',
+  async (voters) => {
+    const replica = await damaged(voters);
+    const { rejoining } = replica.partition;
+    for (let i = 0; i < 3; i += 1) {
+      expect(rejoining.poll()).toBe(undefined);
+      await replica.settle(500);
+    }
+    expect([rejoining.reason, replica.givenUp]).toEqual([undefined, []]);
+  },
+);
 
 test('by a replica that is rejoining already, as soon as its marker is known to be committed', async () => {
   const replica = await damaged(['n1', 'n2', 'n3']);

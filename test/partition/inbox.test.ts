@@ -8,7 +8,7 @@ const point = { index: 9, term: 2, nextOffset: 5, appendTimeMs: 1, chain: { high
 const membership = { voters: ['n1', 'n2'], votersOutgoing: [], learners: [] };
 const offer = { kind: 'offer', term: 3, key, message: { commit: 9, membership }, point } as const;
 
-test('what a message makes of this replica is no fault of the message: a broken invariant ends the process', () => {
+test('an invariant violation while handling a message is fatal, and is not blamed on the message', () => {
   const dropped: string[] = [];
   const parts = {
     nodeId: 'n2',

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { IndexedBatch } from '../../src/partition/index.ts';
 import { crc32cPortable, decodeRecords, encodeRecordBatch, thinBatch, verifyBatch } from '../../src/protocol/index.ts';
 
-test('records of any ranges are copied, also out of a batch that lost some', () => {
+test('arbitrary ranges of records are copied, even from a compacted batch', () => {
   const records = Array.from({ length: 8 }, (_, at) => ({ value: Buffer.from(`v${at}`) }));
   const whole = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
   const removed = [0, 3, 4, 7];

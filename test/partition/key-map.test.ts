@@ -7,7 +7,7 @@ describe('the hash of a key', () => {
   test.each([
     ['', '00000000000000000000000000000000'],
     ['The quick brown fox jumps over the lazy dog', '2f1583c3ecee2c675d7bf66ce5e91d2c'],
-  ])('of %j is that of MurmurHash3 x86_128', (text, expected) => {
+  ])('of %j matches MurmurHash3 x86_128', (text, expected) => {
     const words = [...hash128(bytes(text))].map((word) => word.toString(16).padStart(8, '0'));
     expect(words.join('')).toBe(expected);
   });
@@ -25,8 +25,8 @@ describe('the hash of a key', () => {
   });
 });
 
-describe('the table of keys', () => {
-  test('knows the highest offset of each key, like a Map, whatever order they come in', { tags: 'slow' }, () => {
+describe('the key map', () => {
+  test('keeps the highest offset of each key, in any insertion order', { tags: 'slow' }, () => {
     const map = new KeyMap(24 * 4_096);
     const model = new Map<string, number>();
     for (let i = 0; map.hasSpaceFor(1); i++) {
@@ -46,7 +46,7 @@ describe('the table of keys', () => {
     expect([map.size, map.latest(bytes('key 0'))]).toEqual([0, undefined]);
   });
 
-  test('keeps offset 0 apart from no offset, and offsets up to 2^53 - 2', () => {
+  test('distinguishes offset 0 from a missing key, and holds offsets up to 2^53 - 2', () => {
     const map = new KeyMap(2_048);
     map.put(bytes('a'), 0);
     map.put(bytes('b'), Number.MAX_SAFE_INTEGER - 1);

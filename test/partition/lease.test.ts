@@ -63,7 +63,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(false);
   });
 
-  test('is counted from the first heartbeat of a round that is said again', () => {
+  test('starts at the first heartbeat of a round that is resent', () => {
     const bench = new Bench();
     const round = bench.send();
     bench.pass(100);
@@ -73,7 +73,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(false);
   });
 
-  test('needs a majority of promises: not strangers, not voters that promise nothing', () => {
+  test('needs promises from a majority, ignoring nonmembers and voters that promise nothing', () => {
     const bench = new Bench();
     bench.membership = { ...bench.membership, voters: ['n1', 'n2', 'n3', 'n4', 'n5'] };
     bench.lease.onTick();
@@ -86,7 +86,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(true);
   });
 
-  test('does not count a voter that lost what it had promised before: it may have elected another leader', () => {
+  test('ignores a voter that lost its state, since it may have elected another leader', () => {
     const bench = new Bench();
     bench.answer(bench.send());
     expect(bench.lease.isHeld()).toBe(true);
@@ -104,7 +104,7 @@ describe('a lease', () => {
     expect(alone.lease.isHeld()).toBe(false);
   });
 
-  test('does not look at the wall clock', () => {
+  test('does not depend on the wall clock', () => {
     const bench = new Bench();
     const round = bench.send();
     bench.answer(round);
@@ -115,7 +115,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(false);
   });
 
-  test('is void after a pause, and answers to rounds from before it do not bring it back', () => {
+  test('is invalid after a pause, even if earlier rounds are answered later', () => {
     const bench = new Bench();
     bench.answer(bench.send());
     const before = bench.send();
@@ -131,7 +131,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(true);
   });
 
-  test('is void after a pause that a tick noticed first', () => {
+  test('is invalid after a pause that a tick detected first', () => {
     const bench = new Bench();
     bench.answer(bench.send());
     bench.monotonicMs += STALL_MS + 1;
@@ -139,7 +139,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(false);
   });
 
-  test('is void from a transfer on, for the rest of the term', () => {
+  test('is invalid for the rest of the term once a leadership transfer begins', () => {
     const bench = new Bench();
     bench.answer(bench.send());
     bench.lease.forbidInTerm();
@@ -151,7 +151,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(true);
   });
 
-  test('is void when the membership changes', () => {
+  test('is invalid after a membership change', () => {
     const bench = new Bench();
     bench.answer(bench.send());
     const before = bench.send();
@@ -163,7 +163,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(true);
   });
 
-  test('is not counted from a notice of a commit, which names a round that was sent long before', () => {
+  test('is not extended by a commit notice, which repeats an old round', () => {
     const bench = new Bench();
     const round = bench.send();
     // As when a leadership begins: what was sent before its status was told counts for nothing.
@@ -174,7 +174,7 @@ describe('a lease', () => {
     expect(bench.lease.isHeld()).toBe(false);
   });
 
-  test('is never held where leases are off', () => {
+  test('is never held if leases are disabled', () => {
     const bench = new Bench();
     const clock = { nowMs: () => 0, monotonicMs: () => 0 };
     bench.membership = { voters: ['n1'], votersOutgoing: [], learners: [] };

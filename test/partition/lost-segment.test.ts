@@ -53,7 +53,7 @@ async function repairAll({ replica, disk }: Bench): Promise<number> {
   return disk.flushes - before;
 }
 
-test('a lost segment comes back in a few flushes, with several of its entries asked for at a time', async () => {
+test('a lost segment is restored in a few flushes, with several requests in flight', async () => {
   const made = await struck((disk) => disk.remove(SEGMENT));
   expect(made.replica.partition.status.damage).toMatchObject([{ firstIndex: 1, lastIndex: COUNT }]);
   expect(await repairAll(made)).toBeLessThan(20);
@@ -65,7 +65,7 @@ test('a lost segment comes back in a few flushes, with several of its entries as
   expect(await readable(made.replica)).toBe(COUNT);
 });
 
-test('only the entry that no replica has is waited for: those before it are repaired', async () => {
+test('entries before one that no replica has are repaired without waiting for it', async () => {
   const made = await struck((disk) => disk.remove(SEGMENT));
   made.elsewhere.delete(200);
   await repairAll(made);

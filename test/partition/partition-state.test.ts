@@ -67,7 +67,7 @@ describe('applying', () => {
     expect(starts).toEqual([0, 2, 2, 2, 4]);
   });
 
-  test('commands go to the machine in order, and its answers come back', () => {
+  test('commands are applied in order, and their results are returned', () => {
     const machine = new Journal();
     const state = new PartitionState(machine);
     const answers = entries(command('x'), { values: ['a'] }, command({ y: 1 })).map(({ header, payload }) =>
@@ -77,7 +77,7 @@ describe('applying', () => {
     expect(machine.commands).toEqual(['x', { y: 1 }]);
   });
 
-  test('the membership entry of a birth is the membership, and the first command', () => {
+  test('the bootstrap entry sets the membership and applies the first command', () => {
     const machine = new Journal();
     const membership = { voters: ['n1'], votersOutgoing: [], learners: [] };
     const payload = encodeMembershipEntry({ membership, birth: { kind: 'birth' } });
@@ -86,14 +86,14 @@ describe('applying', () => {
     expect(machine.commands).toEqual([{ kind: 'birth' }]);
   });
 
-  test('an entry out of its order, or at an offset that is not dense, is a broken invariant', () => {
+  test('an out-of-order entry or an offset gap violates an invariant', () => {
     const [first, second] = entries({ values: ['a'] }, { values: ['b'] });
     expect(() => applied([second!])).toThrow(/index of the entry to apply/);
     const state = applied([first!]);
     expect(() => state.apply({ ...second!.header, baseOffset: 5 }, second!.payload)).toThrow(/offsets are dense/);
   });
 
-  test('an entry of a newer version stops by name', () => {
+  test('an entry of a newer version is reported as unsupported', () => {
     expect(() => applied(entries({ kind: 'control', payload: Buffer.from('{"v":1,"kind":"new"}') }))).toThrow(
       UnsupportedEntry,
     );
@@ -112,7 +112,7 @@ describe('a snapshot of the state', () => {
     fc.constant({ kind: 'no-op' as const }),
   ) as fc.Arbitrary<EntryFields & { readonly jump?: number }>;
 
-  test('taken anywhere and gone on from gives what applying everything gives, byte for byte', () => {
+  test('at any index, plus the later entries, gives the same bytes as a full replay', () => {
     fc.assert(
       fc.property(fc.array(row, { maxLength: 30 }), fc.nat(30), (rows, cut) => {
         let appendTimeMs = 1;
@@ -136,14 +136,14 @@ describe('a snapshot of the state', () => {
     );
   });
 
-  test('holds the producers: what was appended before it is a duplicate behind it', () => {
+  test('includes the producers, so earlier batches are still deduplicated', () => {
     const tuple = { id: 'aa'.repeat(16), epoch: 2, sequence: 0 };
     const copy = restored(applied(entries({ values: ['a', 'b'], producer: tuple })));
     expect(copy.producers.check(tuple, 2)).toMatchObject({ kind: 'known', found: { baseOffset: 0, index: 1 } });
     expect(copy.producers.check({ ...tuple, epoch: 1 }, 2)).toEqual({ kind: 'fenced', epoch: 2 });
   });
 
-  test('of another version, or cut short anywhere, is refused', () => {
+  test('is refused if it is truncated or has an unknown version', () => {
     const bytes = encodeState(
       applied(entries({ values: ['a'], producer: { id: 'aa'.repeat(16), epoch: 0, sequence: 0 } })),
     );
@@ -156,14 +156,14 @@ describe('a snapshot of the state', () => {
   });
 });
 
-describe('how far every replica is compacted', () => {
+describe('the compaction point of all replicas', () => {
   const compacted = (before: number): EntryFields => ({
     kind: 'control',
     payload: encodeControl({ kind: 'compacted', before }),
   });
   const membership = { voters: ['n1', 'n2'], votersOutgoing: [], learners: [] };
 
-  test('never goes back nor past the tail, and is part of a snapshot, whose membership is read from either version', () => {
+  test('is monotonic, stays within the tail, and is stored in snapshots, whose membership stays readable', () => {
     const list = entries(
       { kind: 'membership', payload: encodeMembershipEntry({ membership, birth: undefined }) },
       { values: ['a', 'b', 'c'] },

@@ -42,7 +42,7 @@ function install(made: Replica, snapshot: Snapshot, from = 'n2', term = snapshot
 const rows = (count: number, term = 1): { term: number }[] => Array.from({ length: count }, () => ({ term }));
 
 describe('a follower', () => {
-  test('acks what it has flushed, applies what is committed and serves no more', async () => {
+  test('acknowledges flushed entries, and applies and serves only committed ones', async () => {
     const made = await replica();
     const list = entries(...rows(3));
     made.feed(list, { commit: 1 });
@@ -56,7 +56,7 @@ describe('a follower', () => {
     expect(await made.partition.reads.read(2, 1_000)).toEqual({ kind: 'out-of-range' });
   });
 
-  test('drops a message with an entry of another group, and lives', async () => {
+  test('drops a message with an entry of another group, and keeps running', async () => {
     const made = await replica();
     made.feed(entriesAfter({ groupId: 2 }, {}));
     await made.settle(5);
@@ -64,7 +64,7 @@ describe('a follower', () => {
     expect(made.troubles.join()).toContain('entry of group 2');
   });
 
-  test('drops bytes that are no message, and lives', async () => {
+  test('drops a malformed message, and keeps running', async () => {
     const made = await replica();
     made.partition.receive('n2', new Uint8Array([7, 1, 2, 3]));
     made.partition.receive('n2', new Uint8Array());
@@ -73,7 +73,7 @@ describe('a follower', () => {
     expect([made.partition.status.lastIndex, made.troubles.length]).toEqual([1, 2]);
   });
 
-  test('with a full disk accepts no batches, but entries that free space', async () => {
+  test('with a full disk refuses batches, but accepts entries that free space', async () => {
     const made = await replica();
     const first = entries({ values: ['a', 'b'] });
     made.feed(first, { commit: 1 });
@@ -92,7 +92,7 @@ describe('a follower', () => {
     expect(made.partition.status).toMatchObject({ lastIndex: 2, earliest: 1 });
   });
 
-  test('knows producers of entries that a new leader cut away as they were before', async () => {
+  test('rolls back producer state when a new leader truncates entries', async () => {
     const made = await replica();
     const producer = { id: 'aa'.repeat(16), epoch: 0, sequence: 0 };
     const base = entries({ kind: 'no-op' });
@@ -110,7 +110,7 @@ describe('a follower', () => {
 });
 
 describe('a leader', () => {
-  test('goes on knowing uncommitted batches of the leader before it as duplicates', async () => {
+  test('deduplicates uncommitted batches of the previous leader', async () => {
     const made = await replica();
     const producer = { id: 'aa'.repeat(16), epoch: 0, sequence: 0 };
     made.feed(entries({ producer, values: ['theirs'] }));
@@ -134,7 +134,7 @@ describe('a leader', () => {
     expect(made.partition.isReadyLeader).toBe(true);
   });
 
-  test('sends a follower that is far behind the state below its first stored entry', async () => {
+  test('sends a lagging follower the snapshot before its first stored entry', async () => {
     const made = await replica({ segmentBytes: 8 * 1024, cacheBytesMax: 1 });
     await made.lead();
     made.ack('n2');
@@ -164,7 +164,7 @@ describe('a leader', () => {
 });
 
 describe('installing a snapshot', () => {
-  test('replaces the log, and readers and leaders go on behind it', async () => {
+  test('replaces the log, and reads and replication continue after it', async () => {
     const made = await replica();
     made.feed(entries(...rows(3)), { commit: 1 });
     await made.settle(5);
@@ -179,7 +179,7 @@ describe('installing a snapshot', () => {
     expect(await made.partition.reads.read(6, 1_000)).toMatchObject({ kind: 'batches', nextOffset: 7 });
   });
 
-  test('goes on when a heartbeat moves the commit index in the log that is being replaced', async () => {
+  test('continues when a heartbeat advances the commit index of the old log', async () => {
     const made = await replica();
     made.feed(entries(...rows(3)), { commit: 1 });
     await made.settle(5);
@@ -191,7 +191,7 @@ describe('installing a snapshot', () => {
     expect(made.partition.status).toMatchObject({ appliedIndex: 6, lastIndex: 6, tail: 6 });
   });
 
-  test('takes nothing else meanwhile, and each message again afterwards', async () => {
+  test('ignores other messages until it is complete', async () => {
     const made = await replica();
     const list = entries(...rows(6));
     install(made, snapshotOf(list));
@@ -205,7 +205,7 @@ describe('installing a snapshot', () => {
     expect(made.partition.status.lastIndex).toBe(7);
   });
 
-  test('tells producers of a deposed leader that their fate is unknown', async () => {
+  test('gives the producers of a deposed leader an unknown outcome', async () => {
     const made = await replica();
     await made.lead();
     const append = made.append(['mine']);
@@ -217,7 +217,7 @@ describe('installing a snapshot', () => {
     expect(made.partition.status).toMatchObject({ appliedIndex: 6, tail: 6 });
   });
 
-  test('is durable: the log opens behind it', async () => {
+  test('is durable: the reopened log starts after the snapshot', async () => {
     const disk = new MemoryDisk();
     const made = await replica({ disk });
     install(made, snapshotOf(entries(...rows(6))));
@@ -254,7 +254,7 @@ describe('a replica whose chain differs from the leader although terms and index
     expect(made.troubles.filter((what) => what.includes('chain'))).toHaveLength(1);
   });
 
-  test('takes nothing either of entries that overlap with its own, which do not follow on what it has', async () => {
+  test('also refuses overlapping entries that do not continue its chain', async () => {
     const made = await replica();
     made.feed(own);
     await made.settle(5);
@@ -275,7 +275,7 @@ describe('a replica whose chain differs from the leader although terms and index
     expect(made.givenUp).toEqual(['chain checksums differ from those of n2 at entry 2']);
   });
 
-  test('stays marked when that is found while it ends its rejoining', async () => {
+  test('stays marked if the divergence is detected at the end of a rejoin', async () => {
     const made = await replica();
     made.partition.rejoining.start('its disk lost what it had acked');
     await made.settle(50);
@@ -291,7 +291,7 @@ describe('a replica whose chain differs from the leader although terms and index
     expect(made.givenUp).toEqual(['chain checksums differ from those of n2 at entry 2']);
   });
 
-  test('stays out over a restart', async () => {
+  test('stays excluded after a restart', async () => {
     const made = await divergent();
     await made.close();
     await made.open();
@@ -301,7 +301,7 @@ describe('a replica whose chain differs from the leader although terms and index
     expect(made.take('vote-reply')).toEqual([]);
   });
 
-  test('takes part again once a snapshot has replaced its log and its marker is committed behind it', async () => {
+  test('participates again once a snapshot has replaced its log and its marker is committed', async () => {
     const made = await divergent();
     const theirLog = entries(...rows(6, 2));
     install(made, snapshotOf(theirLog));
@@ -323,7 +323,7 @@ describe('a replica whose chain differs from the leader although terms and index
 describe('an entry that a newer version wrote', () => {
   const list = entries({ values: ['a'] }, { kind: 'control', payload: Buffer.from('{"v":2}') }, { values: ['b'] });
 
-  test('stops the partition by name when it is committed', async () => {
+  test('stops the partition as unsupported when it is committed', async () => {
     const made = await replica();
     made.feed(list, { commit: 3 });
     await made.settle(5);
@@ -331,7 +331,7 @@ describe('an entry that a newer version wrote', () => {
     expect(made.partition.reads.tail).toBe(1);
   });
 
-  test('stops it again after a restart, as soon as that it is committed is heard', async () => {
+  test('stops the partition again after a restart, as soon as the commit is known', async () => {
     const made = await replica({ disk: new MemoryDisk() });
     made.feed(list, { commit: 3 });
     await made.settle(50);
@@ -341,7 +341,7 @@ describe('an entry that a newer version wrote', () => {
     expect(made.broken).toHaveLength(2);
   });
 
-  test('keeps the partition from being opened when it is known committed, and leaves its log closed', async () => {
+  test('prevents opening the partition if it is known to be committed, and leaves the log closed', async () => {
     const { log, disk, close } = await openLog();
     log.append(list);
     log.setCommitHint(3);
@@ -351,10 +351,10 @@ describe('an entry that a newer version wrote', () => {
   });
 });
 
-describe('a state that a newer version made', () => {
+describe('a snapshot from a newer version', () => {
   const list = entries({ values: ['a'] }, { values: ['b'] });
 
-  test('stops the partition that gets it by name, and leaves its log as it was', async () => {
+  test('stops the receiving partition as unsupported, and leaves its log unchanged', async () => {
     const made = await replica({ disk: new MemoryDisk() });
     install(made, { ...snapshotOf(list), state: Uint8Array.of(9) });
     await made.settle(20);
@@ -367,7 +367,7 @@ describe('a state that a newer version made', () => {
     expect(made.partition.status).toMatchObject({ lastIndex: 0, appliedIndex: 0 });
   });
 
-  test('stops it also when only the state machine in it is newer', async () => {
+  test('stops the partition even if only its state machine is newer', async () => {
     const decode = () => {
       throw new UnsupportedEntry('a catalog of version 9');
     };
@@ -385,7 +385,7 @@ function* nothing(): Chunked<Uint8Array> {
 }
 
 describe('a partition that is closed', () => {
-  test('wakes waiters for records, and answers reads with that', async () => {
+  test('wakes waiting readers, and reports to reads that it is closed', async () => {
     const made = await replica();
     const woken: string[] = [];
     made.partition.reads.watch(0, (reason) => woken.push(reason));
@@ -400,7 +400,7 @@ describe('a partition that is closed', () => {
     await made.partition.close();
   });
 
-  test('writes nothing more of it: the directory may have another owner then', async () => {
+  test('stops writing, since another process may own the directory', async () => {
     const disk = new ModelDisk();
     const made = await replica({ disk });
     const held = holdCalls(disk, 'rename', '/standing/0000000001.new');
@@ -417,7 +417,7 @@ describe('a partition that is closed', () => {
     expect(held.begun).toHaveLength(1);
   });
 
-  test('in the middle of installing a snapshot ends all the same', async () => {
+  test('during a snapshot installation still finishes closing', async () => {
     const made = await replica();
     install(made, snapshotOf(entries(...rows(6))));
     await made.close();

@@ -106,7 +106,7 @@ const SAMPLES: readonly [string, Uint8Array][] = [
 ];
 
 describe('a message', () => {
-  test('comes out as it went in, whatever its numbers', () => {
+  test('survives a round trip with arbitrary numbers', () => {
     fc.assert(
       fc.property(plain, (one) => {
         expect(decode(bytesOf(one)).message).toEqual(one);
@@ -125,7 +125,7 @@ describe('a message', () => {
     );
   });
 
-  test('brings its entries byte for byte', () => {
+  test('carries its entries byte for byte', () => {
     const decoded = decode(APPEND);
     expect(decoded.message).toEqual(appendOf(THREE));
     for (const [at, { header, headerBytes, payload }] of decoded.entries.entries()) {
@@ -135,7 +135,7 @@ describe('a message', () => {
     }
   });
 
-  test('brings a snapshot with its membership, whatever the node ids', () => {
+  test('carries a snapshot and its membership, with arbitrary node ids', () => {
     fc.assert(
       fc.property(nodes, nodes, fc.uint8Array({ maxLength: 200 }), (voters, learners, state) => {
         const membership = { voters, votersOutgoing: [], learners };
@@ -148,8 +148,8 @@ describe('a message', () => {
   });
 });
 
-describe('bytes that are no message', () => {
-  test.each(SAMPLES)('%s cut short anywhere is refused, but where an entry ends', (name, bytes) => {
+describe('a malformed message', () => {
+  test.each(SAMPLES)('%s is refused if truncated, except at an entry boundary', (name, bytes) => {
     const taken: number[] = [];
     for (let length = 0; length < bytes.length; length += 1) {
       if (judge(bytes.slice(0, length)) === 'message') taken.push(length);
@@ -161,7 +161,7 @@ describe('bytes that are no message', () => {
     expect(taken).toEqual(name === 'an append' ? ends.slice(0, -1) : []);
   });
 
-  test.each(SAMPLES)('%s with bytes behind it is refused', (_, bytes) => {
+  test.each(SAMPLES)('%s with trailing bytes is refused', (_, bytes) => {
     expect(judge(new Uint8Array([...bytes, 0]))).toBe('refused');
   });
 
@@ -183,7 +183,7 @@ describe('bytes that are no message', () => {
     }
   });
 
-  test('random and mutilated bytes are a message or refused, never anything else', () => {
+  test('random and corrupted bytes are either decoded or refused', () => {
     const mutilated = fc
       .record({
         sample: fc.constantFrom(...SAMPLES.map(([, bytes]) => bytes)),
@@ -205,7 +205,7 @@ describe('bytes that are no message', () => {
     );
   });
 
-  test('entries that do not begin behind their previous one, or lack its chain, are refused', () => {
+  test('entries that do not follow the previous entry, or lack its chain, are refused', () => {
     const wrong = { ...appendOf(THREE), previous: { term: 1, index: 5 } } as Message;
     expect(() => decode(bytesOf(wrong, { entries: THREE, previousChain: EMPTY_CHAIN }))).toThrow(
       /begin at 1, not at 6/,

@@ -12,7 +12,7 @@ const A = 'aa'.repeat(16);
 const B = 'bb'.repeat(16);
 
 describe('entries that are not applied', () => {
-  test('are taken out in order, with the payload of those whose effect needs it', () => {
+  test('are dequeued in order, with a payload only if applying needs it', () => {
     const pending = new PendingEntries();
     const payload = Buffer.from('{"v":1}');
     for (const entry of entries({ values: ['a'] }, { kind: 'control', payload })) pending.push(entry);
@@ -21,7 +21,7 @@ describe('entries that are not applied', () => {
     expect(pending.firstIndex).toBeUndefined();
   });
 
-  test('must follow each other, and exist to be applied', () => {
+  test('must be consecutive, and must exist to be applied', () => {
     const pending = new PendingEntries();
     const [first, , third] = entries({}, {}, {});
     pending.push(first!);
@@ -56,7 +56,7 @@ describe('entries that are not applied', () => {
 });
 
 describe('waiters', () => {
-  test('for entries that are cut learn once that they are lost, and no others do', () => {
+  test('for truncated entries are notified once, and no others are', () => {
     const pending = new PendingEntries();
     const told: string[] = [];
     for (const entry of entries({}, {}, {})) {
@@ -72,14 +72,14 @@ describe('waiters', () => {
   });
 });
 
-describe('against a plain list', () => {
+describe('compared with an array', () => {
   const step = fc.oneof(
     { weight: 5, arbitrary: fc.constant('push' as const) },
     { weight: 3, arbitrary: fc.constant('shift' as const) },
     { weight: 1, arbitrary: fc.record({ back: fc.integer({ min: 1, max: 8 }) }) },
   );
 
-  test('every sequence of pushes, shifts and cuts gives the same entries', () => {
+  test('every sequence of pushes, shifts and truncations gives the same entries', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const pending = new PendingEntries();
@@ -109,7 +109,7 @@ describe('against a plain list', () => {
     );
   });
 
-  test('thousands of entries may pass through', () => {
+  test('the queue stays correct over thousands of entries', () => {
     const pending = new PendingEntries();
     let last: LogEntry | undefined;
     for (let i = 1; i <= 3_000; i += 1) {

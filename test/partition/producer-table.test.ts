@@ -70,7 +70,7 @@ test('a producer that counts batches uses one sequence number for each, however 
   });
 });
 
-describe('judging a batch', () => {
+describe('checking a batch', () => {
   test.each([
     ['the first of a new producer', [], { sequence: 0 }, 'new'],
     ['a new producer that does not begin at 0', [], { sequence: 5 }, 'gap'],
@@ -94,12 +94,12 @@ describe('judging a batch', () => {
     ['a part of one', 1, 2, { knownCount: 2, found: { baseOffset: 1, index: 1 } }],
     ['parts of two that lie side by side', 3, 2, { knownCount: 2, found: { baseOffset: 3, index: 2 } }],
     ['with new ones behind it', 5, 4, { knownCount: 1, found: { baseOffset: 5, index: 2 } }],
-  ] as const)('what is known is told with where it lies: %s', (_, sequence, recordCount, expected) => {
+  ] as const)('a duplicate is reported with its position: %s', (_, sequence, recordCount, expected) => {
     const table = applied({ sequence: 0, recordCount: 4 }, { sequence: 4, recordCount: 2 });
     expect(table.check({ id: A, epoch: 0, sequence }, recordCount)).toMatchObject({ kind: 'known', ...expected });
   });
 
-  test('records that do not lie side by side, or in one term, or were forgotten in part, have no common place', () => {
+  test('records have no common position if they are not adjacent, span terms, or are partly forgotten', () => {
     const place = (table: ProducerTable, sequence: number, count: number) =>
       table.check({ id: A, epoch: 0, sequence }, count);
     const apart = applied({ sequence: 0 }, { id: B, sequence: 0 }, { sequence: 1 });
@@ -115,7 +115,7 @@ describe('judging a batch', () => {
 });
 
 describe('the overlay', () => {
-  test('sees what is in the log and not applied, and forgets what was cut', () => {
+  test('includes unapplied entries, and forgets truncated ones', () => {
     const table = new ProducerTable();
     const [first, second] = headers({ sequence: 0 }, { sequence: 1 });
     table.appended(first!);
@@ -128,7 +128,7 @@ describe('the overlay', () => {
     expect(table.check({ id: A, epoch: 0, sequence: 0 }, 1).kind).toBe('new');
   });
 
-  test('a higher epoch that was cut leaves the committed one in force', () => {
+  test('truncating a higher epoch restores the committed epoch', () => {
     const table = applied({ sequence: 0 });
     const raised = { ...headers({ sequence: 0, epoch: 1 })[0]!, index: 2, baseOffset: 1 };
     table.appended(raised);
@@ -139,7 +139,7 @@ describe('the overlay', () => {
 });
 
 describe('replicated state', () => {
-  test('a snapshot holds the same answers', () => {
+  test('a restored snapshot gives the same verdicts', () => {
     const table = applied(
       { sequence: 0 },
       { id: B, sequence: 0, recordCount: 7 },
@@ -159,7 +159,7 @@ describe('replicated state', () => {
     }
   });
 
-  test('a producer that was silent too long, by append times, is forgotten on every replica alike', () => {
+  test('an idle producer expires by append time, identically on every replica', () => {
     const rows = [
       { id: A, sequence: 0, appendTimeMs: 1_000 },
       { id: B, sequence: 0, appendTimeMs: 1_001 + PRODUCER_EXPIRY_MS },
@@ -172,7 +172,7 @@ describe('replicated state', () => {
     expect(table.check({ id: B, epoch: 0, sequence: 1 }, 1).kind).toBe('new');
   });
 
-  test('whatever is appended, the table after a snapshot in the middle is the table without one', () => {
+  test('restoring a snapshot between random appends does not change the table', () => {
     const row = fc.record({
       id: fc.constantFrom(A, B),
       epoch: fc.nat(2),

@@ -85,7 +85,7 @@ test('a trim past the read barrier leaves no silent gap in a stream', async () =
   expect(await readFrom(1)).toEqual({ kind: 'trimmed' });
 });
 
-test('a leader whose commit index lags does not let its followers show a hole', async () => {
+test('a leader whose commit index lags does not let its followers expose a gap', async () => {
   const all = entriesAfter({}, ...[put('a', 'old'), put('b', 'old'), put('a', 'new')].map(entryOf));
   const leader = await Replica.open();
   // A leader that has committed and compacted all three entries sends the first two, and fails.

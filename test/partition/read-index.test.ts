@@ -55,7 +55,7 @@ describe('the read index', () => {
     expect(await soFar(asked)).toEqual(AT_TEN);
   });
 
-  test('is not confirmed by a round that was begun before it was asked for', async () => {
+  test('is not confirmed by a round that began before the request', async () => {
     const bench = new Bench();
     const first = bench.reads.ask(false);
     bench.commit = 11;
@@ -67,7 +67,7 @@ describe('the read index', () => {
     expect(await soFar(second)).toEqual({ ...AT_TEN, index: 11 });
   });
 
-  test('asked for many times while a round is under way takes one more round', async () => {
+  test('needs one more round for all requests that arrive during a round', async () => {
     const bench = new Bench();
     const asked = Array.from({ length: 100 }, () => bench.reads.ask(false));
     expect(bench.rounds).toBe(1);
@@ -77,7 +77,7 @@ describe('the read index', () => {
     expect(await Promise.all(asked)).toEqual(asked.map(() => AT_TEN));
   });
 
-  test('is confirmed by a later round too, when answers of its own got lost', async () => {
+  test('is confirmed by a later round if the responses to its own are lost', async () => {
     const bench = new Bench();
     const asked = bench.reads.ask(false);
     bench.answer(5);
@@ -108,7 +108,7 @@ describe('the read index', () => {
     expect(await soFar(bench.reads.ask(false))).toEqual({ kind: 'not-leader' });
   });
 
-  test('is not confirmed in another term than it was asked in', async () => {
+  test('is not confirmed in a later term than that of the request', async () => {
     const bench = new Bench();
     const asked = bench.reads.ask(false);
     bench.term = 4;

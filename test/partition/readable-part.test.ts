@@ -33,8 +33,8 @@ function damageValue(disk: ModelDisk, value: string): void {
   disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
 }
 
-describe('the sound part of a damaged log', () => {
-  test('is read in front of the damage and behind it, from where a trim behind it says, up to what is committed', async () => {
+describe('the intact part of a damaged log', () => {
+  test('is readable on both sides of the damage, from the latest trim to the commit index', async () => {
     const trim = { kind: 'control', payload: encodeControl({ kind: 'trim', before: 1 }) } as const;
     const values = ['one', 'two', 'three', 'four'].map((value) => ({ values: [value] }));
     const made = entries(...values, trim, { values: ['five'] }, { values: ['not committed'] });
@@ -52,7 +52,7 @@ describe('the sound part of a damaged log', () => {
     await close();
   });
 
-  test('ends with a damaged record where that is the last one committed', async () => {
+  test('ends at a damaged record if that is the last committed one', async () => {
     const disk = await written(entries({ values: ['one'] }, { values: ['two'] }, { kind: 'no-op' }), 2);
     damageValue(disk, 'two');
     const { log, close } = await openLog({ disk });
@@ -62,7 +62,7 @@ describe('the sound part of a damaged log', () => {
     await close();
   });
 
-  test('never has a wrong byte, wherever the files rotted', { tags: 'slow' }, async () => {
+  test('never contains a wrong byte, wherever the files are corrupted', { tags: 'slow' }, async () => {
     const made = entries(
       ...Array.from({ length: 30 }, (_, at) => ({ values: [`${at} `.repeat(1 + ((at * 37) % 300))] })),
     );

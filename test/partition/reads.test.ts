@@ -74,7 +74,7 @@ describe('a read', () => {
   test.each([
     ['from the cache', FIVE],
     ['from disk', []],
-  ])('%s gives committed batches only, and whole ones', async (_, cached) => {
+  ])('%s returns only whole, committed batches', async (_, cached) => {
     const { reads } = bench(cached);
     expect(await reads.read(0, 1_000_000)).toEqual({
       kind: 'batches',
@@ -93,13 +93,13 @@ describe('a read', () => {
     });
   });
 
-  test('of what the cache holds leaves the disk alone', async () => {
+  test('of cached entries does not touch the disk', async () => {
     const made = bench(FIVE);
     await made.reads.read(1, 1_000_000);
     expect(made.diskReads).toBe(0);
   });
 
-  test('at the tail, past it and below the start is told apart', async () => {
+  test('has distinct results at the tail, past it and before the log start', async () => {
     const made = bench(FIVE);
     made.state.logStart = 2;
     expect(await made.reads.read(3, 1)).toEqual({ kind: 'at-tail' });
@@ -108,7 +108,7 @@ describe('a read', () => {
     expect(await made.reads.read(2, 1)).toMatchObject({ kind: 'batches' });
   });
 
-  test('of a stream ends as trimmed where the log has nothing any more', async () => {
+  test('of a stream reports a trim if its records have left the log', async () => {
     const { reads } = bench([], {
       firstOffset: 2,
       streams: { row: () => undefined, entries: async () => [], firstOf: () => 0 },
@@ -117,7 +117,7 @@ describe('a read', () => {
     expect(await reads.readStream(Buffer.from('a'), 2, 1)).toMatchObject({ kind: 'batches', nextOffset: 3 });
   });
 
-  test('that a trim overtakes ends as trimmed', async () => {
+  test('reports a trim that overtakes it', async () => {
     const made = bench();
     made.failures.push(new StorageError('TRIMMED', 'gone'));
     expect(await made.reads.read(0, 1)).toEqual({ kind: 'trimmed' });
@@ -130,7 +130,7 @@ describe('a read', () => {
     expect(made.repaired).toEqual([1]);
   });
 
-  test('of an entry that fails again behind a repair that found nothing to do ends by name, and not never', async () => {
+  test('of an entry that is still unreadable after a no-op repair fails instead of looping', async () => {
     const made = bench();
     const bad = new StorageError('CORRUPT', 'bad', { index: 1, file: '/x', position: 77 });
     made.failures.push(bad, bad);
@@ -138,14 +138,14 @@ describe('a read', () => {
     expect(made.repaired).toEqual([1]);
   });
 
-  test('of a damaged entry that no peer can supply fails with its place', async () => {
+  test('of a damaged entry that no peer can supply fails with its position', async () => {
     const made = bench();
     made.canRepair = false;
     made.failures.push(new StorageError('CORRUPT', 'bad', { index: 1, file: '/x', position: 77 }));
     expect(await made.reads.read(0, 1)).toEqual({ kind: 'damaged', file: '/x', position: 77 });
   });
 
-  test('that the disk fails is named, and nothing is fetched for it', async () => {
+  test('reports a disk error without fetching from peers', async () => {
     const made = bench();
     made.failures.push(new StorageError('IO', 'EIO', { file: '/x' }));
     expect(await made.reads.read(0, 1)).toEqual({ kind: 'damaged', file: '/x', position: undefined });
@@ -161,7 +161,7 @@ describe('a read', () => {
     expect(await made.reads.read(0, 1)).toMatchObject({ kind: 'batches' });
   });
 
-  test('of bytes that a newer version wrote is no outcome but an error', async () => {
+  test('of bytes that a newer version wrote throws', async () => {
     const made = bench();
     made.failures.push(new StorageError('UNSUPPORTED', 'new'));
     await expect(made.reads.read(0, 1)).rejects.toThrow('new');
@@ -192,7 +192,7 @@ describe('with a read barrier', () => {
     expect(await reads.read(2, 1_000_000)).toMatchObject({ batches: payloads(2), nextOffset: 3 });
   });
 
-  test('a later one moves its end, and neither moves where it begins', () => {
+  test('a later barrier moves the end, and neither barrier moves the start', () => {
     const { reads, state } = bench();
     Object.assign(state, { highWatermark: 2, appliedIndex: 1 });
     reads.raiseBarrier(3, 1);
@@ -204,7 +204,7 @@ describe('with a read barrier', () => {
     expect([reads.tail, reads.appliedIndex]).toEqual([2, 1]);
   });
 
-  test('what is trimmed meanwhile moves the tail no more than anything else, and nothing is left below it', async () => {
+  test('a concurrent trim does not move the tail, and leaves nothing readable below it', async () => {
     const { reads, state } = bench();
     Object.assign(state, { highWatermark: 1, appliedIndex: 0 });
     reads.raiseBarrier(4, 1);
@@ -215,7 +215,7 @@ describe('with a read barrier', () => {
     expect(await reads.read(1, 1_000)).toEqual({ kind: 'at-tail' });
   });
 
-  test('there is none for what is applied already', () => {
+  test('an entry that is already applied sets no barrier', () => {
     const { reads } = bench();
     reads.raiseBarrier(4, 1);
     expect(reads.tail).toBe(3);
@@ -223,7 +223,7 @@ describe('with a read barrier', () => {
 });
 
 describe('a closed partition', () => {
-  test('says so at once, at the tail too: there is nothing left to wait for', async () => {
+  test('reports immediately that it is closed, even at the tail', async () => {
     const made = bench(FIVE);
     made.reads.close();
     expect(await made.reads.read(3, 1)).toEqual({ kind: 'closed' });
@@ -234,7 +234,7 @@ describe('a closed partition', () => {
   test.each([
     ['CLOSED', new StorageError('CLOSED', 'the log is closed')],
     ['IO', new StorageError('IO', 'EBADF')],
-  ])('that closes during a read ends it, whatever the disk says (%s)', async (_, failure) => {
+  ])('ends a read in progress, whatever the disk returns (%s)', async (_, failure) => {
     const made = bench();
     made.failures.push(failure);
     made.meanwhile = () => made.reads.close();
@@ -242,8 +242,8 @@ describe('a closed partition', () => {
   });
 });
 
-describe('looking for a time', () => {
-  test('stays within what can be read', async () => {
+describe('a lookup by time', () => {
+  test('stays within the readable range', async () => {
     const made = bench();
     expect(await made.reads.offsetOfTime(1)).toEqual({ kind: 'offset', offset: 3 });
     made.state.logStart = 6;
@@ -251,7 +251,7 @@ describe('looking for a time', () => {
     expect(await made.reads.offsetOfTime(1)).toEqual({ kind: 'offset', offset: 6 });
   });
 
-  test('repairs what it meets, or names it', async () => {
+  test('repairs or reports the damage that it finds', async () => {
     const made = bench();
     made.failures.push(new StorageError('CORRUPT', 'bad', { index: 2 }));
     expect(await made.reads.offsetOfTime(1)).toMatchObject({ kind: 'offset' });

@@ -53,14 +53,14 @@ function partsOf(log: Log, more: Partial<ReplayParts> = {}): ReplayParts {
 }
 
 describe('replay', () => {
-  test('applies what is known committed, and no more', async () => {
+  test('applies only entries that are known to be committed', async () => {
     const parts = partsOf(await reopened(2));
     const pending = await replay(parts);
     expect([parts.state.appliedIndex, parts.state.highWatermark]).toEqual([2, 2]);
     expect([...pending.headers()]).toEqual(FOUR.slice(2).map(({ header }) => header));
   });
 
-  test('knows the batches that are not committed as duplicates all the same', async () => {
+  test('restores deduplication for uncommitted batches too', async () => {
     const parts = partsOf(await reopened(2));
     await replay(parts);
     const { producers } = parts.state;
@@ -71,7 +71,7 @@ describe('replay', () => {
     expect(producers.check({ id: A, epoch: 0, sequence: 3 }, 1)).toEqual({ kind: 'new' });
   });
 
-  test('begins behind the state it was given', async () => {
+  test('starts after the given snapshot', async () => {
     const log = await reopened(4);
     const live = new PartitionState(undefined);
     for (const { header, payload } of FOUR.slice(0, 3)) live.apply(header, payload);
@@ -101,7 +101,7 @@ describe('replay', () => {
       };
     }
 
-    test('waits for a peer to supply what is bad, for as long as that takes', async () => {
+    test('waits indefinitely for a peer to supply a damaged entry', async () => {
       const { log, heal } = await damaged();
       const time = new SimTime();
       let asked = 0;
@@ -126,7 +126,7 @@ describe('replay', () => {
       expect([asked, parts.state.appliedIndex]).toEqual([3, 4]);
     });
 
-    test('gives the log up when every other replica has trimmed what is bad', async () => {
+    test('abandons the log when all other replicas have trimmed the damaged entry', async () => {
       const { log } = await damaged();
       const entryRepair = {
         repair: () => Promise.resolve(false),
@@ -135,7 +135,7 @@ describe('replay', () => {
       await expect(replay(partsOf(log, { entryRepair }))).rejects.toMatchObject({ code: 'CORRUPT', index: 3 });
     });
 
-    test('learns the terms that are guesses, also of entries that need not be applied any more', async () => {
+    test('resolves uncertain terms, even of entries that need not be applied', async () => {
       const log = await reopened(4);
       const state = new PartitionState(undefined);
       for (const { header, payload } of FOUR) state.apply(header, payload);
@@ -190,7 +190,7 @@ describe('replay', () => {
       }
 
       // It waited otherwise until somebody appended something, and as one of two that are left for ever.
-      test('ends before the first of them, also while nobody has anything in the place of the next one', async () => {
+      test('ends before the first conflict, even if no peer has the next entry', async () => {
         const { log, entryRepair } = await rotten(0, 8);
         expect(log.damage).toMatchObject([{ firstIndex: 3, lastIndex: 4 }]);
         const pending = await replay(partsOf(log, { entryRepair }));
@@ -246,7 +246,7 @@ describe('replay', () => {
       await expect(done).rejects.toMatchObject({ code: 'CLOSED' });
     });
 
-    test('ends where the log ends, once an entry in whose place another was committed is cut away', async () => {
+    test('stops at the new end of the log after a conflicting entry is truncated', async () => {
       const { log } = await damaged(2);
       const entryRepair = {
         whyBeyondRepair: () => undefined,

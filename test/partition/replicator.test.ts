@@ -119,7 +119,7 @@ function settled(): Promise<void> {
 }
 
 describe('entries for a follower', () => {
-  test('leave at once from the cache, with the chain before them', () => {
+  test('are sent immediately from the cache, with the preceding chain checksum', () => {
     const made = bench(FOUR);
     made.replicator.sendEntries('n2', 3, 1_000_000);
     expect(made.told).toEqual(['sent n2 4 true']);
@@ -148,7 +148,7 @@ describe('entries for a follower', () => {
     expect(await sentAfter(1_000)).toBe(1);
   });
 
-  test('stay within the bytes that are asked for, with at least one', () => {
+  test('stay within the byte limit, but include at least one entry', () => {
     const made = bench(FOUR);
     made.replicator.sendEntries('n2', 2, 1);
     expect(made.told).toEqual(['sent n2 2 true']);
@@ -179,7 +179,7 @@ describe('entries for a follower', () => {
   });
 
   test.each(['TRIMMED', 'OUT_OF_RANGE', 'CLOSED'] as const)(
-    'that are %s by now are asked for anew, quietly',
+    'that are %s by now are requested again without an error',
     async (code) => {
       const made = bench([]);
       made.disk = new StorageError(code, 'meanwhile');
@@ -212,7 +212,7 @@ describe('a snapshot for a follower', () => {
     ['is not there', (made: Bench) => Object.assign(made, { snapshot: undefined })],
     ['is wanted no more', (made: Bench) => Object.assign(made, { isOvertaken: true })],
     ['finds no room on the link', (made: Bench) => Object.assign(made, { isLinkUp: false })],
-  ])('that %s is not called sent', async (_, change) => {
+  ])('that %s is not reported as sent', async (_, change) => {
     const made = bench([]);
     change(made);
     made.replicator.sendSnapshot('n2');
@@ -243,7 +243,7 @@ describe('a commit notice', () => {
 });
 
 describe('messages without entries', () => {
-  test('travel beside the entries, but for checks, which follow them', () => {
+  test('use a separate lane from entries, except for probes, which must follow them', () => {
     const made = bench(FOUR);
     made.replicator.sendMessage({ kind: 'heartbeat', from: 'n1', to: 'n2', term: 1, commit: 1, round: 1 });
     const check: Append = {

@@ -117,8 +117,8 @@ async function start(disk: ModelDisk, peer: Log): Promise<'lost' | readonly stri
   }
 }
 
-describe('a replica whose files rotted while it was down', () => {
-  test(`starts with its log or without one, and never waits in vain: ${SEEDS} seeds`, {
+describe('a replica whose files were corrupted while it was down', () => {
+  test(`starts with or without its log, and never hangs: ${SEEDS} seeds`, {
     timeout: SEEDS * 2_000 + 60_000,
   }, async () => {
     let whole = 0;

@@ -14,7 +14,7 @@ const key = { index: 9, term: 2, stateBytes: STATE.length, stateCrc: crc32c(STAT
 const point = { index: 9, term: 2, nextOffset: 5, appendTimeMs: 1, chain: { high: 1, low: 2 } };
 const membership = { voters: ['n1', 'n2'], votersOutgoing: [], learners: [] };
 
-test('chunks of an old term, another sender, another place or another snapshot are dropped', async () => {
+test('chunks with a stale term, or the wrong sender, position or snapshot, are dropped', async () => {
   const disk = new ModelDisk();
   await disk.makeDirectory('/l');
   const own = { clusterId: 'c', groupId: 1, diskUuid: '0'.repeat(32) };
@@ -70,7 +70,7 @@ test('chunks of an old term, another sender, another place or another snapshot a
   await receiver.close();
 });
 
-test("a state that is whole once the link to its leader has broken is not given to the core as that leader's word", async () => {
+test('a snapshot that completes after the link to its leader broke does not count as leader contact', async () => {
   const disk = new ModelDisk();
   await disk.makeDirectory('/l');
   const own = { clusterId: 'c', groupId: 1, diskUuid: '0'.repeat(32) };

@@ -88,7 +88,7 @@ function stateAfter(list: readonly LogEntry[], count: number): Uint8Array {
 }
 
 describe('the snapshot at the end of a sealed segment', () => {
-  test('is the state exactly there, when everything up to there is applied', async () => {
+  test('holds the state at that index, once the segment is applied', async () => {
     const { log, snapshots, write, apply } = await bench();
     const list = await write(batch(0), batch(1), batch(2));
     apply(list);
@@ -98,7 +98,7 @@ describe('the snapshot at the end of a sealed segment', () => {
     expect(Buffer.compare(log.latestSnapshot!.state, stateAfter(list, 3))).toBe(0);
   });
 
-  test('is the same when more was applied before it could be taken', async () => {
+  test('is the same if later entries were applied first', async () => {
     const { log, snapshots, write, apply } = await bench();
     const list = [...(await write(batch(0), batch(1), batch(2)))];
     const end = await log.roll();
@@ -110,7 +110,7 @@ describe('the snapshot at the end of a sealed segment', () => {
     expect(Buffer.compare(log.latestSnapshot!.state, stateAfter(list, 3))).toBe(0);
   });
 
-  test('is rebuilt on top of the one before it', async () => {
+  test('is rebuilt from the previous snapshot', async () => {
     const { log, snapshots, write, apply } = await bench();
     const list = [...(await write(batch(0), batch(1)))];
     apply(list);
@@ -127,7 +127,7 @@ describe('the snapshot at the end of a sealed segment', () => {
     expect(Buffer.compare(log.latestSnapshot!.state, stateAfter(list, 4))).toBe(0);
   });
 
-  test('waits until what is in the segment is applied', async () => {
+  test('waits until the segment is applied', async () => {
     const { log, snapshots, write, apply } = await bench();
     const list = await write(batch(0), batch(1), batch(2));
     apply(list.slice(0, 1));
@@ -140,7 +140,7 @@ describe('the snapshot at the end of a sealed segment', () => {
     expect(log.latestSnapshot).toMatchObject({ index: 3 });
   });
 
-  test('is never taken of a segment that was cut off, and its waiters learn it', async () => {
+  test('is skipped if the segment was truncated, and its waiters are notified', async () => {
     const { log, snapshots, write, apply } = await bench();
     const list = await write(batch(0), batch(1));
     const end = await log.roll();
@@ -161,7 +161,7 @@ describe('a snapshot of many producers', () => {
     producer: { id: idOf(n), epoch: 0, sequence },
   });
 
-  test('is encoded over as many turns as its rows take, and holds nothing of what is applied meanwhile', {
+  test('is encoded over several event-loop ticks, and excludes entries applied meanwhile', {
     tags: 'slow',
   }, async () => {
     const { log, state, snapshots, turns, write, apply } = await bench();
@@ -188,7 +188,7 @@ describe('a snapshot of many producers', () => {
     expect(Buffer.compare(again, expected)).toBe(0);
   });
 
-  test('is rebuilt in turns as well, from the one before it', async () => {
+  test('is also rebuilt from the previous snapshot over several ticks', async () => {
     const { log, snapshots, turns, write, apply } = await bench();
     const producers = 2 * ROWS_PER_CHUNK + 1;
     const list = [...(await write(...Array.from({ length: producers }, (_, n) => ofProducer(n, 0))))];
@@ -238,7 +238,7 @@ describe('trimming', () => {
     expect(log.firstIndex).toBe(4);
   });
 
-  test('looks at the segments when there is news, not at every commit', async () => {
+  test('scans the segments only after a change, not at every commit', async () => {
     const made = await bench();
     made.apply(await made.write(batch(0)));
     const before = made.looks;
@@ -248,7 +248,7 @@ describe('trimming', () => {
     expect(made.looks).toBeGreaterThan(before);
   });
 
-  test('that fails leaves everything as it was and is tried again at the next occasion', async () => {
+  test('changes nothing if it fails, and is retried later', async () => {
     const { log, snapshots, write, apply, failures } = await bench();
     apply(await write(batch(0), batch(1)));
     await log.roll();
@@ -265,19 +265,19 @@ describe('trimming', () => {
   });
 });
 
-describe('a snapshot that is asked for', () => {
+describe('a requested snapshot', () => {
   test.each([
     ['FLUSH_FAILED', 'closed'],
     ['CLOSED', 'closed'],
     ['FULL', 'full'],
     ['CORRUPT', 'damaged'],
-  ] as const)('of a log that is %s ends as %s: its node ends, or goes on without', async (code, kind) => {
+  ] as const)('of a log that is %s ends as %s', async (code, kind) => {
     const { log, snapshots } = await bench();
     log.roll = () => Promise.reject(new StorageError(code, 'no roll'));
     expect(await snapshots.take()).toMatchObject({ kind });
   });
 
-  test('waits for the commit of what it covers', async () => {
+  test('waits until its entries are committed', async () => {
     const replica = await Replica.open();
     closers.push(() => replica.close());
     await replica.lead();
@@ -296,7 +296,7 @@ describe('a snapshot that is asked for', () => {
     expect(taken).toMatchObject({ kind: 'taken', snapshot: { index: 2, nextOffset: 1 } });
   });
 
-  test('ends without one when the partition is closed first', async () => {
+  test('is skipped if the partition closes first', async () => {
     const replica = await Replica.open();
     await replica.lead();
     const taken = replica.partition.snapshots.take();
@@ -307,7 +307,7 @@ describe('a snapshot that is asked for', () => {
     expect(await replica.partition.snapshots.take()).toEqual({ kind: 'closed' });
   });
 
-  test('and finds no space does not keep the partition from closing', async () => {
+  test('does not keep the partition from closing if the disk is full', async () => {
     const disk = new MemoryDisk({ capacityBytes: 4 * 1024 * 1024 });
     const replica = await Replica.open({ disk, voters: ['n1'], segmentBytes: 8 * 1024 });
     await replica.lead();

@@ -30,7 +30,7 @@ async function leader(machines: Sum[], disk = new ModelDisk()): Promise<Replica>
 const add = (value: number): Uint8Array => Uint8Array.of(value);
 
 describe('commands', () => {
-  test('of one turn share an entry, and each gets its own result', async () => {
+  test('of one event-loop tick share an entry, and each gets its own result', async () => {
     const machines: Sum[] = [];
     const made = await leader(machines);
     const before = made.partition.status.lastIndex;
@@ -39,7 +39,7 @@ describe('commands', () => {
     expect(made.partition.status.lastIndex).toBe(before + 1);
   });
 
-  test('are applied again after a restart, and live in snapshots', async () => {
+  test('are replayed after a restart, and their effects are stored in snapshots', async () => {
     const machines: Sum[] = [];
     const made = await leader(machines);
     await made.wait(made.partition.proposeCommand(add(9)));
@@ -51,7 +51,7 @@ describe('commands', () => {
     expect(machines.at(-1)!.total).toBe(10);
   });
 
-  test('stop a partition that has no machine for them, by name', async () => {
+  test('stop a partition without a state machine as unsupported', async () => {
     const payload = Uint8Array.of(2, 0, 0, 0, 1, 7);
     expect(decodeControl(payload)).toEqual({ kind: 'commands', commands: [add(7)] });
     const [entry] = entries({ kind: 'control', payload });
@@ -70,7 +70,7 @@ describe('a snapshot', () => {
     return state;
   };
 
-  test('is one of the first release while the machine holds nothing, and of a version it stops at afterwards', () => {
+  test('has the format of 0.1.0 while the machine is empty, and a newer version afterward', () => {
     expect(encodeState(stateWith())[0]).toBe(1);
     const bytes = encodeState(stateWith(5));
     expect(bytes[0]).toBe(3);
@@ -79,7 +79,7 @@ describe('a snapshot', () => {
     );
   });
 
-  test('of a topic is one of the first release while it has no work queue', () => {
+  test('of a topic has the format of 0.1.0 while it has no work queue', () => {
     const state = new PartitionState(new Queues());
     const command = (queue: Parameters<typeof encodeQueueCommand>[0]) => {
       const bytes = encodeQueueCommand(queue);

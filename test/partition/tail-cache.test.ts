@@ -28,14 +28,14 @@ function holding(list: readonly LogEntry[], bytesMax = 1_000_000): TailCache {
 }
 
 describe('looking up', () => {
-  test('an entry is found by its index, and nothing outside', () => {
+  test('a lookup by index finds cached entries only', () => {
     const cache = holding(FIVE);
     expect(FIVE.map(({ header }) => cache.get(header.index))).toEqual(FIVE);
     expect([cache.get(0), cache.get(6)]).toEqual([undefined, undefined]);
     expect(new TailCache(new CacheBudget(1)).get(1)).toBeUndefined();
   });
 
-  test('the entry that holds an offset is found, whatever lies between', () => {
+  test('a lookup by offset skips entries without records', () => {
     const cache = holding(FIVE);
     expect([0, 1, 2, 3, 4, 5].map((offset) => cache.indexOfOffset(offset))).toEqual([1, 1, 3, 5, 5, 5]);
     expect(cache.indexOfOffset(6)).toBeUndefined();
@@ -52,7 +52,7 @@ describe('looking up', () => {
 });
 
 describe('the budget', () => {
-  test('what it is over, the log that was appended to longest ago gives up first, oldest entries first', () => {
+  test('eviction starts with the oldest entries of the least recently appended log', () => {
     const budget = new CacheBudget(costOf(FIVE) + costOf(FIVE.slice(3)));
     const cold = new TailCache(budget);
     const warm = new TailCache(budget);
@@ -66,7 +66,7 @@ describe('the budget', () => {
     expect(warm.firstIndex).toBe(2);
   });
 
-  test('more than all of it leaves nothing, and what comes then begins anew', () => {
+  test('an append larger than the budget empties the cache, which then fills again', () => {
     const budget = new CacheBudget(costOf(FIVE.slice(4)));
     const cache = new TailCache(budget);
     cache.append(FIVE.slice(0, 4));
@@ -75,7 +75,7 @@ describe('the budget', () => {
     expect(budget.bytes).toBe(costOf(FIVE.slice(4)));
   });
 
-  test('a cleared cache counts for nothing', () => {
+  test('a cleared cache releases its share of the budget', () => {
     const budget = new CacheBudget(1_000_000);
     const cache = new TailCache(budget);
     cache.append(FIVE);
@@ -84,7 +84,7 @@ describe('the budget', () => {
   });
 });
 
-describe('against a plain list', () => {
+describe('compared with an array', () => {
   const step = fc.oneof(
     fc.record({ do: fc.constant('append' as const), count: fc.integer({ min: 1, max: 5 }) }),
     fc.record({ do: fc.constant('cut' as const), back: fc.integer({ min: 1, max: 6 }) }),
@@ -92,7 +92,7 @@ describe('against a plain list', () => {
     fc.record({ do: fc.constant('clear' as const) }),
   );
 
-  test('every sequence of appends, cuts and evictions gives the same answers', () => {
+  test('every sequence of appends, truncations and evictions gives the same results', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const budget = new CacheBudget(1_000_000);
@@ -131,7 +131,7 @@ describe('against a plain list', () => {
     );
   });
 
-  test('thousands of entries may pass through', () => {
+  test('the cache stays correct over thousands of entries', () => {
     const cache = holding([], 1_000_000);
     let last: LogEntry | undefined;
     for (let i = 0; i < 3_000; i += 1) {

@@ -4,7 +4,7 @@ import { compactEntry } from '../../storage/log/compacted-entry.ts';
 import { entries } from './support/entries.ts';
 import { Replica } from './support/replica.ts';
 
-test('a hole is seen once what was compacted for it is there, and not before', async () => {
+test('a compaction gap is visible only after the superseding record has arrived', async () => {
   const replica = await Replica.open();
   const [first, thinned, between, later] = entries({}, {}, {}, {});
   replica.feed([first!], { commit: 1 });

@@ -45,7 +45,7 @@ function codeOf(work: () => unknown): string {
 }
 
 describe('CRC-32C', () => {
-  test('has the values of RFC 3720', () => {
+  test('matches the test vectors of RFC 3720', () => {
     expect(crc32c(new TextEncoder().encode('123456789'))).toBe(0xe306_9283);
     expect(crc32c(new Uint8Array(32))).toBe(0x8a91_36aa);
     expect(crc32c(new Uint8Array(32).fill(0xff))).toBe(0x62a8_ab43);
@@ -76,7 +76,7 @@ describe('fields', () => {
     expect(getU64(view, 0)).toBeUndefined();
   });
 
-  test('what is written is read; a read past the end throws', () => {
+  test('fields survive a round trip, and a read past the end throws', () => {
     fc.assert(
       fc.property(fc.nat(255), fc.nat(0xffff_ffff), fc.maxSafeNat(), fc.string({ maxLength: 60 }), (a, b, c, text) => {
         const reader = new FieldReader(new FieldWriter().u8(a).u32(b).u64(c).text(text).finish());
@@ -115,7 +115,7 @@ describe('the chain', () => {
 });
 
 describe('entries', () => {
-  test('are decoded to what was encoded, whatever their fields', () => {
+  test('survive a round trip with arbitrary fields', () => {
     const entry = fc.record({
       kind: fc.constantFrom('batch' as const, 'no-op' as const, 'membership' as const, 'control' as const),
       groupId: fc.nat(0xffff_ffff),
@@ -229,7 +229,7 @@ describe('entries', () => {
 });
 
 describe('term runs', () => {
-  test('equal a plain list of terms, through appends, cuts and trims', () => {
+  test('match an array of terms through appends, truncations and trims', () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('add' as const), raise: fc.nat(2), count: fc.integer({ min: 1, max: 5 }) }),
       fc.record({ kind: fc.constant('cut' as const), back: fc.nat(8), count: fc.constant(0), raise: fc.constant(0) }),

@@ -16,7 +16,9 @@ async function thirty(disk: ModelDisk): Promise<Opened> {
   return opened;
 }
 
-test('a lookup by time during a cut succeeds, and reports no damage where files end', { tags: 'slow' }, async () => {
+test('a lookup by time during a truncation succeeds, and does not report shortened files as damage', {
+  tags: 'slow',
+}, async () => {
   for (let delay = 0; delay < 80; delay++) {
     const { log } = await thirty(new ModelDisk());
     log.truncateSuffix(12);
@@ -29,7 +31,7 @@ test('a lookup by time during a cut succeeds, and reports no damage where files 
   }
 });
 
-test('damage found behind a cut that waits for disk space is removed by the cut', async () => {
+test('a truncation that waits for disk space clears damage found in the removed suffix', async () => {
   let isFull = false;
   const disk: ModelDisk = new ModelDisk({ onCall: ({ kind }) => (isFull && kind === 'write' ? 'ENOSPC' : undefined) });
   const { log, timers } = await thirty(disk);
@@ -53,7 +55,7 @@ test('damage found behind a cut that waits for disk space is removed by the cut'
   expect((await readAll(log)).length).toBe(18);
 });
 
-test('damage found in a segment during its cut is removed by the cut', { tags: 'slow' }, async () => {
+test('a truncation clears damage that is found in its segment meanwhile', { tags: 'slow' }, async () => {
   for (let delay = 0; delay < 60; delay++) {
     const disk = new ModelDisk();
     const { log } = await thirty(disk);

@@ -25,7 +25,7 @@ async function damagedTail(): Promise<{ disk: ModelDisk; whole: LogEntry[] }> {
   return { disk, whole };
 }
 
-test.each([2, 3])('a cut from %i on, during the repair of an entry, leaves no damage', async (from) => {
+test.each([2, 3])('a truncation at %i during the repair of an entry leaves no damage', async (from) => {
   const { disk, whole } = await damagedTail();
   const { log, fatal } = await openLog(disk);
   expect(log.damage).toMatchObject([{ firstIndex: 3, lastIndex: 6 }]);

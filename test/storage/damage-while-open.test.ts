@@ -53,7 +53,7 @@ test('a damaged segment that waits for a repair still accepts many entries per f
 });
 
 test.each([4, 5, 8])(
-  'wherever a byte is damaged, the log can be cut from %i on, and the rest is repaired',
+  'wherever a byte is damaged, the log can be truncated at %i, and the rest is repaired',
   async (from) => {
     const written = new ModelDisk();
     const whole = await readAll((await eight(written)).log);

@@ -110,7 +110,7 @@ async function assertHeals(opened: Opened, disk: ModelDisk, story: string): Prom
 }
 
 describe('a flipped bit', () => {
-  test('anywhere is refused, harmless, or repairable damage; never other data', {
+  test('anywhere is refused, harmless or repairable, and never yields wrong data', {
     tags: 'slow',
     timeout: TIMEOUT_MS,
   }, async () => {
@@ -141,7 +141,7 @@ describe('a flipped bit', () => {
 });
 
 describe('a cut file', () => {
-  test('at any length loses only a torn end, or is reported', { tags: 'slow', timeout: TIMEOUT_MS }, async () => {
+  test('at any length loses only a torn tail, or is reported', { tags: 'slow', timeout: TIMEOUT_MS }, async () => {
     const active = `${LOG_PATH}/0000000000000003.segment`;
     for (const path of files) {
       for (const at of spots(path)) {
@@ -167,7 +167,7 @@ describe('a cut file', () => {
   });
 });
 
-describe('blocks out of place', () => {
+describe('misplaced blocks', () => {
   test('of zeros, or copied from elsewhere in the file, are detected', { tags: 'slow' }, async () => {
     for (const path of files.filter((file) => file.endsWith('.segment'))) {
       const size = pristine.peek(path).length;
@@ -191,7 +191,9 @@ describe('blocks out of place', () => {
     }
   });
 
-  test('garbage behind the end is a torn end: cut durably, and overwritten', { tags: 'slow' }, async () => {
+  test('trailing garbage counts as a torn tail, and is durably truncated and overwritten', {
+    tags: 'slow',
+  }, async () => {
     for (const garbage of [bytesOf('garbage', 700), new Uint8Array(700).fill(0xff), new Uint8Array(700)]) {
       const disk = pristine.afterCrash(0);
       disk.damage(`${LOG_PATH}/0000000000000003.segment`, (bytes) => new Uint8Array([...bytes, ...garbage]));
@@ -207,7 +209,9 @@ describe('blocks out of place', () => {
 });
 
 /** Raft cuts a damaged entry when another one was committed in its place. */
-test('a damaged entry above the commit hint can be cut, whichever bytes are wrong', { tags: 'slow' }, async () => {
+test('a damaged entry above the commit hint can be truncated, whichever bytes are wrong', {
+  tags: 'slow',
+}, async () => {
   const uncommitted = new ModelDisk();
   const { directory, log } = await openLog(uncommitted, { segmentBytes: SEGMENT_BYTES });
   for (const count of [3, 2, 1]) {
@@ -246,7 +250,7 @@ test('a damaged entry above the commit hint can be cut, whichever bytes are wron
 // A cut that does not find its position ends the process. The lowest possible cut is right behind the last committed
 // entry.
 test.each([1, 4])(
-  'after a repair the log can be cut anywhere above commit %i, also at entries that were hidden',
+  'after a repair the log can be truncated anywhere above commit %i, also at entries that were hidden',
   { tags: 'slow' },
   async (commit) => {
     const written = new ModelDisk();
@@ -281,7 +285,7 @@ test.each([1, 4])(
   },
 );
 
-test('a sealed segment can be cut behind every entry that was read, whatever was damaged at open', {
+test('a sealed segment can be truncated after any entry that was read, whatever was damaged at open', {
   tags: 'slow',
 }, async () => {
   const written = new ModelDisk();
@@ -379,7 +383,7 @@ describe('missing and foreign files', () => {
     }
   });
 
-  test('sealed segments with swapped names are damage of all their entries', async () => {
+  test('sealed segments with swapped names count as damage to all their entries', async () => {
     const [first, second] = ['0000000000000001', '0000000000000002'].map((id) => `${LOG_PATH}/${id}.segment`);
     const disk = pristine.afterCrash(0);
     await disk.rename(first!, `${first}.x`);

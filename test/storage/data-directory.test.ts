@@ -138,7 +138,7 @@ describe('logs', () => {
     await directory.close();
   });
 
-  test('created together become ready in order, a few at a time, also when some fail', async () => {
+  test('created together become ready in order, a few at a time, even if some fail', async () => {
     let [begun, ended, atOnceMax] = [0, 0, 0];
     const onCall = ({ kind, path }: Call): CallOutcome => {
       if (kind === 'makeDirectory' && path.endsWith('.new')) atOnceMax = Math.max(atOnceMax, ++begun - ended);

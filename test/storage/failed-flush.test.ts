@@ -24,7 +24,7 @@ describe('a failed flush', () => {
     };
   }
 
-  test('ends the log: reported once, never repeated, and nothing more is acknowledged', async () => {
+  test('is fatal: it is reported once and never retried, and nothing more is acknowledged', async () => {
     const { disk, arm } = failing('writeDurable', 'EIO');
     const { log, fatal, flushed } = await openLog(disk);
     log.append(nextEntries(log, [SMALL]));
@@ -40,7 +40,7 @@ describe('a failed flush', () => {
     await expect(log.roll()).rejects.toMatchObject({ code: 'FLUSH_FAILED' });
   });
 
-  test('is repeated with its data by a start that finds the entries only in the page cache', async () => {
+  test('is redone with its data if a restart finds the entries only in the page cache', async () => {
     const { disk, arm } = failing('writeDurable', 'EIO');
     const { log } = await openLog(disk);
     log.append(nextEntries(log, [SMALL]));
@@ -53,7 +53,7 @@ describe('a failed flush', () => {
     expect((await openLog(restarted.afterCrash(1))).log.flushed).toEqual(flushed);
   });
 
-  test('of a hard state ends the log as well', async () => {
+  test('of a hard state is fatal too', async () => {
     const { disk, arm } = failing('writeDurable', 'EIO');
     const { log, fatal } = await openLog(disk);
     arm();
@@ -104,7 +104,7 @@ describe('a failed flush', () => {
   test.each([
     ['the frame that proves the end', 'writeDurable'],
     ['the cut of what is not used', 'setBytes'],
-  ] as const)('during a close ends the log too, and the log is closed: %s', async (_what, kind) => {
+  ] as const)('during a close is fatal too, and the log is closed: %s', async (_what, kind) => {
     const { disk, arm } = failing(kind, 'EIO');
     const { log, directory, fatal } = await openLog(disk);
     log.append(nextEntries(log, [SMALL]));

@@ -203,7 +203,7 @@ describe('a trim on a full disk', () => {
     expect(await trimming).toBe(index + 1);
   });
 
-  test('does not wait for a cut that needs space', async () => {
+  test('does not wait for a truncation that needs space', async () => {
     const { disk, log, index, timers, full } = await sealedLog();
     disk.capacityBytes = disk.usedBytes();
     log.truncateSuffix(log.lastIndex);
@@ -263,7 +263,7 @@ describe('a disk that accepts no writes for a while', () => {
     return { ...opened, disk, events, setReadOnly };
   }
 
-  test('is cut to its flushed end first when it accepts writes again', async () => {
+  test('is first truncated to its flushed size when it accepts writes again', async () => {
     const { log, disk, events, timers, fatal, setReadOnly } = await readOnly();
     setReadOnly(true);
     log.append(nextEntries(log, [SMALL, SMALL]));
@@ -330,7 +330,7 @@ describe('a disk that accepts no writes for a while', () => {
 
 /** Too many files are open in this process: everything that needs another one waits as on a full disk, and nothing
  *  ends. */
-describe('no free file handle', () => {
+describe('file descriptor exhaustion', () => {
   function outOfHandles(): Error {
     const cause = Object.assign(new Error('EMFILE'), { code: 'EMFILE' });
     return new StorageError('IO', 'open failed: EMFILE', { cause });
@@ -353,7 +353,7 @@ describe('no free file handle', () => {
     return { ...log, disk, full, setOut };
   }
 
-  test('a cut waits until it can read the file that it cuts', async () => {
+  test('delays a truncation until the file can be read', async () => {
     const { log, disk, timers, fatal, full, setOut } = await opened();
     setOut(true);
     log.truncateSuffix(3);

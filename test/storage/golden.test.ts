@@ -191,7 +191,7 @@ function tryRead(name: string, bytes: Uint8Array): unknown {
 }
 
 describe.each(Object.keys(formats))('%s', (name) => {
-  test('is written and read as always', () => {
+  test('is encoded and decoded without a format change', () => {
     const { bytes, read } = formats[name]!;
     if (!existsSync(goldenPath(name)) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined) {
       writeFileSync(
@@ -216,7 +216,7 @@ describe.each(Object.keys(formats))('%s', (name) => {
     }
   });
 
-  test('is refused when it ends early, at any byte', () => {
+  test('is refused if truncated at any byte', () => {
     const sound = golden(name);
     for (let end = 0; end < sound.length; end++) {
       const value = tryRead(name, sound.slice(0, end));

@@ -14,7 +14,7 @@ import { holdCalls } from './support/hold-calls.ts';
 const SMALL = { payloadBytes: 100 };
 
 describe('group commit', () => {
-  test('entries appended in one turn share one flush', async () => {
+  test('entries appended in one event-loop tick share one flush', async () => {
     const disk = new ModelDisk();
     const { log, flushed } = await openLog(disk);
     const before = disk.flushes;
@@ -136,7 +136,7 @@ describe('group commit', () => {
     expect(snapshots()).toHaveLength(1);
   });
 
-  test('after a cut during a flush, neither its entries behind the cut nor their replacements count as flushed', async () => {
+  test('after a truncation during a flush, neither removed entries nor replacements count as flushed', async () => {
     const disk = new ModelDisk();
     const { log, flushed } = await openLog(disk);
     const before = disk.count('writeDurable');
@@ -156,7 +156,7 @@ describe('group commit', () => {
     ]);
   });
 
-  test('a cut of entries that are not written yet writes nothing', async () => {
+  test('a truncation of entries that are not written yet writes nothing', async () => {
     const disk = new ModelDisk();
     const { log, flushed } = await openLog(disk);
     log.append(nextEntries(log, [SMALL, SMALL, SMALL]));
@@ -167,7 +167,7 @@ describe('group commit', () => {
     expect(flushed).toEqual([{ term: 1, index: 1 }]);
   });
 
-  test('a cut at or below the commit hint is a broken invariant', async () => {
+  test('a truncation at or below the commit hint violates an invariant', async () => {
     const { log } = await openLog(new ModelDisk());
     log.append(nextEntries(log, [SMALL, SMALL]));
     log.setCommitHint(1);
@@ -236,7 +236,7 @@ describe('the proving frame', () => {
     await disk.until(() => disk.count('writeDurable') - before === 1);
   });
 
-  test('is written at a close, so that later damage does not look like a torn end', async () => {
+  test('is written at a close, so that later damage does not look like a torn tail', async () => {
     const disk = new ModelDisk();
     const { log, directory } = await openLog(disk);
     log.append(nextEntries(log, [SMALL]));

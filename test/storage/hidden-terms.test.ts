@@ -6,7 +6,7 @@ import { nextEntries, openLog } from '../support/storage-fixture.ts';
 const SEGMENT_BYTES = 16 * 1024;
 
 // Otherwise the Raft core would get a wrong term for committed entries.
-test('a rewritten segment has the right terms of sound entries that damage had hidden', async () => {
+test('a rewritten segment has the right terms of intact entries that damage had hidden', async () => {
   const disk = new ModelDisk();
   const path = '/data/logs/0000000001/0000000000000001.segment';
   const { log, directory } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });

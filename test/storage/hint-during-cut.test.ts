@@ -29,7 +29,7 @@ const ACTIONS = {
   },
 };
 
-test.each(Object.entries(ACTIONS))('%s stores no commit hint for entries that are cut', async (_, act) => {
+test.each(Object.entries(ACTIONS))('%s stores no commit hint for entries that are truncated', async (_, act) => {
   const crashed: ModelDisk[] = [];
   let isWatching = false;
   const disk: ModelDisk = new ModelDisk({ onBegun: () => void (isWatching && crashed.push(disk.afterCrash(1))) });

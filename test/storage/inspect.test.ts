@@ -26,7 +26,7 @@ async function itemsOf(disk: ModelDisk, segment: SegmentReport): Promise<Segment
 }
 
 describe('inspecting', () => {
-  test('a sound directory returns identity, hard state, segments and snapshots, and no problem', async () => {
+  test('an intact directory returns identity, hard state, segments and snapshots, and no problem', async () => {
     const disk = await sample();
     const calls = disk.count('write') + disk.count('writeDurable') + disk.count('lock');
     const report = await inspectDirectory(disk, '/data');

@@ -57,7 +57,9 @@ async function killedHolder(file: string): Promise<string> {
 }
 
 describe('a lock', MEASURED, () => {
-  test('of a killed process is taken at once: its socket proves that it is dead', { tags: 'slow' }, async () => {
+  test('of a killed process is acquired immediately, since its socket proves that it is dead', {
+    tags: 'slow',
+  }, async () => {
     const path = temporaryPath();
     await killedHolder(join(path, 'lock'));
     const since = performance.now();
@@ -68,7 +70,7 @@ describe('a lock', MEASURED, () => {
     expect(readdirSync(path)).toEqual([]);
   });
 
-  test('without proof that its holder is dead is taken after a wait in which a living one would end', {
+  test('of a holder that may be alive is acquired only after that holder would have exited', {
     tags: 'slow',
   }, async () => {
     const sample = join(temporaryPath(), 'lock');

@@ -64,7 +64,7 @@ describe('a log with a first offset', () => {
 });
 
 describe('reading', () => {
-  test('continues where the last read ended, also when a repair has moved the entries', async () => {
+  test('continues where the last read ended, even if a repair has moved the entries', async () => {
     const disk = new ModelDisk();
     const { log } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
     for (const payloadBytes of [200, 300, 100, 150, 250]) {
@@ -134,7 +134,7 @@ describe('reading', () => {
     expect(await codeOf(() => log.read(Number.NaN, 100))).toBe('OUT_OF_RANGE');
   });
 
-  test('during a cut returns entries of one history, never of two', async () => {
+  test('during a truncation returns entries of one history, never of two', async () => {
     const { log } = await logOf(Array.from({ length: 30 }, (_, i) => ({ payloadBytes: 500, seed: i })));
     const reading = [1, 5, 10, 14].map((from) => log.read(from, 20_000));
     log.truncateSuffix(12);
@@ -239,7 +239,7 @@ describe('offsets and times', () => {
 });
 
 describe('appending', () => {
-  test('entries that do not follow break an invariant', async () => {
+  test('nonconsecutive entries violate an invariant', async () => {
     const { log } = await logOf([{}, {}]);
     const [good, next] = nextEntries(log, [{}, {}]);
     expect(() => log.append([next!])).toThrow(/index 4 after 2/);
@@ -258,7 +258,7 @@ describe('appending', () => {
   });
 });
 
-describe('cutting the suffix', () => {
+describe('truncating the suffix', () => {
   test('at every index of a log of several segments leaves exactly the entries before it, durably', {
     tags: 'slow',
   }, async () => {
@@ -279,7 +279,7 @@ describe('cutting the suffix', () => {
     }
   });
 
-  test('twice in a row, deeper, before the first cut is on disk', async () => {
+  test('works again at a lower index before the first truncation is durable', async () => {
     const { log } = await logOf(Array.from({ length: 40 }, (_, i) => ({ payloadBytes: 1000, seed: i })));
     log.truncateSuffix(35);
     log.append(nextEntries(log, [{ term: 2 }]));
@@ -365,7 +365,7 @@ describe('snapshots and trims', () => {
     }
   });
 
-  test('an install replaces everything, and the log continues behind it', async () => {
+  test('installing a snapshot replaces everything, and the log continues after it', async () => {
     const disk = new MemoryDisk();
     const { log, directory } = await logOf([{}, {}, {}], disk);
     const state = { index: 70, term: 6, nextOffset: 900, appendTimeMs: 5000, chain: { high: 3, low: 4 } };
@@ -411,7 +411,7 @@ describe('repair', () => {
     expect(describeEntries(await readAll(again.log))).toEqual(describeEntries(entries));
   });
 
-  test('of a damaged end with several terms restores them, also in the segment that is sealed next', async () => {
+  test('of a damaged tail with several terms restores them, also in the segment that is sealed next', async () => {
     const disk = new MemoryDisk();
     const { log, directory } = await logOf([{ term: 1 }], disk);
     for (const specs of [[{ term: 1 }, { term: 1 }, { term: 3 }], [{ term: 3 }]]) {

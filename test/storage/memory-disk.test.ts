@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../storage/index.ts';
 const KiB = 1024;
 
 describe('MemoryDisk', () => {
-  test('is FULL at its capacity, and has space again after a removal or a cut', async () => {
+  test('is FULL at its capacity, and has space again after a removal or a truncation', async () => {
     const disk = new MemoryDisk({ capacityBytes: 1024 * KiB });
     const a = await disk.open('/a', 'create');
     await a.write(0, [new Uint8Array(1024 * KiB)]);

@@ -100,7 +100,7 @@ describe('a short write', () => {
 });
 
 describe('a directory', () => {
-  test('is created with its parents, also when it exists, and through links', async () => {
+  test('is created with its parents, even if it exists, and through links', async () => {
     const disk = new NodeDisk();
     await disk.makeDirectory(join(directory, 'a/b/c'));
     await disk.makeDirectory(join(directory, 'a/b/c'));
@@ -123,7 +123,7 @@ describe('a directory', () => {
   );
 });
 
-describe('errors of the system', () => {
+describe('system errors', () => {
   test('become StorageErrors with the cause: FULL for temporary ones, such as a full disk, IO for the rest', async () => {
     for (const [errno, code] of [
       ['ENOSPC', 'FULL'],
@@ -233,19 +233,22 @@ test('free space is counted in the unit of the file system, not in its preferred
 describe('a disk with a file owner', () => {
   const owner = { uid: 1234, gid: 5678 };
 
-  test.runIf(process.geteuid?.() === 0)('gives away new files, the stamp of the lock and its socket', async () => {
-    const disk = new NodeDisk(owner);
-    await (await disk.open(path, 'write')).close();
-    await (await disk.open(join(directory, 'new'), 'create')).close();
-    const lock = await disk.lock(join(directory, 'lock'), (error) => expect.fail(error.message));
-    const owners = fs
-      .readdirSync(directory)
-      .map((name) => [name.split('.')[0], fs.statSync(join(directory, name)).uid]);
-    await lock.release();
-    expect(Object.fromEntries(owners)).toEqual({ file: 0, held: 1234, lock: 1234, new: 1234 });
-  });
+  test.runIf(process.geteuid?.() === 0)(
+    'changes the owner of new files, the lock stamp and the lock socket',
+    async () => {
+      const disk = new NodeDisk(owner);
+      await (await disk.open(path, 'write')).close();
+      await (await disk.open(join(directory, 'new'), 'create')).close();
+      const lock = await disk.lock(join(directory, 'lock'), (error) => expect.fail(error.message));
+      const owners = fs
+        .readdirSync(directory)
+        .map((name) => [name.split('.')[0], fs.statSync(join(directory, name)).uid]);
+      await lock.release();
+      expect(Object.fromEntries(owners)).toEqual({ file: 0, held: 1234, lock: 1234, new: 1234 });
+    },
+  );
 
-  test('leaves no file that it could not give away', async () => {
+  test('removes a file whose owner it could not change', async () => {
     const refusal = Object.assign(new Error('EPERM'), { code: 'EPERM' });
     vi.spyOn(fs, 'fchown').mockImplementation((_fd, _uid, _gid, done) => done(refusal));
     await expect(new NodeDisk(owner).open(join(directory, 'new'), 'create')).rejects.toThrow('fchown failed: EPERM');

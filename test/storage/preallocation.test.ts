@@ -169,7 +169,7 @@ describe('a log of small frames', () => {
     expect([full, opened.fatal, opened.log.flushed.index]).toEqual([[], [], 300]);
   });
 
-  test('ends when a write of zeros fails, as with any other write', async () => {
+  test('stops when a write of zeros fails, as with any other write', async () => {
     let isBroken = false;
     const disk = new ModelDisk({
       onCall: ({ kind, path }) => (isBroken && kind === 'write' && path.endsWith('.segment') ? 'EIO' : undefined),
@@ -180,7 +180,7 @@ describe('a log of small frames', () => {
     expect(opened.fatal).toHaveLength(1);
   });
 
-  test('is sealed, cut and closed only when no fill is running', async () => {
+  test('is sealed, truncated and closed only when no fill is running', async () => {
     for (const end of ['roll', 'cut', 'close'] as const) {
       const disk = new ModelDisk();
       const opened = await openLog(disk, { segmentBytes: 64 * MIB });

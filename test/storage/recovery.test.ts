@@ -21,7 +21,7 @@ async function tornDisk(): Promise<ModelDisk> {
 }
 
 describe('recovery', () => {
-  test('cuts a torn end, flushes the cut before anything is appended, and reports it', async () => {
+  test('truncates a torn tail durably before any append, and reports it', async () => {
     const calls: Call[] = [];
     const events: LogEvent[] = [];
     const disk = (await tornDisk()).afterCrash(0, { onCall: (call) => void calls.push(call) });
@@ -38,7 +38,7 @@ describe('recovery', () => {
     expect(events).toHaveLength(1);
   });
 
-  test('writes nothing before everything is checked: a refused log stays as it was', async () => {
+  test('writes nothing before everything is checked: a refused log is unchanged', async () => {
     const torn = await tornDisk();
     torn.damage(HARD_STATE, (bytes) => bytes.map(() => 7));
     const before = torn.peek(ACTIVE);
@@ -139,7 +139,7 @@ describe('recovery', () => {
     expect(snapshots.reduce((sum, count) => sum + count, 0)).toBe(31);
   });
 
-  test('reads all entries above the commit hint, so that they can be cut', async () => {
+  test('reads all entries above the commit hint, so that they can be truncated', async () => {
     const disk = new ModelDisk();
     const { log, directory } = await openLog(disk, { segmentBytes: 16 * 1024 });
     for (let i = 0; i < 40; i++) log.append(nextEntries(log, [{ payloadBytes: 1500, seed: i }]));

@@ -76,7 +76,7 @@ describe('rewritten segments', () => {
     await opened.directory.close();
   });
 
-  test('are written as always: the golden file', async () => {
+  test('match the golden file', async () => {
     const disk = new MemoryDisk();
     const { log, directory } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
     log.append(nextEntries(log, [{ payloadBytes: 90, records: 2 }, {}, { payloadBytes: 100, records: 3 }]));
@@ -180,7 +180,7 @@ describe('rewritten segments', () => {
     await directory.close();
   });
 
-  test('never contain entries that may still be cut', async () => {
+  test('never contain entries that may still be truncated', async () => {
     const { log, directory } = await openLog(new MemoryDisk(), { segmentBytes: SEGMENT_BYTES });
     log.append(nextEntries(log, [{ payloadBytes: 900, records: 3 }]));
     await log.roll();
@@ -274,7 +274,7 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
     await again.directory.close();
   });
 
-  test('is also rewritten when it was sealed meanwhile, and can be cut afterwards', async () => {
+  test('is also rewritten when it was sealed meanwhile, and can be truncated afterwards', async () => {
     const disk = new MemoryDisk();
     const { log, directory } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
     log.append(
@@ -307,7 +307,7 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
   test.each([
     ['a sound one behind it', [2], [300 + 150]],
     ['the end', [2, 3], [300 + 150, 300 + 96 + 301 + 150]],
-  ])('stays as it was when the supplied entry does not fit %s', async (_, damaged, positions) => {
+  ])('is unchanged when the supplied entry does not fit %s', async (_, damaged, positions) => {
     const payloads = [300, 301, 302];
     const logOf = async (disk: MemoryDisk, term: number) => {
       const opened = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
@@ -357,7 +357,7 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
     await directory.close();
   });
 
-  test('stays as it was when the log is cut meanwhile', async () => {
+  test('is unchanged when the log is truncated meanwhile', async () => {
     const disk = new MemoryDisk();
     const whole = await damagedActive(disk, 2);
     const { log, directory } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });

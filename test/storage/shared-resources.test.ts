@@ -62,7 +62,7 @@ describe('the flush scheduler', () => {
     await Promise.all(results);
   });
 
-  test('gives the place of a failed flush to the next one', async () => {
+  test('passes the slot of a failed flush to the next one', async () => {
     const scheduler = new FlushScheduler(1);
     const failed = scheduler.run('entries', () => Promise.reject(new Error('disk')));
     const next = scheduler.run('entries', async () => 'next');

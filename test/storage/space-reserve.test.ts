@@ -55,7 +55,7 @@ test('it is filled once, in parts that hold up no other flush, and again after i
   expect([await reserve.ensure(), await size()]).toEqual([true, 8 * MiB]);
 });
 
-test('it takes a hundredth of a disk at most, and little of one that is nearly full', { tags: 'slow' }, async () => {
+test('it uses at most 1% of a disk, and little of a nearly full one', { tags: 'slow' }, async () => {
   const small = await made(200 * MiB, 8 * MiB);
   expect([await small.reserve.ensure(), await small.size()]).toEqual([true, 2 * MiB]);
   const full = await made(1_000 * MiB, 8 * MiB);

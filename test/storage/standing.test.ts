@@ -50,7 +50,7 @@ async function used(disk: Disk): Promise<void> {
   await directory.close();
 }
 
-describe('a log that took part', () => {
+describe('a log that has participated in its group', () => {
   test('is not created again when its directory is missing: this is reported, and nothing changes', async () => {
     const disk = new MemoryDisk();
     await used(disk);
@@ -294,7 +294,7 @@ test.each<{ name: string; group: number; isMarked: boolean; work: Work }>([
     },
   },
 ])(
-  'a log that is $name takes nothing back, whichever call found no room',
+  'a log that is $name never regresses, whichever call finds the disk full',
   { tags: 'slow' },
   async ({ group, isMarked, work }) => {
     for (let n = 1, calls = n; calls >= n; n += 1) {

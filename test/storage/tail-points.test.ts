@@ -20,11 +20,11 @@ function withHole(): TailPoints {
 }
 
 describe('tail points', () => {
-  test('cannot be cut at a hidden point', () => {
+  test('cannot be truncated at a hidden point', () => {
     expect(() => withHole().cutAfter(5)).toThrow('no point known at 5; known are 3 to 8');
   });
 
-  test('can be cut behind a repaired entry', () => {
+  test('can be truncated after a repaired entry', () => {
     const points = withHole();
     for (const index of [4, 5]) points.insert(point(index));
     expect([4, 5, 6, 7].map((index) => points.at(index)?.index)).toEqual([4, 5, undefined, 7]);

@@ -78,7 +78,7 @@ test.each(Object.keys(CHANGES))('%s although no file can be removed, and files a
   expect(fatal).toEqual([]);
 });
 
-test('files behind a cut are removed even if the segment before cannot be opened for its footer', async () => {
+test('files after a truncation point are removed even if the previous footer cannot be read', async () => {
   let isReadOnly = false;
   const disk = new ModelDisk({
     onCall: ({ kind, path }) => (isReadOnly && kind === 'open' && path.endsWith('1.segment') ? 'EROFS' : undefined),

@@ -95,7 +95,7 @@ async function startOf(disk: ModelDisk): Promise<'opens' | 'refused'> {
 }
 
 describe('verify', () => {
-  test('finds one sound file of every kind in a sound directory', async () => {
+  test('finds one intact file of every kind in an intact directory', async () => {
     const verdicts = await verdictsOf(pristine);
     expect(new Set(verdicts.map(({ kind }) => kind))).toEqual(
       new Set(['identity', 'admin', 'reserve', 'standing', 'manifest', 'hard state', 'segment', 'snapshot']),
@@ -129,7 +129,7 @@ describe('verify', () => {
     expect(outcomes.padding).toBeGreaterThan(20 / STRIDE);
   });
 
-  test('a file cut at any length is found, or is shorter by padding or by a torn end', {
+  test('a file truncated at any length is found, or is shorter by padding or by a torn tail', {
     tags: 'slow',
     timeout: 120_000,
   }, async () => {
@@ -242,7 +242,7 @@ describe('repair', () => {
     expect(again.steps).toEqual([]);
   });
 
-  test('finds nothing to repair in the sound files of a killed node', async () => {
+  test('finds nothing to repair in the intact files of a killed node', async () => {
     const disk = pristine.afterCrash(0);
     const { log } = await openLog(disk);
     log.append(nextEntries(log, [{}]));
@@ -327,7 +327,7 @@ describe('diff', () => {
     expect((await differences(a, a)).differences).toEqual([]);
   });
 
-  test('a longer end, a later start and an uncommitted tail of an older leader are allowed', async () => {
+  test('a longer tail, a later start and uncommitted entries of an older leader are allowed', async () => {
     const [short, long] = [await replica('n1', common.slice(0, 2), 2), await replica('n2', common, 2)];
     expect((await differences(short, long)).differences).toEqual([
       { isLegal: true, what: 'entries 3..3 are only on B: the other side ends before' },
@@ -415,7 +415,7 @@ describe('files of an interrupted change', () => {
     ]);
   });
 
-  test('an incomplete incoming snapshot is sound, and one with a damaged first page is not used', async () => {
+  test('an incomplete incoming snapshot is intact, and one with a damaged first page is not used', async () => {
     const disk = await withSecondLog((log) =>
       log.incomingSnapshot.begin({ index: 5, term: 1, stateBytes: 10_000, stateCrc: 7 }).then(() => undefined),
     );

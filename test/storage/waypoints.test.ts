@@ -20,7 +20,7 @@ async function expectFound(log: Log, entries: readonly LogEntry[]): Promise<void
   }
 }
 
-test('lookups find their entries while the log grows, and after it was cut and written differently', async () => {
+test('lookups find their entries while the log grows, and after it was truncated and written differently', async () => {
   const { log } = await openLog(new ModelDisk());
   const first = await append(log, 30, 500, 1);
   await expectFound(log, first);

@@ -44,7 +44,7 @@ export const DISKS: readonly SurvivalRow[] = [
       all: {
         kept: 'kept; appends fail (STORAGE_FULL), reads continue',
         tests: [
-          ...held(FULL_DISK, 'on every node refuses appends and nothing else, and ends by itself'),
+          ...held(FULL_DISK, 'on every node refuses only appends, and recovers without an operator'),
           ...outOfRoom,
           ...held(
             'test/processes/startup.test.ts',
@@ -113,8 +113,7 @@ export const DISKS: readonly SurvivalRow[] = [
         tests: [
           ...held(
             SLOW_DISK,
-            'two of three that take longer than an election timeout: ' +
-              'a vote that is late is waited for, and appends go on',
+            'on two of three nodes delays votes beyond an election timeout, but appends continue',
           ),
           ...hanging,
         ],
@@ -122,10 +121,7 @@ export const DISKS: readonly SurvivalRow[] = [
       all: {
         kept: 'kept; appends are slow, and none is acknowledged early',
         tests: [
-          ...held(
-            SLOW_DISK,
-            'on every node costs time: nothing is acknowledged early, and no leader is replaced in vain',
-          ),
+          ...held(SLOW_DISK, 'on every node causes no early acknowledgment and no needless leader change'),
           ...hanging,
         ],
       },

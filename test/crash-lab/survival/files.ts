@@ -10,10 +10,10 @@ const LOST_LOG = 'test/broker/lost-log.test.ts';
 const MEMBERS = 'test/broker/nodes.test.ts';
 
 const DETECTED_BY_LEADER =
-  'a follower on an old copy of its disk is found by the leader, named on both, and taken back';
+  'a follower restored from a stale disk is detected by the leader, reported on both, and rejoins';
 
-const differentPlaces = held(DAMAGE, 'at different places on %s still heals');
-const waits = held(LOST_LOG, 'lost by $lostBy the group waits, invents nothing, and what was lost lies untouched');
+const differentPlaces = held(DAMAGE, 'at different positions on %s is repaired');
+const waits = held(LOST_LOG, 'lost by $lostBy makes the group wait, and the remaining files stay untouched');
 
 /** A disk that lost flushes it had confirmed. One such disk is outvoted; for more of them nothing is promised. */
 function olderCopy(titles: readonly string[], lab: string, sim: string): SurvivalRow['cells'] {
@@ -39,14 +39,14 @@ export const FILES: readonly SurvivalRow[] = [
         tests: [
           ...held(
             'test/storage/damage.test.ts',
-            'anywhere is refused, harmless, or repairable damage; never other data',
-            'at any length loses only a torn end, or is reported',
+            'anywhere is refused, harmless or repairable, and never yields wrong data',
+            'at any length loses only a torn tail, or is reported',
           ),
           ...held(
             BAD_FILES,
             '$what',
-            'on one node is named and fetched again, and its replica votes meanwhile',
-            'two swapped segment files are damage of all their entries, and heal',
+            'on one node is reported and restored, while its replica keeps voting',
+            'two swapped segment files count as damage to all their entries, and are repaired',
           ),
           ...held(
             'test/processes/damage.test.ts',
@@ -72,8 +72,8 @@ export const FILES: readonly SurvivalRow[] = [
         kept: 'kept; repaired from each other',
         tests: [
           ...differentPlaces,
-          ...held(DAMAGE, 'at different places on every replica heals although none of them can lead at first'),
-          ...held(BAD_FILES, 'on each node another one heals: the data is there, only not in one place'),
+          ...held(DAMAGE, 'at different positions on every replica is repaired, although none can lead at first'),
+          ...held(BAD_FILES, 'is restored if each node has lost a different one'),
         ],
         lab: ['flipped bit', 'zeroed block'].map(
           (harm) => `corruption: ${harm}, different sealed segments of all nodes`,
@@ -87,7 +87,7 @@ export const FILES: readonly SurvivalRow[] = [
       'one of three': {
         kept: 'kept; repaired from the others',
         tests: [
-          ...held(DAMAGE, 'of %s on one replica is repaired from a peer when it is read, and the file is as it was'),
+          ...held(DAMAGE, 'of %s on one replica is repaired from a peer on read, byte for byte'),
           ...held(
             'test/broker/scrub.test.ts',
             'finds a flipped bit that no client reads, reports topic, file, byte and index, and repairs it',
@@ -96,17 +96,14 @@ export const FILES: readonly SurvivalRow[] = [
       },
       'a majority': {
         kept: 'kept; repaired once the node with a good copy is up; appends continue',
-        tests: held(
-          LOST_ENTRY,
-          'as far as is known is waited for while a replica is down, which is named, and not called lost',
-        ),
+        tests: held(LOST_ENTRY, 'that is up is not declared lost while another replica is down, which is reported'),
       },
       all: {
         kept: 'the partition stops and is reported; nothing is truncated; restoring one good copy repairs it',
         tests: held(
           LOST_ENTRY,
-          'in a sealed segment stops the partition when it is read, and one good file heals all',
-          'in the end of the log stops it from the start on, with all ends where they were, until one is back',
+          'in a sealed segment stops the partition on read, and one intact file repairs all replicas',
+          'in the tail stops the partition at startup, without truncation, until one copy is restored',
         ),
       },
     },
@@ -119,8 +116,8 @@ export const FILES: readonly SurvivalRow[] = [
         tests: held(
           LOST_LOG,
           'is copied from the others when $what, and rejoins',
-          'does not vote: without a majority of the others there is no leader, and no end of the log is guessed',
-          'acks nothing that counts: with one other node up, no append is acknowledged',
+          'does not vote, so an election needs a majority without it',
+          'does not count toward a quorum: with one other node up, no append is acknowledged',
         ),
         sim: ['damage-while-down'],
       },
@@ -140,8 +137,8 @@ export const FILES: readonly SurvivalRow[] = [
           ),
           ...held(
             MEMBERS,
-            'is a stranger under its old id, founds nothing, and is replaced by a new one',
-            'survives the crash of anybody at any step',
+            'is refused under its old id, bootstraps no cluster, and is replaced by a new node',
+            'survives a crash of any node at any step',
           ),
         ],
       },

@@ -656,7 +656,7 @@ describe('the log of a topic that is switched', () => {
     return [old, begin!, entryOf(begin, [['a', CLOSE]])];
   }
 
-  test('lets a new leader refuse what a closed stream gets, before it has a whole index', async () => {
+  test('lets a new leader refuse appends to a closed stream before its index is complete', async () => {
     const replica = await Replica.open({ streamSpan: 4 });
     replica.feed(switched(), { commit: 1 });
     await replica.lead();
@@ -732,7 +732,7 @@ describe('the log of a topic that is switched', () => {
     await replica.close();
   });
 
-  test('takes nothing while the node does not know yet that the topic has streams', async () => {
+  test('accepts nothing until the node knows that the topic has streams', async () => {
     let placement: StreamPlacement | undefined;
     const replica = await Replica.open({ streamSpan: 4, streamPlacement: () => placement });
     replica.feed(switched(), { commit: 1 });
@@ -754,7 +754,7 @@ describe('the log of a topic that is switched', () => {
     await replica.close();
   });
 
-  test('has no streams when the entry that begins them is cut, until another one does', async () => {
+  test('has no streams after the enabling entry is truncated, until the next one', async () => {
     const replica = await Replica.open({ streamSpan: 4 });
     const [old, begin, close] = switched();
     replica.feed([old!, begin!, close!], { commit: 1 });
@@ -768,7 +768,7 @@ describe('the log of a topic that is switched', () => {
     await replica.close();
   });
 
-  test('gets one entry that begins the streams, although the first is still queued at the next attempt', async () => {
+  test('gets only one enabling entry, even if the first is still queued at the next attempt', async () => {
     const replica = await Replica.open({ voters: ['n1'] });
     await replica.lead();
     const { lastIndex } = replica.partition.status;
@@ -780,7 +780,7 @@ describe('the log of a topic that is switched', () => {
     await replica.close();
   });
 
-  test('is followed without its streams when the node has no memory for them', async () => {
+  test('is replicated without a stream index if the node lacks the memory', async () => {
     const replica = await Replica.open({ streamSpan: 4, voters: ['n1'] });
     await replica.lead();
     for (let at = 0; at < 20; at += 1) await replica.wait(append(replica, [[`old ${at}`, 'x']]));

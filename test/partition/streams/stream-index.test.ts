@@ -313,7 +313,7 @@ describe('a deletion in files that are merged after the stream was forgotten', (
 });
 
 describe('a list of streams', () => {
-  test('has each one once, over its pages, and goes through the table once for many of them', {
+  test('returns each stream once, and scans the table once for many pages', {
     tags: 'slow',
   }, async () => {
     const disk = new MemoryDisk();
@@ -353,7 +353,7 @@ describe('a list of streams', () => {
     await index.close();
   });
 
-  test('stays as it was when it began, however many records come meanwhile', { tags: 'slow' }, async () => {
+  test('is not affected by records appended after it began', { tags: 'slow' }, async () => {
     const disk = new MemoryDisk();
     await disk.makeDirectory('/log');
     const below = randomBelow(5);
@@ -385,7 +385,7 @@ describe('a list of streams', () => {
   });
 });
 
-test('on a full disk the places stay in memory, until there is space for their files', { tags: 'slow' }, async () => {
+test('positions stay in memory until the disk has space for the index files', { tags: 'slow' }, async () => {
   const disk = new MemoryDisk({ capacityBytes: 24 * 65_536 });
   await disk.makeDirectory('/log');
   const batches = Array.from({ length: 16 }, (_, at) =>
@@ -480,7 +480,7 @@ function offsetOf(batch: Uint8Array): number {
   return Number(new DataView(batch.buffer, batch.byteOffset).getBigInt64(0));
 }
 
-test('a reader is woken for what was committed before it waits, also while newer records are not', async () => {
+test('a reader is woken for records committed before it waited, even if newer ones are uncommitted', async () => {
   const disk = new MemoryDisk();
   await disk.makeDirectory('/log');
   const index = await indexOf(

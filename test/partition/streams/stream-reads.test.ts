@@ -15,7 +15,7 @@ function entryOf(last: LogEntry | undefined, key: string): LogEntry {
   return entriesAfter(after, { payload, values: ['value'] })[0]!;
 }
 
-test('a stream whose records were read lately, or that has none from there on, is read without the disk', async () => {
+test('reading recently read records of a stream, or past its end, does not touch the disk', async () => {
   const replica = await Replica.open({ streamsFrom: 0, cacheBytesMax: 2_000 });
   const entries: LogEntry[] = [];
   for (const key of ['a', 'b', 'a', 'c', 'd', 'e', 'f', 'g']) entries.push(entryOf(entries.at(-1), key));

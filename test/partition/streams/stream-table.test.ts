@@ -33,7 +33,7 @@ describe('the hash of a key', () => {
 });
 
 describe('the table', () => {
-  test('has what was set last, also after thousands of deletions', { tags: 'slow' }, () => {
+  test('returns the latest values, even after thousands of deletions', { tags: 'slow' }, () => {
     const table = new StreamTable();
     const model = new Map<string, StreamRow>();
     let state = 7;
@@ -58,7 +58,7 @@ describe('the table', () => {
     for (let at = 0; at < 4_000; at += 1) expect(read(table, text(`s${at}`))).toEqual(model.get(`s${at}`));
   });
 
-  test('takes at most 50 bytes a stream', { tags: 'slow' }, () => {
+  test('uses at most 50 bytes per stream', { tags: 'slow' }, () => {
     const table = new StreamTable();
     let most = 0;
     for (let at = 1; at <= 300_000; at += 1) {

@@ -62,7 +62,7 @@ describe('the oracle of a consumer group', () => {
     expect([scene.oracle.endOf(0), scene.oracle.counts]).toEqual([2, { handled: 2, again: 0 }]);
   });
 
-  test('accepts a record that comes again after its consumer was lost', () => {
+  test('accepts a redelivery after the consumer was lost', () => {
     const scene = new Scene();
     scene.oracle.lost('a', 0);
     scene.move();
@@ -70,7 +70,7 @@ describe('the oracle of a consumer group', () => {
     expect(scene.oracle.counts).toEqual({ handled: 2, again: 1 });
   });
 
-  test('accepts a consumer that still has its partition after its session, and goes on where it was', () => {
+  test('accepts a consumer that keeps its partition after its session, and resumes at its position', () => {
     const { oracle } = new Scene();
     oracle.lost('a', 0);
     oracle.gained('a', 0);

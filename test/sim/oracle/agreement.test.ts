@@ -20,12 +20,12 @@ function compare(seed: number, history: readonly HistoryEvent[]): boolean {
   throw new Error(`seed ${seed}: the search finds it ${isGood ? 'good' : 'bad'}\n${encodeHistory(history)}${found}`);
 }
 
-describe('judge and brute-force search', () => {
-  test('find nothing wrong with what a true log answered', { timeout: 60_000 }, () => {
+describe('the history checker and a brute-force search', () => {
+  test('accept the histories of a correct log', { timeout: 60_000 }, () => {
     for (let seed = 1; seed <= GOOD; seed += 1) expect(compare(seed, goodHistory(new Prng(seed)))).toBe(true);
   });
 
-  test('agree on histories of up to twelve calls in which something was changed', { timeout: 60_000 }, () => {
+  test('agree on mutated histories of up to twelve calls', { timeout: 60_000 }, () => {
     let bad = 0;
     for (let seed = 1; seed <= MUTATED; seed += 1) if (!compare(seed, mutatedHistory(new Prng(seed)))) bad += 1;
     // Both kinds came up often, or agreeing would mean little.

@@ -8,20 +8,20 @@ const namesOf = (events: Parameters<typeof checkHistory>[0]): string[] => [
 
 describe('the judge', () => {
   test.each(BAD_HISTORIES)(
-    'names $anomaly, and nothing else, and passes its good twin ($#)',
+    'reports only $anomaly, and accepts the corrected history ($#)',
     ({ anomaly, bad, good }) => {
       expect(namesOf(bad)).toEqual([anomaly]);
       expect(checkHistory(good).anomalies).toEqual([]);
     },
   );
 
-  test('has a bad history for each of its rules, and each rule has a name of its own', () => {
+  test('has an invalid history and a unique name for each rule', () => {
     const names = RULES.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
     expect([...new Set(BAD_HISTORIES.map(({ anomaly }) => anomaly))].sort()).toEqual([...names].sort());
   });
 
-  test('finds the same in a history that was written to a file and read back', () => {
+  test('gives the same result after a history is written to a file and read back', () => {
     for (const { bad } of BAD_HISTORIES) {
       const again = decodeHistory(encodeHistory(bad));
       expect(again).toEqual(bad);

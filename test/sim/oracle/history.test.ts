@@ -29,7 +29,7 @@ describe('a history file', () => {
     expect(decodeHistory(encodeHistory(history()))).toEqual(history());
   });
 
-  test('may end within a line, as a driver that was killed leaves it', () => {
+  test('may end in a partial line, as after a kill', () => {
     const text = encodeHistory(history());
     expect(decodeHistory(text.slice(0, -5))).toEqual(history().slice(0, -1));
   });
@@ -47,12 +47,12 @@ describe('a history file', () => {
       `${encodeHeader()}{"kind":"append","op":1,"client":"w","partition":"t","values":[]}\n`,
       'line 2',
     ],
-  ])('is refused with %s, by line', (_, text, line) => {
+  ])('is refused with %s, and the error names the line', (_, text, line) => {
     expect(() => decodeHistory(text)).toThrow(line);
   });
 });
 
-describe('a history that is none', () => {
+describe('a malformed history', () => {
   const append = { kind: 'append', client: 'w', partition: 't/0', values: ['a'] } as const;
 
   test.each<[string, HistoryEvent[], string]>([
@@ -94,13 +94,13 @@ describe('a history that is none', () => {
     expect(() => checkHistory(events)).toThrow(message);
   });
 
-  test('counts what happened, since a run in which nothing did proves nothing', () => {
+  test('counts operations, since an empty run proves nothing', () => {
     const nothing = { compacted: 0, forgotten: 0 };
     const counts = { acked: 1, refused: 0, unknown: 0, seen: 0, reads: 1, trimmed: 0, ...nothing };
     expect(checkHistory(history()).counts).toEqual(counts);
   });
 
-  test('counts what compaction took out of the replicas, and the deletions that it has forgotten', () => {
+  test('counts the records and tombstones that compaction removed', () => {
     const keys = { keys: ['k', 'k', 'k', 'l', 'l'], tombstones: ['c'] };
     const values = ['a', 'b', 'c', 'd', 'e'];
     const events: HistoryEvent[] = [
@@ -122,7 +122,7 @@ describe('a history that is none', () => {
   });
 });
 
-test('a long history is judged in a time that grows with its length', { tags: 'slow', timeout: 60_000 }, () => {
+test('the time to check a history is proportional to its length', { tags: 'slow', timeout: 60_000 }, () => {
   // Appended and read ten at a time. An algorithm with quadratic time would need hours.
   const recorder = new Recorder();
   const count = amount(5_000, 20_000);

@@ -66,7 +66,7 @@ describe('a power cut or a kill at every disk call', { timeout: 120_000 }, () =>
     expect(forms.size).toBe(2);
   });
 
-  test('never leaves a packed segment above the commit hint, where a cut could reach it', async () => {
+  test('never leaves a packed segment above the commit hint, where a truncation could reach it', async () => {
     const { disk: start } = await prepare('plain');
     const work = async (disk: ModelDisk): Promise<void> => {
       const { log } = await open(disk);

@@ -84,7 +84,7 @@ describe('a packed segment', () => {
     },
   );
 
-  test('is not made of the active segment, or of one that may still be cut', async () => {
+  test('is not made of the active segment, or of one that may still be truncated', async () => {
     const disk = new ModelDisk();
     const { log } = await open(disk);
     for (const size of [100, 100, 100]) await appendBatch(log, size);

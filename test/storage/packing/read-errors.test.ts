@@ -31,7 +31,7 @@ function flakyCopy(): { disk: ModelDisk; fail(skip: number, count: number): void
   return { disk, fail };
 }
 
-describe('read errors that pass', () => {
+describe('transient read errors', () => {
   test.each([
     { what: 'header and trailer', skip: 0 },
     { what: 'block table and first block', skip: 1 },
