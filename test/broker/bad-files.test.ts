@@ -1,6 +1,6 @@
 /**
- * What disks and people do to the files of a stopped node: deleted, swapped, zeroed, written in the wrong place, left
- * with garbage behind them. The node comes back with everything it had, from its peers, or says by name what is wrong.
+ * The files of a stopped node are deleted, swapped, zeroed, misplaced or extended with garbage. The node either
+ * recovers all its data from its peers or reports the specific problem.
  */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
@@ -31,7 +31,7 @@ function textOf(i: number): string {
   return Array.from({ length: 1_000 }, (_, word) => `${i}.${word}`).join(' ');
 }
 
-/** Every record there is on a node, as bytes; none twice, none left out. */
+/** Reads the bytes of all records on a node, without duplicates or gaps. */
 async function expectAll(cluster: SimCluster, on: string): Promise<void> {
   let offset = 0;
   while (offset < RECORDS) {
@@ -58,7 +58,7 @@ async function removeFile(cluster: SimCluster, id: string, path: string): Promis
   await disk.syncDirectory(LOG);
 }
 
-/** Sound on every node, which each take part again: any two of them are a majority. */
+/** Every node is intact and participates again, so any two form a majority. */
 async function expectWhole(cluster: SimCluster): Promise<void> {
   await cluster.ready(60_000);
   for (const id of THREE) await expectAll(cluster, id);
@@ -77,7 +77,7 @@ describe('a deleted sealed segment', () => {
     const before = await fileBytes(cluster, 'n2', path);
     for (const id of THREE) await cluster.crash(id);
     await removeFile(cluster, 'n2', path);
-    // The peer that could supply it is away: with it alone missing a majority votes, and the group has a leader.
+    // The peer that could supply it is down. The other two still vote and elect a leader.
     await cluster.start('n1');
     await cluster.start('n2');
     await cluster.ready();
@@ -85,7 +85,7 @@ describe('a deleted sealed segment', () => {
     expect(errors(cluster, 'n2')).toContain(path);
     await cluster.start('n3');
     await expectWhole(cluster);
-    // Its entries lie where they lay; frames may be fewer.
+    // The entries keep their positions, but there may be fewer frames.
     expect((await fileBytes(cluster, 'n2', path)).length).toBeGreaterThanOrEqual(before.length - BLOCK);
     expect(errors(cluster, 'n2')).not.toContain('the log of a replica is lost');
   });

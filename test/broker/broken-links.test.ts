@@ -1,4 +1,4 @@
-/** Links between nodes that break and come back, while a group works: how long its clients wait. */
+/** How long clients wait when links between nodes fail and recover. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { endLater, killAll } from './support/endings.ts';
 import { append } from './support/records.ts';
@@ -26,7 +26,7 @@ async function started(): Promise<Started> {
   return { cluster, leader, followers: IDS.filter((id) => id !== leader) };
 }
 
-/** One append after the other for `ms`. @returns the longest that one took, ms. */
+/** Appends sequentially for `ms`. @returns the highest latency in ms. */
 async function appendFor({ cluster, leader }: Started, ms: number): Promise<number> {
   const endMs = cluster.time.nowMs + ms;
   let longestMs = 0;
@@ -58,12 +58,12 @@ describe('links that break', () => {
     const { cluster, leader, followers } = all;
     const [survivor, killed] = followers;
     cluster.kill(killed!);
-    // Somebody who never answers: rounds have become few.
+    // Rounds become less frequent when a peer never answers.
     await appendFor(all, 2_000);
     for (let times = 0; times < 3; times += 1) {
       cluster.disconnect(leader, survivor!);
       cluster.time.add(100, undefined, () => cluster.connect(leader, survivor!));
-      // And a heartbeat, which is 40 ms.
+      // This includes one heartbeat interval of 40 ms.
       expect(await appendFor(all, 1_070)).toBeLessThanOrEqual(160);
     }
   });

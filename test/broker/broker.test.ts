@@ -1,4 +1,4 @@
-/** Whole brokers over simulated time and network: what clients are promised, through faults. */
+/** The guarantees to clients under faults, with complete brokers on simulated time and a simulated network. */
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Reader } from '../../src/api/index.ts';
 import { MemoryDisk } from '../../storage/index.ts';
@@ -289,7 +289,7 @@ describe('draining', () => {
     await cluster.wait(cluster.node('n2').broker!.drain());
     const after = await terms();
     await cluster.time.advance(20_000);
-    // Nobody tried either: a transfer that comes to nothing holds appends up.
+    // No transfer was attempted either, since a failed one delays appends.
     expect(await terms()).toEqual(after);
   });
 });

@@ -1,4 +1,7 @@
-/** Damaged bytes on one replica, on all, and in the end of a log: never served, never cut, mended from a peer (P10). */
+/**
+ * Damaged bytes on one or all replicas, or in a log's tail, are never served or truncated, but repaired from a peer
+ * (P10).
+ */
 import { afterEach, describe, expect, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -9,7 +12,7 @@ const THREE = ['n1', 'n2', 'n3'] as const;
 const RECORDS = 40;
 afterEach(crashAll);
 
-/** A topic of several sealed segments, on brokers whose caches hold next to nothing. */
+/** A topic of several sealed segments, on brokers with tiny caches. */
 async function filled(): Promise<SimCluster> {
   const cluster = new SimCluster(THREE, { segmentBytes: 65_536, cacheBytesMax: 1 });
   endLater(cluster);
@@ -150,7 +153,7 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     await cluster.crash('n3');
     await cluster.start('n2');
     await cluster.time.advance(3_000);
-    // The one that is away may be the one that still has it.
+    // The node that is down may still have an intact copy.
     expect(hasBegunAnew(cluster)).toBe(false);
     await cluster.start('n3');
     await cluster.until(() => hasBegunAnew(cluster), 'begun anew', 30_000);

@@ -50,7 +50,7 @@ async function deadLetters(): Promise<Harness> {
 
 const streamsFull = new LogError('STREAMS_FULL', undefined, { details: { records: '0' } });
 
-/** Gives the next appends these fates. */
+/** Scripts the outcomes of the next appends. */
 function scriptAppends({ logs }: Harness, ...fates: Fate[]): void {
   logs.fateOf = (step: string) => (step === 'append' ? fates.shift() : undefined) ?? 'done';
 }

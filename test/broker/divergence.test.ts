@@ -1,7 +1,6 @@
 /**
- * Two logs that differ where they agree in index and term, which no checksum of their own shows (R27): who is alone
- * with what it has begins anew from the others; and nobody gives up a copy that a majority has because its leader
- * differs.
+ * Two logs differ at the same index and term, which their own checksums cannot reveal (R27). A replica that alone
+ * differs is rebuilt from the others. A copy that a majority holds is never discarded because the leader differs.
  */
 import { afterEach, expect, test } from 'vitest';
 import { decodePeerMessage, encodePeerMessage } from '../../src/partition/replication/peer-codec.ts';
@@ -28,7 +27,7 @@ async function values(cluster: SimCluster, on: string): Promise<string> {
   return Buffer.concat(batches).toString('latin1');
 }
 
-/** Once, a node gets another record in place of 'true', in an entry that is whole. */
+/** One node receives a forged record instead of 'true', once, in a well-formed entry. */
 function deceive(cluster: SimCluster, id: string): void {
   const { handler } = cluster.network.node(id)!;
   const { onMessage } = handler;
@@ -89,7 +88,7 @@ test('a leader whose log alone differs commits nothing more, and no other replic
   const before = await Promise.all(THREE.map((id) => segmentsOf(cluster, id, LOG)));
   await expect(append(cluster, 'next')).rejects.toThrow();
   await cluster.time.advance(30_000);
-  // Named for an operator, also over restarts.
+  // The divergence is reported to the operator, even after restarts.
   for (const id of ['n2', 'n3']) {
     expect(cluster.damageOn(id)).toMatch(
       /rejoining groups: 1 \(chain checksums differ from those of n1 at entry \d+\)/,

@@ -164,7 +164,7 @@ describe('the records of a trimmed stream', () => {
     await trim(cluster, 'ann', 120);
     await erased(cluster, 'ann');
     for (const id of THREE) expect(await holding(cluster.node(id).disk, SECRET)).toEqual([]);
-    // An index that is made anew finds only what is left in the log.
+    // A rebuilt index contains only the records that remain in the log.
     for (const id of THREE) {
       await cluster.crash(id);
       await removeIndex(cluster.node(id).disk);

@@ -1,4 +1,4 @@
-/** Readers and waits of the read verbs, through whole brokers. */
+/** Readers and waiting reads, with complete brokers. */
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Reader, ReadResult } from '../../src/api/index.ts';
 import { LogError, type StartAt } from '../../src/protocol/index.ts';
@@ -37,7 +37,7 @@ function read(
   return result;
 }
 
-/** A promise's failure, as it is known by now. */
+/** Gives access to a promise's rejection so far. */
 function failureOf(promise: Promise<unknown>): { code?: string } {
   const failure: { code?: string } = {};
   promise.catch((error: unknown) => {
@@ -46,7 +46,7 @@ function failureOf(promise: Promise<unknown>): { code?: string } {
   return failure;
 }
 
-/** The node without a replica of a topic of two. */
+/** Finds the node without a replica of a topic that has two. */
 function outsider(cluster: SimCluster): Promise<string> {
   return cluster
     .wait(cluster.broker('n1').run('describeTopic', { topic: 't' }))
@@ -90,7 +90,7 @@ describe('a reader at the tail', () => {
     const again = failureOf(reader.next(1_000));
     await cluster.time.advance(5);
     expect(again.code).toBe('CLOSED');
-    // Nothing is left that a second close could make fail unreachable.
+    // A second close must not cause an unhandled rejection.
     reader.close();
     await cluster.time.advance(15_000);
   });
@@ -130,7 +130,7 @@ describe('a read that waits', () => {
     const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
     const leader = partitions[0]!.leader!;
     const late = THREE.find((id) => id !== leader)!;
-    // The follower hears the leader's answers, and nothing it replicates.
+    // The follower receives the leader's responses, but no entries.
     const onMessage = cluster.network.node(late)!.handler.onMessage;
     const held: (() => void)[] = [];
     cluster.network.node(late)!.handler.onMessage = (...args) => void held.push(() => onMessage(...args));

@@ -1,7 +1,4 @@
-/**
- * Disks that fill up under a cluster: who takes the appends then, who waits, and that all of it ends by itself (F38,
- * W23).
- */
+/** Full disks in a cluster: which nodes accept appends, which wait, and automatic recovery (F38, W23). */
 import { afterEach, describe, expect, test } from 'vitest';
 import type { BrokerOptions } from '../../src/api/index.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, LogError } from '../../src/protocol/index.ts';
@@ -18,7 +15,7 @@ const SPACE = {
   rejectBelowBytes: 2 * MiB,
   rejectBelowPercent: 20,
 };
-/** As long as the node may take to find that there is room again (F38). */
+/** The time limit for a node to detect free space (F38). */
 const RESUME_MS = 10_000;
 afterEach(killAll);
 
@@ -58,7 +55,7 @@ async function append({ cluster, acked }: Filling, on: string): Promise<string> 
   }
 }
 
-/** Appends until one is acknowledged; how long that took. */
+/** Appends until one append is acknowledged, and returns the elapsed time. */
 async function acksAgainWithin(filling: Filling, on: string, ms: number): Promise<number> {
   const { time } = filling.cluster;
   for (const startMs = time.nowMs; time.nowMs - startMs < ms; await time.advance(100)) {
@@ -76,7 +73,7 @@ async function expectWhole(filling: Filling): Promise<void> {
   await filling.cluster.time.advance(3_000);
   const held = await Promise.all(IDS.map((id) => readToTail(filling.cluster, id)));
   expect(new Set(held).size).toBe(1);
-  // An append of which the fate was unknown may be there as well.
+  // An append with an unknown outcome may be there as well.
   expect(held[0]).toBeGreaterThanOrEqual(filling.acked.length);
 }
 
@@ -92,7 +89,7 @@ describe('free space below the threshold', () => {
     expect(await leaderOf(filling, other)).not.toBe(leader);
     expect(await append(filling, other)).toBe('acked');
     expect(await append(filling, leader)).toBe('acked');
-    // Its own replica takes nothing now: who waits there for records is to wait elsewhere.
+    // Its own replica accepts nothing now, so waiting readers must move to another node.
     const tail = { topic: { name: 't' }, partition: 0, start: { kind: 'latest' }, level: 'any' } as const;
     const readers = [leader, other].map((id) => filling.cluster.wait(filling.cluster.broker(id).subscribe(tail)));
     expect((await Promise.all(readers)).map(({ isStranded }) => isStranded)).toEqual([true, false]);
@@ -129,7 +126,7 @@ describe('free space below the threshold', () => {
     const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'linearizable' } as const;
     const read = cluster.broker('n3').read({ ...request, start: { kind: 'offset', offset: 0 } });
     expect((await cluster.wait(read)).nextOffset).toBeGreaterThan(0);
-    // Trims are what makes room, and so does a shorter retention: they are taken.
+    // Trims and a shorter retention free space, so they are accepted.
     await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', partition: 0, before: 2 }));
     const retention = { maxBytes: 1, maxAgeMs: undefined, maxRecords: undefined };
     await cluster.wait(cluster.broker('n1').run('setRetention', { topic: 't', ...retention }));
@@ -195,7 +192,7 @@ describe('free space below the threshold', () => {
   });
 });
 
-/** The disk of a node on which another program took the last byte: only the reserve gives some space back. */
+/** A disk that another program has filled completely. Only the reserve can free space. */
 function takeLastByte(disk: FaultyDisk): void {
   let hasSpace = false;
   const remove = disk.remove.bind(disk);
@@ -359,7 +356,7 @@ test('a full node knows the leaders of its idle groups all the time', { tags: 's
   const { cluster } = filling;
   const leader = (await leaderOf(filling, 'n1'))!;
   const follower = IDS.find((id) => id !== leader)!;
-  // Its looks at the disk fall between what the others say once a second of what they lead.
+  // Its disk checks fall between the leadership reports that its peers send every second.
   await cluster.stop(follower);
   await cluster.time.advance(700);
   await cluster.start(follower);
@@ -390,7 +387,7 @@ describe('a disk that refuses writes although it reports free space, as with a q
         if (isNow) failed += 1;
         return isNow;
       };
-      // Rolls and snapshots come by with the bytes.
+      // This amount of data causes segment rolls and snapshots.
       for (let i = 0; i < 60; i += 1) await acksAgainWithin(filling, other, RESUME_MS);
       expect(failed).toBeGreaterThan(0);
       expect(await readToTail(filling.cluster, leader)).toBeGreaterThanOrEqual(5);
@@ -422,7 +419,7 @@ describe('a disk that refuses writes although it reports free space, as with a q
       const first = await append(filling, 'n1');
       await cluster.time.advance(3_000);
       expect(first === 'acked').toBe(false);
-      // With one that has room it is that one's turn to lead, and it finds no majority for it.
+      // A node with free space becomes leader, but finds no majority for appends.
       expect(await append(filling, 'n1')).toBe(full.length < IDS.length ? 'NO_LEADER none' : 'STORAGE_FULL none');
       for (const id of IDS) expect(await readToTail(filling.cluster, id)).toBe(5);
       for (const disk of disks.values()) disk.isOutOfRoom = () => false;
@@ -448,7 +445,7 @@ describe('a file system that becomes read-only', () => {
     expect(
       JSON.stringify(refused?.fields, (_key, value) => (value instanceof Error ? value.message : value)),
     ).toContain('EROFS');
-    // A long time, in which it can keep no word and so gives none.
+    // For a long time it can persist no promise, and so makes none.
     await cluster.time.advance(60_000);
     disks.get(leader)!.isReadOnly = false;
     await cluster.time.advance(RESUME_MS);

@@ -1,6 +1,6 @@
 /**
- * A log that is found damaged while it is open, and that nobody can mend any more: it is given up, but not before the
- * others have shown that they do without it, and the replica begins anew.
+ * An open log has damage that no peer can repair. It is abandoned and rebuilt, but only after the other replicas have
+ * committed without it.
  */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
@@ -45,7 +45,7 @@ const said = (cluster: SimCluster, text: string): boolean =>
   cluster.node('n2').lines.some(({ message }) => message.startsWith(text));
 const hasBegunAnew = (cluster: SimCluster): boolean => said(cluster, 'a replica has rejoined');
 
-/** n2, which hears the others and is not heard, finds the end of its log damaged. */
+/** n2, which can receive but not send, detects damage in the tail of its log. */
 async function damaged(cluster: SimCluster): Promise<void> {
   for (const link of ['n2>n1', 'n2>n3']) cluster.cut.add(link);
   await damageFile(cluster, 'n2', (await segmentsOf(cluster, 'n2', TOPIC_LOG)).at(-1)!, 12_000);
@@ -53,7 +53,7 @@ async function damaged(cluster: SimCluster): Promise<void> {
   await expect(cluster.wait(read)).rejects.toThrow('damaged');
 }
 
-/** The others trim all that was damaged; n2 hears of that as well, so that its log ends where theirs do. */
+/** The others trim the damaged range. n2 receives the trim too, so all logs end at the same entry. */
 async function trimmedElsewhere(cluster: SimCluster): Promise<void> {
   const before = (await segmentsOf(cluster, 'n1', TOPIC_LOG)).at(-1)!;
   await append(cluster, 'n1', RECORDS / 2);
@@ -82,7 +82,7 @@ describe('a damaged tail that all peers have trimmed', () => {
       if (said(cluster, 'the log of a replica is lost')) reader.next(1).catch(noted);
       await cluster.time.advance(5);
     }
-    // Who had read further than a log that is begun anew goes is not told that there are no such records.
+    // A reader that is ahead of the rebuilt log is not told that its offset is out of range.
     expect([...codes]).toEqual(['NOT_YET']);
     await cluster.ready();
     expect(cluster.damageOn('n2')).toBe('no damage known');
@@ -113,7 +113,7 @@ describe('a damaged tail that all peers have trimmed', () => {
     await append(cluster, 'n1', RECORDS);
     await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', partition: 0, before: RECORDS / 2 }));
     await cluster.time.advance(5_000);
-    // One byte of what is trimmed, which n2 has in one file with the rest, and one that is read.
+    // One byte is in the trimmed range, which shares a file with the rest on n2. The other byte is read.
     const [segment] = await segmentsOf(cluster, 'n2', TOPIC_LOG);
     for (const position of [12_000, 200_000]) await damageFile(cluster, 'n2', segment!, position);
     for (let offset = RECORDS / 2; offset < RECORDS; offset += 1)
@@ -126,7 +126,7 @@ describe('a damaged tail that all peers have trimmed', () => {
     const cluster = await filled();
     await damaged(cluster);
     await trimmedElsewhere(cluster);
-    // It hears both, which do not hear each other: they know what they trimmed, and commit nothing.
+    // Both peers reach it but not each other, so they can report their trims but commit nothing.
     cluster.cut.clear();
     for (const link of ['n1>n3', 'n3>n1']) cluster.cut.add(link);
     await cluster.until(() => cluster.damageOn('n2').includes('every other replica has trimmed it'), 'known', 60_000);
@@ -173,11 +173,11 @@ test('while a catalog is replaced, the node keeps the previous one and its parti
   await busy(10);
   for (const link of ['n2>n1', 'n2>n3']) cluster.cut.add(link);
   const log = CATALOG_LOG;
-  // Two bytes, further apart than the header of a frame is long: that alone would be mended from its entries.
+  // The two bytes are more than a frame header apart, because a header alone would be rebuilt from its entries.
   for (const at of [8_000, 8_100]) {
     await damageFile(cluster, 'n2', (await segmentsOf(cluster, 'n2', log)).at(-1)!, at);
   }
-  // Somebody asks for entries, and so the damage is found.
+  // A request for entries reveals the damage.
   for (let index = 1; !cluster.damageOn('n2').includes('damaged groups: 0'); index += 1) {
     const wanted = encodeCall({ groupId: 0, index, witness: { index, term: 1 } });
     await cluster.wait(cluster.network.node('n2')!.handler.onCall('n1', 'fetch-entry', Buffer.concat(wanted)));

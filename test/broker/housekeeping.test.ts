@@ -17,7 +17,7 @@ afterEach(async () => {
 const KEEP_ALL = { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined };
 const DAY_MS = 86_400_000;
 
-/** A partition's log and snapshots, with a segment of the size they have in production, looked after as upkeep does. */
+/** A partition's log and snapshots, with the segment size and maintenance of production. */
 async function idlePartition(): Promise<{
   readonly disk: MemoryDisk;
   append(...rows: readonly EntryFields[]): Promise<void>;

@@ -1,4 +1,4 @@
-/** Producers that number their batches: each is in the log once, whatever is sent again (P7). */
+/** A batch with a sequence number is appended once, however often it is resent (P7). */
 import { afterEach, describe, expect, test } from 'vitest';
 import { append, failure, leaderOf, PRODUCER, started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';

@@ -1,4 +1,4 @@
-/** Topics of the cluster itself: a state machine on every replica, and the leader's side where one leads. */
+/** Internal topics: a state machine on every replica, and a leader object on the leader. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { mustRaise } from '../../src/broker/feature-level.ts';
 import { encodeCall } from '../../src/cluster/index.ts';

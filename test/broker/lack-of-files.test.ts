@@ -1,4 +1,4 @@
-/** A node that has no inode, or no handle, left for the files of one more topic. */
+/** A node has run out of inodes or file descriptors for a new topic. */
 import { afterEach, expect, test } from 'vitest';
 import { append, failure } from './support/clients.ts';
 import { endLater, killAll } from './support/endings.ts';
@@ -21,7 +21,7 @@ test('only the new topic waits for them, reports why, and opens without an opera
   expect(refused).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
   const why = /The files of partition 0 of topic "new" cannot be created or opened on this node: .*ENOSPC/;
   expect(refused.message).toMatch(why);
-  // Several looks at the disk.
+  // This spans several disk checks.
   await cluster.time.advance(5_000);
   await cluster.wait(append(cluster, 'old', ['b']));
   const appended = await cluster.wait(failure(append(cluster, 'new', ['c'])));

@@ -1,6 +1,6 @@
 /**
- * A disk that went back to an older state of itself: entries it had acked are gone, and perhaps a vote (R21, F34, F57).
- * The leader finds it by the follower's shrinking log; the follower has no vote until it has rejoined.
+ * A disk reverts to an older state, and loses acknowledged entries and possibly a vote (R21, F34, F57). The leader
+ * detects that the follower's log has shrunk, and the follower does not vote until it has rejoined.
  */
 // @module-tag slow
 import { afterEach, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ import { batchOf, SimCluster } from './support/sim-cluster.ts';
 const THREE = ['n1', 'n2', 'n3'] as const;
 afterEach(crashAll);
 
-/** What a copy of the whole disk would hold, but for the lock of the process. */
+/** Copies the whole disk, except for the process lock. */
 async function copyOf(disk: Disk): Promise<Disk> {
   const copy = new MemoryDisk();
   const copyDirectory = async (path: string): Promise<void> => {
@@ -107,14 +107,14 @@ test('until it has rejoined, its acknowledgements do not count, and it does not 
   const cluster = await rolledBack();
   await cluster.crash('n3');
   await cluster.start('n2');
-  // Alone with it, the leader commits nothing, so that no marker of n2's is committed either.
+  // With only n2, the leader commits nothing, not even n2's marker.
   const outcome = append(cluster, 'n1', 1).then(
     () => 'acknowledged',
     () => 'not acknowledged',
   );
   await cluster.until(() => said(cluster, 'n2', 'has no vote until it has rejoined'), 'n2 knows');
   expect(await outcome).toBe('not acknowledged');
-  // Also after a restart of everybody: the marker is on disk.
+  // The marker is durable, so this also holds after all nodes restart.
   await cluster.crash('n1');
   await cluster.crash('n2');
   await cluster.start('n2');

@@ -1,6 +1,6 @@
 /**
- * The same committed entry damaged on every replica: its partition stops, by name, on every node, no end of the log is
- * invented behind or before it, the other partitions live on, and one good copy that comes back heals it.
+ * The same committed entry is damaged on every replica. Its partition stops with a specific error on every node, and
+ * the log is not truncated. Other partitions keep working, and one intact copy repairs all replicas.
  */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
@@ -36,7 +36,7 @@ async function failureOf(work: Promise<unknown>): Promise<LogError> {
   return failure;
 }
 
-/** Everything that is to be seen of a partition that is stopped, on every node, and of one that is not. */
+/** Checks what every node reports for the stopped partition and for a healthy one. */
 async function expectStopped(cluster: SimCluster, file: string): Promise<void> {
   await cluster.until(
     () => THREE.every((id) => /stopped groups: 1 \(entry \d+ /.test(cluster.damageOn(id))),
@@ -50,7 +50,7 @@ async function expectStopped(cluster: SimCluster, file: string): Promise<void> {
     expect([failure.code, failure.outcome]).toEqual(['STORAGE_CORRUPT', 'none']);
     expect(failure.details).toMatchObject({ topic: 't', partition: 0, file });
     expect(failure.message).toMatch(/entry \d+ \(byte \d+ of .*\) is damaged or missing on every replica/);
-    // It was NO_LEADER, and who reads up to the tail waited for ever.
+    // With NO_LEADER, a client that reads up to the tail would wait forever.
     const tail = await failureOf(cluster.wait(cluster.broker(id).tail({ name: 't' }, 0)));
     expect(tail.code).toBe('STORAGE_CORRUPT');
     // A damaged partition does not take a node out of service.
@@ -88,7 +88,7 @@ describe('the same entry damaged on every replica', () => {
     const failure = await failureOf(readToTail(cluster, 'n2'));
     expect(failure.code).toBe('STORAGE_CORRUPT');
     await expectStopped(cluster, path!);
-    // What is sound is served as before.
+    // Intact records are still served.
     expect(await readToTail(cluster, 'n2', 20)).toBe(RECORDS);
 
     await cluster.crash('n3');
@@ -107,7 +107,7 @@ describe('the same entry damaged on every replica', () => {
     await expectStopped(cluster, path);
     for (const id of THREE) expect((await failureOf(readToTail(cluster, id))).code).toBe('STORAGE_CORRUPT');
 
-    // Over restarts of all it stays what it is.
+    // Restarting all nodes changes nothing.
     for (const id of THREE) await cluster.stop(id);
     await cluster.startAll();
     await expectStopped(cluster, path);

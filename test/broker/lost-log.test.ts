@@ -1,6 +1,6 @@
 /**
- * A replica whose log is lost or unusable on a node that is otherwise whole: never started empty as if it had promised
- * nothing, no part in anything until it has rejoined, and then a full part again (R19, W26, F50).
+ * A replica's log is lost or unusable on an otherwise healthy node. The replica never restarts as if it had promised
+ * nothing, and does not participate until it has rejoined (R19, W26, F50).
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { crashAll, endLater } from './support/endings.ts';
@@ -37,7 +37,7 @@ async function removeFiles(cluster: SimCluster, id: string, directory: string, w
   await disk.syncDirectory(directory);
 }
 
-/** Every byte of a file turned. */
+/** Corrupts every byte of a file. */
 async function spoil(cluster: SimCluster, id: string, path: string): Promise<void> {
   const file = await cluster.node(id).disk.open(path, 'write');
   const bytes = new Uint8Array(await file.bytes());
@@ -113,7 +113,7 @@ describe.each([
     await cluster.ready();
     expect(cluster.damageOn('n2')).toBe('no damage known');
     expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
-    // Nothing is left of what was set aside.
+    // The log that was set aside is removed.
     expect(await files(cluster, 'n2', '/data/logs')).toEqual(['0000000000', '0000000001']);
     // It is needed for the majority now.
     await cluster.crash('n3');
@@ -141,7 +141,7 @@ describe('while it rejoins, a replica', () => {
     expect(cluster.damageOn('n2')).toContain('rejoining groups: 1 (');
     const own = await cluster.wait(cluster.broker('n2').run('describeTopic', { topic: 't' }));
     expect(own.partitions[0]).toMatchObject({ tail: 0, state: 'damaged' });
-    // The third comes, the two others elect, and the lost one is taken back.
+    // The third node returns, the two intact replicas elect a leader, and the lost one rejoins.
     await cluster.start('n3');
     await cluster.ready();
     await cluster.until(() => cluster.damageOn('n2') === 'no damage known', 'n2 has rejoined');

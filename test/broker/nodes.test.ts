@@ -1,4 +1,4 @@
-/** Nodes that come, go and are replaced: whole brokers in simulated time, under appends, with crashes in between. */
+/** Adding, removing and replacing nodes during appends and crashes, with complete brokers on simulated time. */
 import { afterEach, describe, expect, test } from 'vitest';
 import type { LogError } from '../../src/protocol/index.ts';
 import { MemoryDisk } from '../../storage/index.ts';
@@ -9,7 +9,7 @@ import { batchOf, SimCluster } from './support/sim-cluster.ts';
 const THREE = ['n1', 'n2', 'n3'] as const;
 afterEach(killAll);
 
-/** A cluster that works, with a topic of four partitions. */
+/** Starts a cluster with a topic of four partitions. */
 async function born(ids: readonly string[] = THREE): Promise<SimCluster> {
   const cluster = new SimCluster(ids, { nodeIds: ids });
   endLater(cluster);
@@ -43,7 +43,7 @@ async function settledAs(cluster: SimCluster, on: string, members: readonly stri
   await cluster.until(isSettled, `the members are ${members.join(', ')}`, 60_000);
 }
 
-/** Appends and remembers; every answered record must be read in the end. */
+/** Appends and tracks records. Every acknowledged one must be readable in the end. */
 class Load {
   readonly #cluster: SimCluster;
   readonly acked: { readonly partition: number; readonly offset: number; readonly value: string }[] = [];
@@ -127,7 +127,7 @@ describe('a node that was down while another was added', () => {
 });
 
 describe('a node whose --peers names some of the members', () => {
-  // The founder that it did not know was refused for ever, could not hand its partitions over, and never left.
+  // If the unknown founder were refused, it could never hand over its partitions and leave.
   test('discovers the omitted founders, and replaces one', { tags: 'slow' }, async () => {
     const cluster = await born();
     cluster.network.ids.splice(cluster.network.ids.indexOf('n3'), 1);
@@ -143,7 +143,7 @@ describe('a node whose --peers names some of the members', () => {
 });
 
 describe('a node whose --peers names only nodes that have left', () => {
-  // It waited for ever otherwise, not ready, and asked again and again for what only those could have who left.
+  // Otherwise it would stay unready forever, and keep requesting entries from nodes that have left.
   test('repairs its damaged catalog from a member listed in the intact part', { tags: 'slow' }, async () => {
     const cluster = await born();
     await newcomer(cluster, 'n4');
@@ -185,7 +185,7 @@ describe('a node that is added', () => {
     for (const id of ['n1', 'n2']) await cluster.crash(id);
     await cluster.until(() => cluster.broker('n4').cluster().catalogLeader !== undefined, 'a catalog leader');
     await cluster.createTopic('u', { replicas: 3 }, 'n5').catch((error: { code: string }) => {
-      // Its replicas may lie on nodes that are down: the catalog has taken it all the same.
+      // The catalog accepts it even if its replicas are on nodes that are down.
       expect(error.code).toBe('TIMEOUT');
     });
     expect(cluster.broker('n5').cluster().clusterId).toBe(cluster.broker('n3').cluster().clusterId);
@@ -254,7 +254,7 @@ describe('a node that is removed', () => {
     await settledAs(cluster, others[0]!, others);
     await load.append(others[1]!, 8);
     expect(load.acked).toHaveLength(8);
-    // With nobody to take its place, there is a replica less.
+    // Without a replacement node, the partition has one replica fewer.
     expect(await replicasOf(cluster, others[0]!)).toEqual([others, others, others, others]);
   });
 
@@ -269,7 +269,7 @@ describe('a node that is removed', () => {
     await cluster.wait(cluster.broker('n1').run('addNode', n4));
   });
 
-  // No leader ever sends it anything: producers would wait for one for 5 s, and changes until the client gives up.
+  // No leader contacts it, so producers would wait 5 s for one, and changes would wait until the client gives up.
   test.each([
     ['runs on', false],
     ['was down meanwhile, and starts again,', true],
@@ -388,7 +388,7 @@ describe('a node whose disk was lost', () => {
     await load.append('n2', 4);
     await settledAs(cluster, 'n1', ['n1', 'n2', 'n4']);
     for (const replicas of await replicasOf(cluster, 'n1')) expect(replicas).toEqual(['n1', 'n2', 'n4']);
-    // The new one alone with one of the old: nothing is missing.
+    // The new node and one old node together have all records.
     await cluster.crash('n1');
     await cluster.ready();
     await load.append('n4', 4);
@@ -425,7 +425,7 @@ describe('a replacement', () => {
       await cluster.crash('n3');
       await newcomer(cluster, 'n4');
       await cluster.wait(cluster.broker('n2').run('replaceNode', { node: 'n3', by: 'n4', peerAddress: 'n4:1' }));
-      // Whoever it hits at this moment: each node once, at a later moment each time.
+      // Each node crashes once, each at a later step.
       for (const victim of ['n4', 'n1', 'n2']) {
         await cluster.time.advance(step * 15);
         await cluster.crash(victim);
@@ -475,7 +475,7 @@ describe('a node that is drained', () => {
     await cluster.wait(cluster.broker('n2').run('drainNode', { node: 'n1', drained: true }));
     await cluster.until(() => led('n1') === 0, 'n1 leads nothing', 30_000);
     expect(statesSeenBy(cluster, 'n2').n1).toBe('drained');
-    // It led for a moment, and whoever asked was told that it leads.
+    // Otherwise it would lead briefly, and report that to clients.
     expect(
       await codeOf(cluster, cluster.broker('n2').run('transferLeader', { topic: 't', partition: 0, to: 'n1' })),
     ).toBe('INVALID');

@@ -61,7 +61,7 @@ class FailingLog {
     void this.proposeCommand({ kind: 'birth', clusterId: 'c', nodes });
   }
 
-  // What is appended in one turn is committed after it, as in a real log.
+  // Commands appended in one event-loop tick are committed after it, as in a real log.
   async proposeCommand(command: unknown): Promise<{ kind: 'unknown' } | ReturnType<typeof appended>> {
     this.left -= 1;
     if (this.left < 0) return { kind: 'unknown' };

@@ -1,4 +1,4 @@
-/** What reads may take of one turn of the event loop, and which client is served in it. Each read takes five ms. */
+/** The share of an event-loop tick that reads may use, and the order of clients. Each read takes 5 ms. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Env } from '../../src/base/env.ts';
 import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
@@ -11,7 +11,7 @@ describe('reads in one event-loop tick', () => {
   let env: Env;
   let scheduler: ReadScheduler;
   let served: string[];
-  /** The longest time in which nothing but reads went on. */
+  /** The longest period in which only reads ran. */
   let longestMs: number;
 
   beforeEach(() => {

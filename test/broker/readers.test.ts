@@ -1,4 +1,4 @@
-/** Readers that stay: when they say that there is nothing to read for now. */
+/** When long-lived readers report that they have caught up. */
 import { describe, expect, test } from 'vitest';
 import type { ReadResult } from '../../src/broker/api.ts';
 import { LocalReader, type LocalReads, type ReadSource, RemoteReader } from '../../src/broker/readers.ts';

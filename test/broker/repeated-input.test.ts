@@ -1,6 +1,6 @@
 /**
- * A producer that repeats its input after a restart, with its batches cut elsewhere, while leaders change: each record
- * is in the log once and in order, and every answer says where it lies (P7).
+ * A restarted producer resends its input with different batch boundaries while leaders change. Each record is in the
+ * log once and in order, and every response has its offset (P7).
  */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
@@ -21,7 +21,7 @@ interface Sent {
   readonly answer: Promise<AppendResult | undefined>;
 }
 
-/** The input up to `end`, in batches that end where chance has it, without waiting for any. */
+/** Sends the input up to `end` in batches of random size, without waiting for responses. */
 function run(cluster: SimCluster, random: Prng, end: number): Sent[] {
   const sent: Sent[] = [];
   for (let sequence = 0; sequence < end; ) {
@@ -32,7 +32,7 @@ function run(cluster: SimCluster, random: Prng, end: number): Sent[] {
     const answer = append(cluster, 't', values, { on, producer, timeoutMs: 2_000 }).catch(() => undefined);
     sent.push({ sequence, count, answer });
     sequence += count;
-    // Others append as well, so that the records do not all lie side by side.
+    // Other producers append too, so that the records are not all adjacent.
     if (random.chance(0.2)) void append(cluster, 't', ['other'], { on }).catch(() => undefined);
   }
   return sent;
@@ -50,7 +50,7 @@ describe('input that is resent with different batch boundaries', () => {
       await cluster.time.advance(random.below(6));
       const leader = await leaderOf(cluster, 't');
       const others = THREE.filter((id) => id !== leader);
-      // A leader that is cut off keeps what it appended to itself, and drops it afterwards.
+      // An isolated leader cannot replicate its appends, and truncates them later.
       if (leader !== undefined && random.chance(0.7)) {
         for (const id of others) {
           cluster.cut.add(`${id}>${leader}`);
@@ -68,7 +68,7 @@ describe('input that is resent with different batch boundaries', () => {
         }
       }
     }
-    // By different ways batches may overtake each other: then some are refused, and the next run brings them.
+    // Batches on different routes may be reordered. Some are then refused, and the next run resends them.
     let isWhole = false;
     for (let runs = 0; runs < 10 && !isWhole; runs += 1) {
       const results = await cluster.wait(Promise.all(run(cluster, random, RECORDS).map(({ answer }) => answer)));
@@ -82,7 +82,7 @@ describe('input that is resent with different batch boundaries', () => {
       if (offset !== undefined) expect(`${offset}:v${record}`).toBe(`${ours[record]![0]}:v${record}`);
     }
     expect(answered.some(({ offset }) => offset !== undefined)).toBe(true);
-    // New is said of a record once at most.
+    // A record is reported as new at most once.
     const news = answered.filter(({ isDuplicate }) => !isDuplicate).map(({ record }) => record);
     expect(new Set(news).size).toBe(news.length);
   });

@@ -1,7 +1,6 @@
 /**
- * Nodes are stopped and started one after the other while clients without retries send to all that take requests. What
- * the server does around the broker is done here too: it stops once everything is answered, and a node that starts gets
- * requests when it is ready.
+ * A rolling restart, while clients without retries use every available node. As in the server, a node stops once all
+ * requests are answered, and gets new requests once it is ready.
  */
 // @module-tag slow
 import { expect, test } from 'vitest';
@@ -35,7 +34,7 @@ class Clients {
     this.#random = random;
   }
 
-  /** Lets time pass, with calls all along. */
+  /** Advances time under continuous load. */
   async work(forMs: number): Promise<void> {
     for (let passedMs = 0; passedMs < forMs; passedMs += EVERY_MS) {
       this.#begin();
@@ -50,7 +49,7 @@ class Clients {
     }
   }
 
-  /** As NodeServer does it. */
+  /** Restarts a node in the same way as NodeServer. */
   async restart(id: string): Promise<void> {
     let isDrained = false;
     void this.#cluster

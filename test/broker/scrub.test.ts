@@ -1,4 +1,4 @@
-/** Damage that no client reads is found by the scrub and mended from a peer, at a bounded rate (W24). */
+/** The scrub finds damage that no client reads, and repairs it from a peer at a bounded rate (W24). */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { endLater, killAll } from './support/endings.ts';

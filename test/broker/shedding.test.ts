@@ -1,4 +1,4 @@
-/** What a node refuses that cannot keep up, in which order, and when it goes back. */
+/** Which work an overloaded node sheds, in which order, and when it recovers. */
 import { expect, test } from 'vitest';
 import type { Env } from '../../src/base/env.ts';
 import type { Metrics } from '../../src/base/metrics.ts';
@@ -29,7 +29,7 @@ function node() {
         return true;
       }
     });
-  /** A second with turns of that length. */
+  /** Simulates one second of event-loop ticks of that length. */
   const second = (turnMs: number): void => {
     for (const endMs = state.nowMs + 1_000; state.nowMs < endMs; ) {
       state.nowMs += turnMs;

@@ -1,4 +1,4 @@
-/** Disks that take long, or never answer: who leads then, what producers are told, what nobody notices (F40, F41). */
+/** Slow and hanging disks: their effect on leadership and on producers (F40, F41). */
 import { afterEach, describe, expect, test } from 'vitest';
 import { SlowDiskDetector } from '../../src/node/slow-disk.ts';
 import type { LogError } from '../../src/protocol/index.ts';
@@ -47,7 +47,7 @@ function append(cluster: SimCluster, on: string, value: string): Promise<unknown
   return cluster.broker(on).append({ ...request, batch: batchOf([value]), redirect: false });
 }
 
-/** Appends one after the other for a while; how long each took, undefined for one that failed. */
+/** Appends sequentially for a while. Returns the latency of each append, or undefined if it failed. */
 async function appendFor(cluster: SimCluster, on: string, ms: number): Promise<(number | undefined)[]> {
   const took: (number | undefined)[] = [];
   for (const endMs = cluster.time.nowMs + ms; cluster.time.nowMs < endMs; ) {
@@ -75,13 +75,13 @@ describe('a slow disk', () => {
       const successor = await leaderAsSeenBy(cluster, other);
       expect(successor).toBeDefined();
       expect(successor).not.toBe(leader);
-      // And it is not given back as long as that disk is slow.
+      // Leadership does not return while that disk is slow.
       await appendFor(cluster, other, 10_000);
       expect(await leaderAsSeenBy(cluster, other)).not.toBe(leader);
       const slow = cluster.node(leader);
       expect(slow.lines.filter(({ message }) => message.startsWith('the disk is slow'))).toHaveLength(1);
       const check = slow.broker!.api.readiness().find(({ name }) => name === 'flushes')!;
-      // Slow is said; only a flush that hangs takes the node out of service.
+      // A slow disk is reported, but only a hanging flush takes the node out of service.
       expect(check.detail).toMatch(/are slow|running for/);
       expect(check.isOk).toBe(!check.detail.includes('running'));
     },
@@ -102,7 +102,7 @@ describe('a slow disk', () => {
     const { cluster, flushMs } = await slowCluster();
     for (const id of IDS.slice(0, 2)) flushMs.set(id, 1_000);
     const took = await appendFor(cluster, 'n3', 30_000);
-    // Each waits for a flush of a second, and none for more than one vote beside it.
+    // Each append waits for a one-second flush, plus at most one vote.
     for (const ms of took) if (ms !== undefined) expect(ms).toBeGreaterThanOrEqual(1_000);
     expect(took.slice(-5).every((ms) => ms !== undefined && ms <= 2_500)).toBe(true);
     flushMs.clear();
@@ -138,7 +138,7 @@ describe('a flush that never returns', () => {
     expect(check).toMatchObject({ isOk: false, detail: expect.stringMatching(/running for \d+ ms/) });
     await cluster.time.advance(ELECTION_MS);
     expect(others).toContain(await leaderAsSeenBy(cluster, others[0]!));
-    // A majority of the others had it before: acked, and rightly so.
+    // The other nodes formed a majority for it, so the acknowledgment is correct.
     expect(await stuck).toMatchObject({ baseOffset: 0 });
     expect(await cluster.wait(append(cluster, others[0]!, 'after'))).toMatchObject({ baseOffset: 1 });
   });
@@ -175,7 +175,7 @@ describe('a flush that never returns', () => {
     const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
     const [voter, candidate] = IDS.filter((id) => id !== leader) as [string, string];
     flushMs.set(voter, NEVER);
-    // Its flush of this entry hangs from here on; the disk is well again for whatever comes later.
+    // The flush of this entry hangs, but later flushes succeed.
     await cluster.wait(append(cluster, leader, 'x'));
     flushMs.set(voter, 0);
     cluster.kill(leader);

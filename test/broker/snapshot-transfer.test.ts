@@ -1,6 +1,4 @@
-/**
- * States that travel in chunks: paced, resumed after crashes on either side, and never used before they are whole (F6).
- */
+/** Chunked snapshots are rate-limited, resume after a crash on either side, and are used only when complete (F6). */
 // @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { endLater, killAll } from './support/endings.ts';
@@ -10,7 +8,7 @@ import { batchOf, SimCluster } from './support/sim-cluster.ts';
 const IDS = ['n1', 'n2', 'n3'];
 const PRODUCERS = 60;
 const CHUNK_BYTES = 100;
-/** Two chunks a tenth of a second: a transfer takes seconds, and can be cut short anywhere. */
+/** At two chunks per 100 ms, a transfer takes seconds and can be interrupted anywhere. */
 const BYTES_PER_SECOND = 2_000;
 const INCOMING = '/data/logs/0000000001/incoming-snapshot';
 afterEach(killAll);

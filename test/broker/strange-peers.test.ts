@@ -1,6 +1,6 @@
 /**
- * A peer of another version says what this one does not expect. That is refused where it comes in: nothing of it gets
- * into a log, where every replica would stumble over it, and no process ends by it.
+ * A peer of another version sends unexpected input. It is refused on arrival, so it neither enters a log, where it
+ * would stop every replica, nor crashes a process.
  */
 import { afterEach, expect, test } from 'vitest';
 import type { PeerMethod } from '../../src/api/index.ts';
@@ -17,7 +17,7 @@ async function withTopic(): Promise<SimCluster> {
   return cluster;
 }
 
-/** Asks the leader of a group as another node would. */
+/** Calls the leader of a group as another node would. */
 async function ask(
   cluster: SimCluster,
   of: 't' | 'catalog',
@@ -75,7 +75,7 @@ test.each([
     const { handler } = cluster.network.node(leader)!;
     const sound = handler.onCall;
     handler.onCall = async () => answer;
-    // Appends are forwarded, and everybody asks everybody what it leads.
+    // Appends are forwarded, and all nodes query each other's leaderships.
     const refused = failure(append(cluster, 't', ['a'], { on: other }));
     await cluster.time.advance(11_000);
     expect(await refused).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });

@@ -1,7 +1,7 @@
 /**
- * One fault on one node of three, on two, and on all of them at once. Meanwhile a majority that is left acknowledges,
- * and nobody else does; afterwards every node holds what was acknowledged, once and in order, and goes on by itself.
- * Not here: faults with an outcome of their own, such as full disks (docs/guarantees.md, "What survives which fault").
+ * One fault on one, two or all of three nodes. During the fault, only a surviving majority acknowledges appends.
+ * Afterward, every node recovers by itself and holds all acknowledged records, once and in order. Faults with other
+ * outcomes, such as full disks, are tested elsewhere (docs/guarantees.md, "What survives which fault").
  */
 import { afterEach, expect, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
@@ -19,13 +19,13 @@ afterEach(killAll);
 class Struck {
   readonly cluster: SimCluster = new SimCluster(THREE, {}, { onFatal: (id) => this.cluster.kill(id) });
   readonly disks: Map<string, ModelDisk> = new Map();
-  /** Nodes whose disk fails everything that is to be durable. */
+  /** Nodes whose disks fail every durable write. */
   readonly failing: Set<string> = new Set();
-  /** By offset, as the acknowledgement said. */
+  /** The acknowledged values by offset. */
   readonly #acked = new Map<number, string>();
   #asked = 0;
 
-  /** A cluster at work. */
+  /** Starts a cluster. */
   static async create(): Promise<Struck> {
     const struck = new Struck();
     const { cluster } = struck;
@@ -42,7 +42,7 @@ class Struck {
     return this.failing.has(id) && ['flush', 'writeDurable'].includes(kind) ? 'EIO' : undefined;
   }
 
-  /** The leader of the topic, as that node knows it, before the others. */
+  /** Lists the topic's leader, as that node knows it, before the other nodes. */
   async leaderFirst(seenBy: string): Promise<string[]> {
     const [topic] = (await this.cluster.broker(seenBy).run('listTopics', {})).topics;
     const leader = topic!.partitions[0]!.leader!;
@@ -54,7 +54,7 @@ class Struck {
     this.cluster.node(id).disk = disk;
   }
 
-  /** Asks that node for an append every now and then; how many were acknowledged within this time. */
+  /** Appends periodically through that node, and returns the number of acknowledgments within this time. */
   async acksFor(ms: number, on: string): Promise<number> {
     const { time } = this.cluster;
     const before = this.#acked.size;
@@ -62,7 +62,7 @@ class Struck {
     return this.#acked.size - before;
   }
 
-  /** May never be answered: the process that was asked may end. */
+  /** Sends an append, which is never answered if the process dies. */
   async #ask(on: string): Promise<void> {
     const { broker } = this.cluster.node(on);
     if (broker === undefined) return;
@@ -76,10 +76,7 @@ class Struck {
     }
   }
 
-  /**
-   * All nodes are there again by themselves and hold the same: each value once, and what was acknowledged at its
-   * offset.
-   */
+  /** Checks that all nodes recover and agree, with no duplicates and every acknowledged value at its offset. */
   async expectKept(): Promise<void> {
     await this.cluster.ready();
     for (const id of THREE) expect(await this.acksFor(500, id)).toBeGreaterThan(0);
@@ -108,7 +105,7 @@ class Struck {
   }
 }
 
-/** Does it to these nodes; what it returns undoes it, after HARM_MS. */
+/** Injects the fault into these nodes. The returned function ends it after HARM_MS. */
 type Harm = (struck: Struck, ids: readonly string[]) => () => Promise<void>;
 
 async function expectKept(count: number, harm: Harm, meanwhile: 'a majority acks' | 'all ack'): Promise<void> {
@@ -124,7 +121,7 @@ async function expectKept(count: number, harm: Harm, meanwhile: 'a majority acks
   await struck.expectKept();
 }
 
-/** The disk is left with what `after` makes of it. */
+/** Kills the nodes. `after` returns the disk that survives. */
 function ended(after: (disk: ModelDisk, seed: number) => ModelDisk): Harm {
   return (struck, ids) => {
     for (const [seed, id] of ids.entries()) {
@@ -175,7 +172,7 @@ const onBreakingLinks: Harm = ({ cluster }, ids) => {
 const withFailingFlushes: Harm = (struck, ids) => {
   for (const id of ids) struck.failing.add(id);
   return async () => {
-    // The process ended and was not tried again; who starts it finds a disk that works.
+    // The process exited without a retry. The next start finds a working disk.
     for (const id of ids) expect(struck.cluster.node(id).broker).toBeUndefined();
     struck.failing.clear();
     for (const id of ids) {

@@ -1,4 +1,4 @@
-/** Topics over their lives, and changes of the catalog as the node that was asked shows them. */
+/** The life cycle of topics, and the visibility of catalog changes on the node that handled them. */
 import { afterEach, describe, expect, test } from 'vitest';
 import type { LogError } from '../../src/protocol/index.ts';
 import { append, failure, started, THREE, valuesOn } from './support/clients.ts';
@@ -183,7 +183,7 @@ describe('a change of the catalog', () => {
     await cluster.createTopic('t');
     const leader = cluster.broker('n2').cluster().catalogLeader!;
     const asked = THREE.find((id) => id !== leader)!;
-    // Asks and is answered, and hears nothing of the log.
+    // The node's calls succeed, but it receives no entries.
     const { handler } = cluster.network.node(asked)!;
     handler.onMessage = () => undefined;
     const deleting = cluster.wait(cluster.broker(asked).run('deleteTopic', { topic: 't' }));

@@ -22,7 +22,7 @@ function tuple(sequence: number, epoch = 0): ProducerTuple {
   return { id: A, epoch, sequence };
 }
 
-/** What a promise has come to by now. */
+/** Returns the current state of a promise. */
 async function soFar<T>(replica: Replica, promise: Promise<T>): Promise<T | 'waiting'> {
   let result: T | 'waiting' = 'waiting';
   void promise.then((value) => {
@@ -58,7 +58,7 @@ describe('appending', () => {
     const append = replica.append(['a']);
     expect(await soFar(replica, append)).toBe('waiting');
     expect(replica.partition.reads.tail).toBe(0);
-    // The no-op alone: the batch behind it is not covered by this answer.
+    // This response covers only the no-op, not the batch after it.
     replica.ack('n2', 1);
     expect(await soFar(replica, append)).toBe('waiting');
     replica.ack('n2', 2);
@@ -213,7 +213,7 @@ describe('duplicates', () => {
 
   test('older than the deduplication window also wait for the commit of their entry', async () => {
     const replica = await leader();
-    // More batches in flight than are remembered: the first ones are known by their sequence alone.
+    // More batches are in flight than the deduplication window holds, so the first ones are known only by sequence.
     const first = Array.from({ length: 8 }, (_, sequence) => replica.append([`v${sequence}`], tuple(sequence)));
     await replica.settle(5);
     const again = replica.append(['v0'], tuple(0));
@@ -274,7 +274,7 @@ describe('duplicates', () => {
     const replica = await leader(ALONE);
     await replica.wait(replica.append(['a', 'b'], tuple(0)));
     const batch = batchOf(['b', 'c']);
-    // The length of the first record: no node looks at it when the batch is new.
+    // This is the length of the first record, which no node checks in a new batch.
     batch[61] = 0xfe;
     const outcome = await replica.wait(replica.partition.append(batch, readBatchHeader(batch), tuple(1)));
     expect(outcome).toMatchObject({ kind: 'malformed', error: { code: 'INVALID', outcome: 'none' } });

@@ -1,4 +1,4 @@
-/** A damaged entry that comes back from a peer brings records back that had been compacted away here. */
+/** Repairing an entry from a peer can restore records that compaction had removed locally. */
 import { expect, test } from 'vitest';
 import { type CompactionOutcome, KeyMap } from '../../src/partition/index.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
@@ -43,14 +43,14 @@ test('a key that was deleted stays deleted when its old record comes back from a
   expect(await replica.wait(compact(replica, 1))).toMatchObject({ kind: 'done' });
   expect(await readAll(replica)).toEqual(['b=one', 'a=', 'c=one']);
 
-  // What is left of the first entry rots; the peer that has it did not compact it yet.
+  // The rest of the first entry is corrupted. The peer that supplies it has not compacted it yet.
   const file = disk.files().find((path) => Buffer.from(disk.peek(path)).includes('one') && path.endsWith('.segment'))!;
   disk.damage(file, (bytes) => bytes.with(4_096 + 100, bytes[4_096 + 100]! ^ 4));
   await readAll(replica);
   await replica.wait(replica.partition.damage.repairAll());
   expect(replica.partition.status.damage).toEqual([]);
 
-  // The others have compacted all of it since. The leader asks this one how far it is, and says so through the log.
+  // The peers have compacted everything since. The leader queries this replica's progress and publishes it in the log.
   const before = Math.min(replica.partition.compactor.cleanOffset, 4);
   const payload = encodeControl({ kind: 'compacted', before });
   replica.feed(entriesAfter(follow(all[3]), { kind: 'control', payload }), { previous: all[3]!, commit: 5 });

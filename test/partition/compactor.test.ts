@@ -33,7 +33,7 @@ class Bench {
   readonly log: Log;
   readonly compactor: Compactor;
   readonly state: PartitionState;
-  /** What is appended, as it was. */
+  /** The appended entries, before compaction. */
   readonly cache: TailCache = new TailCache(new CacheBudget(1024 * 1024));
   readonly close: () => Promise<void>;
   readonly entries: LogEntry[] = [];
@@ -56,7 +56,7 @@ class Bench {
     return new Bench(await openLog({ disk, segmentBytes }), segmentBytes);
   }
 
-  /** As a start: the state is made of the log, nothing is known of what was compacted. */
+  /** Simulates a restart: the state is rebuilt from the log, and the compaction progress is lost. */
   async replayed(): Promise<PartitionState> {
     const state = new PartitionState(undefined);
     for (let next = 1; next <= this.log.lastIndex; ) {
@@ -110,7 +110,7 @@ class Bench {
     });
   }
 
-  /** Everything a reader from the start is given, with what it checks. */
+  /** Reads and validates all records from the log start. */
   async readAll(bytesMax = 5_000): Promise<Seen[]> {
     const { log, state } = this;
     const cache = new TailCache(new CacheBudget(1));
@@ -120,7 +120,7 @@ class Bench {
       const outcome = await reads.read(offset, bytesMax);
       if (outcome.kind === 'at-tail') return seen;
       if (outcome.kind !== 'batches') throw new Error(outcome.kind);
-      // Behind a hole there always is a record.
+      // Every gap is followed by a record.
       expect(outcome.batches.length).toBeGreaterThan(0);
       let next = offset;
       let count = 0;
@@ -135,7 +135,7 @@ class Bench {
           seen.push({ offset: record.offset, key, value: Buffer.from(record.value).toString() });
         }
       }
-      // A hole is flagged.
+      // A gap is flagged.
       if (count < outcome.nextOffset - offset) expect(outcome.isCompacted).toBe(true);
       expect(outcome.nextOffset).toBeGreaterThanOrEqual(next);
       offset = outcome.nextOffset;
@@ -153,7 +153,7 @@ function batchOf(puts: readonly Put[]): Uint8Array {
   );
 }
 
-/** What a reader who applies all records in order ends up with: live keys, and those that were deleted. */
+/** The live and deleted keys after applying all records in order. */
 function finalState(records: readonly Put[]): Map<string, string> {
   const state = new Map<string, string>();
   for (const { key, value } of records) if (key !== undefined) state.set(key, value);
@@ -188,7 +188,7 @@ describe('a compaction pass', () => {
     await bench.put(puts([['c', '9']]));
     expect(await bench.compact()).toMatchObject({ kind: 'done', isComplete: true, opaqueBatches: 0 });
     const seen = await bench.readAll();
-    // What is in the active segment supersedes nothing yet.
+    // Records in the active segment supersede nothing yet.
     expect(seen.map(({ offset, key, value }) => `${offset}:${key}=${value}`)).toEqual([
       '3:a=3',
       '4:c=1',
@@ -265,7 +265,7 @@ describe('a compaction pass', () => {
     expect(bench.cache.firstIndex).toBe(1);
     await bench.compact();
     expect(bench.compactor.cleanOffset).toBe(3);
-    // Followers get these from the disk now: all as compacted, whatever memory gives up while they are sent.
+    // Followers now get these entries from the disk, so all are compacted regardless of cache eviction.
     expect(bench.cache.slice(1, 4, 10_000)).toBeUndefined();
     expect(bench.cache.firstIndex).toBe(4);
     await bench.close();
@@ -380,7 +380,7 @@ describe('a compaction pass', () => {
     await bench.put(puts([['c', '1']]));
     await bench.log.roll();
     bench.nowMs += 2 * HOUR_MS;
-    // What came back may be an older record of the key whose deletion would be forgotten now.
+    // The repaired entry may hold an older record of a key whose tombstone is about to be removed.
     const pace = async (): Promise<void> => bench.compactor.reset();
     expect(await bench.compact({ pace })).toMatchObject({ kind: 'given-up' });
     expect(bench.compactor.cleanOffset).toBe(0);
@@ -478,7 +478,7 @@ describe('compaction of random writes', () => {
           for (const list of batches) {
             all.push(...list);
             for (const source of sources) await source.put(list);
-            // Segments are each replica's own business, and so is when it compacts them.
+            // Each replica chooses its own segment boundaries and compaction times.
             for (const source of sources) if (coin()) await source.log.roll();
             for (const source of sources) if (coin()) await source.compact();
             if (coin()) await agree();

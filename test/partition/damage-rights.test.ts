@@ -1,7 +1,4 @@
-/**
- * A replica that finds its log damaged has no rights from that moment on (R19), whoever found it and whatever is under
- * way.
- */
+/** A replica stops voting and acknowledging as soon as damage is detected (R19), even with work in progress. */
 import { expect, test } from 'vitest';
 import { encodeControl } from '../../src/partition/state/control.ts';
 import { ModelDisk } from '../support/model-disk.ts';
@@ -22,7 +19,7 @@ test('it grants no vote in the event-loop tick that detects the damage', async (
   const at = Buffer.from(disk.peek(SEGMENT)).indexOf('one');
   disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
 
-  // The first word of the damage; whoever reads hears of it some steps later.
+  // This is the first report of the damage. The reader learns of it a few steps later.
   asked = () => queueMicrotask(() => replica.deliver({ ...candidate, kind: 'vote' }));
   const candidate = { from: 'n3', term: 2, last: { term: 1, index: 2 }, isTransfer: true } as const;
   const reading = replica.partition.reads.read(0, 1_000).catch(() => undefined);
@@ -38,7 +35,7 @@ test('a vote is not sent if divergence is detected while it is being persisted',
   replica.feed([one!, two!], { commit: 1 });
   await replica.settle(10);
   replica.deliver({ kind: 'vote', from: 'n3', term: 2, last: { term: 1, index: 2 }, isTransfer: true });
-  // The others elected it without this vote, and its second entry is another one.
+  // The others elected it without this vote, and its second entry differs.
   const [other] = entriesAfter(follow(one), { values: ['other'] });
   replica.feed([other!], { from: 'n3', term: 2, previous: one!, commit: 1 });
   await replica.settle(50);
@@ -58,7 +55,7 @@ test('it acknowledges again when the damage is trimmed here as well: nothing is 
   expect(await replica.wait(replica.partition.reads.read(0, 1_000))).toMatchObject({ kind: 'damaged' });
   replica.take('append-reply');
 
-  // The next leader has another entry 3: the segment ends where that is cut away, and what is left of it is trimmed.
+  // The next leader has a different entry 3. The segment is truncated there, and the rest of it is trimmed.
   const trim = encodeControl({ kind: 'trim', before: 2 });
   const [other] = entriesAfter(follow(two), { term: 2, kind: 'control', payload: trim });
   replica.feed([other!], { from: 'n3', previous: two!, commit: 2 });

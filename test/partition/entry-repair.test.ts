@@ -16,24 +16,24 @@ interface Bench {
   readonly asked: number[];
   readonly troubles: string[];
   repairs: number;
-  /** Whether peers know what they supply committed. */
+  /** Whether peers know that the supplied entry is committed. */
   isCommitted: boolean;
-  /** Who could not be asked, as the answer to a question without an entry says. */
+  /** The unreachable peers, as listed in a response without an entry. */
   unreachable: string[];
-  /** What such an answer says is committed. */
+  /** The last committed entry, according to such a response. */
   committed: EntryId | undefined;
-  /** What was told to be lost, one after the other. */
+  /** The reported losses, in order. */
   readonly losses: (number | undefined)[];
   mayCut: boolean;
   readonly cuts: number[];
-  /** Answers the oldest question that waits. */
+  /** Answers the oldest pending request. */
   supply(entry: LogEntry | 'trimmed' | undefined): Promise<void>;
-  /** As the log names it for each entry. */
+  /** The term that the log reports for an entry. */
   termAt: (index: number) => number;
   failRepair: Error | undefined;
-  /** Whether the segment can be written anew. */
+  /** Whether the segment can be rewritten. */
   isRewritable: boolean;
-  /** The other entry of the segment that is asked for then, and what comes of it when it is supplied. */
+  /** The other entry that the rewrite requests, and the result of supplying it. */
   alsoDamaged: { readonly index: number; readonly outcome: Error } | undefined;
 }
 
@@ -71,7 +71,7 @@ function bench(...damage: Damage[]): Bench {
           made.cuts.push(from);
           made.damage = made.damage.filter(({ lastIndex }) => lastIndex < from);
         },
-        // What is tried when an entry does not fit its place.
+        // The fallback for an entry that cannot be repaired in place.
         rewrite: async (_first: number, _last: number, plan: RewritePlan) => {
           const { alsoDamaged } = made;
           if (alsoDamaged !== undefined) {
@@ -85,7 +85,7 @@ function bench(...damage: Damage[]): Bench {
         repair: async (entry: LogEntry) => {
           if (made.failRepair !== undefined) throw made.failRepair;
           const { index } = entry.header;
-          // What is left of a region begins behind the entry that was put back.
+          // The remaining region begins after the repaired entry.
           made.damage = made.damage.flatMap((one) => {
             if (index < one.firstIndex || index > one.lastIndex) return [one];
             return index === one.lastIndex ? [] : [{ ...one, firstIndex: index + 1 }];
@@ -160,7 +160,7 @@ describe('mending', () => {
     const mended = made.entryRepair.repair(2);
     await made.supply(FOUR[1]);
     expect(await mended).toBe(true);
-    // Damaged again later: that is news.
+    // Later damage is reported again.
     made.damage = [region(2, 2)];
     const again = made.entryRepair.repair(2);
     await made.supply(undefined);
@@ -251,7 +251,7 @@ describe('mending', () => {
   });
 
   describe('of a tail with uncertain terms', () => {
-    /** Between an entry of term 1 and one of term 3: what the log says of entry 2 is only that. */
+    /** Entry 2 lies between terms 1 and 3, so its term is uncertain. */
     function guessing(): Bench {
       const made = bench({ ...region(2, 3), where: 'tail' });
       made.termAt = (index) => (index < 2 ? 1 : 3);
@@ -306,7 +306,7 @@ describe('mending', () => {
     const elsewhere = new StorageError('OUT_OF_RANGE', 'the end is another one', { index: 4 });
     const atHint = new StorageError('OUT_OF_RANGE', 'the end is another one', { index: 1 });
 
-    /** What is said of entry 2, when that of entry 4 in the same segment is such. */
+    /** Returns the result for entry 2, given the response for entry 4 of the same segment. */
     async function whyNot(supplied: LogEntry | undefined, change: Partial<Bench> = {}): Promise<string | undefined> {
       const made = bench(region(2, 2), region(4, 4));
       const failRepair = new StorageError('OUT_OF_RANGE', 'too short');
@@ -351,7 +351,7 @@ describe('mending', () => {
       await made.supply('trimmed');
       expect([await mended, made.entryRepair.whyBeyondRepair(3) !== undefined]).toEqual([false, isInVain]);
     }
-    // It is no loss that stops the partition: the others go on behind it.
+    // This loss does not stop the partition, because the peers continue after it.
     expect([made.entryRepair.isStopped, made.entryRepair.whyBeyondRepair(4)]).toEqual([false, undefined]);
   });
 

@@ -19,7 +19,7 @@ async function log(): Promise<Log> {
   return made.log;
 }
 
-/** As a peer asks that knows the term of the entry it lacks. */
+/** Builds the request of a peer that knows the term of its missing entry. */
 function asked(index: number, term: number): WantedEntry {
   return { index, witness: { index, term } };
 }

@@ -1,7 +1,6 @@
 /**
- * A leader whose log takes no entries because its disk has no room: nothing that would append one may reach the log,
- * for that ends the process. Batches, control entries and changes of the membership are refused, and the second entry
- * of a change, which the core makes by itself, waits.
+ * A leader with a full disk must not append, because that would be fatal. It refuses batches, control entries and
+ * membership changes. The second entry of a membership change, which the core creates, waits for space.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { FaultyDisk } from '../broker/support/faulty-disk.ts';
@@ -13,10 +12,10 @@ afterEach(async () => {
   for (const replica of opened.splice(0)) await replica.close();
 });
 
-/** Longer than a full log waits before it tries again, ms. */
+/** Longer than the retry interval of a full log. */
 const PROBE_MS = 600;
 
-/** One of three that leads; its no-op is committed. */
+/** Returns the leader of three replicas, with its no-op committed. */
 async function leader(): Promise<{ readonly replica: Replica; readonly disk: FaultyDisk }> {
   const disk = new FaultyDisk();
   const replica = await Replica.open({ disk });

@@ -1,4 +1,4 @@
-/** A log that is damaged where it ends, and that all other replicas have trimmed there: given up, but not too early. */
+/** A log with a damaged tail that all peers have trimmed is abandoned, but only once that is safe. */
 import { expect, test } from 'vitest';
 import { ModelDisk } from '../support/model-disk.ts';
 import { entriesAfter, follow } from './support/entries.ts';
@@ -7,7 +7,7 @@ import { Replica } from './support/replica.ts';
 const SEGMENT = '/data/logs/0000000001/0000000000000001.segment';
 const TRIMMED = { entry: undefined, unreachable: [], isTrimmed: true } as const;
 
-/** A follower that has found its first entry damaged, and was told that nobody has it any more. */
+/** Returns a follower whose first entry is damaged and no longer available from any peer. */
 async function damaged(voters: readonly string[]): Promise<Replica> {
   const disk = new ModelDisk();
   const replica = await Replica.open({ disk, voters, cacheBytesMax: 0, fetchEntry: async () => TRIMMED });
@@ -33,7 +33,7 @@ test('only after the leader has committed the rejoin marker that it requested', 
   expect(replica.givenUp).toEqual([]);
   rejoining.committed(marker!);
   expect(replica.givenUp).toEqual([rejoining.reason]);
-  // It is marked from now on, whatever becomes of the process.
+  // From now on the marker survives a crash.
   await replica.close();
   expect(replica.rejoined).toBe(0);
 });

@@ -1,4 +1,4 @@
-/** What an inbox calls malformed, and what it must not. */
+/** Which errors the inbox may attribute to a malformed message. */
 import { expect, test } from 'vitest';
 import { Inbox, type InboxParts } from '../../src/partition/replication/inbox.ts';
 import { encodeTransfer } from '../../src/partition/snapshots/snapshot-codec.ts';

@@ -1,4 +1,4 @@
-/** For how long a leader may believe that nobody else was elected (R8, R24). */
+/** How long a leader may assume that no other leader was elected (R8, R24). */
 import { describe, expect, test } from 'vitest';
 import { Lease } from '../../src/partition/lease.ts';
 import type { Membership, Message, Raft } from '../../src/raft/index.ts';
@@ -22,7 +22,7 @@ class Bench {
     this.lease = new Lease(this as unknown as Raft, clock, options);
   }
 
-  /** Voters that lost what they had promised. */
+  /** Voters that lost their state. */
   readonly lost = new Set<string>();
 
   progressOf(peer: string): { readonly standing: string } {
@@ -121,7 +121,7 @@ describe('a lease', () => {
     const before = bench.send();
     bench.monotonicMs += STALL_MS;
     expect(bench.lease.isHeld()).toBe(true);
-    // The socket is served before the timer that would have told of the pause.
+    // The socket is served before the timer that would have detected the pause.
     bench.monotonicMs += 1;
     expect(bench.lease.isHeld()).toBe(false);
     bench.lease.onTick();
@@ -166,7 +166,7 @@ describe('a lease', () => {
   test('is not extended by a commit notice, which repeats an old round', () => {
     const bench = new Bench();
     const round = bench.send();
-    // As when a leadership begins: what was sent before its status was told counts for nothing.
+    // As at the start of a leadership, rounds sent before the status change do not count.
     bench.lease.drop();
     bench.pass(100);
     bench.lease.onSending({ kind: 'heartbeat', from: 'n1', to: 'n3', term: 3, commit: 5, round, isNotice: true });

@@ -1,4 +1,4 @@
-/** Many entries that are lost at once come back with their whole segment; a flush for each would take minutes. */
+/** Many lost entries are restored by rewriting their segment, because one flush per entry would take minutes. */
 import { expect, test } from 'vitest';
 import type { LogEntry } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';
@@ -12,13 +12,13 @@ const SEGMENT = '/data/logs/0000000001/0000000000000001.segment';
 interface Bench {
   readonly replica: Replica;
   readonly disk: ModelDisk;
-  /** What peers have. */
+  /** The entries that peers can supply. */
   readonly elsewhere: Map<number, LogEntry>;
-  /** Questions that were under way at a time, at most. */
+  /** The peak number of requests in flight. */
   askedMost: number;
 }
 
-/** All entries are in one sealed segment, which `harm` strikes while the node is down. */
+/** All entries are in one sealed segment, which `harm` damages while the node is down. */
 async function struck(harm: (disk: ModelDisk) => Promise<void> | void): Promise<Bench> {
   const disk = new ModelDisk();
   const elsewhere = new Map(ALL.map((entry) => [entry.header.index, entry]));
@@ -46,7 +46,7 @@ async function readable(replica: Replica): Promise<number> {
   return outcome.kind === 'batches' ? outcome.batches.length : 0;
 }
 
-/** @returns the flushes that it took. */
+/** @returns the number of flushes. */
 async function repairAll({ replica, disk }: Bench): Promise<number> {
   const before = disk.flushes;
   await replica.wait(replica.partition.damage.repairAll());
@@ -70,7 +70,7 @@ test('entries before one that no replica has are repaired without waiting for it
   made.elsewhere.delete(200);
   await repairAll(made);
   expect(made.replica.partition.status.damage).toMatchObject([{ firstIndex: 200, lastIndex: COUNT }]);
-  // Nothing is written while it is not there.
+  // Nothing is written while the entry is unavailable.
   expect(await repairAll(made)).toBe(0);
   made.elsewhere.set(200, ALL[199]!);
   await repairAll(made);
@@ -82,7 +82,7 @@ test('without space for another segment entries are repaired in place', async ()
   const { replica, disk } = made;
   const files = disk.files();
   disk.capacityBytes = disk.usedBytes() + 24 * 1024;
-  // Damage of a sealed segment is found by who reads it.
+  // Damage in a sealed segment is detected on read.
   await replica.wait(replica.partition.reads.read(await readable(replica), 1));
   await repairAll(made);
   expect(await readable(replica)).toBe(COUNT);

@@ -48,7 +48,7 @@ function applied(list: readonly LogEntry[], machine?: StateMachine): PartitionSt
   return state;
 }
 
-/** As a follower that installs the snapshot taken behind `list` has it. */
+/** Returns the state of a follower that installed the snapshot taken after `list`. */
 function restored(state: PartitionState, machine?: StateMachine): PartitionState {
   const copy = new PartitionState(machine);
   restoreState(copy, { index: state.appliedIndex, nextOffset: state.highWatermark }, encodeState(state));
@@ -176,7 +176,7 @@ describe('the compaction point of all replicas', () => {
       return encodeState(state);
     });
     expect(state.compactedByAll).toBe(2);
-    // Before anything was compacted a state is one of version 1.
+    // The state has version 1 until the first compaction.
     expect(encoded.map((bytes) => bytes[0])).toEqual([1, 1, 2, 2]);
     for (const bytes of encoded) expect(PartitionState.membershipIn(bytes)).toEqual(membership);
     const restored = new PartitionState(undefined);

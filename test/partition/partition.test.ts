@@ -1,4 +1,4 @@
-/** One replica among played peers: what it does with what they send. */
+/** How one replica handles the messages of scripted peers. */
 
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Chunked } from '../../src/base/chunks.ts';
@@ -152,7 +152,7 @@ describe('a leader', () => {
     const [firstSegment] = made.partition.segments();
     expect(firstSegment!.firstIndex).toBeGreaterThan(1);
     made.take('snapshot');
-    // The follower holds nothing: it refuses everything but a state.
+    // The follower is empty, so it accepts only a snapshot.
     const { term } = made.partition;
     const nothing = { term: 0, index: 0 };
     const index = made.take('append').findLast(({ to }) => to === 'n3')!.message.message.previous.index;
@@ -232,7 +232,7 @@ describe('a replica whose chain differs from the leader although terms and index
   const own = entries({ values: ['mine'] }, { values: ['mine'] });
   const theirs = entries({ values: ['theirs'] }, { values: ['theirs'] });
 
-  /** Holds two entries; the leader holds two others in their place. */
+  /** The replica holds two entries that differ from the leader's. */
   async function divergent(): Promise<Replica> {
     const made = await replica({ disk: new MemoryDisk() });
     made.feed(own);

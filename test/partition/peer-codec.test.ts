@@ -78,7 +78,7 @@ const INSTALL: Message = {
 };
 
 function bytesOf(one: Message, extras: MessageExtras = {}): Uint8Array {
-  // A buffer of its own, as a frame that holds nothing else is.
+  // A separate buffer, like a frame with a single message.
   return new Uint8Array(Buffer.concat(encodePeerMessage(one, extras)));
 }
 
@@ -86,7 +86,7 @@ function decode(bytes: Uint8Array): ReturnType<typeof decodePeerMessage> {
   return decodePeerMessage(bytes, 'n2', 'n1');
 }
 
-/** What a receiver does with bytes: a message, or one of the two refusals; anything else is a defect. */
+/** Decodes like a receiver. Any result other than a message or one of the two refusals is a bug. */
 function judge(bytes: Uint8Array): 'message' | 'refused' {
   try {
     decode(bytes);
@@ -154,7 +154,7 @@ describe('a malformed message', () => {
     for (let length = 0; length < bytes.length; length += 1) {
       if (judge(bytes.slice(0, length)) === 'message') taken.push(length);
     }
-    // Behind any whole entry an append with fewer entries ends; frames have lengths of their own against that.
+    // Truncation at an entry boundary yields a valid, shorter append. The frame length protects against that.
     const ends = [0, ...THREE.map(({ payload }) => 96 + payload.length)].map(
       (_, at, sizes) => APPEND.length - sizes.slice(at + 1).reduce((sum, size) => sum + size, 0),
     );

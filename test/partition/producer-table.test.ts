@@ -17,7 +17,7 @@ interface Fields {
   readonly countsBatches?: boolean;
 }
 
-/** Headers as a leader would make them: indexes and offsets follow. */
+/** Builds headers with consecutive indexes and offsets, like a leader. */
 function headers(...rows: readonly Fields[]): EntryHeader[] {
   let baseOffset = 0;
   return rows.map(({ id = A, epoch = 0, sequence, recordCount = 1, appendTimeMs = 1, countsBatches }, at) => {
@@ -167,7 +167,7 @@ describe('replicated state', () => {
     const table = applied(...rows);
     expect(table.size).toBe(1);
     expect(table.check({ id: A, epoch: 0, sequence: 1 }, 1)).toEqual({ kind: 'gap', expected: 0 });
-    // Nothing tells its first batch from a new producer's (docs/guarantees.md).
+    // Its first batch is indistinguishable from that of a new producer (docs/guarantees.md).
     expect(table.check({ id: A, epoch: 0, sequence: 0 }, 1)).toEqual({ kind: 'new' });
     expect(table.check({ id: B, epoch: 0, sequence: 1 }, 1).kind).toBe('new');
   });

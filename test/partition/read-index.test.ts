@@ -1,10 +1,10 @@
-/** When a leader may say which index a linearizable read needs (R4, R7). The core is played by hand. */
+/** When a leader may return the index for a linearizable read (R4, R7). The core is a stub. */
 import { describe, expect, test } from 'vitest';
 import { ReadIndex, type ReadIndexOutcome } from '../../src/partition/read-index.ts';
 import type { Membership, Raft } from '../../src/raft/index.ts';
 
 const THREE: Membership = { voters: ['n1', 'n2', 'n3'], votersOutgoing: [], learners: [] };
-/** A majority by itself, which holds a lease at all times. */
+/** A single voter, which always holds a lease. */
 const ONE: Membership = { ...THREE, voters: ['n1'] };
 
 class Bench {
@@ -38,7 +38,7 @@ class Bench {
   }
 }
 
-/** What was answered so far. */
+/** Returns the response, if there is one yet. */
 async function soFar(asked: Promise<ReadIndexOutcome>): Promise<ReadIndexOutcome | 'open'> {
   const open = new Promise<'open'>((resolve) => setImmediate(() => resolve('open')));
   return Promise.race([asked, open]);

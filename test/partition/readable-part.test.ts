@@ -1,4 +1,4 @@
-/** What a replica serves of a damaged log while nobody can supply what is lost: right bytes, or a refusal. */
+/** While no peer can repair a damaged log, its replica returns either correct bytes or an error. */
 
 import { describe, expect, test } from 'vitest';
 import { readablePart } from '../../src/partition/repair/readable-part.ts';
@@ -15,7 +15,7 @@ import { openLog } from './support/open-log.ts';
 const SEGMENT = '/data/logs/0000000001/0000000000000001.segment';
 const never = async (): Promise<boolean> => false;
 
-/** Each entry in a flush of its own, those up to `committed` known as committed. */
+/** Each entry gets its own flush. Those up to `committed` are known to be committed. */
 async function written(made: readonly LogEntry[], committed = made.length): Promise<ModelDisk> {
   const disk = new ModelDisk();
   const { log, close } = await openLog({ disk, segmentBytes: 1024 * 1024 });

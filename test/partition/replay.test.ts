@@ -82,7 +82,7 @@ describe('replay', () => {
   });
 
   describe('of a damaged log', () => {
-    /** Entry 3 cannot be read until it was mended. */
+    /** Entry 3 is unreadable until it is repaired. */
     async function damaged(commitHint = 4): Promise<{ log: Log; heal: () => void }> {
       const log = await reopened(commitHint);
       let isBad = true;
@@ -155,7 +155,7 @@ describe('replay', () => {
     describe('by peers that have committed other entries', () => {
       const OWN = entries({ term: 1 }, { term: 1 }, { term: 2 }, { term: 2 });
 
-      /** A log that was going to be overwritten from entry 3 on, with a damaged region around the header of that. */
+      /** A log that is due to be overwritten from entry 3 on, with damage around that entry's header. */
       async function rotten(before: number, bytes: number): Promise<{ log: Log; entryRepair: EntryRepair }> {
         const disk = new MemoryDisk();
         const sound = await openLog({ disk });
@@ -189,7 +189,7 @@ describe('replay', () => {
         return { log, entryRepair };
       }
 
-      // It waited otherwise until somebody appended something, and as one of two that are left for ever.
+      // Otherwise it would wait for the next append, or forever if only two replicas are left.
       test('ends before the first conflict, even if no peer has the next entry', async () => {
         const { log, entryRepair } = await rotten(0, 8);
         expect(log.damage).toMatchObject([{ firstIndex: 3, lastIndex: 4 }]);
@@ -199,7 +199,7 @@ describe('replay', () => {
         expect([log.lastIndex, log.damage]).toEqual([2, []]);
       });
 
-      // The process ended otherwise, at every start: one bad sector across two entries is enough.
+      // Otherwise one bad sector across two entries would crash the process at every start.
       test('repairs the entry before them first, since the log cannot end after a damaged one', async () => {
         const { log, entryRepair } = await rotten(8, 16);
         expect(log.damage).toMatchObject([

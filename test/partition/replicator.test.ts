@@ -21,17 +21,17 @@ const SNAPSHOT: Snapshot = {
 interface Bench {
   readonly replicator: Replicator;
   readonly sent: { readonly to: string; readonly lane: string; readonly bytes: Uint8Array }[];
-  /** What the core was told. */
+  /** The calls that the core received. */
   readonly told: string[];
   readonly failures: unknown[];
   readonly time: HandTimers;
   isLinkUp: boolean;
-  /** The core wants the range no more. */
+  /** Whether the core no longer needs the range. */
   isOvertaken: boolean;
-  /** The term the core has for the entries by now. */
+  /** The core's current term for the entries. */
   term: number;
   learners: string[];
-  /** What the log has on disk, or why it cannot be read. */
+  /** The entries on disk, or the read error. */
   disk: readonly LogEntry[] | Error;
   snapshot: Snapshot | undefined;
 }
@@ -160,7 +160,7 @@ describe('entries for a follower', () => {
       made.replicator.sendEntries('n2', 3, 1_000_000);
       expect(made.told).toEqual([]);
       await settled();
-      // The core is run again: it was not in a turn of its own.
+      // The core is run again, because this happened outside one of its steps.
       expect(made.told).toEqual(['sent n2 4 true', 'run']);
     }
   });

@@ -1,7 +1,6 @@
 /**
- * Rot at rest, by chance: any file of a log that lies still, in any part, and a start of its replica afterwards. It
- * ends with the log as it was, or with the word that the log is lost; it never waits for what peers have already
- * supplied.
+ * Corrupts random parts of a closed log, and starts its replica. The log is either restored or reported as lost, and
+ * the replica never waits for entries that peers have already supplied.
  */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
@@ -18,14 +17,14 @@ import { describeEntries, readAll } from '../support/storage-fixture.ts';
 import { type EntryFields, entriesAfter, follow } from './support/entries.ts';
 import { openLog } from './support/open-log.ts';
 
-/** Of `npm test`. */
+/** The number of seeds in `npm test`. */
 const TRIED = 15;
 const SEEDS = amount(TRIED, 300);
 const FROM = firstSeed(1, TRIED);
-/** A start that asks more often for an entry that a peer has would ask for ever. */
+/** A replica that requests an available entry more often than this is in an endless loop. */
 const WAITS_MAX = 20;
 
-/** One flush after the other, with leaders that come and go. */
+/** Writes a series of flushes under changing leaders. */
 async function write(log: Log, random: Prng): Promise<void> {
   let last: LogEntry | undefined;
   let term = 1;
@@ -47,7 +46,7 @@ async function write(log: Log, random: Prng): Promise<void> {
   }
 }
 
-/** In one or two files of the log; which. */
+/** Corrupts one or two files of the log, and reports which. */
 function rot(disk: ModelDisk, random: Prng): string[] {
   const files = disk.files().filter((path) => path.includes('/logs/') && disk.peek(path).length > 0);
   return Array.from({ length: 1 + random.below(2) }, () => {
@@ -61,7 +60,7 @@ function stoppingAt(call: number): ModelDiskOptions {
   return { onCall: ({ number }) => (number === call ? 'stop' : undefined) };
 }
 
-/** Opens the rotten log and replays it beside a peer whose log is sound. @returns What became of it. */
+/** Opens the corrupted log and replays it with the help of an intact peer. @returns the outcome. */
 async function start(disk: ModelDisk, peer: Log): Promise<'lost' | readonly string[]> {
   let waits = 0;
   const troubles: string[] = [];
@@ -133,7 +132,7 @@ describe('a replica whose files were corrupted while it was down', () => {
       let rotten = made.afterCrash(seed);
       const hurt: string[] = [];
       try {
-        // Once more, perhaps in the middle of being mended, as long as there is a log.
+        // If the log still exists, it is corrupted again, possibly in the middle of a repair.
         for (let round = 0; round < 3; round += 1) {
           hurt.push(...rot(rotten, random));
           const stopAt = random.chance(0.4) ? random.below(60) : undefined;
@@ -142,7 +141,7 @@ describe('a replica whose files were corrupted while it was down', () => {
           rotten = disk.afterCrash(seed + round);
           if (found === undefined) continue;
           if (found === 'lost') break;
-          // An end that no later flush proves may be torn off.
+          // A tail that no later flush confirms may be truncated as torn.
           expect(expected.slice(0, found.length)).toEqual(found);
           whole += 1;
         }

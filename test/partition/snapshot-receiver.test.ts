@@ -1,4 +1,4 @@
-/** What a follower takes of a state in chunks, and what it drops (R15, R22). */
+/** Which snapshot chunks a follower accepts, and which it drops (R15, R22). */
 import { expect, test } from 'vitest';
 import {
   decodeTransfer,
@@ -65,7 +65,7 @@ test('chunks with a stale term, or the wrong sender, position or snapshot, are d
   receiver.onChunk('n1', chunk(4, 10));
   await settle();
   expect(stepped).toEqual([STATE]);
-  // The leader keeps the state in memory for as long as somebody may want more of it.
+  // The leader keeps the snapshot in memory while a follower may request more chunks.
   expect(wanted.at(-1)).toMatchObject({ kind: 'wanted', position: STATE.length });
   await receiver.close();
 });
@@ -91,7 +91,7 @@ test('a snapshot that completes after the link to its leader broke does not coun
   raft.isLeaderGone = true;
   await settle();
   expect(stepped).toEqual([]);
-  // It was a short cut: the leader is heard again, and what was collected is still there.
+  // The outage was short: the leader is back, and the received chunks were kept.
   raft.isLeaderGone = false;
   receiver.onOffer('n1', offer);
   await settle();

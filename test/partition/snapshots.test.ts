@@ -21,14 +21,14 @@ interface Bench {
   readonly snapshots: Snapshots;
   readonly turns: Turns;
   readonly failures: StorageError[];
-  /** How often the list of segments was looked at. */
+  /** How often the segment list was read. */
   looks: number;
   /** Puts entries into the log and waits until they are flushed. */
   write(...rows: readonly EntryFields[]): Promise<readonly LogEntry[]>;
   apply(list: readonly LogEntry[]): void;
 }
 
-/** A log whose sealed segments are told to the snapshots only when the test says so. */
+/** A log whose sealed segments are announced to the snapshots only on the test's request. */
 async function bench(): Promise<Bench> {
   const { log, close } = await openLog();
   closers.push(close);
@@ -170,7 +170,7 @@ describe('a snapshot of many producers', () => {
     apply(list);
     const expected = stateAfter(list, list.length);
     const end = await log.roll();
-    // The first row and one of the last piece, a new producer: each changes the live state.
+    // Each changes the live state: the first row, a row of the last chunk, and a new producer.
     const more = await write(ofProducer(0, 1), ofProducer(producers - 1, 1), ofProducer(producers, 0));
     let applied = 0;
     turns.onTurn = () => {
@@ -215,7 +215,7 @@ describe('trimming', () => {
       apply(await write(batch(2 * i), batch(2 * i + 1)));
       await log.roll();
     }
-    // Told of no segment: as after a restart, nothing has a snapshot yet.
+    // No segment was announced, as after a restart, so none has a snapshot yet.
     apply(await write(trim(5)));
     await snapshots.settled();
     expect([log.firstIndex, log.firstOffset]).toEqual([5, 4]);
@@ -303,7 +303,7 @@ describe('a requested snapshot', () => {
     await replica.settle(50);
     await replica.close();
     expect(await taken).toEqual({ kind: 'closed' });
-    // A log that is closed by now says the same, and not in the words of storage.
+    // A closed log gives the same result instead of a storage error.
     expect(await replica.partition.snapshots.take()).toEqual({ kind: 'closed' });
   });
 
@@ -311,7 +311,7 @@ describe('a requested snapshot', () => {
     const disk = new MemoryDisk({ capacityBytes: 4 * 1024 * 1024 });
     const replica = await Replica.open({ disk, voters: ['n1'], segmentBytes: 8 * 1024 });
     await replica.lead();
-    // Whatever is left of the disk is taken by others.
+    // Other files fill the rest of the disk.
     const file = await disk.open('/other', 'create');
     for (let at = 0; ; at += 256 * 1024) {
       try {

@@ -8,7 +8,7 @@ function bytesOf(list: readonly LogEntry[]): number {
   return list.reduce((sum, entry) => sum + entryBytes(entry), 0);
 }
 
-/** What they count for in the budget. */
+/** The size of these entries in the cache budget. */
 function costOf(list: readonly LogEntry[]): number {
   return list.reduce((sum, entry) => sum + cachedBytes(entry), 0);
 }
@@ -61,7 +61,7 @@ describe('the budget', () => {
     expect(cold.firstIndex).toBe(4);
     expect(warm.firstIndex).toBe(1);
     expect(budget.bytes).toBeLessThanOrEqual(costOf(FIVE) + costOf(FIVE.slice(3)));
-    // The other one is the colder now.
+    // The other log is now the least recently used.
     cold.append(entriesAfter(follow(FIVE[4]), { values: ['g'] }));
     expect(warm.firstIndex).toBe(2);
   });
@@ -97,7 +97,7 @@ describe('compared with an array', () => {
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const budget = new CacheBudget(1_000_000);
         const cache = new TailCache(budget);
-        // The whole log, and how much of its front the cache has given up.
+        // The whole log, and the length of the evicted prefix.
         let log: LogEntry[] = [];
         let gone = 0;
         for (const one of steps) {
@@ -110,7 +110,7 @@ describe('compared with an array', () => {
             log = log.slice(0, keep);
             cache.truncateSuffix(keep + 1);
             gone = Math.min(gone, keep);
-            // With nothing left the cache begins anew wherever the next entry lies.
+            // An empty cache restarts at the next entry.
             if (gone === keep) gone = keep;
           } else if (one.do === 'drop') {
             if (cache.dropOldest()) gone += 1;

@@ -1,4 +1,4 @@
-/** What a replica that is sent a compacted log shows its readers, and when. */
+/** When the readers of a replica see the compacted entries that it receives. */
 import { expect, test } from 'vitest';
 import { compactEntry } from '../../storage/log/compacted-entry.ts';
 import { entries } from './support/entries.ts';
@@ -11,7 +11,7 @@ test('a compaction gap is visible only after the superseding record has arrived'
   await replica.settle(10);
   expect(replica.partition.reads.tail).toBe(1);
 
-  // Of the second record nothing is left at the leader, which has committed the fourth, of the same key.
+  // The leader has removed the second record, because the fourth has the same key and is committed.
   replica.feed([compactEntry(thinned!, new Uint8Array(0))], { previous: first!, commit: 4 });
   replica.feed([between!], { previous: thinned!, commit: 4 });
   await replica.settle(10);

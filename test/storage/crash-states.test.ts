@@ -12,7 +12,7 @@ import { openLog } from '../support/storage-fixture.ts';
 import { PromisedLog } from './support/promised-log.ts';
 import { Promises, type Recovered, recoveredOf } from './support/promises.ts';
 
-/** Of `npm test`. */
+/** The number of states in `npm test`. */
 const TRIED = 2_000;
 const STATES = amount(TRIED, 200_000);
 const FROM = firstSeed(1, TRIED);

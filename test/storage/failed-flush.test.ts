@@ -1,4 +1,4 @@
-/** Failed writes and flushes: each ends its log for good, and loses nothing that was acknowledged. */
+/** A failed write or flush stops its log permanently, and loses nothing that was acknowledged. */
 import { describe, expect, test } from 'vitest';
 import type { StorageError } from '../../storage/index.ts';
 import { type Call, type CallOutcome, ModelDisk } from '../support/model-disk.ts';

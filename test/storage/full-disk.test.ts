@@ -328,8 +328,7 @@ describe('a disk that accepts no writes for a while', () => {
   });
 });
 
-/** Too many files are open in this process: everything that needs another one waits as on a full disk, and nothing
- *  ends. */
+/** When the process runs out of file descriptors, work that needs one waits as on a full disk. This is not fatal. */
 describe('file descriptor exhaustion', () => {
   function outOfHandles(): Error {
     const cause = Object.assign(new Error('EMFILE'), { code: 'EMFILE' });

@@ -29,7 +29,7 @@ describe('the flush scheduler', () => {
     const results = ['a', 'b', 'c', 'd'].map((name) => scheduler.run('entries', run(name)));
     for (const vote of ['vote', 'vote 2']) results.push(scheduler.run('hard-state', run(vote)));
     await Promise.resolve();
-    // One hard state never waits for a free place, since flushes may hang.
+    // One hard state never waits for a free slot, since flushes may hang.
     expect(started).toEqual(['a', 'b', 'vote']);
     await finish('b');
     expect(started).toEqual(['a', 'b', 'vote']);

@@ -1,4 +1,6 @@
-/** The file that gives its space to what frees more: its size, and what filling it costs others. */
+/**
+ * The reserve file provides space for operations that free more. These tests cover its size and the cost of filling it.
+ */
 import { expect, test } from 'vitest';
 import { SpaceReserve } from '../../storage/disk/space-reserve.ts';
 import { type File, MemoryDisk, type OpenMode } from '../../storage/index.ts';

@@ -1,7 +1,6 @@
 /**
- * A disk with a limited size, unreadable pages and moments in which it takes no writes, all settable while it is in
- * use. What is below it is a disk that works; capacity is counted as a memory disk counts it, so a write may fail in
- * its middle.
+ * Wraps a working disk with a capacity, unreadable pages and write failures, which can all change during use. Capacity
+ * is counted as on a memory disk, so a write may fail partway.
  */
 import { type Disk, type File, MemoryDisk, type OpenMode, StorageError } from '../../../storage/index.ts';
 import { WrappedDisk, WrappedFile } from '../../support/wrapped-disk.ts';
@@ -9,18 +8,18 @@ import { WrappedDisk, WrappedFile } from '../../support/wrapped-disk.ts';
 export type SpaceCall = 'create' | 'write' | 'setBytes' | 'rename';
 
 export class FaultyDisk extends WrappedDisk {
-  /** Told by space(). */
+  /** The size that space() reports. */
   totalBytes: number = 100 * 1024 * 1024;
   freeBytes: number = 100 * 1024 * 1024;
-  /** Whether a call on this path finds no room. */
+  /** Whether a call on this path fails for lack of space. */
   isOutOfRoom: (call: SpaceCall, path: string) => boolean = () => false;
-  /** Nothing can be changed, as when the kernel gives a file system up for written. */
+  /** All changes fail, as after the kernel remounts a file system read-only. */
   isReadOnly = false;
-  /** Whether the medium takes no write to this file. */
+  /** Whether writes to this file fail. */
   isBroken: (path: string) => boolean = () => false;
-  /** Whether a file that is closed says that something was wrong with it: it is closed all the same, as by close(2). */
+  /** Whether closing this file reports an error. The file is closed anyway, as with close(2). */
   failsToClose: (path: string) => boolean = () => false;
-  /** Whether the medium does not give back these bytes. */
+  /** Whether reading these bytes fails. */
   isUnreadable: (path: string, from: number, to: number) => boolean = () => false;
 
   constructor() {
@@ -33,12 +32,12 @@ export class FaultyDisk extends WrappedDisk {
     return new FaultyFile(await super.open(path, mode), this, path);
   }
 
-  /** Of a call that takes space: fails when there is none. */
+  /** Fails a call that needs space if there is none. */
   take(call: SpaceCall, path: string): void {
     if (this.isOutOfRoom(call, path)) throw failure('ENOSPC', call, path);
   }
 
-  /** Of a call that changes anything. */
+  /** Fails a modifying call if the disk accepts no changes. */
   change(action: string, path: string): void {
     if (this.isReadOnly) throw failure('EROFS', action, path);
   }
@@ -84,7 +83,7 @@ class FaultyFile extends WrappedFile {
     return super.read(position, into);
   }
 
-  /** Part of it may be there when it fails, as on a real disk. */
+  /** A failed write may be partly applied, as on a real disk. */
   override async write(position: number, chunks: readonly Uint8Array[]): Promise<void> {
     this.#disk.change('write', this.#path);
     if (this.#disk.isBroken(this.#path)) throw failure('EIO', 'write', this.#path);

@@ -1,4 +1,4 @@
-/** Files of a simulated node, looked at and changed behind its back: what a bad disk, or a person, does to them. */
+/** Reads and modifies the files of a simulated node directly, like a bad disk or an operator. */
 import type { Disk } from '../../../storage/index.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
@@ -38,7 +38,7 @@ export async function overwrite(
   await withFile(cluster.node(id).disk, path, 'write', (file) => file.write(position, [bytes]));
 }
 
-/** Turns one bit of the byte at `position`. */
+/** Flips one bit of the byte at `position`. */
 export async function damageFile(cluster: SimCluster, id: string, path: string, position: number): Promise<void> {
   const bytes = await fileBytes(cluster, id, path);
   await overwrite(cluster, id, path, position, Uint8Array.of(bytes[position]! ^ 0x10));

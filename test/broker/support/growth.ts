@@ -76,7 +76,7 @@ export class Growing extends SimCluster {
     return (await this.run('describeTopic', { topic }, on)).partitions.map(({ replicas }) => replicas);
   }
 
-  /** Polls the status until it fits. */
+  /** Polls the status until it satisfies the condition. */
   async status(isSo: (status: BalanceStatus) => boolean, on = 'n1', withinMs = 30_000): Promise<BalanceStatus> {
     for (const deadlineMs = this.time.nowMs + withinMs; ; await this.time.advance(50)) {
       const status = await this.run('describeBalance', {}, on);

@@ -1,4 +1,4 @@
-/** Records of single topics, one at a time: appended by whoever is asked, and counted as it serves them. */
+/** Appends single records through a given node, and counts the records that a node serves. */
 import type { AppendResult } from '../../../src/api/index.ts';
 import { batchOf, type SimCluster } from './sim-cluster.ts';
 
@@ -7,7 +7,7 @@ export function append(cluster: SimCluster, on: string, value: string, topic = '
   return cluster.wait(cluster.broker(on).append({ ...request, batch: batchOf([value]), redirect: false }));
 }
 
-/** Reads from offset `from` to the tail, an entry at a time. @returns the offset it came to. */
+/** Reads from offset `from` to the tail, one entry at a time. @returns the final offset. */
 export async function readToTail(cluster: SimCluster, on: string, from = 0): Promise<number> {
   let offset = from;
   for (;;) {

@@ -1,6 +1,6 @@
 /**
- * Whole brokers on disks that forget, joined by a simulated network: the production code of broker, partition, raft
- * and storage, in one thread on simulated time.
+ * Complete brokers on disks that lose unflushed data, joined by a simulated network. The production code of broker,
+ * partition, raft and storage runs in one thread on simulated time.
  */
 
 import { Broker, type BrokerApi, type BrokerOptions } from '../../../src/api/index.ts';
@@ -21,15 +21,15 @@ export interface SimNode {
   readonly metrics: Map<string, number>;
   broker: Broker | undefined;
   directory: DataDirectory | undefined;
-  /** Of the process that runs, or ran last. */
+  /** The lifetime of the current or last process. */
   life: Life;
 }
 
 export interface SimClusterOptions {
   readonly seed?: number;
-  /** Of one message on its way; at least its order within a lane is kept. */
+  /** The latency of one message. Order within a lane is always preserved. */
   latencyMs?(): number;
-  /** Of a process that its disk brings to an end; standard: an error of the test. */
+  /** Called when a disk failure ends a process. By default, the test fails. */
   onFatal?(id: string, error: Error): void;
 }
 
@@ -56,7 +56,7 @@ export class SimCluster {
     }
   }
 
-  /** A node with an empty disk that nobody knows yet; it knows those that were there before it. */
+  /** Adds a node with an empty disk. It knows the existing nodes, but they do not know it yet. */
   addMachine(id: string): void {
     const life = { isOver: true, skewMs: 0 };
     this.nodes.set(id, { ...unstarted(id), life });
@@ -84,7 +84,7 @@ export class SimCluster {
     await this.wait(this.launch(id, more));
   }
 
-  /** Starts a node without moving time: resolves once its broker runs. Never, when it is killed before. */
+  /** Starts a node without advancing time. Resolves once its broker runs, or never if it is killed first. */
   async launch(id: string, more: Partial<BrokerOptions> = {}): Promise<void> {
     const node = this.node(id);
     this.#seed += 1;
@@ -134,7 +134,7 @@ export class SimCluster {
     };
   }
 
-  /** Both ends hear of the link, when both run and admit each other. */
+  /** Notifies both ends of the link, if both are running and admit each other. */
   connect(a: string, b: string): void {
     const refused = this.network.connect(a, b);
     if (refused === undefined) return;
@@ -146,7 +146,7 @@ export class SimCluster {
     this.network.disconnect(a, b);
   }
 
-  /** Stops a node in order: everything is flushed and closed. */
+  /** Shuts a node down gracefully: everything is flushed and closed. */
   async stop(id: string): Promise<void> {
     const { broker, directory } = this.node(id);
     const stopping = (async () => {
@@ -158,7 +158,7 @@ export class SimCluster {
     this.node(id).life.isOver = true;
   }
 
-  /** As SIGKILL: nothing more is done. What the disk makes of it is the disk's; see `disk`. */
+  /** Kills a node like SIGKILL. Which data survives depends on `disk`. */
   kill(id: string): void {
     this.node(id).life.isOver = true;
     this.#end(id);
@@ -171,14 +171,14 @@ export class SimCluster {
     node.directory = undefined;
   }
 
-  /** As SIGSTOP for a while: its timers do not run, and what the others send it arrives afterwards. */
+  /** Pauses a node like SIGSTOP. Its timers and incoming messages are deferred. */
   pause(id: string, forMs: number): void {
     const untilMs = this.time.nowMs + forMs;
     this.node(id).life.heldUntilMs = untilMs;
     for (const other of this.nodes.keys()) this.network.stalledUntilMs.set(`${other}>${id}`, untilMs);
   }
 
-  /** Cuts a node off from all others and closes its logs; what the memory disk has stays. */
+  /** Isolates a node and closes its logs. Its memory disk keeps its content. */
   async crash(id: string): Promise<void> {
     const { broker, directory } = this.node(id);
     this.network.leave(id);
@@ -218,7 +218,7 @@ export class SimCluster {
     return [...this.nodes.values()].flatMap(({ broker }) => broker?.api ?? []);
   }
 
-  /** Every node running, with a leader for the catalog. */
+  /** Waits until every node is running and the catalog has a leader. */
   async ready(withinMs = 20_000): Promise<void> {
     await this.until(
       () => this.running().every((broker) => broker.readiness().every(({ isOk }) => isOk)),
@@ -227,7 +227,7 @@ export class SimCluster {
     );
   }
 
-  /** What that node says of damage, as /readyz?verbose would. */
+  /** Returns the node's damage report, as in /readyz?verbose. */
   damageOn(id: string): string {
     const checks = this.broker(id).readiness();
     return checks.find(({ name }) => name === 'partitions')!.detail;

@@ -11,14 +11,12 @@ export interface LogLine {
   readonly fields: object;
 }
 
-/** The life of one simulated process: once it is over, its timers are silent. */
+/** The lifetime of one simulated process. Its timers do not fire after it ends. */
 export interface Life {
   isOver: boolean;
   /** How far its wall clock is from the true time; may jump. */
   skewMs: number;
-  /**
-   * It stands still until then, as under SIGSTOP: timers that are due meanwhile come afterwards, repeated ones once.
-   */
+  /** The process is paused until then, as by SIGSTOP. Overdue timers fire afterward, repeating ones only once. */
   heldUntilMs?: number;
 }
 

@@ -1,7 +1,6 @@
 /**
- * A disk that takes its time: durable writes and flushes end after a while of simulated time, so that a crash can come
- * in the middle of one. What such a write had put into the cache by then may survive in part, as on the model disk
- * below it. Reads are immediate.
+ * A disk whose durable writes and flushes take simulated time, so that a crash can interrupt one. An interrupted write
+ * may survive in part, as on the underlying model disk. Reads are immediate.
  */
 import type { Disk, File, OpenMode } from '../../../storage/index.ts';
 import { WrappedDisk, WrappedFile } from '../../support/wrapped-disk.ts';

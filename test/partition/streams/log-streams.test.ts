@@ -1,4 +1,4 @@
-/** The streams of one replica: how its index comes to be whole, whatever happens to the log meanwhile. */
+/** How a replica completes its stream index while its log changes. */
 import { describe, expect, test, vi } from 'vitest';
 import { KeyMap, type StreamPlacement, type Supply } from '../../../src/partition/index.ts';
 import type { Partition } from '../../../src/partition/partition.ts';
@@ -41,7 +41,7 @@ function batchOf(rows: readonly Row[]): Uint8Array {
   return encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
 }
 
-/** An entry with these records, behind another one. */
+/** Builds the entry after `last` with these records. */
 function entryOf(last: LogEntry | undefined, rows: readonly Row[], term = 1): LogEntry {
   const after = follow(last);
   const payload = batchOf(rows);

@@ -1,4 +1,4 @@
-/** The index by stream against a walk over the whole log, through cuts, trims, restarts and lost files. */
+/** Compares the stream index with a full log scan, through truncations, trims, restarts and lost files. */
 import { describe, expect, test, vi } from 'vitest';
 import { MARKS, type Mark } from '../../../src/partition/streams/index-range.ts';
 import { indexOf } from '../../../src/partition/streams/opening.ts';
@@ -18,7 +18,7 @@ import { amount, firstSeed } from '../../support/amount.ts';
 import { asLegacyFile } from './support/legacy-file.ts';
 import { type MarkedRecord, walk } from './support/walk.ts';
 
-/** By `npm test`. */
+/** The number of seeds in `npm test`. */
 const TRIED = 6;
 const MARKERS = ['', 'close', 'delete', 'touch', 'create', 'trim', 'clear'];
 const SECRET = [17, 4711] as const;
@@ -73,7 +73,7 @@ describe('the index', () => {
           const records: MarkedRecord[] = [];
           for (let count = 1 + below(40); count > 0; count -= 1) {
             const key = below(10) === 0 ? undefined : keys[below(keys.length)];
-            // A leader takes nothing into a closed stream but its deletion, until it is trimmed.
+            // A closed stream accepts only its deletion, until it is trimmed.
             const known = key === undefined ? undefined : walk([...log, ...records], key, logStart).row;
             const isNew = key !== undefined && known?.isDeleted !== false && below(2) === 0;
             const isClosed = known?.isClosed === true;
@@ -155,7 +155,7 @@ describe('the index', () => {
           const expected = readable.filter(({ offset }) => offset > after).slice(0, max);
           const all = Number.POSITIVE_INFINITY;
           expect({ ...at, places: await index.entries(name, after, max) }).toEqual({ ...at, places: expected });
-          // What is not committed hides nothing, and adds nothing.
+          // Uncommitted records neither hide nor add anything.
           const settled = walk(log.slice(0, committed), key, logStart);
           const seen = await index.entries(name, logStart - 1, all, committed);
           const isGone = seen.length === 0 && mayBeForgotten(settled);
@@ -456,7 +456,7 @@ test('a trim far behind the records that it hides is not forgotten', () => {
   expect(trims.firstOf({ a, b })).toBe(2 ** 40);
 });
 
-/** Of some of the records that a stream has, or of all. */
+/** Chooses a trim of some or all records of a stream. */
 function trimOf(log: readonly MarkedRecord[], key: string, below: (max: number) => number): MarkedRecord | undefined {
   const { places } = walk(log, key, 0);
   const trimmed = Math.max(0, ...log.map((record) => (record.key === key ? (record.first ?? 0) : 0)));
@@ -466,7 +466,7 @@ function trimOf(log: readonly MarkedRecord[], key: string, below: (max: number) 
   return { key, mark: last === places.at(-1) ? MARKS.clear : MARKS.trim, first: last.offset + 1 };
 }
 
-/** One byte, where no file has its header: those are checked when they are opened. */
+/** The byte is outside the header, which is checked when the file is opened. */
 async function damage(disk: MemoryDisk, path: string, below: (max: number) => number): Promise<void> {
   const file = await disk.open(path, 'write');
   const position = 4_096 + below((await file.bytes()) - 4_096);

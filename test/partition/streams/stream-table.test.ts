@@ -1,4 +1,4 @@
-/** The table of streams, against a Map, and what it costs. */
+/** Compares the stream table with a Map, and measures its memory. */
 import { describe, expect, test } from 'vitest';
 import { hashKey, type KeyHash } from '../../../src/partition/streams/key-hash.ts';
 import { type StreamRow, StreamTable } from '../../../src/partition/streams/stream-table.ts';

@@ -1,4 +1,4 @@
-/** Entries of a log as a leader would make them: indexes, offsets and the chain follow from one to the next. */
+/** Builds log entries like a leader, with consecutive indexes, offsets and chain checksums. */
 import { crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
 import {
   type ChainSum,
@@ -12,7 +12,7 @@ import {
 export interface EntryFields {
   readonly kind?: EntryKind;
   readonly term?: number;
-  /** Of a batch. */
+  /** The record values of a batch. */
   readonly values?: readonly string[];
   readonly payload?: Uint8Array;
   readonly producer?: ProducerTuple;
@@ -58,7 +58,7 @@ export function entriesAfter(after: EntriesAfter, ...rows: readonly EntryFields[
   });
 }
 
-/** From the start of a log. */
+/** Builds the first entries of a log. */
 export function entries(...rows: readonly EntryFields[]): LogEntry[] {
   return entriesAfter({}, ...rows);
 }

@@ -1,4 +1,4 @@
-/** A log by itself on a disk of memory, with a clock that stands still. */
+/** A standalone log on an in-memory disk, with a stopped clock. */
 import { DataDirectory, type Disk, type EntryId, type Log, MemoryDisk } from '../../../storage/index.ts';
 import { SimTime } from '../../broker/support/sim-env.ts';
 

@@ -1,4 +1,4 @@
-/** States as bytes and back, all at once; and turns that are counted. */
+/** Synchronous encoding and decoding of states, and a counter of event-loop ticks. */
 
 import type { Chunked } from '../../../src/base/chunks.ts';
 import type { PartitionState } from '../../../src/partition/state/partition-state.ts';
@@ -22,7 +22,7 @@ export function restoreState(
   state.adopt(at, atOnce(state.decode(bytes)));
 }
 
-/** Real turns of the event loop, counted; `onTurn` runs in each. */
+/** Counts real event-loop ticks, and calls `onTurn` in each. */
 export class Turns {
   count = 0;
   onTurn: () => void = () => undefined;

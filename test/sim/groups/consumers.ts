@@ -23,7 +23,7 @@ export async function useGroup(
   await retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic({ name: TOPIC, partitions: PARTITIONS[0] }));
   const written = write(it);
   const reset = resetPositions(it);
-  /** Of the last consumer in each slot: the next one may take it over. */
+  /** The instance of the last consumer in each slot, which the next one may take over. */
   const instances = new Map<string, string | undefined>();
   const members = new Members({
     it,

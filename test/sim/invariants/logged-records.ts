@@ -9,7 +9,7 @@ export interface LoggedRecord {
   readonly value: string;
   readonly headers: readonly RecordHeader[];
   readonly mark: Mark;
-  /** Of a trim: the first offset that it leaves. */
+  /** For a trim, the first offset that it keeps. */
   readonly first?: number;
 }
 

@@ -121,7 +121,7 @@ class Mailer {
     while (orders.length < BACKLOGS_MAX) {
       const order = await this.#workOffBacklog();
       const early = order.slice(0, order.lastIndexOf('urgent')).filter((topic) => topic === 'bulk').length;
-      // The credit from earlier jobs, and the jobs that run side by side, move the count by up to one turn.
+      // The credit from earlier jobs, and concurrent jobs, move the count by up to one round.
       if (this.#isStrict ? early === 0 : Math.abs(early - BACKLOG.urgent / JOBS_PER_TURN) <= 1) return;
       orders.push(order.map((topic) => topic[0]).join(''));
       this.#it.count('backlog out of order');

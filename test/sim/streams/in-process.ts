@@ -63,7 +63,7 @@ async function readReplica(
   oracle.sawRange(stream, records, { from, next: result.nextOffset, tail: result.node === node ? tail : 0 });
 }
 
-/** The leader takes a record that the deposed one does not know. Then the deposed one is to judge the stream. */
+/** The leader accepts a record that the deposed one lacks. Then the deposed one has to check the stream. */
 async function appendToDeposed(it: SimClient, oracle: StreamOracle): Promise<void> {
   const { world, random } = it;
   for (let made = 0; !world.isHealed; made += 1) {

@@ -23,7 +23,7 @@ interface State {
 }
 
 interface Story {
-  /** Of its records. */
+  /** The group that holds its records. */
   group: number;
   readonly records: LoggedRecord[];
   /** Before the first record, and behind each one. */

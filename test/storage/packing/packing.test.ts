@@ -143,7 +143,7 @@ describe('a packed segment', () => {
     expect(steps.slice(0, 20).every((bytes) => bytes <= 2 * 65_536)).toBe(true);
     reads.length = 0;
     await readSegment(disk, FIRST);
-    // Header, table, and 21 blocks in six reads, between which the event loop turns.
+    // Header, table, and 21 blocks in six reads, between which the event loop runs.
     expect(reads.length).toBe(8);
   });
 

@@ -1,15 +1,15 @@
-/** A log of streams as its records show it, without any index. */
+/** Derives the state of streams from their records, without an index. */
 import { type IndexEntry, MARKS, type Mark } from '../../../../src/partition/streams/index-range.ts';
 import type { StreamRow } from '../../../../src/partition/streams/stream-table.ts';
 
 export interface MarkedRecord {
   readonly key: string | undefined;
   readonly mark: Mark;
-  /** Of a trim: the first offset that it leaves. */
+  /** For a trim, the first offset that it keeps. */
   readonly first?: number;
 }
 
-/** What the records say of one stream. @param log By offset. */
+/** Returns the state of one stream. @param log The records by offset. */
 export function walk(
   log: readonly (MarkedRecord | undefined)[],
   key: string,
