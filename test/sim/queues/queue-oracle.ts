@@ -3,8 +3,7 @@
  *
  * - A worker gets a job only after that was applied, and each delivery once while it holds the job.
  * - Two workers have a record at a time only if one of them is paused, or ignores the signal of its job.
- * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again, unless it had
- *   become a dead letter before and is redriven.
+ * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again.
  * - With an order or a limit by key, no more workers have records of a key at a time. The exception is a job that
  *   was removed while it ran, of which a later leader knows nothing.
  * - In the end each record was settled, by a worker or as a dead letter. The exceptions are those that were trimmed
@@ -144,7 +143,7 @@ export class QueueOracle {
     const story = this.#storyOf(partition, offset);
     const isApplied = story === undefined || story.end !== undefined || story.freed.has(grant);
     if (!isApplied) throw new Violation(`${how} of ${place} resolved under grant ${grant}, before it was applied`);
-    if (how === 'ack' && story?.end !== 'dead') this.#acked.add(place);
+    if (how === 'ack') this.#acked.add(place);
   }
 
   // What partitions have applied.

@@ -34,7 +34,7 @@ import type { KeyRules } from './keyed-candidates.ts';
 import { Meter } from './meter.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
 import { RemovedLeases } from './removed-leases.ts';
-import { SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
+import { notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
 import { revokedJobs, unreportedJobs, Worker } from './worker.ts';
 
 export interface TakeAnswer extends Dispatched {
@@ -347,7 +347,9 @@ export class QueueLeader {
       if (settlement.kind === 'wait' || settlement.kind === 'await') this.#answers.began(offset);
     }
     this.#dispatcher.wake();
-    return outcome.kind === 'settled' ? outcome.notHeld.map((range) => ({ ...range, grant })) : [];
+    if (outcome.kind !== 'settled') return [];
+    const notHeld = settlement.kind === 'ack' ? notCompleted(this.#log.state, ranges, outcome.notHeld) : outcome.notHeld;
+    return notHeld.map((range) => ({ ...range, grant }));
   }
 
   /** Returns the jobs of a leaving worker that its last request does not settle. */

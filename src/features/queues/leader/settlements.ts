@@ -78,6 +78,19 @@ export function settleCommands(jobs: JobSettlement, inputs: SettleInputs): reado
   });
 }
 
+/**
+ * The jobs that an applied `ack` has not completed: the fenced ones, and those that had been rejected before. A redrive
+ * runs those again, so their worker must not take them for done.
+ */
+export function notCompleted(
+  state: Queue | undefined,
+  acked: readonly OffsetRange[],
+  fenced: readonly OffsetRange[],
+): readonly OffsetRange[] {
+  const left = offsetsOf(acked).filter((offset) => state?.find(offset) !== undefined || state?.dead.has(offset));
+  return left.length === 0 ? fenced : rangesOf([...new Set([...left, ...offsetsOf(fenced)])].sort((a, b) => a - b));
+}
+
 function postponement(jobs: JobSettlement, dueMs: number, { state, worker, level, nowMs }: SettleInputs): Settlement {
   const { first, last, reason, isUntilAnswered, timeoutMs } = jobs;
   if (reason === undefined) {
