@@ -12,6 +12,10 @@ const CHARS_MIN = 64;
 /** How many fields or items of a thrown object are shown, and how many levels of it. */
 const FIELDS_MAX = 20;
 const LEVELS_MAX = 3;
+/** What JSON needs at least for a field without its value, for the mark of a cut, and for `truncated`. */
+const FIELD_CHARS = '"name":"",'.length;
+const MARK_CHARS = '[…  characters cut …]'.length;
+const TRUNCATED_CHARS = ',"truncated":true'.length;
 const ERROR_FIELDS: readonly string[] = ['name', 'message', 'code', 'stack', 'cause', 'errors', 'truncated'];
 const SECRET_FIELD = /authorization|cookie|password|secret|token|api.?key/i;
 const ENCODER = new TextEncoder();
@@ -23,9 +27,16 @@ const ENCODER = new TextEncoder();
 export function captureError(thrown: unknown, bytesMax: number = ERROR_BYTES_MAX): ErrorInfo {
   let errors = ERRORS_MAX;
   let whole = treeOf(thrown, new Set(), { left: errors });
+  // Serializing is slow, so it waits until an estimate fits. A miss corrects the estimate for escapes and UTF-8.
+  let bytesPerChar = 1;
   for (let chars = bytesMax; ; ) {
-    const info = shortened(whole, chars);
-    if (ENCODER.encode(JSON.stringify(info)).length <= bytesMax) return info;
+    const length = lengthOf(whole, chars);
+    if (length * bytesPerChar <= bytesMax) {
+      const info = shortened(whole, chars);
+      const bytes = ENCODER.encode(JSON.stringify(info)).length;
+      if (bytes <= bytesMax) return info;
+      bytesPerChar = bytes / length;
+    }
     if (chars <= CHARS_MIN && errors > 1) {
       errors >>= 1;
       whole = treeOf(whole, new Set(), { left: errors });
@@ -136,6 +147,19 @@ function outlineOf(value: unknown, levels: number): unknown {
       .map(([name, field]) => [name, SECRET_FIELD.test(name) ? '(hidden)' : outlineOf(field, levels - 1)]),
     ...more(fields.length).map((mark) => [mark, mark]),
   ]);
+}
+
+/** A close lower bound of the length of shortened() as JSON. */
+function lengthOf({ name, message, code, stack, cause, errors = [] }: ErrorInfo, chars: number): number {
+  let length = cause === undefined ? 0 : FIELD_CHARS + lengthOf(cause, chars);
+  for (const member of errors) length += lengthOf(member, chars);
+  let isCut = false;
+  for (const text of [name, message, code, stack]) {
+    if (text === undefined) continue;
+    isCut ||= text.length > chars;
+    length += FIELD_CHARS + (text.length > chars ? chars + MARK_CHARS : text.length);
+  }
+  return length + (isCut ? TRUNCATED_CHARS : 0);
 }
 
 function shortened(info: ErrorInfo, chars: number): ErrorInfo {

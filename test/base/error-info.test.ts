@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { captureError, ERROR_BYTES_MAX, formatError, summarizeError } from '../../src/base/error-info.ts';
 
 const refused = (host: string): Error =>
@@ -71,6 +71,16 @@ describe('a captured error', () => {
     expect(formatError(captureError(chainOf(100, 'deep')))).toContain('cut …]');
     const many = captureError(new AggregateError(Array.from({ length: 1_000 }, (_, at) => `e${at}`)));
     expect([many.errors?.length, many.truncated]).toEqual([8, true]);
+  });
+
+  test.each(['x', '\0', '€'])('is serialized at most three times while strings of %j are cut', (character) => {
+    const member = { message: character.repeat(60), cause: { message: 'no', stack: character.repeat(400) } };
+    const stringify = vi.spyOn(JSON, 'stringify');
+    const info = captureError({ message: 'all failed', errors: Array(8).fill(member) }, 2_000);
+    const { length } = stringify.mock.calls;
+    stringify.mockRestore();
+    expect(length).toBeLessThanOrEqual(3);
+    expect(bytesOf(info)).toBeGreaterThan(700);
   });
 
   test.each([512, 2_000, ERROR_BYTES_MAX])('fits into %i bytes, and is the same when captured again', (bytesMax) => {
