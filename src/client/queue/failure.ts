@@ -6,7 +6,7 @@ import type { HowSettled } from './settlements.ts';
 export function settlementOfFailure(thrown: unknown): HowSettled {
   const error = captureError(thrown);
   // instanceof is not enough, because the class may come from another copy of this package.
-  const isReject = thrown instanceof Reject || error.name === 'Reject';
+  const isReject = isInstance(thrown, Reject) || error.name === 'Reject';
   return isReject ? rejectionOf(thrown) : { how: 'retry', reason: summarizeError(error), error };
 }
 
@@ -19,4 +19,18 @@ export function rejectionOf(thrown: unknown): HowSettled {
 /** Describes any thrown value in one string. */
 export function textOf(thrown: unknown): string {
   return summarizeError(captureError(thrown));
+}
+
+/** The thrown value if it is an Error, and otherwise an Error that describes it. */
+export function asError(thrown: unknown): Error {
+  return isInstance(thrown, Error) ? thrown : new Error(textOf(thrown), { cause: thrown });
+}
+
+function isInstance(thrown: unknown, type: new (message: string) => Error): thrown is Error {
+  try {
+    return thrown instanceof type;
+  } catch {
+    // A revoked proxy has no prototype to compare.
+    return false;
+  }
 }

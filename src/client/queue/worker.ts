@@ -14,9 +14,10 @@ import { type Ending, isEnding } from '../ending.ts';
 import type { Failure } from '../failures.ts';
 import { warnIfSlow } from '../slow-callback.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { continueTrace } from '../trace.ts';
 import type { HandlerEnd, Outcome } from './attempt.ts';
 import type { ClientJob } from './client-job.ts';
-import { textOf } from './failure.ts';
+import { asError, textOf } from './failure.ts';
 import type { Job } from './job.ts';
 import { Pace } from './pace.ts';
 import { PrioritizedJobs } from './prioritized-jobs.ts';
@@ -242,13 +243,15 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     job.hasHandler = true;
     const begunMs = this.#host.platform.clock.monotonicMs();
     let result: unknown;
+    let isAsync = true;
     try {
       result = this.#options.handler(job);
+      isAsync = isPromise(result);
     } catch (error) {
       result = Promise.reject(error);
     }
     // A handler that waits for nothing needs no timer.
-    if (!isPromise(result) && job.attempt === undefined) this.#endAttempt(job, begunMs, DONE);
+    if (!isAsync && job.attempt === undefined) this.#endAttempt(job, begunMs, DONE);
     else void this.#outcomeOf(job, result).then((outcome) => this.#endAttempt(job, begunMs, outcome));
   }
 
@@ -292,8 +295,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     // A job that was interrupted, or is another worker's by now, has not failed.
     const isInterrupted = outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost);
     if (outcome.kind === 'failed' && !isInterrupted) {
-      const { error } = outcome;
-      void this.#report(job, error instanceof Error ? error : new Error(textOf(error), { cause: error }));
+      void continueTrace(job, () => this.#report(job, asError(outcome.error)), this.#host.settings);
     }
     this.#running -= 1;
     this.#pace.ended(this.#host.platform.clock.monotonicMs() - begunMs);
