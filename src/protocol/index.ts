@@ -17,6 +17,7 @@ export * from './groups.ts';
 export type * from './job-details.ts';
 export * from './key-partition.ts';
 export * from './later.ts';
+export * from './leases.ts';
 export * from './limits.ts';
 export * from './messages.ts';
 export * from './names.ts';

@@ -315,6 +315,8 @@ export const PARTS = {
     timeoutMs: [8, 'u64?'],
     // `error` continues with this many UTF-16 code units from the end of the request's first error without this field
     errorTail: [9, 'u32?'],
+    // marks a return of jobs that the application has not seen, which then do not count toward a rate
+    isSurplus: [10, 'flag?', 'surplus'],
   },
   // Takes jobs from a queue, renews the worker's lease, and settles jobs.
   Take: {
@@ -322,7 +324,7 @@ export const PARTS = {
     partition: [2, 'u32'],
     queue: [4, 'text'],
     worker: [5, 'id'], // 16 bytes
-    held: [6, 'JobRange[]'], // all jobs that the worker holds; unlisted ones are sent again
+    held: [6, 'JobRange[]'], // all jobs that the worker holds
     settle: [7, 'JobSettlement[]'],
     recordsMax: [8, 'u32'],
     bytesMax: [9, 'u64'],
@@ -331,6 +333,8 @@ export const PARTS = {
     ahead: [12, 'u32?'], // how many of the records_max jobs, the last ones, are prefetched
     workerName: [13, 'text?'], // display name, such as the host name; truncated to 100 characters
     sequence: [14, 'u64?'], // increases with each request of the worker to this partition
+    // the worker lists or settles every job that it has started, so an unlisted job may be sent any number of times
+    mayResend: [15, 'flag?'],
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],

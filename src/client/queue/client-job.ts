@@ -79,7 +79,8 @@ export interface JobHolder {
   settle(job: HeldJob, how: HowSettled): Promise<void>;
   /** The monotonic time until which the lease is known to be valid. */
   heldUntilMs(job: HeldJob): number;
-  lose(job: HeldJob): void;
+  /** Ends the work on a job whose lease is in doubt, and reports that to the cluster. */
+  giveUp(job: HeldJob): void;
 }
 
 /** The origin of a job. */
@@ -261,6 +262,11 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.#release({ how: 'return' });
   }
 
+  /** Returns a job that the application has not seen. */
+  returnSurplus(): Promise<void> {
+    return this.#release({ how: 'return', isSurplus: true });
+  }
+
   get isLost(): boolean {
     return this.#held.isLost;
   }
@@ -329,7 +335,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   lose(): void {
-    if (!this.isSettled) this.#holder.lose(this.#held);
+    if (!this.isSettled) this.#holder.giveUp(this.#held);
   }
 
   begin(): void {

@@ -2,15 +2,20 @@
  * The jobs that a worker has leased from one partition. One request takes new jobs, settles finished ones, and lists
  * all that are in flight, so that the cluster resends those that were lost in transit. A settlement never waits behind
  * a long poll, because the next request ends that poll.
+ *
+ * A job that has started stays listed until the cluster knows how it ended, even if the worker has given it up.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import {
   type JobRange,
   type JobSettlement,
+  LEASE_EXPIRED_REASON,
   LogError,
   recordsOfJobs,
   splitBatches,
   verifyBatch,
+  WORKER_JOBS_MAX,
+  withinBudget,
 } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
@@ -41,8 +46,9 @@ export interface Ask {
 interface Pending {
   readonly job: HeldJob;
   readonly settlement: JobSettlement;
-  readonly resolve: () => void;
-  readonly reject: (error: LogError) => void;
+  /** Absent for a job that the worker has given up, because nobody waits for that. */
+  readonly resolve?: () => void;
+  readonly reject?: (error: LogError) => void;
 }
 
 /** A request in flight. */
@@ -60,6 +66,8 @@ const BYTES_MAX = 1024 * 1024;
 const LEAVE_MS = 1_000;
 /** The lease duration that is assumed until the first response. */
 const HOLD_MS_MIN = 1_000;
+/** The settlement of a started job that the worker has given up. Like an expired lease, it counts as a delivery. */
+const GIVEN_UP = { how: 'retry', delayMs: 0, reason: LEASE_EXPIRED_REASON } as const;
 
 export class PartitionJobs implements JobHolder {
   readonly ref: PartitionRef;
@@ -102,7 +110,7 @@ export class PartitionJobs implements JobHolder {
     this.#events = events;
     this.#backoff = new Backoff(host.platform.random, host.settings.backoff);
     this.#session = new Session(host.platform, () => {
-      for (const job of [...this.#held.values()]) if (job.settled === undefined) this.lose(job);
+      for (const job of [...this.#held.values()]) if (job.settled === undefined) this.giveUp(job);
     });
   }
 
@@ -165,6 +173,8 @@ export class PartitionJobs implements JobHolder {
   /** Settles a job. Resolves when the cluster has acknowledged that. @throws LogError NOT_HELD */
   settle(job: HeldJob, how: HowSettled): Promise<void> {
     const settlement = { ...rangeOf(job), ...sendable(how, this.#host.platform) };
+    // The application's late result replaces the report that the job was given up.
+    if (job.isLost) this.#pending = this.#pending.filter((pending) => pending.job !== job);
     job.settled = new Promise((resolve, reject) => {
       if (this.#end !== undefined) reject(job.isLost ? new LogError('NOT_HELD') : this.#end);
       else this.#pending.push({ job, settlement, resolve, reject });
@@ -178,22 +188,26 @@ export class PartitionJobs implements JobHolder {
   /** Sends the last request, which returns the unsettled jobs. */
   async leave(): Promise<void> {
     // The application need not wait for its settlements.
-    while (this.#settling.length + this.#pending.length > 0) {
-      await Promise.allSettled([...this.#settling, ...this.#pending].map(({ job }) => job.settled));
-    }
+    while (this.#awaited.length > 0) await Promise.allSettled(this.#awaited);
     if (this.#end !== undefined) return;
     const jobs = [...this.#held.values()];
     const settle = jobs.filter(({ isBegun }) => isBegun).map((job) => ({ ...rangeOf(job), ...INTERRUPTED }));
     const held = rangesOf(jobs.filter(({ isBegun }) => !isBegun));
+    const hasLeases = jobs.some(({ isLost }) => !isLost);
     this.stop(new LogError('NOT_HELD'));
     const leaving = { held, settle, recordsMax: 0, ahead: 0, waitMs: 0, isLeaving: true };
-    if (jobs.length > 0) await this.#take(leaving);
-    else if (this.#inFlight.size > 0) {
+    if (hasLeases) await this.#take(leaving);
+    else if (jobs.length + this.#inFlight.size > 0) {
       // A request in flight may still lease jobs. If the partition has no leader, they are redelivered anyway.
       await this.#take(leaving, LEAVE_MS).catch((error: unknown) => {
         if (!asLogError(error).retriable) throw error;
       });
     }
+  }
+
+  /** The settlements of the application that the cluster has not acknowledged. */
+  get #awaited(): readonly (Promise<void> | undefined)[] {
+    return [...this.#settling, ...this.#pending].flatMap(({ job, resolve }) => (resolve ? [job.settled] : []));
   }
 
   /** Stops retrying, because the application awaits the shutdown. If a request times out, its jobs are redelivered. */
@@ -212,8 +226,8 @@ export class PartitionJobs implements JobHolder {
     this.#end = why;
     this.#session.end();
     for (const timer of [this.#renewal, this.#retry]) timer?.cancel();
-    for (const { reject } of this.#pending.splice(0)) reject(why);
-    for (const job of [...this.#held.values()]) if (job.settled === undefined) this.lose(job, why);
+    for (const { reject } of this.#pending.splice(0)) reject?.(why);
+    for (const job of [...this.#held.values()]) if (job.settled === undefined) this.#lose(job, why);
   }
 
   /** Sends the pending settlements, and takes new jobs. */
@@ -225,16 +239,20 @@ export class PartitionJobs implements JobHolder {
     const request = this.#lastRequest;
     const sentMs = this.#host.platform.clock.monotonicMs();
     const isWaiting = waits && pending.length === 0;
-    this.#inFlight.set(request, { slots, sentMs, isWaiting });
+    const held = this.#heldBeside(pending);
+    // Nodes before 0.5.0 do not count the other requests in flight, and cut free handlers before prefetching.
+    const demand = withinBudget({ recordsMax: slots, ahead }, WORKER_JOBS_MAX - held.length - this.#requested);
+    this.#inFlight.set(request, { slots: demand.recordsMax, sentMs, isWaiting });
     if (slots > 0) this.#askedMs = sentMs;
     this.#isRenewalDue = false;
     const waitMs = isWaiting ? Math.min(WAIT_MS, Math.floor(this.#holdMs / REQUESTS_PER_SESSION)) : 0;
     try {
       const settle = pending.map(({ settlement }) => settlement);
-      const held = this.#heldRanges(pending);
-      const answer = await this.#take({ held, settle, recordsMax: slots, ahead, waitMs, isLeaving: false });
+      const answer = await this.#take({ held: rangesOf(held), settle, ...demand, waitMs, isLeaving: false });
       const isInTime = this.#answered(sentMs, answer.holdMs);
-      if (slots > 0 && request === this.#lastRequest) {
+      // A request that has left the budget to the others tells nothing about the jobs of the partition.
+      const hasAsked = demand.recordsMax > 0 || (slots > 0 && held.length >= WORKER_JOBS_MAX);
+      if (hasAsked && request === this.#lastRequest) {
         this.#lastCount = answer.jobs.length;
         this.#hadJobs = answer.jobs.length > 0;
       }
@@ -251,11 +269,18 @@ export class PartitionJobs implements JobHolder {
     }
   }
 
+  /** How many jobs the requests in flight may bring. */
+  get #requested(): number {
+    let count = 0;
+    for (const { slots } of this.#inFlight.values()) count += slots;
+    return count;
+  }
+
   #failed(error: LogError, pending: readonly Pending[]): void {
     const { settings, platform, hub } = this.#host;
     const isFinal = !error.retriable || !settings.retries || this.#isHurried;
     if (this.#end !== undefined || isFinal) {
-      for (const { reject } of pending) reject(error);
+      for (const { reject } of pending) reject?.(error);
       if (this.#end !== undefined) return;
       this.stop(error);
       // During a shutdown, the application receives the failures through its settlements.
@@ -263,7 +288,8 @@ export class PartitionJobs implements JobHolder {
       return;
     }
     // Settling twice is safe.
-    this.#pending = [...pending, ...this.#pending];
+    const isCurrent = ({ job, resolve }: Pending): boolean => resolve !== undefined || job.settled === undefined;
+    this.#pending = [...pending.filter(isCurrent), ...this.#pending];
     this.#retry?.cancel();
     this.#retry = platform.timers.after(retryDelayMs(this.#backoff, error, settings), () => {
       this.#retry = undefined;
@@ -277,9 +303,9 @@ export class PartitionJobs implements JobHolder {
   }
 
   /** All leased jobs, except those that are being settled. */
-  #heldRanges(settling: readonly Pending[]): readonly JobRange[] {
+  #heldBeside(settling: readonly Pending[]): readonly HeldJob[] {
     const grants = new Map(settling.map(({ job }) => [job.record.offset, job.grant]));
-    return rangesOf([...this.#held.values()].filter(({ record, grant }) => grants.get(record.offset) !== grant));
+    return [...this.#held.values()].filter(({ record, grant }) => grants.get(record.offset) !== grant);
   }
 
   async #take(
@@ -302,7 +328,7 @@ export class PartitionJobs implements JobHolder {
     const worker = { worker: this.#worker, workerName: platform.processName, sequence: this.#lastRequest };
     const where = { topic: { id: topicId }, partition, queue: this.#queue, ...worker } as const;
     const { body, payload } = await requests.send(
-      { kind: 'take', ...where, ...options, settle: packed(options.settle), bytesMax: BYTES_MAX },
+      { kind: 'take', ...where, ...options, settle: packed(options.settle), bytesMax: BYTES_MAX, mayResend: true },
       'taken',
       { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
     );
@@ -325,13 +351,13 @@ export class PartitionJobs implements JobHolder {
   }
 
   #received(jobs: readonly HeldJob[]): void {
-    // A job is resent if its first response was still in flight.
+    // A job is resent if its first response was still in flight. That response may even arrive after a redelivery.
     const isKnown = ({ record: { offset }, grant }: HeldJob): boolean =>
-      this.#held.get(offset)?.grant === grant || this.#endedJobs.get(offset)?.grant === grant;
+      grant <= Math.max(this.#held.get(offset)?.grant ?? -1, this.#endedJobs.get(offset)?.grant ?? -1);
     const fresh = jobs.filter((job) => !isKnown(job));
     for (const job of fresh) {
       const before = this.#held.get(job.record.offset);
-      if (before !== undefined) this.lose(before);
+      if (before !== undefined) this.#lose(before);
       this.#held.set(job.record.offset, job);
     }
     if (fresh.length > 0) this.#events.onJobs(fresh);
@@ -340,20 +366,22 @@ export class PartitionJobs implements JobHolder {
   #settled(pending: readonly Pending[], notHeld: readonly JobRange[]): void {
     const isLost = (job: HeldJob): boolean => notHeld.some((range) => isIn(job, range));
     for (const { job, resolve, reject } of pending) {
-      const { record, grant } = job;
-      // The job may have been redelivered while it was considered lost.
-      const held = this.#held.get(record.offset);
-      if (held?.grant === grant) this.#held.delete(record.offset);
-      if (held?.grant === grant && held !== job) this.lose(held);
-      this.#endedJobs.set(record.offset, { grant, lastRequest: this.#lastRequest });
-      if (isLost(job)) reject(new LogError('NOT_HELD'));
-      else resolve();
+      this.#ended(job);
+      if (isLost(job)) reject?.(new LogError('NOT_HELD'));
+      else resolve?.();
     }
     for (const job of this.#held.values()) {
       if (job.settled !== undefined || !isLost(job)) continue;
-      this.#endedJobs.set(job.record.offset, { grant: job.grant, lastRequest: this.#lastRequest });
-      this.lose(job);
+      this.#ended(job);
+      this.#lose(job);
     }
+  }
+
+  #ended(job: HeldJob): void {
+    const { offset } = job.record;
+    if (this.#held.get(offset) === job) this.#held.delete(offset);
+    const grant = Math.max(job.grant, this.#endedJobs.get(offset)?.grant ?? 0);
+    this.#endedJobs.set(offset, { grant, lastRequest: this.#lastRequest });
   }
 
   #forgetEnded(): void {
@@ -367,8 +395,14 @@ export class PartitionJobs implements JobHolder {
     return job.isLost ? 0 : this.#session.untilMs;
   }
 
-  lose(job: HeldJob, why: LogError = new LogError('NOT_HELD')): void {
-    if (this.#held.get(job.record.offset) === job) this.#held.delete(job.record.offset);
+  giveUp(job: HeldJob): void {
+    if (job.isLost) return;
+    if (job.isBegun) this.#pending.push({ job, settlement: { ...rangeOf(job), ...GIVEN_UP } });
+    else this.#held.delete(job.record.offset);
+    this.#lose(job);
+  }
+
+  #lose(job: HeldJob, why: LogError = new LogError('NOT_HELD')): void {
     job.isLost = true;
     job.abort(why);
     this.#events.onChange();

@@ -1,6 +1,12 @@
 /** Prepares the settlements of jobs for the wire, where the header of a request has a size limit. */
 import { captureError, ERROR_BYTES_MAX, shortReason } from '../../base/error-info.ts';
-import { type ErrorInfo, type JobRange, type JobSettlement, REASON_CHARS_MAX } from '../../protocol/index.ts';
+import {
+  type ErrorInfo,
+  type JobRange,
+  type JobSettlement,
+  REASON_CHARS_MAX,
+  WORKER_JOBS_MAX,
+} from '../../protocol/index.ts';
 import type { Platform } from '../connection/platform.ts';
 import { errorJsonOf } from '../failures.ts';
 
@@ -42,7 +48,8 @@ export function splitBySize<T extends { readonly settlement: JobSettlement }>(al
       bytes += FIELDS_BYTES + ENCODER.encode(reason + error.slice(0, error.length - sharedTail(error, base))).length;
       base ??= one.settlement.error;
     }
-    (isFree || bytes <= TEXT_BYTES_MAX ? sent : left).push(one);
+    const fits = sent.length < WORKER_JOBS_MAX && (isFree || bytes <= TEXT_BYTES_MAX);
+    (fits ? sent : left).push(one);
   }
   return [sent, left];
 }
@@ -95,6 +102,7 @@ function continues(before: JobSettlement | undefined, next: JobSettlement): bool
     before.reason === next.reason &&
     before.error === next.error &&
     before.timeoutMs === next.timeoutMs &&
+    before.isSurplus === next.isSurplus &&
     before.isUntilAnswered === next.isUntilAnswered
   );
 }

@@ -4,7 +4,7 @@
  *
  * A job is buffered here only briefly. If it has not started by then, it is returned, so that an idle worker gets it.
  */
-import type { TimerHandle } from '../../base/env.ts';
+import type { Random, TimerHandle } from '../../base/env.ts';
 import { isForQueue, jobIdOf, LogError, type TopicInfo } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
@@ -69,12 +69,12 @@ export class TakenJobs<V, K> {
   readonly #host: StreamHost;
   readonly #ref: QueueRef<V, K>;
   readonly #taker: Taker;
-  readonly #worker: string;
   readonly #sharing: Sharing | undefined;
   readonly #changes: Changes;
   readonly #backoff: Backoff;
   readonly #stopWatching: () => void;
   readonly #ticks: TimerHandle;
+  #worker = '';
   #topicId: number | undefined;
   /** Whether the queue has existed since the worker started. */
   #hasWorked = false;
@@ -104,7 +104,6 @@ export class TakenJobs<V, K> {
     this.#sharing = sharing;
     this.#changes = sharing?.changes ?? new Changes();
     const { random, timers } = host.platform;
-    this.#worker = [...random.bytes(16)].map((byte) => byte.toString(16).padStart(2, '0')).join('');
     this.#backoff = new Backoff(random, host.settings.backoff);
     this.#stopWatching = host.directory.watch(ref.topic, (topic) => this.#onTopic(topic));
     this.#ticks = timers.every(TICK_MS, () => this.#tick());
@@ -246,6 +245,8 @@ export class TakenJobs<V, K> {
     if (this.#isOver || this.#openTimer !== undefined) return;
     if (topic.id !== this.#topicId) this.#close(new LogError('TOPIC_NOT_FOUND'));
     this.#topicId = topic.id;
+    // Closed partitions cannot report the jobs that they had started, so those must not be sent to the same worker id.
+    if (this.#partitions.length === 0) this.#worker = newWorkerId(this.#host.platform.random);
     for (const { partition } of topic.partitions.slice(this.#partitions.length)) {
       const ref = { topic: topic.name, topicId: topic.id, partition };
       const jobs: PartitionJobs = new PartitionJobs(this.#host, ref, this.#ref.queue, this.#worker, {
@@ -439,6 +440,10 @@ export class TakenJobs<V, K> {
 
   #handBack(jobs: readonly ClientJob<V, K>[]): void {
     // If that fails, the job is redelivered when the worker's lease expires.
-    for (const job of jobs) if (!job.isLost) job.handBack().catch(() => undefined);
+    for (const job of jobs) if (!job.isLost) job.returnSurplus().catch(() => undefined);
   }
+}
+
+function newWorkerId(random: Random): string {
+  return [...random.bytes(16)].map((byte) => byte.toString(16).padStart(2, '0')).join('');
 }

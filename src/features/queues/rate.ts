@@ -1,7 +1,7 @@
 /**
  * The rate limit of a queue across its partitions. The leader of the first partition allocates one time slot per job,
- * and each partition requests a block of slots at a time. Unused slots expire with their block, so an idle queue cannot
- * save up for a burst.
+ * and each partition requests a block of slots at a time. Unused slots expire when the next block begins, so an idle
+ * queue cannot save up for a burst.
  */
 import type { Clock, Timers } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
@@ -9,6 +9,8 @@ import { sleep } from '../../base/sleep.ts';
 const BLOCK_MS = 100;
 /** How often a waiting partition checks whether the rate has changed. At a low rate, a slot can be seconds away. */
 const RECHECK_MS = 250;
+/** How long a worker's request waits for the allocator, which may be unreachable. */
+const ALLOCATOR_MS = 50;
 
 export interface Slots {
   /** How many jobs may be dispatched in a block of BLOCK_MS. */
@@ -52,8 +54,12 @@ export interface RateLimitParts {
 export class RateLimit {
   readonly #parts: RateLimitParts;
   #count = 0;
+  /** How many slots of the current block were used, and when the last one was. */
+  #used = 0;
+  #usedMs = Number.NEGATIVE_INFINITY;
   #untilMs = 0;
   #isAsking = false;
+  #asking: Promise<void> | undefined;
 
   constructor(parts: RateLimitParts) {
     this.#parts = parts;
@@ -68,22 +74,57 @@ export class RateLimit {
     return 0;
   }
 
+  /** Set for a short time after slots were requested. When it resolves, those that are free now can be used. */
+  get asking(): Promise<void> | undefined {
+    return this.#asking;
+  }
+
   use(count: number): void {
+    if (this.#count <= 0) return;
     this.#count -= count;
+    this.#used += count;
+    this.#usedMs = this.#parts.clock.monotonicMs();
+  }
+
+  /** Takes back the slot of a job that has not started. */
+  refund(): void {
+    if (this.#used === 0) return;
+    this.#count += 1;
+    this.#used -= 1;
+    this.#usedMs = Number.NEGATIVE_INFINITY;
   }
 
   async #ask(): Promise<void> {
     const { clock, timers, rate, ask, onSlots } = this.#parts;
     this.#isAsking = true;
     const asked = rate();
+    const endWait = this.#beginWait();
     const { count, waitMs } = await ask();
+    endWait();
+    const stepMs = 1_000 / (asked ?? 1);
     const beginMs = clock.monotonicMs() + waitMs;
-    for (let leftMs = waitMs; leftMs > 0 && rate() === asked; leftMs = beginMs - clock.monotonicMs()) {
-      await sleep(timers, Math.ceil(Math.min(leftMs, RECHECK_MS)));
-    }
+    // A slot that was used late delays the next one, so that jobs stay evenly spaced.
+    const leftMs = (): number => Math.max(beginMs, this.#usedMs + stepMs - BLOCK_MS) - clock.monotonicMs();
+    while (leftMs() > 0 && rate() === asked) await sleep(timers, Math.ceil(Math.min(leftMs(), RECHECK_MS)));
     this.#count = rate() === asked ? count : 0;
-    this.#untilMs = clock.monotonicMs() + BLOCK_MS;
+    this.#used = 0;
+    this.#untilMs = Math.max(beginMs + stepMs, clock.monotonicMs() + BLOCK_MS);
     this.#isAsking = false;
     onSlots();
+  }
+
+  /** Sets `asking`. @returns a function that resolves it early. */
+  #beginWait(): () => void {
+    let resolve: () => void;
+    this.#asking = new Promise((resolver) => {
+      resolve = resolver;
+    });
+    const end = (): void => {
+      timer.cancel();
+      this.#asking = undefined;
+      resolve();
+    };
+    const timer = this.#parts.timers.after(ALLOCATOR_MS, end);
+    return end;
   }
 }

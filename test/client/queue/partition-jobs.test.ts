@@ -107,22 +107,27 @@ test('jobs of an answer that is older than a hold are not begun: another worker 
   jobs.stop(new LogError('CLOSED'));
 });
 
-test('a job that was taken for lost and came again ends when its first delivery is settled', async () => {
+test('a started job that was given up is reported as a retry, and does not start again under its grant', async () => {
   const { world, requests, received, jobs } = await withRequest();
   requests[0]!.answer('the job');
+  await world.settle();
+  received[0]!.isBegun = true;
   await world.advance(HOLD_MS);
-  expect(received[0]!.isLost).toBe(true);
-  requests[1]!.answer('nothing');
+  expect(received[0]!.signal.aborted).toBe(true);
+  expect(requests[2]!.body.settle).toMatchObject([{ first: 0, grant: GRANT, how: 'retry', delayMs: 0 }]);
+  void jobs.ask({ slots: 1, ahead: 0, waits: false });
+  expect(requests[3]!.body.held).toEqual([{ first: 0, last: 0, grant: GRANT }]);
+  requests[3]!.answer('the job');
   await world.settle();
-  requests[2]!.answer('the job');
-  await world.settle();
-  expect(received[1]).toMatchObject({ grant: GRANT, isLost: false });
-  const settled = jobs.settle(received[0]!, { how: 'ack' });
-  await world.settle();
-  requests.at(-1)!.answer('nothing');
-  await settled;
-  expect(received[1]!.isLost).toBe(true);
-  expect(received[1]!.signal.aborted).toBe(true);
+  expect(received).toHaveLength(1);
+  jobs.stop(new LogError('CLOSED'));
+});
+
+test('the requests in flight share one budget, and prefetching is cut first', async () => {
+  const { requests, jobs } = await withRequest();
+  void jobs.ask({ slots: 1_200, ahead: 600, waits: false });
+  void jobs.ask({ slots: 10, ahead: 0, waits: false });
+  expect(requests.map(({ body }) => `${body.recordsMax} ${body.ahead}`)).toEqual(['1 0', '999 399', '0 0']);
   jobs.stop(new LogError('CLOSED'));
 });
 

@@ -56,6 +56,7 @@ export async function take(
     workerName?: string;
     partition?: number;
     sequence?: number;
+    mayResend?: boolean;
   } = {},
 ): Promise<Taken> {
   const {
@@ -71,6 +72,7 @@ export async function take(
     workerName,
     partition = 0,
     sequence,
+    mayResend = true,
   } = options;
   const request = {
     topic: { name: 'mails' },
@@ -86,6 +88,7 @@ export async function take(
     ahead,
     workerName,
     sequence,
+    mayResend,
   };
   const { batches, taken, notHeld } = await cluster.broker(on).take(request);
   const values = batches.flatMap((batch) => decodeRecords(batch)).map(({ value }) => Buffer.from(value).toString());

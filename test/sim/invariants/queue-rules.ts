@@ -166,7 +166,7 @@ function changedRecordProblem(
     const isWoken = old.worker === undefined && worker === undefined && deliveries === old.deliveries;
     return isWoken && isIn(offset, change.ranges) ? undefined : 'was woken wrongly';
   }
-  if (change.kind === 'lose' || change.kind === 'lost')
+  if (change.kind === 'lose' || change.kind === 'lost' || (change.kind === 'expire' && isIn(offset, change.ranges)))
     return change.worker === old.worker ? undefined : 'was lost by another worker';
   const isSettled = change.kind === 'settle' && change.grant === grant && isIn(offset, change.ranges);
   return isSettled && worker === undefined ? undefined : 'changed without its holder';

@@ -1,7 +1,7 @@
 /**
  * Compares what the workers of a queue see with what its partitions have applied.
  *
- * - A worker gets a job only after that was applied, and each delivery once while it holds the job.
+ * - A worker gets a job only after that was applied, and each delivery once.
  * - Two workers have a record at a time only if one of them is paused, or ignores the signal of its job.
  * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again.
  * - With an order or a limit by key, no more workers have records of a key at a time. The exception is a job that
@@ -75,7 +75,7 @@ export class QueueOracle {
   /** Acknowledged records, by partition and offset. */
   readonly #values = new Map<string, string>();
   /** By partition, offset and grant. */
-  readonly #deliveries = new Map<string, AbortSignal>();
+  readonly #deliveries = new Set<string>();
   /** Work that goes on, by partition and offset. */
   readonly #work = new Map<string, Working>();
   /** Those that a worker has settled, and was answered. */
@@ -111,9 +111,8 @@ export class QueueOracle {
     const story = this.#storyOf(partition, offset);
     if (story === undefined || story.grant < grant) throw new Violation(`${what}, before that was applied`);
     const delivery = `${place}/${grant}`;
-    // One that takes itself for lost gets its jobs once more, if the leader has heard it in time.
-    if (this.#deliveries.get(delivery)?.aborted === false) throw new Violation(`${what} twice`);
-    this.#deliveries.set(delivery, signal);
+    if (this.#deliveries.has(delivery)) throw new Violation(`${what} twice`);
+    this.#deliveries.add(delivery);
     const due = this.#values.get(place) ?? value;
     if (due !== value) throw new Violation(`${what} as ${value}, and it is ${due}`);
     if (this.#acked.has(place)) throw new Violation(`${what}, after it was settled`);

@@ -1,6 +1,6 @@
 /** Turns what a queue's leader learns into failed attempts: the settlements of workers, and expired leases. */
 import { captureError } from '../../../base/error-info.ts';
-import type { ErrorInfo, JobSettlement } from '../../../protocol/index.ts';
+import { type ErrorInfo, type JobSettlement, LEASE_EXPIRED_REASON } from '../../../protocol/index.ts';
 import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
 import type { StoredAttempt } from './records.ts';
 
@@ -14,6 +14,11 @@ export interface Reporter {
   readonly timeMs: number;
 }
 
+const LEASE_EXPIRED: ErrorInfo = {
+  name: 'LeaseExpired',
+  message: 'The worker was silent for longer than holdMs: it crashed, was blocked or lost its connection.',
+};
+
 /** The attempts that these settlements end as failures. A settlement that will have no effect reports none. */
 export function reportedAttempts(
   state: Queue | undefined,
@@ -24,13 +29,15 @@ export function reportedAttempts(
   return settlements.flatMap((settlement) => {
     const { how, grant } = settlement;
     if (how !== 'retry' && how !== 'reject') return [];
-    const error = errorOf(settlement, base);
+    const isGivenUp = how === 'retry' && settlement.reason === LEASE_EXPIRED_REASON && settlement.error === undefined;
+    const report = isGivenUp ? `${grant} expired` : `${grant}`;
+    const error = isGivenUp ? LEASE_EXPIRED : errorOf(settlement, base);
     return offsetsOf([settlement]).flatMap((offset) => {
       const job = state?.find(offset);
       if (job?.grant !== grant || job.reason !== undefined) return [];
       // A rejection still takes effect after the lease has expired.
       if (job.worker === undefined && how === 'retry') return [];
-      return [{ offset, report: `${grant}`, ...reporter, delivery: job.deliveries, error }];
+      return [{ offset, report, ...reporter, delivery: job.deliveries, error }];
     });
   });
 }
@@ -42,12 +49,10 @@ export function expiredAttempts(
   reporter: Reporter,
 ): readonly JobAttempt[] {
   const notStarted = new Set(offsetsOf(prefetched));
-  const message = 'The worker was silent for longer than holdMs: it crashed, was blocked or lost its connection.';
-  const error = { name: 'LeaseExpired', message };
   return [...leased]
     .filter(([offset]) => !notStarted.has(offset))
     .map(([offset, { grant, deliveries }]) => {
-      return { offset, report: `${grant} expired`, ...reporter, delivery: deliveries, error };
+      return { offset, report: `${grant} expired`, ...reporter, delivery: deliveries, error: LEASE_EXPIRED };
     });
 }
 

@@ -167,6 +167,9 @@ export class Candidates {
     return true;
   }
 
+  /** Refunds the slot of the per-key rate that a leased job has used. */
+  refund(_offset: number): void {}
+
   /** Takes up to `max` new records. */
   takeNew(max: number, tail: number): readonly WantedRange[] {
     const ranges: { first: number; last: number; keyHash: 0; after: -1 }[] = [];

@@ -8,10 +8,13 @@ import { crc32c } from '../../../partition/index.ts';
 import {
   DELIVERIES_DEFAULT,
   encodeRecordBatch,
+  type JobDemand,
+  type JobRange,
   patchBatch,
   QUEUE_AHEAD_MAX,
   QUEUE_OPEN_MAX,
   type TakenRange,
+  withinBudget,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { recordIn } from '../dead-letters/index.ts';
@@ -34,11 +37,10 @@ import { type RangeRead, RangeReader } from './range-reader.ts';
 import type { Worker } from './worker.ts';
 
 /** How much a worker can take. */
-export interface Capacity {
-  readonly recordsMax: number;
+export interface Capacity extends JobDemand {
   readonly bytesMax: number;
-  /** How many of `recordsMax` are prefetched, without a free handler. */
-  readonly prefetch: number;
+  /** See Worker.budgetOf(). */
+  budget(): number;
 }
 
 export interface Dispatched {
@@ -158,6 +160,16 @@ export class Dispatcher {
     return { batches, taken };
   }
 
+  /** Refunds the time slots of jobs that a worker is returning because it had no free handler for them. */
+  refund(jobs: JobRange): void {
+    for (const offset of offsetsOf([jobs])) {
+      const record = this.#log.state?.open.get(offset);
+      if (record?.grant !== jobs.grant || record.worker === undefined) continue;
+      this.#rate.refund();
+      this.candidates.refund(offset);
+    }
+  }
+
   /** Settles jobs in any state without a worker, and unblocks their keys. */
   async skip(ranges: readonly OffsetRange[]): Promise<void> {
     const settled = this.candidates.settling(ranges);
@@ -232,21 +244,25 @@ export class Dispatcher {
   }
 
   async #dispatch(worker: Worker, capacity: Capacity, settings: CatalogQueue): Promise<Dispatched> {
-    const { recordsMax, bytesMax, prefetch } = capacity;
     const { name, rules, log } = this.#queue;
     const reading = this.candidates.readAhead();
     if (reading !== undefined) await reading;
+    // A worker that gets nothing would give its free handler to another queue, although a time slot may be free.
+    const asking = settings.ratePerSecond !== undefined && this.#lacksSlots(capacity) ? this.#rate.asking : undefined;
+    if (asking !== undefined) await asking;
+    const { recordsMax, ahead } = withinBudget(capacity, capacity.budget());
     // The available jobs are spread over the polling workers, so that a few jobs run on as many workers.
     const count = this.candidates.count(log.reads.tail, this.#context.env.clock.nowMs());
     const fairShare = Math.max(1, Math.ceil(count / (this.#polls.size + 1)));
     const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
-    const freeHandlers = Math.max(0, Math.min(max, recordsMax - prefetch));
+    const freeHandlers = Math.max(0, Math.min(max, recordsMax - ahead));
     const chosen = this.#choose(worker.id, freeHandlers, max, settings);
     if (chosen.length === 0) return NOTHING;
     this.#rate.use(countOf(chosen));
+    worker.beginDispatch(countOf(chosen));
     let taken: readonly TakenRange[] = [];
     try {
-      const found = await this.#read(chosen, bytesMax);
+      const found = await this.#read(chosen, capacity.bytesMax);
       if (found.erased.length > 0) await this.skip(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;
@@ -262,6 +278,7 @@ export class Dispatcher {
       const { batches } = isAll ? found : await this.#reader.read(taken, Number.POSITIVE_INFINITY);
       return { batches, taken };
     } finally {
+      worker.finishDispatch(countOf(chosen), countOf(taken));
       this.#finishDispatch(worker.id, chosen, taken);
     }
   }
@@ -379,6 +396,12 @@ export class Dispatcher {
     const batch = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c, isStored: true });
     patchBatch(batch, offset, 0);
     return batch;
+  }
+
+  /** Whether there are jobs for the worker, but none may be dispatched. If so, time slots are being requested. */
+  #lacksSlots({ recordsMax }: Capacity): boolean {
+    const count = this.candidates.count(this.#queue.log.reads.tail, this.#context.env.clock.nowMs());
+    return recordsMax > 0 && count > 0 && this.#allowed() === 0;
   }
 
   #isFull(): boolean {

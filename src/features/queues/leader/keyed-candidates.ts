@@ -282,14 +282,22 @@ export class KeyedCandidates extends Candidates {
 
   /** Lets a job that was left out of a response go first, and refunds its slot of the per-key rate. */
   #keepTurn(key: KeyState, offset: number, isRetry: boolean): void {
-    if (key.throttledUntilMs > 0 && key.throttledBy === offset) {
-      key.throttledUntilMs = 0;
-      this.#throttled.splice(this.#throttled.lastIndexOf(key), 1);
-    }
+    this.#refund(key, offset);
     key.favorsNew = !isRetry;
     if (isRetry) this.addLeftOut(offset);
     else this.#leftOut.add(key);
     this.#release(key.keyHash);
+  }
+
+  override refund(offset: number): void {
+    const key = this.#keys.get(this.#keyHashOf(offset));
+    if (key !== undefined) this.#refund(key, offset);
+  }
+
+  #refund(key: KeyState, offset: number): void {
+    if (key.throttledUntilMs === 0 || key.throttledBy !== offset) return;
+    key.throttledUntilMs = 0;
+    this.#throttled.splice(this.#throttled.lastIndexOf(key), 1);
   }
 
   override settling(ranges: readonly OffsetRange[]): () => void {

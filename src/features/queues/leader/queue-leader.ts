@@ -1,17 +1,11 @@
 /**
- * The leader of one work queue in one partition. It serves the requests of workers, settles their jobs, and ends the
- * leases of workers that have gone silent. A job belongs to a worker only once the command that leases it is applied,
- * and no response is sent before that.
- *
- * Each request lists all jobs that the worker has. A leased job that is not listed was lost in transit, and is sent
- * again under the same grant.
+ * The leader of one work queue in one partition. It serves the requests of workers and operators, and settles jobs. A
+ * job belongs to a worker only once the command that leases it is applied, and no response is sent before that.
  */
 import { sleep } from '../../../base/sleep.ts';
-import { isSilent } from '../../../broker/running-time.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import {
   answerStreamOf,
-  firstChars,
   type JobRange,
   type JobSettlement,
   LogError,
@@ -19,11 +13,11 @@ import {
   stepsTopicOf,
   WORKER_JOBS_MAX,
 } from '../../../protocol/index.ts';
-import { expiredAttempts, reportedAttempts } from '../attempts/index.ts';
+import { reportedAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { answeredIdsAt } from '../job-ids.ts';
-import { countOf, type OffsetRange, type OpenRecord, offsetsOf, rangesOf, WAITS_LEVEL } from '../machine/index.ts';
+import { countOf, type OffsetRange, offsetsOf, rangesOf, WAITS_LEVEL } from '../machine/index.ts';
 import { SlotAllocator, type Slots } from '../rate.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
@@ -31,11 +25,11 @@ import { DelayGuard } from './delay-guard.ts';
 import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
 import type { KeyRules } from './keyed-candidates.ts';
+import { Leases, type Renewal } from './leases.ts';
 import { Meter } from './meter.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
-import { RemovedLeases } from './removed-leases.ts';
 import { notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
-import { revokedJobs, unreportedJobs, Worker } from './worker.ts';
+import { revokedJobs, type Worker } from './worker.ts';
 
 export interface TakeAnswer extends Dispatched {
   /** The jobs that the worker listed or settled, but no longer leases. */
@@ -48,7 +42,8 @@ export interface TakeAnswer extends Dispatched {
 const DEAD_LETTER_WAIT_MS = 2_000;
 /** The pause before a long poll that found nothing is woken again, and between two checks for dead letters. */
 const PAUSE_MS = 20;
-const WORKER_NAME_CHARS_MAX = 100;
+/** The fraction of a lease for which a request may wait while `holdMs` is being lowered. */
+const WAIT_FRACTION = 1 / 4;
 
 export class QueueLeader {
   readonly #context: QueueContext;
@@ -60,10 +55,7 @@ export class QueueLeader {
   readonly #expiry: Expiry;
   readonly #slots: SlotAllocator;
   readonly #completed: Meter;
-  readonly #workers = new Map<string, Worker>();
-  readonly #removedLeases = new RemovedLeases();
-  /** Silent workers whose leases are being revoked. */
-  readonly #revoking = new Map<string, Promise<unknown>>();
+  readonly #leases: Leases;
 
   constructor(context: QueueContext, queue: QueuePartition) {
     const { env, streams, removalClock } = context;
@@ -73,6 +65,7 @@ export class QueueLeader {
     this.#queue = queue;
     this.#log = log;
     this.#dispatcher = new Dispatcher(context, queue, log, () => void this.end());
+    this.#leases = new Leases(context, queue, log, this.#dispatcher);
     this.#answers = new AnswerWatcher({
       env,
       queue: () => log.state,
@@ -97,7 +90,11 @@ export class QueueLeader {
     this.#completed = new Meter(env.clock.monotonicMs());
     // Earlier leaders have reported the records that were trimmed in their terms.
     log.state?.takeTrimmed();
-    if (log.state !== undefined) log.state.onLeaseRemoved = (...lease) => this.#onLeaseRemoved(...lease);
+    if (log.state !== undefined) log.state.onLeaseRemoved = (...lease) => this.#leases.onRemoved(...lease);
+  }
+
+  get dispatcher(): Dispatcher {
+    return this.#dispatcher;
   }
 
   get rules(): KeyRules | undefined {
@@ -105,12 +102,12 @@ export class QueueLeader {
   }
 
   get workerIds(): Iterable<string> {
-    return this.#workers.keys();
+    return this.#leases.workers.keys();
   }
 
   /** The offset of the first job that was dropped or trimmed, but may still be running. */
   get firstRemoved(): number | undefined {
-    return this.#removedLeases.firstOffset;
+    return this.#leases.firstRemoved;
   }
 
   get donePerSecond(): number {
@@ -128,58 +125,67 @@ export class QueueLeader {
   }
 
   async take(request: TakeRequest, signal?: AbortSignal): Promise<TakeAnswer> {
-    const { worker: id, settle, bytesMax, waitMs, isLeaving, ahead: prefetch = 0, workerName = '' } = request;
-    // Until the revocation is applied, the state still shows leases that must not be confirmed.
-    const revoking = this.#revoking.get(id);
-    if (revoking !== undefined) await revoking;
+    const revocation = this.#leases.revocationOf(request.worker);
+    if (revocation !== undefined) await revocation;
     const { settings, state } = this.#log;
     if (settings === undefined || state === undefined) throw this.#notFound();
-    const { env, time } = this.#context;
-    const worker = this.#worker(id);
-    worker.heardMs = time.nowMs;
-    worker.latest = request;
-    worker.name = firstChars(workerName, WORKER_NAME_CHARS_MAX);
-    worker.prunePrefetched(state, time.nowMs);
     this.#expiry.use();
-    // A new request ends the worker's long poll, so that settlements never wait behind one.
-    worker.endPoll?.();
-    this.#removedLeases.onRequest(request);
-    const unreported = unreportedJobs(state, request);
+    const renewal = this.#leases.renew(request, state, settings);
+    const { worker } = renewal;
+    worker.request = request;
+    try {
+      return await this.#serve(request, renewal, settings, signal);
+    } finally {
+      if (worker.request === request) worker.request = undefined;
+    }
+  }
+
+  async #serve(
+    request: TakeRequest,
+    { worker, missing, storing }: Renewal,
+    settings: CatalogQueue,
+    signal: AbortSignal | undefined,
+  ): Promise<TakeAnswer> {
+    const { held, settle, recordsMax, bytesMax, isLeaving, ahead = 0 } = request;
+    const { holdMs } = settings;
+    const { env } = this.#context;
     const settled = this.#storeAndSettle(settle, settings, worker);
-    const resendCount = countOf(unreported);
-    const recordsMax = Math.min(request.recordsMax, WORKER_JOBS_MAX - countOf(request.held)) - resendCount;
-    const capacity = { recordsMax, bytesMax, prefetch };
+    const capacity = { recordsMax: recordsMax - countOf(missing), ahead, bytesMax, budget: worker.budgetOf(request) };
     const released = isLeaving ? this.#release(worker, settle) : undefined;
     const dispatching = isLeaving ? NOTHING : this.#dispatcher.dispatch(worker, capacity, settings);
-    const revoked = revokedJobs(state, request);
+    const revoked = revokedJobs(this.#log.state, request);
     // They are awaited together because several of them reject when this node loses the leadership.
-    const [fenced, first] = await Promise.all([settled, dispatching, released]);
+    const [fenced, first] = await Promise.all([settled, dispatching, released, storing]);
     let dispatched = first;
-    const resent = await this.#dispatcher.resend(unreported, bytesMax);
-    // The request also waits if its unreported jobs are unreadable now. Otherwise the worker would ask in a tight loop.
-    const hasRoom = request.recordsMax > prefetch && recordsMax + resendCount > 0;
+    const resent = await this.#dispatcher.resend(missing, bytesMax);
+    worker.unlisted.resent(resent.taken);
+    // The request also waits if its missing jobs are unreadable now. Otherwise the worker would ask in a tight loop.
+    const hasRoom = recordsMax > ahead && countOf(held) < WORKER_JOBS_MAX;
     const mayWait = !isLeaving && settle.length === 0 && resent.taken.length === 0 && hasRoom;
+    // The worker may have chosen its wait for a longer lease, and would get a response that has already expired.
+    const isLowered = mayWait && this.#leases.longestMs > holdMs;
+    const waitMs = isLowered ? Math.min(request.waitMs, holdMs * WAIT_FRACTION) : request.waitMs;
     const deadlineMs = env.clock.monotonicMs() + waitMs;
     let pauseMs = 0;
     for (
       let leftMs = waitMs;
-      mayWait && worker.latest === request && dispatched.taken.length === 0 && leftMs > 0;
+      mayWait && worker.request === request && dispatched.taken.length === 0 && leftMs > 0;
       leftMs = deadlineMs - env.clock.monotonicMs()
     ) {
       if (!(await this.#dispatcher.poll(worker, leftMs, pauseMs, signal))) break;
-      dispatched = await this.#dispatcher.dispatch(worker, capacity, settings);
+      dispatched = await this.#dispatcher.dispatch(worker, capacity, this.#log.settings ?? settings);
       pauseMs = PAUSE_MS;
     }
     // A deposed leader must not confirm leases. A commit proves the leadership; without one, a majority is asked.
     const isCommitted = dispatched.taken.length > 0 || settle.length > 0;
     if (!isCommitted && (this.#log.isEnded || !(await this.#queue.log.isLeading()))) throw new LogError('NOT_LEADER');
     // An operator may have dropped jobs during the poll. After a later request, they may just have been settled.
-    const revokedByNow = worker.latest === request ? revokedJobs(this.#log.state, request) : revoked;
+    const revokedByNow = worker.request === request ? revokedJobs(this.#log.state, request) : revoked;
     return {
       taken: [...resent.taken, ...dispatched.taken],
       batches: [...resent.batches, ...dispatched.batches],
       notHeld: [...fenced, ...revokedByNow],
-      holdMs: settings.holdMs,
+      holdMs,
     };
   }
 
@@ -198,13 +204,12 @@ export class QueueLeader {
     this.#answers.tick();
     const overdue = state === undefined ? [] : this.#delays.takeOverdue(state.postponed);
     if (overdue.length > 0) this.#log.inBackground(this.#endDelays(overdue));
-    this.#expireLeases(settings.holdMs);
-    this.#removedLeases.expire(settings.holdMs, this.#context.time.nowMs);
+    if (state !== undefined) this.#leases.tick(state, settings.holdMs);
     const { expiresAfterMs } = settings;
     const expiring = this.#expiry.tick({
       expiresAfterMs,
       usedAtMs: state?.usedAtMs ?? 0,
-      isUsed: this.#workers.size > 0,
+      isUsed: this.#leases.workers.size > 0,
     });
     if (expiring !== undefined) this.#log.inBackground(expiring);
     this.#dispatcher.wake();
@@ -244,7 +249,7 @@ export class QueueLeader {
   }
 
   nameOf(worker: string): string | undefined {
-    return this.#workers.get(worker)?.name || undefined;
+    return this.#leases.workers.get(worker)?.name || undefined;
   }
 
   /** Drops jobs in any state, for an operator. */
@@ -253,7 +258,7 @@ export class QueueLeader {
     await this.#dispatcher.skip(ranges);
     if (canceled > 0) this.#context.metrics.add('logdrive_queue_settled_total', canceled, { how: 'cancel' });
     // Ending the long polls tells the workers at once which jobs they have lost.
-    for (const worker of this.#workers.values()) worker.endPoll?.();
+    for (const worker of this.#leases.workers.values()) worker.endPoll?.();
     this.#dispatcher.wake();
   }
 
@@ -319,6 +324,7 @@ export class QueueLeader {
     const { env, host, topics } = this.#context;
     if (settlements.some(({ isUntilAnswered }) => isUntilAnswered)) await topics.tryRaiseLevel(WAITS_LEVEL);
     const settled = settlements.flatMap((jobs) => {
+      if (jobs.how === 'return' && jobs.isSurplus === true) this.#dispatcher.refund(jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
       return settleCommands(jobs, inputs).map((command) => this.#applySettlement(command, jobs.delayMs));
     });
@@ -348,7 +354,8 @@ export class QueueLeader {
     }
     this.#dispatcher.wake();
     if (outcome.kind !== 'settled') return [];
-    const notHeld = settlement.kind === 'ack' ? notCompleted(this.#log.state, ranges, outcome.notHeld) : outcome.notHeld;
+    const notHeld =
+      settlement.kind === 'ack' ? notCompleted(this.#log.state, ranges, outcome.notHeld) : outcome.notHeld;
     return notHeld.map((range) => ({ ...range, grant }));
   }
 
@@ -362,69 +369,7 @@ export class QueueLeader {
       return { first: offset, last: offset, grant, how: 'return' } as const;
     });
     if (settings !== undefined) await this.#settle(returns, settings, '');
-    this.#forget(id);
-  }
-
-  #onLeaseRemoved(offset: number, worker: string, record: OpenRecord): void {
-    const freeKey = this.#dispatcher.candidates.reserveKey(offset, record);
-    if (freeKey === undefined) return;
-    const release = (): void => {
-      freeKey();
-      this.#dispatcher.wake();
-    };
-    const lease = { worker, offset, grant: record.grant, removedMs: this.#context.time.nowMs, release };
-    this.#removedLeases.add(lease, this.#workers.get(worker)?.latest);
-  }
-
-  #expireLeases(leaseMs: number): void {
-    const { state } = this.#log;
-    // The state also knows workers that got their jobs from an earlier leader, or after they had left.
-    for (const id of state?.workers ?? []) this.#worker(id);
-    for (const [id, worker] of this.#workers) {
-      const { heardMs, endPoll, dispatches } = worker;
-      const isPolling = endPoll !== undefined;
-      if (!isSilent(heardMs, leaseMs, this.#context.time.nowMs) || isPolling || this.#revoking.has(id)) continue;
-      this.#forget(id);
-      if (state?.leasedBy(id).size === 0 && dispatches.size === 0) continue;
-      const revoking = this.#revoke(worker).finally(() => this.#revoking.delete(id));
-      this.#revoking.set(id, revoking);
-      // If that fails, it is repeated after another lease period.
-      this.#log.inBackground(revoking);
-    }
-  }
-
-  async #revoke(worker: Worker): Promise<void> {
-    const { id } = worker;
-    // The jobs that are still being dispatched to the worker must be revoked too.
-    await Promise.allSettled(worker.dispatches);
-    const { state } = this.#log;
-    const leased = [...(state?.leasedBy(id).keys() ?? [])];
-    if (state === undefined || leased.length === 0) return;
-    const { env, metrics, jobsLevel, attempts } = this.#context;
-    const { topic, name } = this.#queue;
-    env.logger.warn({ topic, queue: name, worker: id, jobs: leased.length }, 'a worker was silent for too long');
-    metrics.add('logdrive_queue_workers_lost_total');
-    const lost = { kind: 'lost', queue: name, worker: id, ahead: worker.notStarted(state) } as const;
-    const reporter = { worker: worker.name || id, timeMs: env.clock.nowMs() };
-    const expired = expiredAttempts(state.leasedBy(id), lost.ahead, reporter);
-    await this.#log.propose(jobsLevel.isReached ? lost : { kind: 'lose', queue: name, worker: id });
-    // A settlement that was in flight may have completed a job before its lease was revoked.
-    const unsettled = expired.filter(({ offset }) => this.#log.state?.isDecided(offset) === false);
-    void attempts.store(this.#queue, unsettled, 0);
-    for (const offset of leased) this.#dispatcher.candidates.add(offset);
-    this.#dispatcher.wake();
-  }
-
-  #worker(id: string): Worker {
-    const worker = this.#workers.get(id) ?? new Worker(id, this.#context.time.nowMs);
-    this.#workers.set(id, worker);
-    return worker;
-  }
-
-  #forget(id: string): void {
-    this.#workers.delete(id);
-    this.#dispatcher.forgetWorker(id);
-    this.#removedLeases.forget(id);
+    this.#leases.forget(id);
   }
 
   #notFound(): LogError {

@@ -5,6 +5,7 @@
 import { isSilent } from '../../../broker/running-time.ts';
 import type { JobRange } from '../../../protocol/index.ts';
 import type { TakeRequest } from '../calls.ts';
+import { LEASE_PERIODS_MAX } from './unlisted-jobs.ts';
 
 export interface RemovedLease {
   readonly worker: string;
@@ -15,9 +16,6 @@ export interface RemovedLease {
   /** Called once, when the worker can no longer be running the job. */
   release(): void;
 }
-
-/** The job may be in transit for one lease period, and the worker may renew its lease without listing it until then. */
-const LEASE_PERIODS_MAX = 2;
 
 export class RemovedLeases {
   /** The leases by worker, each with the sequence number of the newest request that has listed it, if any has. */
@@ -32,12 +30,15 @@ export class RemovedLeases {
     return first;
   }
 
-  /** @param latest The last request of the worker. */
-  add(lease: RemovedLease, latest: TakeRequest | undefined): void {
+  has(worker: string): boolean {
+    return this.#byWorker.has(worker);
+  }
+
+  /** @param listedIn The sequence number of the worker's last request, if that has listed the job. */
+  add(lease: RemovedLease, listedIn: number | undefined): void {
     const leases = this.#byWorker.get(lease.worker) ?? new Map<RemovedLease, number | undefined>();
     this.#byWorker.set(lease.worker, leases);
-    const isListed = latest !== undefined && (isIn(lease, latest.held) || isIn(lease, latest.settle));
-    leases.set(lease, isListed ? (latest.sequence ?? 0) : undefined);
+    leases.set(lease, listedIn);
   }
 
   /**

@@ -1,7 +1,8 @@
 /** What the leader of a queue's partition keeps in memory about a worker, and how it compares their views of leases. */
-import type { JobRange, TakenRange } from '../../../protocol/index.ts';
+import { type JobRange, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
 import type { TakeRequest } from '../calls.ts';
-import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
+import { countOf, type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
+import { UnlistedJobs } from './unlisted-jobs.ts';
 
 /** A worker starts or returns a prefetched job within this time. */
 const PREFETCH_MS = 1_000;
@@ -10,20 +11,45 @@ export class Worker {
   readonly id: string;
   /** The name that operators see. */
   name = '';
-  /** When its last request arrived. */
-  heardMs: number;
-  /** Its last request. Only that one may wait for jobs. */
-  latest: TakeRequest | undefined;
+  /** The running time at which the longest lease that it was granted ends. */
+  untilMs: number;
+  /** Its last request, until that is answered. Only that one may wait for jobs. */
+  request: TakeRequest | undefined;
+  /** The sequence number of its last request. */
+  sequence = 0;
+  readonly unlisted: UnlistedJobs = new UnlistedJobs();
   /** Ends its long poll. Undefined if none is in progress. */
   endPoll: (() => void) | undefined;
   /** The dispatches to it that are in progress. */
   readonly dispatches: Set<Promise<unknown>> = new Set();
+  /** How many jobs those dispatches have chosen, and how many the finished ones have leased in total. */
+  #chosen = 0;
+  #dispatched = 0;
   /** Jobs that it took without a free handler, and may not have started. */
   readonly #prefetched = new Map<number, { readonly grant: number; readonly sinceMs: number }>();
 
-  constructor(id: string, nowMs: number) {
+  constructor(id: string, untilMs: number) {
     this.id = id;
-    this.heardMs = nowMs;
+    this.untilMs = untilMs;
+  }
+
+  /**
+   * The budget of the request that has just renewed the lease. It is shared with the worker's other requests, so that
+   * their responses together never bring more jobs than the next request may list.
+   * @returns a function that tells how many more jobs may be chosen.
+   */
+  budgetOf({ held }: TakeRequest): () => number {
+    const limit = this.#dispatched + WORKER_JOBS_MAX - countOf(held) - this.unlisted.size;
+    return () => limit - this.#dispatched - this.#chosen;
+  }
+
+  beginDispatch(chosen: number): void {
+    this.#chosen += chosen;
+  }
+
+  finishDispatch(chosen: number, leased: number): void {
+    this.#chosen -= chosen;
+    this.#dispatched += leased;
   }
 
   addPrefetched(offsets: readonly number[], grant: number, sinceMs: number): void {
@@ -48,19 +74,6 @@ export class Worker {
       return record?.grant === grant && record.losses === 0 ? [{ first: offset, last: offset }] : [];
     });
   }
-}
-
-/** The jobs that are leased to the worker but missing from its request, because a response was lost. */
-export function unreportedJobs(queue: Queue, { worker, held, settle }: TakeRequest): readonly TakenRange[] {
-  const reported = [...held, ...settle];
-  const missing: { first: number; last: number; grant: number; deliveries: number }[] = [];
-  for (const [offset, { grant, deliveries }] of queue.leasedBy(worker)) {
-    if (reported.some((range) => range.first <= offset && offset <= range.last && range.grant === grant)) continue;
-    const range = missing.at(-1);
-    if (range?.last === offset - 1 && range.grant === grant && range.deliveries === deliveries) range.last = offset;
-    else missing.push({ first: offset, last: offset, grant, deliveries });
-  }
-  return missing.sort((a, b) => a.first - b.first);
 }
 
 /** The jobs that the worker reports although it no longer leases them. */

@@ -96,6 +96,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   used: [14, { queue: text }],
   forget: [15, { queue: text, group: varint, before: varint, ranges: RANGES }],
   import: [16, { queue: text, ranges: RANGES, jobs: list(varint, imported) }],
+  lease: [20, { queue: text, leaseMs: varint }],
+  expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
 });
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {

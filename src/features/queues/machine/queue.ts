@@ -56,6 +56,8 @@ export class Queue {
   #hasAdopted = false;
   /** When a worker last used the queue, in ms since the epoch, or 0 if unknown. */
   usedAtMs = 0;
+  /** The longest lease that a worker may be relying on, or 0 if unknown. */
+  leaseMs = 0;
   /** Tells the leader of a leased record that a trim or a `skip` removes. Not part of the state. */
   onLeaseRemoved: ((offset: number, worker: string, record: OpenRecord) => void) | undefined;
   /** The records leased to each worker. */
@@ -317,6 +319,14 @@ export class Queue {
     }
   }
 
+  /** Ends the worker's leases on these records. */
+  expire(worker: string, ranges: readonly OffsetRange[]): void {
+    for (const offset of offsetsOf(ranges)) {
+      const record = this.leasedBy(worker).get(offset);
+      if (record !== undefined) this.set(offset, { ...record, worker: undefined, losses: record.losses + 1 });
+    }
+  }
+
   /** @returns false if a batch is already in flight to this target, or this one is out of sequence or invalid. */
   beginBatch(
     { target, epoch, sequence }: BatchId,
@@ -495,6 +505,7 @@ export class Queue {
     copy.#waits = this.#waits.copy();
     copy.#hasAdopted = this.#hasAdopted;
     copy.usedAtMs = this.usedAtMs;
+    copy.leaseMs = this.leaseMs;
     return copy;
   }
 

@@ -15,6 +15,8 @@ export const JOBS_LEVEL = 7;
 export const WAITS_LEVEL = 10;
 /** The feature level of the command `import`. */
 export const IMPORT_LEVEL = 10;
+/** The feature level of the commands `lease` and `expire`. */
+export const LEASES_LEVEL = 11;
 
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
@@ -102,6 +104,12 @@ export class Queues implements StateMachine {
         return DONE;
       case 'import':
         queue.import(command, index);
+        return DONE;
+      case 'lease':
+        queue.leaseMs = command.leaseMs;
+        return DONE;
+      case 'expire':
+        queue.expire(command.worker, command.ranges);
         return DONE;
       case 'used':
         queue.usedAtMs = appendTimeMs;

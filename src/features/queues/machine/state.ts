@@ -5,6 +5,8 @@
  *
  * Version 1 is a version byte and then, for each queue: name, id, next, ahead, workers, leases, open records and
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
+ * Version 4 adds the duration of leases.
+ *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
@@ -18,6 +20,7 @@ import type { DeliveryState, OpenRecord } from './types.ts';
 const FIRST_VERSION = 1;
 const VERSION_WITH_JOBS = 2;
 const VERSION_WITH_WAITS = 3;
+const VERSION_WITH_LEASES = 4;
 /** How many open records are encoded or decoded between two yields. */
 const RECORDS_PER_YIELD = 2_000;
 
@@ -34,9 +37,8 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
   // The state before the first command.
   if (queues.length === 0) return new Uint8Array(0);
   const writer = new ByteWriter();
-  const needsJobsLevel = queues.some((queue) => queue.needsJobsLevel);
-  const hasWaits = queues.some((queue) => queue.waits.size > 0);
-  writer.u8(hasWaits ? VERSION_WITH_WAITS : needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION);
+  const version = Math.max(...queues.map(versionOf));
+  writer.u8(version);
   for (const queue of queues) {
     writer.text(queue.name);
     writer.varint(queue.id);
@@ -44,10 +46,17 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     queue.encodeAhead(writer);
     yield* writeOpen(writer, queue.open);
     writeTargets(writer, queue.targets);
-    if (needsJobsLevel) yield* queue.encodeJobs(writer);
-    if (hasWaits) yield* queue.waits.encode(writer);
+    if (version >= VERSION_WITH_JOBS) yield* queue.encodeJobs(writer);
+    if (version >= VERSION_WITH_WAITS) yield* queue.waits.encode(writer);
+    if (version >= VERSION_WITH_LEASES) writer.varint(queue.leaseMs);
   }
   return writer.finish();
+}
+
+function versionOf(queue: Queue): number {
+  if (queue.leaseMs > 0) return VERSION_WITH_LEASES;
+  if (queue.waits.size > 0) return VERSION_WITH_WAITS;
+  return queue.needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION;
 }
 
 /** @throws UnsupportedEntry for a state of a newer version. */
@@ -55,7 +64,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
   if (bytes.length === 0) return [];
   const reader = new ByteReader(bytes);
   const version = reader.u8();
-  if (version < FIRST_VERSION || version > VERSION_WITH_WAITS)
+  if (version < FIRST_VERSION || version > VERSION_WITH_LEASES)
     throw new UnsupportedEntry(`a state of work queues of version ${version}`);
   const queues: Queue[] = [];
   while (!reader.isAtEnd) {
@@ -67,6 +76,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     readTargets(reader, queue);
     if (version >= VERSION_WITH_JOBS) yield* queue.decodeJobs(reader);
     if (version >= VERSION_WITH_WAITS) yield* queue.decodeWaits(reader);
+    if (version >= VERSION_WITH_LEASES) queue.leaseMs = reader.varint();
     queues.push(queue);
   }
   return queues;

@@ -163,6 +163,15 @@ export type QueueCommand =
     }
   /** Records that a worker uses the queue, which postpones its expiry. */
   | { readonly kind: 'used'; readonly queue: string }
+  /** Stores the longest lease that a worker may be relying on. Needs feature level 11. */
+  | { readonly kind: 'lease'; readonly queue: string; readonly leaseMs: number }
+  /** Like `lose`, but only for these jobs of the worker. Needs feature level 11. */
+  | {
+      readonly kind: 'expire';
+      readonly queue: string;
+      readonly worker: string;
+      readonly ranges: readonly OffsetRange[];
+    }
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */
   | {
       readonly kind: 'import';

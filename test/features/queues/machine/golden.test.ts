@@ -83,6 +83,16 @@ const WAIT_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue: 'other', next: 0 },
 ];
 
+/** The commands of feature level 11. */
+const LEASE_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'lease', queue, leaseMs: 3_600_000 },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 3, keyHash: 0, after: -1 }] },
+  { kind: 'expire', queue, worker: A, ranges: [{ first: 1, last: 2 }] },
+  { kind: 'expire', queue, worker: B, ranges: [{ first: 3, last: 3 }] },
+  { kind: 'open', queue: 'other', next: 0 },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -91,6 +101,7 @@ test.each([
   ['v1', COMMANDS],
   ['v2', NEW_COMMANDS],
   ['v3', WAIT_COMMANDS],
+  ['v4', LEASE_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);

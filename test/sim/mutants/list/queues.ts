@@ -21,8 +21,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: LEADER,
-        from: 'await Promise.all([settled, dispatching, released])',
-        to: '(settled.catch(() => undefined), [[], ...(await Promise.all([dispatching, released]))])',
+        from: 'await Promise.all([settled, dispatching, released, storing])',
+        to: '(settled.catch(() => undefined), [[], ...(await Promise.all([dispatching, released, storing]))])',
       },
     ],
   },

@@ -1,0 +1,204 @@
+/** The workers of one queue in one partition, as its leader knows them. It renews their leases, and revokes them. */
+import { isSilent } from '../../../broker/running-time.ts';
+import type { CatalogQueue } from '../../../machines/index.ts';
+import { firstChars, type TakenRange, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
+import { expiredAttempts } from '../attempts/index.ts';
+import type { TakeRequest } from '../calls.ts';
+import type { QueueContext } from '../context.ts';
+import {
+  countOf,
+  LEASES_LEVEL,
+  type OffsetRange,
+  type OpenRecord,
+  type Queue,
+  type QueueCommand,
+  rangesOf,
+} from '../machine/index.ts';
+import type { Dispatcher } from './dispatcher.ts';
+import { LeaseDurations } from './lease-durations.ts';
+import type { QueueLog, QueuePartition } from './queue-log.ts';
+import { RemovedLeases } from './removed-leases.ts';
+import type { Leased, Resend } from './unlisted-jobs.ts';
+import { Worker } from './worker.ts';
+
+/** Beyond this number of workers, those without a job or a request are forgotten before their leases end. */
+export const WORKERS_MAX = 10_000;
+const WORKER_NAME_CHARS_MAX = 100;
+
+export interface Renewal {
+  readonly worker: Worker;
+  /** The jobs that the request does not list, and that are to be sent again. */
+  readonly missing: readonly TakenRange[];
+  /** Set if the response must wait until the duration of the lease is stored. */
+  readonly storing: Promise<void> | undefined;
+}
+
+export class Leases {
+  readonly #context: QueueContext;
+  readonly #queue: QueuePartition;
+  readonly #log: QueueLog;
+  readonly #dispatcher: Dispatcher;
+  readonly #durations: LeaseDurations;
+  readonly #workers = new Map<string, Worker>();
+  readonly #removed = new RemovedLeases();
+  /** The revocations in progress, by worker. */
+  readonly #revoking = new Map<string, Promise<unknown>>();
+  /** The running time until which an unknown worker may have a lease: from an earlier leader, or a forgotten one. */
+  #unknownUntilMs: number;
+
+  constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, dispatcher: Dispatcher) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#log = log;
+    this.#dispatcher = dispatcher;
+    const storedMs = log.state?.leaseMs ?? 0;
+    this.#unknownUntilMs = context.time.nowMs + storedMs;
+    this.#durations = new LeaseDurations({
+      storedMs,
+      nowMs: () => context.time.nowMs,
+      store: (leaseMs) => (this.#hasLevel ? log.propose({ kind: 'lease', queue: queue.name, leaseMs }) : undefined),
+    });
+  }
+
+  get workers(): ReadonlyMap<string, Worker> {
+    return this.#workers;
+  }
+
+  /** The longest lease that a worker may be relying on. */
+  get longestMs(): number {
+    return this.#durations.longestMs;
+  }
+
+  /** The offset of the first job that was dropped or trimmed, but may still be running. */
+  get firstRemoved(): number | undefined {
+    return this.#removed.firstOffset;
+  }
+
+  /** Until this promise resolves, the state shows leases of the worker that must not be renewed. */
+  revocationOf(id: string): Promise<unknown> | undefined {
+    return this.#revoking.get(id);
+  }
+
+  renew(request: TakeRequest, state: Queue, settings: CatalogQueue): Renewal {
+    const { worker: id, workerName = '', sequence = 0, held } = request;
+    const { nowMs } = this.#context.time;
+    const worker = this.#workers.get(id) ?? this.#add(id, settings.holdMs);
+    worker.untilMs = Math.max(worker.untilMs, nowMs + settings.holdMs);
+    worker.sequence = sequence;
+    // A slice of a long name would keep all of it in memory.
+    if (worker.name !== workerName) worker.name = [...firstChars(workerName, WORKER_NAME_CHARS_MAX)].join('');
+    worker.prunePrefetched(state, nowMs);
+    // A new request ends the worker's long poll, so that settlements never wait behind one.
+    worker.endPoll?.();
+    this.#removed.onRequest(request);
+    const resend = this.#resendFor(request, settings);
+    const missing = worker.unlisted.update(state.leasedBy(id), request, resend, WORKER_JOBS_MAX - countOf(held), nowMs);
+    return { worker, missing, storing: this.#durations.grant(settings.holdMs) };
+  }
+
+  tick(state: Queue, holdMs: number): void {
+    const { nowMs } = this.#context.time;
+    const storing = this.#durations.tick(holdMs);
+    if (storing !== undefined) this.#log.inBackground(storing);
+    const leaseMs = Math.max(holdMs, this.longestMs);
+    // The state also knows workers that got their jobs from an earlier leader, or after they had left.
+    for (const id of state.workers) if (!this.#workers.has(id)) this.#add(id, holdMs);
+    for (const [id, worker] of this.#workers) {
+      if (this.#revoking.has(id)) continue;
+      const leased = state.leasedBy(id);
+      const hasJobs = leased.size > 0 || worker.dispatches.size > 0;
+      if (isSilent(worker.untilMs, 0, nowMs) && worker.endPoll === undefined) {
+        this.forget(id);
+        if (hasJobs) this.#track(id, this.#revokeAll(worker));
+      } else if (hasJobs) {
+        const expired = worker.unlisted.expired(leased, leaseMs, nowMs);
+        if (expired.size > 0) this.#track(id, this.#revokeUnlisted(worker, expired));
+      } else if (this.#workers.size > WORKERS_MAX && worker.request === undefined && !this.#removed.has(id)) {
+        this.#unknownUntilMs = Math.max(this.#unknownUntilMs, worker.untilMs);
+        this.forget(id);
+      }
+    }
+    this.#removed.expire(leaseMs, nowMs);
+  }
+
+  /** Keeps the key of a leased job reserved, after a trim or an operator has removed the job. */
+  onRemoved(offset: number, id: string, record: OpenRecord): void {
+    const freeKey = this.#dispatcher.candidates.reserveKey(offset, record);
+    if (freeKey === undefined) return;
+    const release = (): void => {
+      freeKey();
+      this.#dispatcher.wake();
+    };
+    const { grant } = record;
+    const worker = this.#workers.get(id);
+    const listedIn = worker?.unlisted.wasListed(offset, grant) === true ? worker.sequence : undefined;
+    this.#removed.add({ worker: id, offset, grant, removedMs: this.#context.time.nowMs, release }, listedIn);
+  }
+
+  forget(id: string): void {
+    this.#workers.delete(id);
+    this.#dispatcher.forgetWorker(id);
+    this.#removed.forget(id);
+  }
+
+  get #hasLevel(): boolean {
+    return this.#context.host.catalog.level >= LEASES_LEVEL;
+  }
+
+  #resendFor({ mayResend }: TakeRequest, { maxDeliveries }: CatalogQueue): Resend {
+    if (mayResend === true || !this.#hasLevel) return 'always';
+    return maxDeliveries === 1 ? 'never' : 'once';
+  }
+
+  #add(id: string, holdMs: number): Worker {
+    const worker = new Worker(id, Math.max(this.#unknownUntilMs, this.#context.time.nowMs + holdMs));
+    this.#workers.set(id, worker);
+    return worker;
+  }
+
+  /** If the revocation fails, a later tick repeats it. */
+  #track(id: string, revocation: Promise<void>): void {
+    const tracked = revocation.finally(() => this.#revoking.delete(id));
+    this.#revoking.set(id, tracked);
+    this.#log.inBackground(tracked);
+  }
+
+  async #revokeAll(worker: Worker): Promise<void> {
+    const { id } = worker;
+    // The jobs that are still being dispatched to the worker must be revoked too.
+    await Promise.allSettled(worker.dispatches);
+    const { state } = this.#log;
+    const jobs = new Map(state?.leasedBy(id));
+    if (state === undefined || jobs.size === 0) return;
+    const { env, metrics, jobsLevel } = this.#context;
+    const { topic, name: queue } = this.#queue;
+    env.logger.warn({ topic, queue, worker: id, jobs: jobs.size }, 'a worker was silent for too long');
+    metrics.add('logdrive_queue_workers_lost_total');
+    const lost = { kind: 'lost', queue, worker: id, ahead: worker.notStarted(state) } as const;
+    await this.#revoke(worker, jobs, lost.ahead, jobsLevel.isReached ? lost : { kind: 'lose', queue, worker: id });
+  }
+
+  #revokeUnlisted(worker: Worker, jobs: Leased): Promise<void> {
+    const { topic, name: queue } = this.#queue;
+    const fields = { topic, queue, worker: worker.id, jobs: jobs.size };
+    this.#context.env.logger.warn(fields, 'a worker no longer lists some of its jobs');
+    const ranges = rangesOf([...jobs.keys()]);
+    return this.#revoke(worker, jobs, [], { kind: 'expire', queue, worker: worker.id, ranges });
+  }
+
+  async #revoke(
+    { id, name }: Worker,
+    jobs: Leased,
+    notStarted: readonly OffsetRange[],
+    command: QueueCommand,
+  ): Promise<void> {
+    const { env, attempts } = this.#context;
+    const expired = expiredAttempts(jobs, notStarted, { worker: name || id, timeMs: env.clock.nowMs() });
+    await this.#log.propose(command);
+    // A settlement that was in flight may have completed a job before its lease was revoked.
+    const unsettled = expired.filter(({ offset }) => this.#log.state?.isDecided(offset) === false);
+    void attempts.store(this.#queue, unsettled, 0);
+    for (const offset of jobs.keys()) this.#dispatcher.candidates.add(offset);
+    this.#dispatcher.wake();
+  }
+}
