@@ -80,6 +80,23 @@ test.runIf(hasReleased).each(VERSIONS)('a node of %s gets what it can hold of a 
   expect(said.includes('Schedule report was not restored')).toBe(!hasDelayedRecords);
 });
 
+test.runIf(hasReleased)("the command line of 0.4.0 restores today's backup", async () => {
+  await using scene = await Scene.start();
+  await fill(scene.source, '0.4.0');
+  await scene.save();
+  const { client, address } = await startNode('0.4.0');
+  const { executable } = await Released.build('0.4.0');
+  await promisify(execFile)(process.execPath, [
+    executable,
+    'snapshot',
+    'restore',
+    scene.pathOf('backup'),
+    '-s',
+    address,
+  ]);
+  await expectFilled(client, '0.4.0');
+});
+
 test.runIf(hasReleased)(
   'a node of 0.3.0 is saved although its pages of delayed records exceed a response',
   async () => {
@@ -98,6 +115,7 @@ test.runIf(hasReleased)(
 test.runIf(hasReleased).each([
   { format: 2, version: '0.2.0', settings: { compaction: {} } },
   { format: 3, version: '0.3.0', settings: { streams: true } },
+  { format: 5, version: '0.4.0', settings: { streams: true } },
 ] as const)('a file of format $format that $version wrote restores', async ({ format, version, settings }) => {
   await using scene = await Scene.start();
   const { client, address } = await startNode(version);
@@ -112,7 +130,7 @@ test.runIf(hasReleased).each([
   const prices = scene.target.topic('prices', utf8);
   expect(await scene.target.admin.describeTopic('prices')).toMatchObject(settings);
   expect((await prices.read()).records).toMatchObject(records);
-  if (format === 3)
+  if (format >= 3)
     expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
   expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
 });
@@ -161,7 +179,7 @@ async function expectRedrive(client: Client): Promise<void> {
   expect(await work(client, 1)).toEqual(['dead']);
 }
 
-test.runIf(hasReleased).each(['today', '0.3.0'] as const)(
+test.runIf(hasReleased).each(['today', '0.3.0', '0.4.0'] as const)(
   'the dead letters of an upgraded queue of 0.2.0 can be redriven after a restore into a node of %s',
   async (version) => {
     await using scene = await Scene.start();

@@ -3,11 +3,15 @@
  * command line, and with today's.
  */
 import { execFile } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import * as today from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import { logdriveOk } from '../support/command.ts';
+import { listOf } from '../support/copies.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released, VERSIONS, type Version } from '../support/released.ts';
 
@@ -144,6 +148,68 @@ const PROGRAMS: readonly Program[] = [
       expect(await valuesOf(client.topic(name, utf8).subscribe({ from: 'earliest' }), 1)).toEqual(['tick']);
     },
   },
+  {
+    since: '0.4.0',
+    title: 'finds a failed job, reads its error, runs it now, and redrives it',
+    async run(client, { utf8 }, name) {
+      const { admin } = client;
+      await admin.ensureTopic({ name });
+      await admin.ensureQueue({ topic: name, name: 'q', maxDeliveries: 2, backoffMs: [600_000] });
+      const topic = client.topic(name, utf8);
+      await topic.append({ key: 'ann', value: 'mail' });
+      let runs = 0;
+      const handler = (): void => {
+        if (++runs <= 2) throw new TypeError('no address');
+      };
+      await using _worker = topic.queue('q').work(handler, { onFailed: () => undefined });
+      const jobIn = (wanted: string) =>
+        eventually(async () => (await listOf(admin.findJobs(name, 'q', 'ann'))).find(({ state }) => state === wanted), {
+          what: `a ${wanted} job`,
+        });
+      const { job } = await jobIn('postponed');
+      const attempt = await eventually(async () => (await admin.getJob(name, 'q', job))?.attempts?.[0], {
+        what: 'the attempt',
+      });
+      expect(attempt.error).toMatchObject({ name: 'TypeError', message: 'no address' });
+      expect(await admin.runJob(name, 'q', job)).toBe(true);
+      await jobIn('dead');
+      await eventually(async () => (await admin.redriveQueue(name, 'q')) === 1, { what: 'the redrive' });
+      await eventually(() => runs === 3, { what: 'the redriven job' });
+    },
+  },
+  {
+    since: '0.4.0',
+    title: 'sleeps in a job, and waits with a timeout',
+    async run(client, { utf8 }, name) {
+      await client.admin.ensureTopic({ name });
+      await client.admin.ensureQueue({ topic: name, name: 'q', steps: true });
+      const topic = client.topic(name, utf8);
+      await topic.append({ value: 'order' });
+      const answers: unknown[] = [];
+      await using _worker = topic.queue('q').work(async (job) => {
+        await job.sleep('pause', 10);
+        answers.push(await job.waitFor('approval', { timeoutMs: 10 }));
+      });
+      await eventually(() => answers.length > 0, { what: 'the timeout' });
+      expect(answers).toEqual([undefined]);
+    },
+  },
+  {
+    since: '0.4.0',
+    title: 'changes a queue and its topic, and deletes both',
+    async run({ admin }, _, name) {
+      await admin.ensureTopic({ name });
+      await admin.ensureQueue({ topic: name, name: 'q' });
+      await admin.setQueue(name, 'q', { holdMs: 5_000, expiresAfterMs: 86_400_000 });
+      await admin.setPartitions(name, 2);
+      await admin.setRetention(name, { maxRecords: 100 });
+      await admin.enableStreams(name);
+      expect(await admin.describeTopic(name)).toMatchObject({ streams: true, retention: { maxRecords: 100 } });
+      expect((await admin.describeQueue(name, 'q')).partitions).toHaveLength(2);
+      await admin.deleteQueue(name, 'q');
+      await admin.deleteTopic(name);
+    },
+  },
 ];
 
 let broker: Broker;
@@ -191,6 +257,33 @@ describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
     }
   });
 });
+
+test.runIf(hasReleased)(
+  'no program raises the level of an upgraded node, so 0.4.0 still runs on its data',
+  async () => {
+    const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-rollback-'));
+    onTestFinished(() => rm(dataDir, { recursive: true }));
+    const release = await Released.build('0.4.0');
+    const released = await release.module('logdrive');
+    const rounds = [
+      { create: released.createBroker, libraries: [] },
+      { create: createBroker, libraries: [today, await release.client()] },
+      { create: released.createBroker, libraries: [today] },
+    ];
+    for (const { create, libraries } of rounds) {
+      await using node = await create({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } });
+      await node.ready();
+      const { host } = new URL(node.url!);
+      for (const library of libraries) {
+        await using client = await library.connect(host);
+        for (const { run } of PROGRAMS) await run(client, library, `program-${names++}`);
+        expect((await client.admin.cluster()).featureLevel).toBe(10);
+        expect(await (await fetch(`http://${host}/readyz?verbose`)).text()).toContain('no damage known');
+      }
+    }
+  },
+  180_000,
+);
 
 test('the routes for operations respond', async () => {
   for (const path of ['/livez', '/readyz', '/startupz', '/metrics', '/version']) {
