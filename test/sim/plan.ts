@@ -10,6 +10,7 @@ import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-p
 import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operators.ts';
 import { FAULT_GENERATIONS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
+import { LASTING_FAULTS } from './faults/lasting-faults.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import {
   brokerOptions,
@@ -40,7 +41,7 @@ const ERASING = { eraseMs: 400, compactionPeriods: { lookMs: 100, retryMs: 200, 
 
 /** All kinds that a seed may switch on and `without` may leave out. */
 export const KINDS: readonly string[] = [
-  ...FAULT_GENERATIONS.flat().map(({ name }) => name),
+  ...[...FAULT_GENERATIONS.flat(), ...LASTING_FAULTS].map(({ name }) => name),
   ...[...OPERATIONS, 'create-topics', ...LATER_OPERATIONS, ...NEW_OPERATIONS],
   ...FEATURES,
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
@@ -119,11 +120,13 @@ export class Plan {
       [interruption, 0.25],
       [new Prng(seed * 64 + 58), 0.3],
     ];
+    const lasting = namedStream(seed, 'lasting-fault');
     // Chosen and numbered for every kind, also for those left out, so that the others stay the same.
     this.faults = FAULT_GENERATIONS.flatMap((faults, generation) => {
       const [stream, chance] = chances[generation]!;
       return faults.filter(() => stream.chance(chance));
     })
+      .concat(lasting.chance(shape.lastingFaultChance ?? 0.1) ? lasting.pick(LASTING_FAULTS) : [])
       .map((fault, number) => ({ fault, number }))
       .filter(({ fault }) => !without.includes(fault.name))
       // Leases need clocks with a bounded drift.

@@ -85,6 +85,8 @@ const STEP_MS = 20;
 const LEADS = 'leads a partition';
 /** Each of their records has to be handled. */
 const KEPT_TOPICS = [CONSUMED_TOPIC, JOBS_TOPIC, DEAD_TOPIC];
+/** Topics whose records no workload reads back. */
+const DISPOSABLE = /^(topics-\d+|grown|tuned|\.coordinator|(delayed|outbox|catalog)-(growing|recreated))$/;
 
 /** Runs a seed to its end, synchronously; to be called on a fresh turn (scheduler.ts). */
 export function simulate(options: SimulationOptions): Report {
@@ -209,6 +211,7 @@ class Simulation {
     for (const id of ids) this.#cluster.boot(id);
     this.#until(() => this.#isReady(ids), 'the cluster has started', START_MS);
     this.#createTopics();
+    this.#prepareWorkloads();
     this.#startClients();
     this.#isChaos = true;
     for (const { fault, number } of this.#plan.faults)
@@ -263,6 +266,13 @@ class Simulation {
     client.process.end();
   }
 
+  #prepareWorkloads(): void {
+    for (const { name, random, run } of this.#workloads) {
+      if (run.prepare !== undefined) this.#startClient(name, run.prepare, random);
+    }
+    this.#until(() => this.#clientsAtWork === 0, 'the workloads are prepared', START_MS);
+  }
+
   #startClients(): void {
     const paceMs = this.#plan.paceMs;
     const operations = OPERATIONS.filter((name) => this.#plan.operations.includes(name));
@@ -309,11 +319,16 @@ class Simulation {
       seed: this.#options.seed,
       paceMs,
       hasLeases: this.#plan.features.includes('leases'),
-      // Workloads need every record of their own topics and of the internal ones.
-      mayTrim: (group) =>
-        this.#workloads.length === 0 && !KEPT_TOPICS.some((name) => this.#groupsOf(name).includes(group)),
+      mayTrim: (group) => this.#mayTrim(this.view.catalog.topicOfGroup(group)?.name ?? ''),
       mayVoteOut: () => !this.#cluster.node(this.#harm.unlucky).faults.mayLackData,
     });
+  }
+
+  /** Whether no oracle needs the records of this topic. Workloads keep state in records, also in internal topics. */
+  #mayTrim(topic: string): boolean {
+    return this.#workloads.length === 0
+      ? !KEPT_TOPICS.includes(topic)
+      : topic === CHATS_TOPIC || DISPOSABLE.test(topic);
   }
 
   #startClient(name: string, work: (it: SimClient) => Promise<void>, random = this.#plan.random): void {

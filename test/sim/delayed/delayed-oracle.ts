@@ -4,6 +4,7 @@ import type { Anomalies } from '../workloads/anomalies.ts';
 import { HOUR_MS, MINUTE_MS, trueTimeMs } from '../workloads/skip-time.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import { type Arrivals, placeOf } from './arrivals.ts';
+import type { LeaderTime } from './leader-time.ts';
 import { shortValue, type TargetRecord, type Targets } from './targets.ts';
 
 /** One call of appendLater(), with its repetitions. */
@@ -19,6 +20,8 @@ export interface DelayedCall {
   /** `maybe`: a cancel has no answer. */
   canceled: 'no' | 'maybe' | 'yes';
   arrivedMs?: number;
+  /** The leaders' time at the arrival. It is the true time unless a clock has jumped. */
+  leaderMs?: number;
 }
 
 type KnownArrivals = Pick<Arrivals, 'of' | 'expect'>;
@@ -31,7 +34,7 @@ export class DelayedOracle {
   readonly #scheduler: Scheduler;
   /** How far the clock of a node may be off. */
   readonly #skewMs: number;
-  readonly #hasDrift: boolean;
+  readonly #leaderTime: LeaderTime | undefined;
   readonly #calls: DelayedCall[] = [];
 
   constructor(
@@ -40,13 +43,14 @@ export class DelayedOracle {
     anomalies: Anomalies,
     scheduler: Scheduler,
     faults: readonly string[],
+    leaderTime?: LeaderTime,
   ) {
     this.#arrivals = arrivals;
     this.#targets = targets;
     this.#anomalies = anomalies;
     this.#scheduler = scheduler;
     this.#skewMs = faults.includes('clock-jump') ? HOUR_MS : 0;
-    this.#hasDrift = faults.includes('clock-drift');
+    this.#leaderTime = leaderTime;
   }
 
   /** @param atMs The due time that the caller asked for, if it gave one. */
@@ -57,6 +61,7 @@ export class DelayedOracle {
     for (const { value } of records) {
       this.#arrivals.expect(value, () => {
         call.arrivedMs ??= trueTimeMs(this.#scheduler);
+        call.leaderMs ??= (this.#scheduler.hasClockJumped ? this.#leaderTime?.latestMs : undefined) ?? call.arrivedMs;
       });
     }
     return call;
@@ -105,7 +110,8 @@ export class DelayedOracle {
       const { topic, value } = records.find((record) => this.#arrivals.of(record.value) === undefined)!;
       this.#anomalies.add('lost-record', `${shortValue(value)} (${id}, due at ${dueMs}) never arrived in ${topic}`);
     }
-    for (const call of this.#calls) if (call.arrivedMs !== undefined) this.#judgeArrived(call, call.arrivedMs, calmMs);
+    for (const call of this.#calls)
+      if (call.arrivedMs !== undefined) this.#judgeArrived(call, call.leaderMs ?? call.arrivedMs, calmMs);
   }
 
   #judgeArrived(call: DelayedCall, arrivedMs: number, calmMs: number): void {
@@ -117,8 +123,7 @@ export class DelayedOracle {
         this.#anomalies.add(kind, `${shortValue(record.value)} is at ${placeOf(arrival)}, ${text}`);
       if (call.outcome === 'refused') add('refused-record', 'although it was refused');
       if (call.canceled === 'yes') add('canceled-record', 'although it was canceled');
-      if (arrivedMs + this.#aheadMsMax < call.dueMs)
-        add('early-record', `${call.dueMs - arrivedMs} ms before its time`);
+      if (arrivedMs < call.dueMs) add('early-record', `${call.dueMs - arrivedMs} ms before its time`);
       const partition = call.partition ?? (call.dueMs > calmMs + this.#skewMs ? this.#partitionOf(record) : undefined);
       if (arrival.topic !== record.topic || arrival.partition !== (partition ?? arrival.partition))
         add('misrouted-record', `but belongs in ${record.topic}/${partition}`);
@@ -126,15 +131,6 @@ export class DelayedOracle {
       if (arrival.offset < (lastOffsets.get(order) ?? 0)) add('reordered-list', 'before an earlier record of its list');
       lastOffsets.set(order, arrival.offset);
     }
-  }
-
-  /**
-   * How far a node's time may be ahead. A node whose wall clock is wrong extrapolates the time of its peers with its
-   * monotonic clock, which may run at up to twice the true speed.
-   */
-  get #aheadMsMax(): number {
-    const { hasClockJumped, nowMs } = this.#scheduler;
-    return this.#skewMs + (this.#hasDrift && hasClockJumped ? nowMs : 0);
   }
 
   #partitionOf({ topic, key }: TargetRecord): number | undefined {

@@ -115,8 +115,6 @@ export class Targets {
     this.#deletions += 1;
     await retry(it, ['TOPIC_NOT_FOUND'], () => sdk.admin.deleteTopic(name));
     await retry(it, ['TOPIC_EXISTS'], () => sdk.admin.createTopic({ name }));
-    // A node with an outdated catalog still accepts records for the deleted topic.
-    while (!world.isOver) await it.sleep(100);
     this.#deletions += 1;
     it.count('target recreated');
   }

@@ -6,6 +6,7 @@ import { MINUTE_MS, trueTimeMs } from '../workloads/skip-time.ts';
 import type { Workload } from '../workloads/workload.ts';
 import { Arrivals } from './arrivals.ts';
 import { DelayedOracle } from './delayed-oracle.ts';
+import { LeaderTime } from './leader-time.ts';
 import { delayWithOneProducer, repeatInPart } from './own-producers.ts';
 import { shortValue, Targets } from './targets.ts';
 import { type LongDelays, Timers } from './timers.ts';
@@ -26,9 +27,10 @@ export const DELAYED: Workload = {
     const anomalies = new Anomalies(NAME);
     const arrivals = new Arrivals(context, `${NAME}-`, anomalies);
     const targets = new Targets(`${NAME}-`, arrivals, random);
+    const leaderTime = new LeaderTime(context.view);
     const run = async (it: SimClient): Promise<void> => {
       const { scheduler } = it.process;
-      const oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, kinds);
+      const oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, kinds, leaderTime);
       await targets.create(it);
       const clients = ['timers-1', 'timers-2'].map((name) => context.newClient(name));
       // Long delays make a run longer, because nodes need some seconds to agree on skipped time.
@@ -47,7 +49,7 @@ export const DELAYED: Workload = {
       await it.waitFor(() => oracle.missing().length === 0, DELIVERY_MS);
       oracle.judge(calmMs);
     };
-    return { invariants: [arrivals.invariant], run, check: () => anomalies.check() };
+    return { invariants: [leaderTime.invariant, arrivals.invariant], run, check: () => anomalies.check() };
   },
 };
 

@@ -84,6 +84,7 @@ export interface Invariant {
   applied?(group: GroupView, header: EntryHeader, state: PartitionState): void;
   coordinated?(group: GroupView, step: CoordinatorStep): void;
   syncing?(...request: Parameters<ObserverEvents['syncing']>): void;
+  timeRead?(node: string, nowMs: number): void;
   queued?(group: GroupView, step: QueueStep): void;
   /** A snapshot replaced the log; `replica` is in the state before. */
   installed?(group: GroupView, replica: ReplicaView, at: { readonly index: number }): void;
@@ -117,6 +118,7 @@ function rulesOf(invariants: readonly Invariant[]): Rules {
     applied: all('applied'),
     coordinated: all('coordinated'),
     syncing: all('syncing'),
+    timeRead: all('timeRead'),
     queued: all('queued'),
     installed: all('installed'),
     answered: all('answered'),
@@ -360,6 +362,10 @@ export class View implements ObserverEvents {
 
   syncing(...request: Parameters<ObserverEvents['syncing']>): void {
     this.#check(this.#rules.syncing, ...request);
+  }
+
+  timeRead(node: string, nowMs: number): void {
+    for (const rule of this.#rules.timeRead) rule(node, nowMs);
   }
 
   queued(groupId: number, step: QueueStep): void {

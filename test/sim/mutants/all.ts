@@ -2,6 +2,7 @@
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
+import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
@@ -24,6 +25,7 @@ import type { Mutant, TestedMutant } from './mutant.ts';
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...OTHER_TESTED_MUTANTS,
   ...TESTED_BALANCING_MUTANTS,
+  ...TESTED_CATALOG_MUTANTS,
   ...TESTED_GROUP_MUTANTS,
   ...TESTED_LATER_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
@@ -38,6 +40,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...READ_MUTANTS,
   ...PARTITION_MUTANTS,
   ...BROKER_MUTANTS,
+  ...CATALOG_MUTANTS,
   ...COMPACTION_MUTANTS,
   ...DIVERGENCE_MUTANTS,
   ...GROUP_MUTANTS,

@@ -1,6 +1,7 @@
 /** Compares the index by stream of each replica with a walk over its log, after each event that changed the log. */
 import type { Partition } from '../../../src/partition/partition.ts';
 import { MARKS } from '../../../src/partition/streams/index-range.ts';
+import type { StreamRow } from '../../../src/partition/streams/stream-table.ts';
 import { walk } from '../../partition/streams/support/walk.ts';
 import type { LoggedRecord, LoggedRecords } from '../invariants/logged-records.ts';
 import { type ReplicaView, type View, Violation } from '../invariants/view.ts';
@@ -11,7 +12,6 @@ export class IndexComparison {
   readonly #partitionsOf: (node: string) => ReadonlyMap<number, Partition> | undefined;
   /** The log of each partition when it was compared last. */
   readonly #compared = new WeakMap<Partition, { high: number; low: number; logStart: number }>();
-  readonly #internal = new Map<number, boolean>();
   #checks = 0;
 
   constructor(
@@ -29,22 +29,12 @@ export class IndexComparison {
     if (node === undefined || this.#view.checks === this.#checks) return;
     this.#checks = this.#view.checks;
     for (const [group, partition] of this.#partitionsOf(node) ?? []) {
-      if (partition.streams === undefined || partition.isClosed || this.#isInternal(group)) continue;
+      if (partition.streams === undefined || partition.isClosed) continue;
       const replica = this.#view.groups.get(group)?.replicas.get(node);
       if (replica === undefined || this.#view.hadForgedEntry(node, group)) continue;
       const problem = this.#problemOf(group, partition, replica);
       if (problem !== undefined) onViolation(new Violation(`group ${group} on ${node}: ${problem}`));
     }
-  }
-
-  /** Internal topics are left out: with a stream for each transaction, the walk would take most of a run. */
-  #isInternal(group: number): boolean {
-    let isInternal = this.#internal.get(group);
-    if (isInternal === undefined) {
-      isInternal = this.#view.catalog.topicOfGroup(group)?.name.startsWith('.') === true;
-      this.#internal.set(group, isInternal);
-    }
-    return isInternal;
   }
 
   #problemOf(group: number, partition: Partition, replica: ReplicaView): string | undefined {
@@ -55,16 +45,16 @@ export class IndexComparison {
     const last = this.#compared.get(partition);
     if (last?.high === high && last.low === low && last.logStart === logStart) return undefined;
     this.#compared.set(partition, { high, low, logStart });
-    const records: LoggedRecord[] = [];
-    const streams = new Set<string>();
+    const streams = new Map<string, LoggedRecord[]>();
     for (let index = log.firstIndex; index <= log.lastIndex; index += 1) {
       for (const record of this.#logged.of(group, index, log.termAt(index)!)) {
-        records[record.offset] = record;
-        if (record.key !== undefined) streams.add(record.key);
+        if (record.key === undefined) continue;
+        if (!streams.has(record.key)) streams.set(record.key, []);
+        streams.get(record.key)!.push(record);
       }
     }
-    for (const stream of streams) {
-      const { row } = walk(records, stream, logStart);
+    for (const [stream, records] of streams) {
+      const row = rowOf(records, stream, logStart);
       const found = partition.streams!.row(Buffer.from(stream), logStart);
       const isSame =
         row?.last === found?.last && row?.isClosed === found?.isClosed && row?.isDeleted === found?.isDeleted;
@@ -85,4 +75,12 @@ export class IndexComparison {
     }
     return false;
   }
+}
+
+/** Walks only the records of this stream, because internal topics have a stream for each transaction. */
+function rowOf(records: readonly LoggedRecord[], stream: string, logStart: number): StreamRow | undefined {
+  const { row } = walk(records, stream, 0);
+  if (row === undefined) return undefined;
+  const last = records[row.last]!.offset;
+  return last < logStart ? undefined : { ...row, first: records[row.first]!.offset, last };
 }

@@ -1,8 +1,15 @@
 import { BALANCING } from '../balancing/workload.ts';
+import { CATALOG_WORKLOADS } from '../catalog/workloads.ts';
 import { DELAYED } from '../delayed/workload.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import type { Workload } from './workload.ts';
 
 /** All workloads. Each has a random stream of its own, so a new one does not change the runs without it. */
-export const WORKLOADS: readonly Workload[] = [DELAYED, OUTBOX_WORKLOAD, ...JOB_WORKLOADS, BALANCING];
+export const WORKLOADS: readonly Workload[] = [
+  ...CATALOG_WORKLOADS,
+  DELAYED,
+  OUTBOX_WORKLOAD,
+  ...JOB_WORKLOADS,
+  BALANCING,
+];

@@ -27,6 +27,8 @@ export interface Shape {
   /** The nodes are assigned to so many zones in turn. 0: they have none. */
   readonly zones?: number;
   readonly chaosMsMin?: number;
+  /** The probability of one of the faults that last for the whole run. */
+  readonly lastingFaultChance?: number;
 }
 
 export interface WorkloadContext {
@@ -44,6 +46,8 @@ export interface WorkloadContext {
 
 export interface WorkloadRun {
   readonly invariants?: readonly Invariant[];
+  /** Runs to its end before the faults begin. */
+  prepare?(client: SimClient): Promise<void>;
   /** Starts with the faults. Must resolve within `settleMs` after `world.isOver` is set. */
   run(client: SimClient): Promise<void>;
   /** The final check, after all replicas have converged. @throws Violation */

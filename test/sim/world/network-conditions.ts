@@ -13,6 +13,10 @@ export class NetworkConditions {
   readonly #cutSinceMs = new Map<string, number>();
   /** By "from>to": until when this direction delivers nothing. */
   readonly #stalledUntilMs = new Map<string, number>();
+  /** The directions that only heal() restores. */
+  readonly #lastingCuts = new Set<string>();
+  /** The node that receives no entries of the catalog. */
+  staleNode: string | undefined;
   /** Probability that a packet is lost and repeated. */
   loss = 0;
   /** Maximum random delay in addition to the latency, ms. */
@@ -34,8 +38,18 @@ export class NetworkConditions {
     if (!this.#cutSinceMs.has(wire)) this.#cutSinceMs.set(wire, this.#scheduler.nowMs);
   }
 
+  cutUntilHealed(a: string, b: string): void {
+    this.cut(a, b);
+    this.cut(b, a);
+    this.#lastingCuts.add(`${a}>${b}`).add(`${b}>${a}`);
+  }
+
+  get hasLastingCut(): boolean {
+    return this.#lastingCuts.size > 0;
+  }
+
   restore(from: string, to: string): void {
-    this.#cutSinceMs.delete(`${from}>${to}`);
+    if (!this.#lastingCuts.has(`${from}>${to}`)) this.#cutSinceMs.delete(`${from}>${to}`);
   }
 
   isCut(from: string, to: string): boolean {
@@ -61,6 +75,8 @@ export class NetworkConditions {
   heal(): void {
     this.#cutSinceMs.clear();
     this.#stalledUntilMs.clear();
+    this.#lastingCuts.clear();
+    this.staleNode = undefined;
     this.loss = 0;
     this.jitterMs = 0;
   }

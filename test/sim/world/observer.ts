@@ -6,6 +6,7 @@
  */
 
 import { Requests } from '../../../src/client/connection/requests.ts';
+import { ClusterClock } from '../../../src/cluster/index.ts';
 import { Groups } from '../../../src/features/groups/groups.ts';
 import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts';
 import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
@@ -72,6 +73,8 @@ export interface ObserverEvents {
   syncing(side: 'client' | 'node', fields: FieldsOf<'syncConsumer'>): void;
   /** A replica has applied a command of its work queues, or a trim. */
   queued(group: number, applied: QueueStep): void;
+  /** A node has read its wall clock, as corrected by those of its peers. */
+  timeRead(node: string, nowMs: number): void;
   /** A partition was opened in this process. */
   partitionOpened(node: string | undefined, partition: Partition): void;
   /** An entry was appended; `producers` is what de-duplication on this node uses. */
@@ -190,6 +193,7 @@ function wrapAll(): void {
   wrapCompaction();
   wrapRequests();
   wrapConsumers();
+  wrapClock();
 }
 
 function wrapDataDirectory(): void {
@@ -537,6 +541,20 @@ function wrapConsumers(): void {
       function (this: Groups, fields, ...others) {
         watch?.events.syncing('node', fields);
         return sync.call(this, fields, ...others);
+      },
+  );
+}
+
+function wrapClock(): void {
+  wrap(
+    ClusterClock.prototype,
+    'nowMs',
+    (read) =>
+      function (this: ClusterClock) {
+        const nowMs = read.call(this);
+        const node = watch?.currentNode();
+        if (node !== undefined) watch?.events.timeRead(node, nowMs);
+        return nowMs;
       },
   );
 }

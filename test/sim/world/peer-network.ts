@@ -5,6 +5,7 @@
  * messages until the link is closed; a lost packet delays all later ones; lanes and links overtake each other.
  */
 import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../../../src/api/index.ts';
+import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import type { SimProcess } from './process.ts';
 
@@ -20,6 +21,8 @@ export interface PeerNetworkOptions {
   isCut(from: string, to: string): boolean;
   /** Until when this direction delivers nothing, without loss. */
   blockedUntilMs(from: string, to: string): number;
+  /** Whether the entries of the catalog are kept from this node. */
+  isStale?(node: string): boolean;
   onMessage?(from: string, to: string, groupId: number, bytes: Uint8Array): void;
   /** The message that arrives: the given one or a forged one. */
   forged(from: string, to: string, groupId: number, bytes: Uint8Array): Uint8Array;
@@ -230,6 +233,7 @@ export class SimPeers implements Peers {
   send(to: string, lane: LaneName, groupId: number, chunks: readonly Uint8Array[]): boolean {
     const end = this.#links.get(to);
     if (end === undefined || end.queuedBytes[lane] > QUEUED_BYTES_MAX) return false;
+    if (groupId === CATALOG_GROUP && lane === 'bulk' && this.#network.options.isStale?.(to)) return true;
     // Copied, because processes do not share memory.
     const bytes = chunks.length === 1 ? Uint8Array.prototype.slice.call(chunks[0]) : Buffer.concat(chunks);
     const from = this.process.name;
@@ -259,6 +263,8 @@ export class SimPeers implements Peers {
       };
       const timer = this.process.env.timers.after(timeoutMs, () => call.reject(new LogError('TIMEOUT')));
       end.pending.add(call);
+      const fetchesCatalog = method === 'catalog-peers' && bytes.includes('"after"');
+      if (fetchesCatalog && this.#network.options.isStale?.(this.process.name)) return;
       this.#network.carry(this, to, laneFor(bytes.length), bytes.length, (peers) =>
         peers.#answer(this.process.name, method, bytes, (result) =>
           settle(() => (result instanceof LogError ? reject(result) : resolve(result))),

@@ -1,0 +1,24 @@
+/** The time by which P22 judges whether a record is early: that of the leaders of `.later`. */
+import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
+import type { Invariant, View } from '../invariants/view.ts';
+
+export class LeaderTime {
+  /** The latest time that a node has read from its cluster clock while it led a partition of `.later`. */
+  latestMs = 0;
+  readonly invariant: Invariant;
+
+  constructor(view: () => View) {
+    const groups: number[] = [];
+    const seen = new Set<number>();
+    this.invariant = {
+      opened: ({ id }) => {
+        if (!seen.has(id) && view().catalog.topicOfGroup(id)?.name === LATER_TOPIC.name) groups.push(id);
+        seen.add(id);
+      },
+      timeRead: (node, nowMs) => {
+        const leads = (id: number): boolean => view().groups.get(id)?.replicas.get(node)?.core?.role === 'leader';
+        if (nowMs > this.latestMs && groups.some(leads)) this.latestMs = nowMs;
+      },
+    };
+  }
+}
