@@ -25,7 +25,7 @@ import {
 import type { Admission } from './admission.ts';
 import type { AppendRequest, AppendResult, Caller } from './api.ts';
 import { isClusterProducer } from './cluster-producers.ts';
-import { asUnknown } from './leader-requests.ts';
+import { asUnknown, failAsUnknown } from './leader-requests.ts';
 import { expectWriter } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type BatchLimits, checkBatch } from './record-check.ts';
@@ -163,7 +163,7 @@ export class Produce {
   }
 
   async #appendWithRetries(attempt: Attempt): Promise<AnswerOf<'append'>> {
-    const { nodeId, routes, env } = this.#parts;
+    const { nodeId, routes, env, lag } = this.#parts;
     const { groupId } = attempt.route.partition;
     for (;;) {
       const topic = this.#expectTopic(attempt);
@@ -184,6 +184,8 @@ export class Produce {
       }
       this.#expectNotStopped(attempt);
       await routes.waitForLeader(groupId, Math.min(this.#leaderWaitMs(attempt), TOPIC_CHECK_MS));
+      // A node that was cut off hears of a leader and of a newer catalog together.
+      if (!lag.isCurrent) await (attempt.isSent ? lag.wait().catch(failAsUnknown) : lag.wait());
       if (attempt.hasTimedOut || attempt.deadlineMs <= env.clock.monotonicMs()) throw this.#timeoutError(attempt, 0);
     }
   }

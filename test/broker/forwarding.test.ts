@@ -37,7 +37,7 @@ function bench(replies: Reply[], here: AppendOutcome[] = []): Bench {
     produce: new Produce({
       nodeId: 'n1',
       batchBytesMax: 1_000,
-      lag: { appliedIndex: 1, knownIndex: 1 },
+      lag: { appliedIndex: 1, knownIndex: 1, isCurrent: true },
       env: {
         clock: { monotonicMs: () => time.nowMs },
         timers: { after: (ms: number, fn: () => void) => time.add(ms, undefined, fn) },

@@ -56,7 +56,7 @@ function produceOn(
     batchBytesMax: 4_000_000,
     env: { clock: { monotonicMs: () => 0 }, timers },
     host: { get: () => partition },
-    lag: { appliedIndex: 1, knownIndex: 1 },
+    lag: { appliedIndex: 1, knownIndex: 1, isCurrent: true },
     routes: {
       partition: () => route,
       leader: () => 'n1',

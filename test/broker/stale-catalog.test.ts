@@ -151,6 +151,19 @@ describe('a node that cannot store the catalog', () => {
     expect(cluster.time.nowMs - beganMs).toBeLessThanOrEqual(1_010);
   });
 
+  test('does not forward an append that it accepted while it was cut off', async () => {
+    const { cluster, head, stale, third, run, cut, heal, fillCatalogLog } = await scene();
+    await run('createTopic', { name: 'orders' });
+    await fillCatalogLog();
+    for (const other of [head, third]) cut(other);
+    await cluster.time.advance(2_000);
+    await run('setPartitions', { topic: 'orders', partitions: 2 });
+    const refusal = failure(cluster.broker(stale).append({ ...ORDERS, batch: batchOf(['a']) }));
+    await cluster.time.advance(100);
+    heal();
+    expect(await cluster.wait(refusal)).toMatchObject(REFUSED);
+  });
+
   test('sends its clients and leaderships elsewhere, says why, and recovers with its disk', async () => {
     const { cluster, stale, third, run, fillCatalogLog, freeCatalogLog } = await scene();
     await run('createTopic', { name: 'orders' });
