@@ -1,10 +1,12 @@
 /** Loads the records of one partition from a backup at their offsets, and reads them back. */
+
 import type { Client } from '../../src/client/index.ts';
 import { LogError, readBatchHeader, splitBatches, thinBatch, visitKeys } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
 import { erasedRecords, fillGaps, tombstones } from '../copy/fill-gaps.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
+import { ifSameTopic } from '../copy/same-topic.ts';
 import { mayHaveGaps, type SavedPartition, type SavedTopic } from './format.ts';
 import type { BackupFile, WholeBackup } from './reader.ts';
 import { nextOffsetOf } from './save-partition.ts';
@@ -52,11 +54,11 @@ export function partitionsOf(
   });
 }
 
-export async function load(client: Client, restored: RestoredPartition): Promise<void> {
+export async function load(client: Client, topicId: number, restored: RestoredPartition): Promise<void> {
   const { topic, partition, saved, firstOffset, mirrorEpoch, batches } = restored;
   if (firstOffset === saved.tail) return;
   const asMirror = mirrorEpoch === undefined ? {} : { mirrorEpoch };
-  const appender = await client.topic(topic.name).batchAppender(partition, asMirror);
+  const appender = await client.topic(topic.name).batchAppender(partition, { ...asMirror, topicId });
   const writer = new CopyWriter(appender, firstOffset);
   try {
     for await (const batch of batches()) await writer.write(batch);
@@ -64,7 +66,10 @@ export async function load(client: Client, restored: RestoredPartition): Promise
   } finally {
     writer.close();
   }
-  if (saved.earliest > firstOffset) await client.admin.trim(topic.name, saved.earliest, partition, asMirror);
+  if (saved.earliest <= firstOffset) return;
+  await ifSameTopic(topicId, (same) =>
+    client.admin.trim(topic.name, saved.earliest, partition, { ...asMirror, ...same }),
+  );
 }
 
 /** Reads the restored records and compares them with the backup. @throws if they differ. */

@@ -156,10 +156,11 @@ async function fill(
   { client, file, backup, topics: selected, report }: Restoring,
   created: ReadonlyMap<string, CreatedTopic>,
 ): Promise<ReadonlyMap<string, Imported>> {
+  const topicIds = new Map([...created].map(([name, { id }]) => [name, id]));
   const partitions = [...created.values()].flatMap((topic) => topic.partitions);
   for (const partition of partitions) {
     report.progress(`loading ${partition.topic.name}/${partition.partition}`);
-    await load(client, partition);
+    await load(client, topicIds.get(partition.topic.name)!, partition);
   }
   for (const partition of partitions) {
     report.progress(`verifying ${partition.topic.name}/${partition.partition}`);
@@ -178,7 +179,7 @@ async function fill(
   await concurrently(copies, async ([name, { id }]) => {
     await client.admin.promoteTopic(name, { forgetSource: true, topicId: id });
   });
-  const activated = await importState({ ...options, stage: 'activate' }, items());
+  const activated = await importState({ ...options, stage: 'activate', topicIds }, items());
   for (const [name, { delayed }] of activated) {
     if (delayed > 0) report.info(`${name}: ${countOf(delayed, 'delayed record')}`);
   }

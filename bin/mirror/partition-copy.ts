@@ -17,17 +17,21 @@
  * So the copy is trimmed only when it has caught up, and round.ts holds the trim back until the dead letters are there.
  * A trim that overtakes the copy cannot wait that long, but the first records after it are read before it is applied.
  */
+
 import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
 import { LogError, MARKER_HEADER, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { isTrimmed, READ_BYTES } from '../copy/read-batches.ts';
+import { ifSameTopic } from '../copy/same-topic.ts';
 import { letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';
 import type { MirrorState } from './state.ts';
 
 export interface PartitionCopyParts extends Pair {
+  /** The id of the copy in the target cluster. */
+  readonly copyId: number;
   /** The fencing token of the lock that this mirror holds. */
   readonly epoch: number;
   readonly isCompacted: boolean;
@@ -144,14 +148,15 @@ export class PartitionCopy {
     }
     [this.#next, this.#earliest] = [offset, earliest];
     this.#start ??= earliest;
-    return this.#parts.openWriter(await target.topic(topic).batchAppender(partition, { mirrorEpoch }), offset);
+    const appender = await target.topic(topic).batchAppender(partition, { mirrorEpoch, topicId: this.#parts.copyId });
+    return this.#parts.openWriter(appender, offset);
   }
 
   async #trim(offset: number): Promise<void> {
-    const { target, topic, partition, epoch: mirrorEpoch } = this.#parts;
+    const { target, topic, copyId, partition, epoch: mirrorEpoch } = this.#parts;
     const before = Math.min(offset, this.#next!);
     if (before <= this.#earliest) return;
-    await target.admin.trim(topic, before, partition, { mirrorEpoch });
+    await ifSameTopic(copyId, (same) => target.admin.trim(topic, before, partition, { mirrorEpoch, ...same }));
     this.#earliest = before;
   }
 

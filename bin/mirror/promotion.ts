@@ -10,12 +10,14 @@
  *
  * A lock lets one promotion run at a time, because step 1 of a second one would delete the queues of the first.
  */
+
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client, Lock } from '../../src/client/index.ts';
 import { isCovered, LogError, SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { ifSameTopic } from '../copy/same-topic.ts';
 import {
   copyCondition,
   DELAYED,
@@ -247,10 +249,12 @@ class Promotion {
       }
       await this.#expectSameTopic(topic);
       // Below feature level 10 the mirror is not fenced yet, and the copy accepts only its epoch.
-      await target.admin.trim(name, before, partition).catch((error: unknown) => {
-        if (!isRefusal(error, 'FORBIDDEN')) throw error;
-        return target.admin.trim(name, before, partition, { mirrorEpoch: mirror.epoch });
-      });
+      await ifSameTopic(topic.id, (same) =>
+        target.admin.trim(name, before, partition, same).catch((error: unknown) => {
+          if (!isRefusal(error, 'FORBIDDEN')) throw error;
+          return target.admin.trim(name, before, partition, { mirrorEpoch: mirror.epoch, ...same });
+        }),
+      );
     }
   }
 
@@ -305,7 +309,7 @@ class Promotion {
     }
   }
 
-  /** Trims and steps 3 and 4 find the topic and its state by name, so they must stop if another topic has that name. */
+  /** The stored state of a topic is found by name, so a promotion must stop if another topic has that name. */
   async #expectSameTopic({ name, id }: Marked): Promise<void> {
     const current = await new Lookups(this.#parts.target).run('describeTopic', { topic: name });
     if (current.id !== id) throw deletedMeanwhile(name);
@@ -338,9 +342,10 @@ class Promotion {
 
   async #import(items: () => Iterable<StateItem>): ReturnType<typeof importState> {
     const { env, target, warn } = this.#parts;
+    const topicIds = new Map(this.#topics.map(({ name, id }) => [name, id]));
     for (const untilMs = env.clock.monotonicMs() + LEARN_MS; ; await sleep(env.timers, RETRY_MS)) {
       try {
-        return await importState({ client: target, stage: 'activate', tails: this.#tails, warn }, items());
+        return await importState({ client: target, stage: 'activate', tails: this.#tails, topicIds, warn }, items());
       } catch (error) {
         if (!isRefusal(error, 'FORBIDDEN') || env.clock.monotonicMs() > untilMs) throw error;
       }

@@ -238,6 +238,7 @@ export class TopicCopy {
       target,
       topic: this.name,
       partition,
+      copyId: info.id,
       epoch: mark.epoch,
       isCompacted: info.compaction !== undefined,
       hasStreams: info.streams === true,

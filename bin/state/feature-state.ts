@@ -57,6 +57,8 @@ export interface ImportContext {
   /** A group keeps the positions that it already has in a topic. */
   readonly keepsPositions: boolean;
   readonly conditions: CopyConditions;
+  /** The id that each topic must have in the stage `activate`, when it is no longer a copy. */
+  readonly topicIds?: ReadonlyMap<string, number>;
   /** Once it has aborted, no further queue is replaced. */
   readonly signal?: AbortSignal | undefined;
   importedIn(topic: string): Imported;

@@ -128,7 +128,8 @@ export function isComplete(gaps: readonly Gap[], { feature, topic }: Omit<ItemId
   });
 }
 
-export interface ImportOptions extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'signal' | 'warn'> {
+export interface ImportOptions
+  extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'topicIds' | 'signal' | 'warn'> {
   readonly keepsPositions?: boolean;
   readonly conditions?: CopyConditions;
 }

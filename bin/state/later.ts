@@ -1,4 +1,5 @@
 /** The state of delayed records: one immutable item for each batch, with its public id as the key. */
+
 import type { Client, LaterInfo, TopicInfo } from '../../src/client/index.ts';
 import {
   type DecodedRecord,
@@ -14,6 +15,7 @@ import {
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
+import { ifSameTopic } from '../copy/same-topic.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
@@ -155,6 +157,9 @@ async function list({ lookups }: ExportContext, fields: FieldsOf<'listLater'>): 
 async function importTopic(context: ImportContext, topic: TopicInfo, items: readonly DelayedItem[]): Promise<void> {
   const { client, warn } = context;
   const { name, timelines, partitions } = topic;
+  if ((context.topicIds?.get(name) ?? topic.id) !== topic.id) {
+    throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted and created again.`);
+  }
   if (timelines === undefined && !(await supportsDelays(client, name))) {
     warn(`${name}: delayed records were not restored, because the cluster is older than 0.3.0.`);
     return;
@@ -166,7 +171,9 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
     for (const request of requestsOf(ofPartition)) {
       if (canKeepIds && request.every(({ value }) => value.batch.length <= BATCH_CHARS_MAX)) {
         const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => ({ id, dueMs, isByKey, batch }));
-        await client.admin.run('importLater', { topic: name, partition, later });
+        await ifSameTopic(topic.id, (same) =>
+          client.admin.run('importLater', { topic: name, partition, later, ...same }),
+        );
       } else {
         await concurrently(request, ({ value }) => appendWithNewId(client, topic, value));
         renamed.push(...request);

@@ -20,6 +20,7 @@ import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
 import { expectCopy, parseCopyCondition } from '../broker/mirrored-topic.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
+import { expectTopicId } from '../broker/topics.ts';
 import type { TakeResult } from '../features/queues/index.ts';
 import type { HealthCheck } from '../node/index.ts';
 import {
@@ -346,12 +347,9 @@ export class Guard implements BrokerApi {
   findTopic(name: string, expectedId?: number): Promise<FoundTopic> {
     return this.#decided(() => {
       this.#permissions.expect(NEEDED.findTopic, { topics: [{ name }] });
-      const { id, partitions } = this.#context.routes.topic({ name });
-      if (expectedId !== undefined && expectedId !== id) {
-        const what = `Topic "${name}" was deleted and created again.`;
-        throw new LogError('TOPIC_NOT_FOUND', what, { details: { topic: name } });
-      }
-      return { clusterId: this.#context.host.catalog.clusterId, id, partitions: partitions.length };
+      const topic = this.#context.routes.topic({ name });
+      expectTopicId(topic, expectedId);
+      return { clusterId: this.#context.host.catalog.clusterId, id: topic.id, partitions: topic.partitions.length };
     });
   }
 

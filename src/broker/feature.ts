@@ -15,7 +15,7 @@ import type { Fetch } from './fetch.ts';
 import type { Produce } from './produce.ts';
 import type { RemovalClock } from './removal-clock.ts';
 import type { Shedding } from './shedding.ts';
-import type { CatalogHooks } from './topic-leader.ts';
+import type { CatalogHooks } from './topic-changes.ts';
 import type { Topics } from './topics.ts';
 
 /** The dependencies of every feature. A part that needs few of them takes `Pick<Context, ...>`. */

@@ -3,7 +3,6 @@ import { SerialQueue } from '../base/serial-queue.ts';
 import { type AnswerOf, CALLS, type CallOf, type CallServer, type Gossip, serveCalls } from '../cluster/index.ts';
 import {
   CATALOG_GROUP,
-  type CatalogCommand,
   type CatalogOutcome,
   commandProblem,
   isAccessCommand,
@@ -15,22 +14,8 @@ import { LogError } from '../protocol/index.ts';
 import { type FeatureLevelParts, mustRaise, pendingInitialLevel } from './feature-level.ts';
 import { expectAppended } from './leader-requests.ts';
 import { Placement } from './placement.ts';
+import { type CatalogHooks, TopicChanges, topicNamedBy } from './topic-changes.ts';
 import { mustChange } from './versions.ts';
-
-/** A command that the catalog's leader, this node, is about to append. */
-export interface CatalogChange {
-  /** The replica of the catalog on this node. */
-  readonly partition: Partition;
-  readonly command: CatalogCommand;
-  /** The version of what the command replaces, as the requesting node read it. */
-  readonly ifVersion: string | undefined;
-  append(): Promise<AnswerOf<'catalog'>>;
-}
-
-export interface CatalogHooks {
-  /** Lets a feature order or refuse its own catalog commands. Returns undefined for the commands of others. */
-  proposeChange?(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined;
-}
 
 export interface TopicLeaderParts extends NodeContext, Pick<FeatureLevelParts, 'options' | 'directory'> {
   readonly gossip: Gossip;
@@ -46,10 +31,12 @@ export class TopicLeader {
   readonly calls: CallServer;
   readonly placement: Placement;
   readonly #parts: TopicLeaderParts;
+  readonly #topicChanges: TopicChanges;
   readonly #accessChanges = new SerialQueue();
 
   constructor(parts: TopicLeaderParts) {
     this.#parts = parts;
+    this.#topicChanges = new TopicChanges(parts);
     const { nodeId, host, peers, gossip } = parts;
     this.placement = new Placement({
       host,
@@ -122,7 +109,8 @@ export class TopicLeader {
     return { index: snapshot.index, nextOffset: snapshot.nextOffset };
   }
 
-  async #propose(catalog: Partition, { command, ifVersion }: CallOf<'catalog'>): Promise<AnswerOf<'catalog'>> {
+  async #propose(catalog: Partition, request: CallOf<'catalog'>): Promise<AnswerOf<'catalog'>> {
+    const { command, ifVersion } = request;
     const problem = commandProblem(command);
     if (problem !== undefined)
       throw new LogError('UNSUPPORTED', `A catalog command that is ${problem} to this version.`);
@@ -144,10 +132,8 @@ export class TopicLeader {
       const appended = expectAppended(await this.placement.propose(catalog, command));
       return { outcome: appended.result as CatalogOutcome, index: appended.index };
     };
-    for (const feature of this.#parts.features()) {
-      const proposed = feature.proposeChange?.({ partition: catalog, command, ifVersion, append });
-      if (proposed !== undefined) return await proposed;
-    }
+    const topic = topicNamedBy(command);
+    if (topic !== undefined) return await this.#topicChanges.inOrder(topic, catalog, request, append);
     if (!isAccessCommand(command)) return await append();
     return await this.#accessChanges.run(async () => {
       if (ifVersion === undefined) return await append();

@@ -42,6 +42,7 @@ import { expectWriter } from './mirrored-topic.ts';
 import { withoutStreams } from './produce.ts';
 import { promote } from './promotion.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
+import { topicNamedBy } from './topic-changes.ts';
 import { TopicLeader, type TopicLeaderParts } from './topic-leader.ts';
 
 export interface TopicsParts extends TopicLeaderParts {
@@ -233,11 +234,12 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (timelines !== undefined && mirror.isPromoted === true) {
       throw invalid('Only a copy takes the timelines of its source. To promote it, use promoteTopic.');
     }
+    const id = topicId ?? this.#parts.host.catalog.topic(topic)?.id;
     const command = { kind: 'set-mirror', name: topic, mirror, again, timelines, topicId } as const;
     const outcome = await this.change(command, this.#deadline());
     if (outcome === 'changed') {
       // The command line of 0.3.0 promotes a copy that has a history.
-      await this.promoteTopic({ topic, topicId });
+      await this.promoteTopic({ topic, topicId: id });
       return { topic, mirror };
     }
     if (outcome === 'not-found') throw topicNotFound(topic);
@@ -383,8 +385,9 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   }
 
   /** Advances the earliest readable offset on all replicas, at most to the tail. */
-  async trim({ topic, partition = 0, before, mirrorEpoch }: FieldsOf<'trim'>): Promise<object> {
+  async trim({ topic, partition = 0, before, mirrorEpoch, topicId }: FieldsOf<'trim'>): Promise<object> {
     const route = this.#parts.routes.partition({ name: topic }, partition);
+    expectTopicId(route.topic, topicId);
     // A promotion finishes the trims of the mirror that it has fenced.
     if (route.topic.isPromoting !== true || mirrorEpoch !== undefined) expectWriter(route.topic, mirrorEpoch);
     const { groupId } = route.partition;
@@ -402,7 +405,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
 
   /**
    * Has the catalog's leader append a command. Resolves with its outcome once it is applied here and announced to
-   * the other nodes, so that every later request finds the change.
+   * the other nodes, so that every later request finds the change. A command that names a topic applies to the one that
+   * has that name here and now. If that topic is deleted first, the outcome is 'not-found'.
    * @param ifVersion The version of the user, issuer, queue or topic that the command is based on. If a queue or topic
    *   has another one, the outcome is 'changed'.
    * @throws LogError VERSION_CONFLICT if a user or issuer has another version
@@ -412,11 +416,13 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     deadlineMs: number = this.#deadline(),
     ifVersion?: string,
   ): Promise<CatalogOutcome> {
+    const name = topicNamedBy(command);
+    const topicId = name === undefined ? undefined : this.#parts.host.catalog.topic(name)?.id;
     const level = levelNeededBy(command);
     if (seemsBlocked(this.#parts, level)) await expectCurrentCatalog(this.#parts);
     // The level is checked here too, because an outdated leader would refuse the command without a reason.
     mustRaise(this.#parts, level);
-    const call = { groupId: CATALOG_GROUP, command, ifVersion };
+    const call = { groupId: CATALOG_GROUP, command, ifVersion, topicId };
     const { head } = await this.#catalogRequests.send(CATALOG_GROUP, 'catalog', call, deadlineMs);
     await Promise.all([this.#applied(head.index, deadlineMs), this.#parts.catalogPeers.announce(head.index)]);
     return head.outcome;
@@ -531,6 +537,12 @@ function isCount(value: number, max: number): boolean {
 
 export function topicNotFound(name: string): LogError {
   return new LogError('TOPIC_NOT_FOUND', `There is no topic "${name}".`, { details: { topic: name } });
+}
+
+/** @throws LogError TOPIC_NOT_FOUND if the caller means another topic of this name. */
+export function expectTopicId({ id, name }: CatalogTopic, expectedId: number | undefined): void {
+  if (expectedId === undefined || expectedId === id) return;
+  throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted and created again.`, { details: { topic: name } });
 }
 
 function tooManyTopics(): LogError {

@@ -181,6 +181,8 @@ export interface TokenOptions extends AdminCallOptions {
 export interface TrimOptions extends AdminCallOptions {
   /** The epoch of the mirror, if the topic is its copy. */
   readonly mirrorEpoch?: number;
+  /** The id that the topic must have. */
+  readonly topicId?: number | undefined;
 }
 
 export interface SetMirrorOptions extends AdminCallOptions {
@@ -586,8 +588,8 @@ export class ClientAdmin implements Admin {
   }
 
   async trim(topic: string, before: number, partition = 0, options: TrimOptions = {}): Promise<void> {
-    const { mirrorEpoch, ...call } = options;
-    await this.#run('trim', { topic, before, partition, mirrorEpoch }, call);
+    const { mirrorEpoch, topicId, ...call } = options;
+    await requiringNewFields(['topicId'], this.#run('trim', { topic, before, partition, mirrorEpoch, topicId }, call));
   }
 
   async setMirror(topic: string, mirror: MirrorMark, options: SetMirrorOptions = {}): Promise<void> {

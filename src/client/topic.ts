@@ -369,14 +369,19 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
   }
 
   async batchAppender(partition: number, options: BatchAppenderOptions = {}): Promise<BatchAppender> {
-    checkOptions('batchAppender()', options, { mirrorEpoch: true, producer: true });
+    checkOptions('batchAppender()', options, { mirrorEpoch: true, producer: true, topicId: true });
     this.#host.checkOpen();
-    const { producer = {}, mirrorEpoch } = options;
+    const { producer = {}, mirrorEpoch, topicId } = options;
     checkOptions('producer', producer, { id: true, epoch: true });
     const { id: producerName, epoch } = producerSettings(producer);
     const producerId = await producerIdOf(producerName, this.#host.platform);
     const { id, name } = await this.#host.directory.refresh(this.name);
-    return new BatchAppender(this.#host, { topic: name, topicId: id, partition }, { producerId, epoch }, mirrorEpoch);
+    return new BatchAppender(
+      this.#host,
+      { topic: name, topicId: topicId ?? id, partition },
+      { producerId, epoch },
+      mirrorEpoch,
+    );
   }
 
   /** Retries once with new metadata if the cached topic was deleted and another one has its name now. */

@@ -127,7 +127,8 @@ const ROWS = {
   // Notifies a node with an empty directory that it was added to the cluster of this id.
   join: { method: 'birth', form: 'join', fields: { join: 'hexId', diskUuid: 'hexId' }, answer: {}, isRepeatable: true },
   catalog: {
-    fields: { groupId: 'count', command: 'command', ifVersion: 'text?' }, // the version that the command is based on
+    // The version and the topic that the command is based on.
+    fields: { groupId: 'count', command: 'command', ifVersion: 'text?', topicId: 'count?' },
     answer: { outcome: 'outcome', index: 'count' }, // the index of the command's entry
     isRepeatable: false,
   },

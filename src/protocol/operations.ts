@@ -212,7 +212,7 @@ export const TOPIC_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'manage',
-    fields: { topic: 'text', before: 'number', partition: 'number?', mirrorEpoch: 'count?' },
+    fields: { topic: 'text', before: 'number', partition: 'number?', mirrorEpoch: 'count?', topicId: 'count?' },
     result: 'done',
   },
   setMirror: {
@@ -767,7 +767,7 @@ export const LATER_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'manage',
-    fields: { topic: 'text', partition: 'number', later: 'objects' },
+    fields: { topic: 'text', partition: 'number', later: 'objects', topicId: 'count?' },
     secretFields: ['later'],
     result: 'done',
     level: 10,

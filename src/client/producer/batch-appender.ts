@@ -16,6 +16,8 @@ export interface BatchAppenderOptions {
    * OUT_OF_RANGE.
    */
   readonly mirrorEpoch?: number | undefined;
+  /** The id that the topic must have. */
+  readonly topicId?: number | undefined;
   /** Appends as a named producer, which fences its lower epochs. See ProducerOptions. */
   readonly producer?: { readonly id: string; readonly epoch: number } | undefined;
 }

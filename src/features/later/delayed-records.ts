@@ -10,6 +10,7 @@ import { findInternalTopic, findListSources } from '../../broker/find-internal-t
 import { askAll, REQUEST_MS, sumOfChanges } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { checkBatch, checkDeferredBatch } from '../../broker/record-check.ts';
+import { expectTopicId } from '../../broker/topics.ts';
 import { type AnswerOf, type CallOf, type CallServer, WithBytes } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
@@ -154,9 +155,10 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   }
 
   /** The source has admitted these batches, so the limits of this cluster apply only when they are due. */
-  async importLater({ topic: name, partition, later }: FieldsOf<'importLater'>): Promise<object> {
+  async importLater({ topic: name, partition, later, topicId }: FieldsOf<'importLater'>): Promise<object> {
     const { routes, topics } = this.#context;
     const route = routes.partition({ name }, partition);
+    expectTopicId(route.topic, topicId);
     const imported = later.map((given) => checkedImport(given, partition));
     for (const { batch } of imported) {
       checkBatch(route, batch, { batchBytesMax: BATCH_BYTES_MAX });

@@ -1,6 +1,7 @@
 /** The operations on queues, which any node serves. Those on jobs are implemented in job-operations.ts. */
 import { askAll, failAsUnknown, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
+import { expectTopicId, topicNotFound } from '../../broker/topics.ts';
 import {
   areFirstOffsets,
   CATALOG_GROUP,
@@ -53,8 +54,9 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     if (problem !== undefined) throw new LogError('INVALID', problem);
     const settings = newSettings(fields);
     const deadlineMs = this.#context.env.clock.monotonicMs() + CHANGE_MS;
+    const { id } = this.#context.routes.topic({ name });
     let created: QueueSettings | undefined;
-    do created = await this.#create(fields, settings, deadlineMs);
+    do created = await this.#create(id, fields, settings, deadlineMs);
     while (created === undefined);
     await this.#ensureDeadLetters(created.deadLetters, mayCreate).catch(failAsUnknown);
     // A service that creates its queue at startup must not fail because one partition has no leader.
@@ -72,8 +74,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     const { topic: name, queue } = fields;
     const { env, host, routes, topics } = this.#context;
     const deadlineMs = env.clock.monotonicMs() + CHANGE_MS;
+    const { id } = routes.topic({ name });
     for (;;) {
       const topic = routes.topic({ name });
+      expectTopicId(topic, id);
       const { partitions: _, ...before } = expectQueue(topic, queue);
       const settings = changedSettings(before, fields);
       const { deadLetters, expiresAfterMs } = settings;
@@ -91,8 +95,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   async deleteQueue({ topic, queue }: FieldsOf<'deleteQueue'>): Promise<object> {
     const { routes, topics } = this.#context;
-    expectQueue(routes.topic({ name: topic }), queue);
-    await topics.change({ kind: 'delete-queue', topic, name: queue });
+    const read = routes.topic({ name: topic });
+    expectQueue(read, queue);
+    const outcome = await topics.change({ kind: 'delete-queue', topic, name: queue });
+    if (outcome === 'not-found') expectTopicId(routes.topic({ name: topic }), read.id);
     return { topic, queue };
   }
 
@@ -175,6 +181,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   /** @returns the settings of the new or existing queue, or undefined after a conflict with another caller. */
   async #create(
+    topicId: number,
     fields: FieldsOf<'createQueue'>,
     settings: QueueSettings,
     deadlineMs: number,
@@ -182,6 +189,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     const { topic: name, queue, firstOffsets, originalPartitions } = fields;
     const { env, host, routes, topics, jobsLevel } = this.#context;
     const topic = routes.topic({ name });
+    expectTopicId(topic, topicId);
     if (topic.compaction !== undefined) {
       throw new LogError('INVALID', `Topic "${name}" is compacted: records that wait for a worker could be removed.`);
     }
@@ -225,6 +233,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     const version = queueVersionOf(read, queue.name);
     const outcome = await this.#context.topics.change({ kind: 'set-queue', topic, queue }, deadlineMs, version);
     if (outcome === 'changed') return false;
+    if (outcome === 'not-found') throw topicNotFound(topic);
     if (outcome === 'cycle') {
       const what = `Dead letters of topic "${topic}" would come back to it from topic "${queue.deadLetters}".`;
       throw new LogError('INVALID', what);

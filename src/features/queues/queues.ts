@@ -3,15 +3,13 @@
  * Any node accepts a request, and forwards it to the leader of the partition.
  */
 import { onePerTick } from '../../base/chunks.ts';
-import { ConditionalChanges } from '../../broker/conditional-changes.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { expectWriter } from '../../broker/mirrored-topic.ts';
 import { RunningTime } from '../../broker/running-time.ts';
-import type { CatalogChange } from '../../broker/topic-leader.ts';
-import { type AnswerOf, type CallServer, WithBytes } from '../../cluster/index.ts';
-import type { CatalogQueue, CatalogTopic } from '../../machines/index.ts';
+import { type CallServer, WithBytes } from '../../cluster/index.ts';
+import type { CatalogCommand, CatalogQueue, CatalogTopic } from '../../machines/index.ts';
 import type { TopicMachine } from '../../node/index.ts';
 import {
   DEAD_LETTER_HEADER,
@@ -71,7 +69,6 @@ export class Queues implements Feature {
   readonly #leaders: LocalLeaders<PartitionLeader, QueueCalls>;
   readonly #operations: QueueOperations;
   readonly #pruner: DeadJobPruner;
-  readonly #changes = new ConditionalChanges();
 
   constructor(context: Context, streams: Streams) {
     this.#leaders = new LocalLeaders<PartitionLeader, QueueCalls>(context, QUEUE_CALLS, ({ groupId }) => groupId, {
@@ -128,14 +125,9 @@ export class Queues implements Feature {
     attempts.tick();
   }
 
-  proposeChange(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {
-    const { command } = change;
-    if (command.kind !== 'set-queue' && command.kind !== 'delete-queue') return undefined;
-    const name = command.kind === 'set-queue' ? command.queue.name : command.name;
-    return this.#changes.inOrder(`${command.topic} ${name}`, change, () => {
-      const topic = this.#context.host.catalog.topic(command.topic);
-      return topic && queueVersionOf(topic, name);
-    });
+  versionFor(command: CatalogCommand, topic: CatalogTopic): string | undefined {
+    if (command.kind === 'set-queue') return queueVersionOf(topic, command.queue.name);
+    return command.kind === 'delete-queue' ? queueVersionOf(topic, command.name) : undefined;
   }
 
   async take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {

@@ -7,9 +7,8 @@ import type { Caller } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { LeaderRequests, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { withoutStreams } from '../../broker/produce.ts';
-import type { CatalogChange } from '../../broker/topic-leader.ts';
 import type { AnswerOf, CallOf, CallServer } from '../../cluster/index.ts';
-import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
+import { type CatalogCommand, type CatalogPartition, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import { crc32c, type WantedVersion } from '../../partition/index.ts';
 import {
   encodeRecordBatch,
@@ -37,7 +36,7 @@ import { hidingMarker, isOver } from './ends.ts';
 import { IdleStreams, type StreamHolder } from './idle-streams.ts';
 import { serveStreamCalls } from './leader.ts';
 import { listStreams } from './lists.ts';
-import { Switching } from './switching.ts';
+import { layoutOf, Switching } from './switching.ts';
 
 /** The feature level from which nodes accept a cursor with tails. */
 const TAILS_LEVEL = 6;
@@ -72,8 +71,8 @@ export class Streams implements Feature {
     this.#idle.tick();
   }
 
-  proposeChange(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {
-    return this.#switching.proposeChange(change);
+  versionFor({ kind }: CatalogCommand, topic: CatalogTopic): string | undefined {
+    return kind === 'begin-streams' ? layoutOf(topic) : undefined;
   }
 
   /** The streams that `holder` needs are not deleted when they are idle. */

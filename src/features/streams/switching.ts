@@ -1,11 +1,8 @@
 /** Switches an existing topic to streams: checks its keys, starts the switch, and completes it in the catalog. */
 import { Background } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
-import { ConditionalChanges } from '../../broker/conditional-changes.ts';
 import type { Context } from '../../broker/feature.ts';
-import type { CatalogChange } from '../../broker/topic-leader.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
-import type { AnswerOf } from '../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../machines/index.ts';
 import { withDeadline } from '../../node/index.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
@@ -19,7 +16,6 @@ export class Switching {
   readonly #checkKeys: (groupId: number, from: number) => Promise<CheckedKeys>;
   /** The running key checks, by the layout of their topic. */
   readonly #keyChecks = new Map<string, KeyCheck>();
-  readonly #changes = new ConditionalChanges();
   readonly #completing: Background;
   /** The last version of the catalog in which no topic was being switched. */
   #idleVersion: number | undefined;
@@ -50,18 +46,6 @@ export class Switching {
     return { topic, streams: true };
   }
 
-  /** Orders a switch with the changes that would invalidate its key check. */
-  proposeChange(change: CatalogChange): Promise<AnswerOf<'catalog'>> | undefined {
-    const { command } = change;
-    if (command.kind !== 'begin-streams' && command.kind !== 'set-partitions' && command.kind !== 'delete-topic') {
-      return undefined;
-    }
-    return this.#changes.inOrder(command.name, change, () => {
-      const topic = this.#context.host.catalog.topic(command.name);
-      return topic && layoutOf(topic);
-    });
-  }
-
   /** The catalog's leader completes a switch once the logs of all partitions of the topic have streams. */
   tick(): void {
     const { host } = this.#context;
@@ -83,11 +67,11 @@ export class Switching {
   }
 
   async #complete(switching: readonly CatalogTopic[]): Promise<void> {
-    const { topics } = this.#context;
-    for (const { name, partitions } of switching) {
+    const { host, topics } = this.#context;
+    for (const { id, name, partitions } of switching) {
       const known = await topics.requestStatus(partitions);
       const hasBegun = partitions.every(({ groupId }) => known.get(groupId)?.streamsFrom !== undefined);
-      if (hasBegun) await topics.change({ kind: 'streams-begun', name });
+      if (hasBegun && host.catalog.topic(name)?.id === id) await topics.change({ kind: 'streams-begun', name });
     }
   }
 
@@ -120,6 +104,6 @@ export class Switching {
 }
 
 /** Identifies a topic and its number of partitions. A key check holds only for one layout. */
-function layoutOf({ id, partitions }: CatalogTopic): string {
+export function layoutOf({ id, partitions }: CatalogTopic): string {
   return `${id}/${partitions.length}`;
 }

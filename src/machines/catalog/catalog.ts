@@ -71,9 +71,6 @@ export const CATALOG_GROUP = 0;
 /** The feature level at which a queue stores when its `expiresAfterMs` was changed. */
 export const EXPIRY_START_LEVEL = 10;
 
-/** The feature level at which a decision that rests on an outdated catalog is refused. */
-export const CATALOG_FLOOR_LEVEL = 11;
-
 /** The nodes of each new partition, as the catalog's leader chose them. Needs BALANCING_LEVEL. */
 type NewReplicas = readonly (readonly string[])[];
 

@@ -368,6 +368,35 @@ describe('a topic that has replaced the restored one', () => {
     expect(outcome).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
   });
 
+  /** Creates `orders` as another restore does, so that only the id tells the two topics apart. */
+  const restoreAgain = (scene: Scene) => async () => {
+    const mirror = { source: 'other', clusterId: 'a'.repeat(32), topicId: 1, epoch: 1 };
+    await scene.target.admin.createTopic({ name: 'orders' });
+    await scene.target.topic('orders', utf8).appendBatch([{ value: 'x' }, { value: 'y' }]);
+    await scene.target.admin.setMirror('orders', mirror);
+  };
+
+  test('is not trimmed', async () => {
+    await using scene = await Scene.start();
+    await scene.source.admin.createTopic({ name: 'orders' });
+    await scene.source.topic('orders', utf8).appendBatch([{ value: 'a' }, { value: 'b' }]);
+    await scene.source.admin.trim('orders', 1);
+    expect(await restoreReplaced(scene, 'trim', restoreAgain(scene))).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+    expect(await scene.target.topic('orders').tail()).toMatchObject({ earliest: 0, offset: 2 });
+  });
+
+  test('gets no delayed records', async () => {
+    await using scene = await Scene.start();
+    await scene.source.admin.createTopic({ name: 'orders' });
+    await scene.source.topic('orders', utf8).appendLater({ value: 'a' }, { at: Date.now() + 3_600_000 });
+    const outcome = await restoreReplaced(scene, 'importLater', async () => {
+      await restoreAgain(scene)();
+      await scene.target.admin.promoteTopic('orders');
+    });
+    expect(outcome).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+    expect((await scene.target.admin.run('listLater', { topic: 'orders' })).later).toEqual([]);
+  });
+
   test('keeps its queues', async () => {
     await using scene = await Scene.start();
     await createJobs(scene.source, ['old']);

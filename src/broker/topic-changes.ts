@@ -1,0 +1,80 @@
+/**
+ * Orders the changes of each topic on the catalog's leader. Their entries identify the topic by name, so the requesting
+ * node also sends the id that it has read, and the version of any state from which it built the command. The leader
+ * appends the entry only if both are still current.
+ *
+ * The leader has one change per name in flight, deletions included, and has applied all earlier ones. So none can come
+ * between the comparison and the entry, and the entries are those of every release. A leader of 0.4.0 ignores the id,
+ * and an older one the version too.
+ */
+import type { AnswerOf, CallOf } from '../cluster/index.ts';
+import type { Catalog, CatalogCommand, CatalogTopic } from '../machines/index.ts';
+import type { Partition } from '../partition/index.ts';
+import { LogError } from '../protocol/index.ts';
+
+export interface CatalogHooks {
+  /** The current version of the state that a command of this feature relies on. Undefined for other commands. */
+  versionFor?(command: CatalogCommand, topic: CatalogTopic): string | undefined;
+}
+
+export interface TopicChangesParts {
+  readonly host: { readonly catalog: Catalog };
+  features(): readonly CatalogHooks[];
+}
+
+/** The name of the existing topic that a command changes. Other commands use ids, which are never reused. */
+export function topicNamedBy(command: CatalogCommand): string | undefined {
+  switch (command.kind) {
+    case 'set-queue':
+    case 'delete-queue':
+      return command.topic;
+    case 'delete-topic':
+    case 'set-retention':
+    case 'set-partitions':
+    case 'set-replicas':
+    case 'set-mirror':
+    case 'begin-streams':
+    case 'streams-begun':
+      return command.name;
+    default:
+      return undefined;
+  }
+}
+
+export class TopicChanges {
+  readonly #parts: TopicChangesParts;
+  /** The last change of each name that has one in flight. */
+  readonly #last = new Map<string, Promise<unknown>>();
+
+  constructor(parts: TopicChangesParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Appends the command after the earlier changes of that name. The outcome is 'not-found' if the id differs, and
+   * 'changed' if the version does, with the index that the caller has to apply before it reads the catalog again.
+   */
+  inOrder(
+    name: string,
+    log: Partition,
+    { command, topicId, ifVersion }: CallOf<'catalog'>,
+    append: () => Promise<AnswerOf<'catalog'>>,
+  ): Promise<AnswerOf<'catalog'>> {
+    const { host, features } = this.#parts;
+    const change = async (): Promise<AnswerOf<'catalog'>> => {
+      const index = log.reads.appliedIndex;
+      // An id is the index of the entry that created the topic, so only a deposed leader has not reached it.
+      if (!log.isReadyLeader || (topicId ?? 0) > index) throw new LogError('NOT_LEADER');
+      const topic = host.catalog.topic(name);
+      if (topicId !== undefined && topic?.id !== topicId) return { outcome: 'not-found', index };
+      if (ifVersion === undefined) return await append();
+      const isSame = topic !== undefined && features().some((one) => one.versionFor?.(command, topic) === ifVersion);
+      return isSame ? await append() : { outcome: 'changed', index };
+    };
+    const changed = (this.#last.get(name) ?? Promise.resolve()).then(change, change).finally(() => {
+      if (this.#last.get(name) === changed) this.#last.delete(name);
+    });
+    this.#last.set(name, changed);
+    return changed;
+  }
+}
