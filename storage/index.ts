@@ -20,6 +20,7 @@ export type { Packed } from './log/pack.ts';
 export type * from './log/rewrite.ts';
 export type * from './log/standing.ts';
 export type * from './log/stored-segment.ts';
+export * from './tools/accept-end.ts';
 export * from './tools/diff.ts';
 export * from './tools/file-report.ts';
 export * from './tools/inspect.ts';

@@ -34,6 +34,7 @@ export type MetricName =
   | 'logdrive_catalog_behind'
   | 'logdrive_partitions_resting'
   | 'logdrive_partitions_stopped'
+  | 'logdrive_partitions_in_doubt'
   | 'logdrive_replicas'
   | 'logdrive_moves_left'
   | 'logdrive_move_bytes_left'
@@ -143,7 +144,8 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_raft_elections_total: { kind: 'counter', help: 'Elections in which this node was a candidate.', labels: [] },
   logdrive_catalog_behind: { kind: 'gauge', help: '1 while this node has lacked a change of the catalog for over a second, and so refuses clients.', labels: [] },
   logdrive_partitions_resting: { kind: 'gauge', help: 'Quiescent replicas on this node.', labels: [] },
-  logdrive_partitions_stopped: { kind: 'gauge', help: 'Stopped partitions on this node: the log cannot be opened, or an entry is damaged on every replica.', labels: [] },
+  logdrive_partitions_stopped: { kind: 'gauge', help: 'Stopped partitions on this node: the log cannot be opened, its leader contradicts it, or an entry is damaged on every replica.', labels: [] },
+  logdrive_partitions_in_doubt: { kind: 'gauge', help: 'Partitions on this node that wait for more replicas to elect a leader, because a log may have lost its end. Start the other replicas.', labels: [] },
   logdrive_replicas: { kind: 'gauge', help: 'Replicas per member, including those being copied to it. Only the catalog leader reports replica and move metrics.', labels: ['member'] },
   logdrive_moves_left: { kind: 'gauge', help: 'Replicas that the member has yet to receive. Absent while there is no plan.', labels: ['member'] },
   logdrive_move_bytes_left: { kind: 'gauge', help: 'Bytes that the member has yet to receive.', labels: ['member'] },

@@ -32,6 +32,7 @@ import type { DiskHealth } from './disk-health.ts';
 import { EarlyMessages } from './early-messages.ts';
 import { ElectionLimit } from './election-limit.ts';
 import { type InternalTopic, logOfTerm, MachineLeaders } from './internal-topics.ts';
+import { LogEnds } from './log-ends.ts';
 import { reportLogEvent } from './log-events.ts';
 import { type BrokerDependencies, type BrokerOptions, ERASE_MS } from './options.ts';
 import { OrphanedLogs } from './orphaned-logs.ts';
@@ -69,6 +70,7 @@ export class Host {
   readonly #dependencies: BrokerDependencies;
   readonly #partitionDependencies: PartitionDependencies;
   readonly diskHealth: DiskHealth;
+  readonly logEnds: LogEnds;
   readonly #events: HostEvents;
   readonly #currentCatalog = new CurrentCatalog();
   readonly #hosted = new Map<number, Hosted>();
@@ -102,7 +104,9 @@ export class Host {
     const chunkBytes = options.snapshots?.chunkBytes;
     const snapshotPace = new SnapshotPace(() => rate.bytesPerSecond(this.catalog), env.clock, chunkBytes);
     const shared = { env, metrics, directory, transport, cacheBudget, snapshotPace };
-    this.#partitionDependencies = { ...shared, diskSpace: diskHealth, fetchEntry };
+    const featureLevelOf = (peer: string): number => transport.list.find(({ id }) => id === peer)?.featureLevel ?? 0;
+    this.#partitionDependencies = { ...shared, diskSpace: diskHealth, featureLevelOf, fetchEntry };
+    this.logEnds = new LogEnds(dependencies, () => this.open());
     const { logger } = env;
     const remove = (groupId: number): Promise<void> => this.#remove(groupId);
     const isStopping = (): boolean => this.#isClosed;
@@ -210,6 +214,7 @@ export class Host {
   tick(): void {
     this.#electionLimit.tick();
     this.#tickRates.tick();
+    this.logEnds.tick();
   }
 
   /** The number of open partitions that get no ticks. */
@@ -331,6 +336,7 @@ export class Host {
     this.diskHealth.retryAllNow();
     await this.settled();
     await Promise.all([...this.open()].map((partition) => partition.close()));
+    await this.logEnds.saveWitness();
   }
 
   /** Opens a group. @param lost Why the log on the disk must be set aside instead of opened. */
@@ -504,7 +510,10 @@ export class Host {
       },
       isStopping,
       onLogEvent: (event) => reportLogEvent(this.#dependencies, groupId, event),
-      onBroken: (error) => this.#stopped(groupId, error),
+      onBroken: (error) => {
+        if (isCurrent()) this.#stopped(groupId, error);
+        else logger.error({ group: groupId, err: error }, 'a partition failed while it was being closed');
+      },
       onLostAcks: (lost) => this.#events.onLostAcks(groupId, lost),
       onLostEntry: (lost) => {
         if (isCurrent()) this.#lostEntryChanged(groupId, lost);

@@ -63,7 +63,7 @@ export class Readiness {
         isCounted: false,
         detail: `${leaderless.length} of ${groups.length} hosted partitions have no leader${linkError}`,
       },
-      { name: 'partitions', isOk: true, detail: damageReport(host) },
+      { name: 'partitions', isOk: true, detail: damageReport(host) ?? 'no damage known' },
       { name: 'disk', isOk: !isFull, isCounted: false, code: 'STORAGE_FULL', detail: spaceDetail },
       { name: 'flushes', isOk: !flushes.isStalled, isCounted: false, code: 'OVERLOADED', detail: flushes.detail },
     ];
@@ -78,6 +78,11 @@ export class Readiness {
     const waits = (groupId: number): boolean =>
       host.lostEntry(groupId) !== undefined || host.diskHealth.waitCause(groupId) !== undefined;
     return host.opening.every(waits);
+  }
+
+  /** Whether the check `partitions` has anything to report. */
+  get hasDamage(): boolean {
+    return damageReport(this.#parts.host) !== undefined;
   }
 
   #catalog(linkError: string): HealthCheck {
@@ -104,8 +109,8 @@ export class Readiness {
   }
 }
 
-/** The damaged, rejoining and stopped replicas of this node, in one line. */
-function damageReport(host: Host): string {
+/** The damaged, rejoining, waiting and stopped replicas of this node, in one line. Undefined if there are none. */
+function damageReport(host: Host): string | undefined {
   const open = [...host.open()].map(({ groupId, status }) => ({ groupId, ...status }));
   const damaged = open.filter(({ damage }) => damage.length > 0).map(({ groupId }) => groupId);
   const rejoining = open.flatMap(({ groupId, rejoining: why = ARRIVING }) =>
@@ -128,7 +133,6 @@ function damageReport(host: Host): string {
     { what: 'waiting groups', list: waiting },
     { what: 'stopped groups', list: [...broken, ...stopped] },
   ].filter(({ list }) => list.length > 0);
-  return parts.length === 0
-    ? 'no damage known'
-    : parts.map(({ what, list }) => `${what}: ${list.join(', ')}`).join('; ');
+  const lines = parts.map(({ what, list }) => `${what}: ${list.join(', ')}`).concat(host.logEnds.waitReport ?? []);
+  return lines.length === 0 ? undefined : lines.join('; ');
 }

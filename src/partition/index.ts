@@ -46,7 +46,7 @@ export type { Appended, AppendOutcome, AppendRefusal } from './replication/appen
 export type { Lane, Transport } from './replication/transport.ts';
 export { SnapshotPace } from './snapshots/snapshot-pace.ts';
 export type { FeedWaiter, WakeReason } from './state/commit-feed.ts';
-export { isFatal, isLogLost, isOutOfHandles, isTemporary } from './state/disk-failure.ts';
+export { isFatal, isLogLost, isOutOfHandles, isStorageError, isTemporary } from './state/disk-failure.ts';
 export { encodeFirstEntry, type FirstEntry } from './state/first-entry.ts';
 export { KeyMap } from './state/key-map.ts';
 export type { ProducerVerdict } from './state/producer-table.ts';

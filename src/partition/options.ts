@@ -85,6 +85,8 @@ export interface PartitionDependencies {
    * The rate limit that all partitions of the node share. Absent: snapshots are sent as fast as followers accept them.
    */
   readonly snapshotPace?: SnapshotPace;
+  /** The highest feature level that a peer supports, according to its last handshake. */
+  featureLevelOf(peer: NodeId): number;
   /** Requests an entry whose bytes are damaged here from the peers. It is verified by its own checksums. */
   fetchEntry(groupId: GroupId, wanted: WantedEntry): Promise<Supply>;
 }

@@ -3,7 +3,7 @@
  * connects them. Every input runs to its end before the next one, and nothing is awaited between the first and the last
  * write of one change.
  *
- * Expected outcomes are return values. An exception means a broken invariant, and ends the process.
+ * Expected outcomes are return values. An exception means a broken invariant, and stops this partition.
  */
 import type { EntryId, Log, Offset, ProducerTuple, Snapshot } from '../../storage/index.ts';
 import type { Clock } from '../base/env.ts';
@@ -122,6 +122,7 @@ export class Partition implements Replica {
     const membershipOf = (snapshot: Snapshot): Membership =>
       PartitionState.membershipIn(snapshot.state) ?? options.membership;
     const onError = (what: string, error: unknown): void => events.onError(what, error);
+    const onBroken = (error: unknown): void => this.#drive.stopFor(error);
     const isClosed = (): boolean => this.isClosed;
     const yieldLeadership = (): void => this.#yieldLeadership();
     this.damage = new DamageRepair({
@@ -133,10 +134,11 @@ export class Partition implements Replica {
       isClosed,
       run,
       yieldLeadership,
+      onBroken,
       onError,
     });
     const parts = { groupId, raft, log, cache, transport, membershipOf, timers, pace, run, isClosed, onReadFailure };
-    const replicator = new Replicator(parts);
+    const replicator = new Replicator({ ...parts, featureLevelOf: (peer) => dependencies.featureLevelOf(peer) });
     this.#replicator = replicator;
     this.#drive = new Drive({
       raft,
@@ -157,7 +159,7 @@ export class Partition implements Replica {
       onStatus: (status) => this.#statusChanged(status),
       onTickRate: (pace) => events.onTickRate(pace),
       onLostAcks: (lost) => events.onLostAcks(lost),
-      onUnsupported: (error) => {
+      onBroken: (error) => {
         pending.abandonWaiters();
         events.onBroken(error);
       },
@@ -215,6 +217,7 @@ export class Partition implements Replica {
       state,
       timers,
       createMachine: options.createMachine,
+      onBroken,
       onTrimmed: () => this.#trimmed(),
       onFailure: (error) => events.onError('a snapshot or trim failed; retrying at the next one', error),
     });
@@ -242,7 +245,6 @@ export class Partition implements Replica {
       snapshots: this.snapshots,
       onError,
       drive: this.#drive,
-      isClosed,
       onInstalled: () => {
         this.#inbox.installed();
         streams.replaced();
@@ -268,7 +270,7 @@ export class Partition implements Replica {
     this.rejoining = new Rejoining(rejoiningParts, marker);
     if (log.isFull) events.onFull(true, undefined);
     opened.setListener({
-      onFlushed: (at) => this.#step((raft) => raft.persisted(at)),
+      onFlushed: (at) => this.#drive.input((raft) => raft.persisted(at)),
       onSealed: (last) => this.snapshots.sealed(last),
       onFull: (isFull, cause) => {
         events.onFull(isFull, cause);
@@ -369,6 +371,11 @@ export class Partition implements Replica {
     return this.#raft.role === 'leader' && first !== undefined && this.#state.appliedIndex >= first;
   }
 
+  /** See Raft. */
+  get blockingDoubts(): readonly string[] {
+    return this.#raft.blockingDoubts;
+  }
+
   get leader(): string | undefined {
     return this.#raft.leader;
   }
@@ -392,7 +399,11 @@ export class Partition implements Replica {
   tick(ticks = 1): void {
     if (this.isClosed) return;
     this.#readIndex.onTick();
-    if (this.#raft.tick(ticks)) this.#drive.run();
+    try {
+      if (this.#raft.tick(ticks)) this.#drive.run();
+    } catch (error) {
+      this.#drive.stopFor(error);
+    }
   }
 
   /**
@@ -468,8 +479,12 @@ export class Partition implements Replica {
    */
   receive(from: string, bytes: Uint8Array): void {
     if (this.isClosed) return;
-    const received = this.#inbox.take(from, bytes);
-    if (received !== undefined) this.#stepReceived(received);
+    try {
+      const received = this.#inbox.take(from, bytes);
+      if (received !== undefined) this.#stepReceived(received);
+    } catch (error) {
+      this.#drive.stopFor(error);
+    }
   }
 
   #stepReceived(received: PeerMessage): void {
@@ -483,31 +498,32 @@ export class Partition implements Replica {
   }
 
   peerUp(peer: string): void {
-    this.#step((raft) => raft.peerUp(peer));
+    this.#drive.input((raft) => raft.peerUp(peer));
   }
 
   peerDown(peer: string): void {
-    this.#step((raft) => raft.peerDown(peer));
+    this.#drive.input((raft) => raft.peerDown(peer));
   }
 
   /** Nothing was received from the node `peer` for this many ticks: quiescent groups wake up and count them. */
   peerSilent(peer: string, ticks: number): void {
-    this.#step((raft) => raft.peerSilent(peer, ticks));
+    this.#drive.input((raft) => raft.peerSilent(peer, ticks));
   }
 
   /** The leader's node reported whether it leads this group in this term, which a quiescent replica relies on. */
   leaderReported(isLed: boolean): void {
-    if (isLed !== this.#raft.isQuiescent) this.#step((raft) => (isLed ? raft.leaderConfirmed() : raft.unquiesce()));
+    if (isLed !== this.#raft.isQuiescent)
+      this.#drive.input((raft) => (isLed ? raft.leaderConfirmed() : raft.unquiesce()));
   }
 
   /** The process was paused for this many ticks, and has handled what was received meanwhile (R24). */
   stalled(ticks: number): void {
-    this.#step((raft) => raft.stalled(ticks));
+    this.#drive.input((raft) => raft.stalled(ticks));
   }
 
   /** Campaigns at once, without waiting for an election timeout. */
   campaign(): void {
-    this.#step((raft) => raft.campaign());
+    this.#drive.input((raft) => raft.campaign());
   }
 
   /** Requests that `to` takes over. False: this replica does not lead, or `to` is no voter. */
@@ -526,13 +542,7 @@ export class Partition implements Replica {
 
   /** Stops leading. The other replicas elect a successor. */
   stepDown(): void {
-    this.#step((raft) => raft.stepDown());
-  }
-
-  #step(event: (raft: Raft) => void): void {
-    if (this.isClosed) return;
-    event(this.#raft);
-    this.#drive.run();
+    this.#drive.input((raft) => raft.stepDown());
   }
 
   /** Whether `peer` holds everything committed, so that a transfer to it is short. */

@@ -161,6 +161,7 @@ export function onSnapshot(state: RaftState, message: InstallSnapshot): void {
     state.outbox.install = message;
     return;
   }
+  assertCommittedAgrees(state, snapshot);
   commitTo(state, snapshot.index);
   following.matched = Math.max(following.matched, snapshot.index);
   following.isAckPending = true;

@@ -5,9 +5,10 @@
  *   <path>/identity    node id, disk UUID, cluster id (identity.ts)
  *   <path>/admin.json  for commands on this machine: how to reach the node, written by it at each start
  *   <path>/reserve     space that is released when the disk is full (space-reserve.ts)
+ *   <path>/witness     the last flushed entry of each log (witness.ts)
  *   <path>/standing/<group id>   whether there is a replica of the group here, and whether it takes part (standing.ts)
  *   <path>/logs/<group id, 10 digits>/
- *       manifest, hard-state, <segment id, 16 digits>.segment, snapshot-<index, 16 digits>
+ *       manifest, hard-state, <segment id, 16 digits>.segment, snapshot-<index, 16 digits>, doubt
  *
  * A log is created in '<group>.new' and renamed when it is complete. It is removed by renaming it to '<group>.removed'
  * first. So a log directory is either complete or ignored, and the next open removes ignored ones. A log that cannot be
@@ -33,6 +34,7 @@ import { segmentHandles } from './open-segment.ts';
 import { type LogOptions, limitsOf } from './options.ts';
 import { type Recovered, recover } from './recovery.ts';
 import { loadStanding, type Marker, type Standing, storeStanding } from './standing.ts';
+import { Witness } from './witness.ts';
 
 export interface DataDirectoryOptions {
   readonly nodeId: string;
@@ -110,13 +112,23 @@ export class DataDirectory {
   readonly #reserve: SpaceReserve;
   /** The logs, from the moment they begin to open until they are closed. */
   readonly #logs = new Map<GroupId, Promise<Log>>();
+  readonly #openLogs = new Set<Log>();
+  readonly #witness: Witness;
   readonly #logsSync: DirectorySync;
   readonly #standingsSync: DirectorySync;
   readonly #creations = new Semaphore(CREATIONS_MAX);
   #identity: Identity;
   #isClosed = false;
 
-  private constructor(disk: Disk, path: string, options: DataDirectoryOptions, lock: DiskLock, identity: Identity) {
+  private constructor(
+    disk: Disk,
+    path: string,
+    options: DataDirectoryOptions,
+    lock: DiskLock,
+    identity: Identity,
+    witness: Witness,
+  ) {
+    this.#witness = witness;
     this.#disk = disk;
     this.#path = path;
     this.#options = options;
@@ -149,7 +161,7 @@ export class DataDirectory {
       if (found?.isWhole === false) await repairIdentity(disk, path, identity);
       await openStandings(disk, path);
       await removeLeftovers(disk, path);
-      const directory = new DataDirectory(disk, path, options, lock, identity);
+      const directory = new DataDirectory(disk, path, options, lock, identity, await Witness.load(disk, path));
       // The rest is reserved by refillReserve(): a start does not wait for so many bytes.
       await directory.#reserve.ensure(RESERVE_BYTES_MIN);
       return directory;
@@ -252,7 +264,7 @@ export class DataDirectory {
     const standing = await this.#standing(groupId);
     await this.#logsSync.retryFailed();
     if ((await this.#disk.stat(context.directory)) !== undefined) {
-      return this.#start(context, await recover(context), options, standing);
+      return this.#start(context, await recover(context, this.#witness.endOf(groupId)), options, standing);
     }
     if (standing !== undefined && standing.marker === undefined) {
       throw new StorageError('CORRUPT', 'the directory of a log that took part is missing', {
@@ -270,10 +282,15 @@ export class DataDirectory {
     options: LogOptions,
     standing: Standing | undefined,
   ): Promise<Log> {
-    const log = new Log(context, recovered, options, {
+    const log: Log = new Log(context, recovered, options, {
       onFatal: (error) => this.#options.onFatal(error),
-      onClosed: () => this.#logs.delete(context.own.groupId),
+      onClosed: () => {
+        this.#witness.note(log.groupId, log.end);
+        this.#openLogs.delete(log);
+        this.#logs.delete(log.groupId);
+      },
     });
+    this.#openLogs.add(log);
     try {
       if (standing === undefined) await this.#addFirstStanding(log);
     } catch (error) {
@@ -290,6 +307,7 @@ export class DataDirectory {
     assert(!this.#logs.has(groupId), `log ${groupId} is open`);
     const name = groupName(groupId);
     const removed = await this.#renameAway([name, name + LOST_SUFFIX]);
+    this.#witness.forget(groupId);
     // The standing goes after the log, since a log without a standing counts as lost, and before the renamed files,
     // which tell the next open that the log was removed.
     await removeStanding(this.#disk, this.#path, groupId);
@@ -383,6 +401,16 @@ export class DataDirectory {
     await this.#storeStanding(log.groupId, undefined);
   }
 
+  /**
+   * Records how far each log is flushed, if that has changed. To be called regularly. The write bypasses the flush
+   * scheduler, so that no append waits for its slot or loses its inline flush.
+   */
+  async saveWitness(): Promise<void> {
+    this.#assertOpen();
+    for (const log of this.#openLogs) this.#witness.note(log.groupId, log.end);
+    await this.#witness.save();
+  }
+
   /** Replaces `admin.json`, which only the account of the node can read. */
   async storeAdminFile(content: Uint8Array): Promise<void> {
     this.#assertOpen();
@@ -406,6 +434,7 @@ export class DataDirectory {
     for (const opening of [...this.#logs.values()]) await (await opening.catch(() => undefined))?.close();
     await this.#handles.closeAll();
     await this.#reserve.settled();
+    await this.#witness.settled();
     await this.#lock.release();
   }
 

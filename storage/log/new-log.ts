@@ -51,6 +51,7 @@ export async function openNewLog(context: LogContext, manifest: Manifest): Promi
       latestSnapshot: undefined,
       snapshotIndexes: [],
       torn: undefined,
+      isEndInDoubt: false,
       repaired: [],
       missing: [],
     };

@@ -7,6 +7,8 @@ export type FileKind =
   | 'lock'
   | 'admin'
   | 'reserve'
+  | 'witness'
+  | 'doubt'
   | 'logs'
   | 'standing'
   | 'manifest'

@@ -19,6 +19,7 @@ import {
   lostGroupIdOf,
   STANDING_NAME,
 } from '../log/data-directory.ts';
+import { DOUBT_NAME } from '../log/doubt.ts';
 import { readFooter, type SegmentSummary } from '../log/footer.ts';
 import { decodeHardStateSlot, HARD_STATE_NAME } from '../log/hard-state.ts';
 import { decodeIdentity, IDENTITY_NAME, type Identity } from '../log/identity.ts';
@@ -38,6 +39,7 @@ import {
 import { scanFrames } from '../log/segment-scan.ts';
 import { decodeSnapshot, snapshotIndexOf } from '../log/snapshot.ts';
 import { segmentIdOf, segmentPath } from '../log/stored-segment.ts';
+import { WITNESS_NAME } from '../log/witness.ts';
 import type { ByteCount, GroupId, LogIndex } from '../types.ts';
 import {
   checkTwoCopies,
@@ -125,6 +127,8 @@ async function* verifyTop(disk: Disk, path: string): AsyncGenerator<FileReport> 
     else if (name === ADMIN_NAME) yield reportOn({ ...facts, kind: 'admin' }, []);
     // The content of the reserve has no meaning: it only occupies space.
     else if (name === RESERVE_NAME) yield reportOn({ ...facts, kind: 'reserve' }, []);
+    // A node ignores damaged slots of the witness, and writes them again.
+    else if (name === WITNESS_NAME) yield reportOn({ ...facts, kind: 'witness' }, []);
     else yield uncountedFile(file, isTemporary(name) || name.startsWith('lock.'), undefined, bytes);
   }
   if ((await disk.stat(joinPath(path, IDENTITY_NAME))) === undefined) {
@@ -156,6 +160,7 @@ async function* verifyLog(
     if (name === HARD_STATE_NAME) yield await verifyHardState(disk, facts, manifest);
     else if (segmentId !== undefined) yield await verifySegment(disk, facts, segmentId, manifest);
     else if (snapshotIndexOf(name) !== undefined) yield await verifySnapshot(disk, facts, manifest);
+    else if (name === DOUBT_NAME) yield reportOn({ ...facts, kind: 'doubt' }, []);
     else if (name === INCOMING_NAME) yield await verifyIncoming(disk, facts, manifest);
     else yield uncountedFile(file, isTemporary(name), groupId, bytes);
   }

@@ -38,6 +38,9 @@ async function idlePartition(): Promise<{
     timers: new Turns(),
     createMachine: undefined,
     onTrimmed: () => undefined,
+    onBroken: (error) => {
+      throw error;
+    },
     onFailure: (error) => {
       throw error;
     },

@@ -3,7 +3,7 @@ import { UnsupportedEntry } from '../../src/machines/machine.ts';
 import { Drive, type DriveParts } from '../../src/partition/replication/drive.ts';
 import { PendingEntries } from '../../src/partition/state/pending-entries.ts';
 import type { HardState, Message, Ready } from '../../src/raft/index.ts';
-import { EMPTY_CHAIN, type LogEntry } from '../../storage/index.ts';
+import { EMPTY_CHAIN, type LogEntry, StorageError } from '../../storage/index.ts';
 import { entries } from './support/entries.ts';
 
 const NOTHING: Ready = {
@@ -69,7 +69,7 @@ function bench(): Bench {
       await new Promise((resolve) => setImmediate(resolve));
     },
     failSave: async () => {
-      saves.shift()!.reject(new Error('no disk'));
+      saves.shift()!.reject(new StorageError('FLUSH_FAILED', 'no disk'));
       await new Promise((resolve) => setImmediate(resolve));
     },
     drive: new Drive({
@@ -112,7 +112,7 @@ function bench(): Bench {
       onStatus: () => done.push('status'),
       onTickRate: () => undefined,
       onLostAcks: () => done.push('lost acks'),
-      onUnsupported: ({ message: what }: Error) => done.push(`unsupported: ${what}`),
+      onBroken: ({ message: what }: Error) => done.push(`broken: ${what}`),
       nowMs: () => 7,
     } as unknown as DriveParts),
   };
@@ -207,7 +207,8 @@ describe('one turn', () => {
     const made = bench();
     const list = entries({}, {});
     made.readies.push({ ...NOTHING, append: { first: { term: 1, index: 1 }, last: { term: 1, index: 3 } } });
-    expect(() => made.drive.step(message('vote'), list)).toThrow(/last entry to append/);
+    made.drive.step(message('vote'), list);
+    expect(made.done.at(-1)).toMatch(/^broken: last entry to append/);
   });
 });
 
@@ -268,9 +269,9 @@ describe('trouble', () => {
       throw new Error('a defect');
     };
     made.readies.push({ ...NOTHING, commit: 1 }, { ...NOTHING, messages: [message('vote')] });
-    expect(() => made.drive.run()).toThrow('a defect');
     made.drive.run();
-    expect(made.done).toEqual([]);
+    made.drive.run();
+    expect(made.done).toEqual(['broken: a defect']);
   });
 
   test('an entry that this version cannot apply stops the partition, which reports it and sends nothing more', () => {
@@ -285,7 +286,7 @@ describe('trouble', () => {
     made.readies.push({ ...NOTHING, commit: 1 }, { ...NOTHING, messages: [message('vote')] });
     made.drive.run();
     made.drive.run();
-    expect([made.done, told]).toEqual([['unsupported: a new kind: written by a newer logdrive'], []]);
+    expect([made.done, told]).toEqual([['broken: a new kind: written by a newer logdrive'], []]);
   });
 
   test('an applied entry is never cut', () => {
@@ -294,6 +295,7 @@ describe('trouble', () => {
     made.readies.push({ ...NOTHING, commit: 1 });
     made.drive.run();
     made.readies.push({ ...NOTHING, truncateFrom: 1 });
-    expect(() => made.drive.run()).toThrow(/cut at 1, but 1 is applied/);
+    made.drive.run();
+    expect(made.done.at(-1)).toMatch(/^broken: cut at 1, but 1 is applied/);
   });
 });

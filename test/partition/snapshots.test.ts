@@ -49,6 +49,9 @@ async function bench(): Promise<Bench> {
     timers: turns,
     createMachine: undefined,
     onTrimmed: () => undefined,
+    onBroken: (error) => {
+      throw error;
+    },
     onFailure: (error) => failures.push(error),
   });
   const made: Bench = {

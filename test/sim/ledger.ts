@@ -15,6 +15,16 @@ export interface Tally {
   /** Damaged, lost or misdirected writes. */
   readonly corruptions: number;
   readonly membershipChanges: number;
+  /** Starts of a node with an intact disk after a kill or shutdown, and after a power cut. */
+  readonly killStarts: number;
+  readonly powerStarts: number;
+  /** The starts among them that doubted the end of a log. */
+  readonly killDoubts: number;
+  readonly powerDoubts: number;
+  /** How often a partition with intact disks reported a wait because of a doubt. */
+  readonly doubtWaits: number;
+  /** Logs whose end an operator accepted, because another replica stayed away. */
+  readonly acceptedEnds: number;
 }
 
 export interface LedgerLine extends Tally {
@@ -34,10 +44,23 @@ export const NO_TALLY: Tally = {
   partitions: 0,
   corruptions: 0,
   membershipChanges: 0,
+  killStarts: 0,
+  powerStarts: 0,
+  killDoubts: 0,
+  powerDoubts: 0,
+  doubtWaits: 0,
+  acceptedEnds: 0,
 };
 
 const PARTITIONS = ['cut', 'one-way', 'isolate', 'bridge', 'partial-mesh', 'flap'] as const;
-const CORRUPTIONS = ['bit-flip', 'lost-write', 'misdirected-write', 'damage-while-down', 'old disk restored'] as const;
+const CORRUPTIONS = [
+  'bit-flip',
+  'lost-write',
+  'misdirected-write',
+  'damage-while-down',
+  'end-damage',
+  'old disk restored',
+] as const;
 const MEMBERSHIP = [
   'member added',
   'member removed',
@@ -59,6 +82,12 @@ export function tallyOf({ simulatedMs, events, acked, effects }: Report): Tally 
     partitions: sum(PARTITIONS),
     corruptions: sum(CORRUPTIONS),
     membershipChanges: sum(MEMBERSHIP),
+    killStarts: sum(['start after a kill']),
+    powerStarts: sum(['start after a power cut']),
+    killDoubts: sum(['doubt after a kill']),
+    powerDoubts: sum(['doubt after a power cut']),
+    doubtWaits: sum(['wait after a crash']),
+    acceptedEnds: sum(['end accepted']),
   };
 }
 
@@ -70,7 +99,7 @@ export function addTally(one: Tally, other: Tally): Tally {
 export function readLedger(path: string): LedgerLine[] {
   if (!existsSync(path)) return [];
   const lines = readFileSync(path, 'utf8').split('\n');
-  return lines.filter((line) => line !== '').map((line) => JSON.parse(line) as LedgerLine);
+  return lines.filter((line) => line !== '').map((line) => ({ ...NO_TALLY, ...(JSON.parse(line) as LedgerLine) }));
 }
 
 export function appendToLedger(path: string, line: LedgerLine): void {

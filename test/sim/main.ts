@@ -151,6 +151,13 @@ async function shared(all: Settings, onMessage: (word: WorkerMessage) => void): 
   return Math.max(...(await Promise.all(codes)));
 }
 
+function printDoubts({ killStarts, powerStarts, killDoubts, powerDoubts, doubtWaits, acceptedEnds }: Tally): void {
+  print(
+    `a log end was in doubt after ${killDoubts} of ${killStarts} kills and ${powerDoubts} of ` +
+      `${powerStarts} power cuts; ${doubtWaits} partitions then waited; ${acceptedEnds} ends had to be accepted`,
+  );
+}
+
 function commitName(): string {
   const git = (...words: string[]): string => execFileSync('git', words, { encoding: 'utf8' }).trim();
   const isClean = git('status', '--porcelain', '--untracked-files=no') === '';
@@ -184,6 +191,7 @@ async function main(): Promise<number> {
   };
   const code = all.jobs === 1 ? await many(all, onMessage) : await shared(all, onMessage);
   printProgress();
+  if (all.options.regions !== true) printDoubts(tally);
   if (all.hasLedger) appendToLedger(LEDGER_PATH, { commit, from: all.from, failures, ...tally });
   return code;
 }

@@ -119,6 +119,7 @@ export class Plan {
       [latest, 0.5],
       [interruption, 0.25],
       [new Prng(seed * 64 + 58), 0.3],
+      [namedStream(seed, 'end-damage'), 0.2],
     ];
     const lasting = namedStream(seed, 'lasting-fault');
     // Chosen and numbered for every kind, also for those left out, so that the others stay the same.

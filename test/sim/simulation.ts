@@ -15,6 +15,7 @@ import { addPartitions, addReplicas, createTopics, OPERATIONS, operate } from '.
 import { readAnywhere, subscribe } from './clients/readers.ts';
 import { appendBatches, produce } from './clients/writers.ts';
 import { DamageReports } from './damage-reports.ts';
+import { Doubts } from './doubts.ts';
 import { compareReplicas } from './end/compare-replicas.ts';
 import { describeCluster, lineText } from './end/describe-cluster.ts';
 import { effectsOf, effectsOn } from './end/effects.ts';
@@ -125,6 +126,11 @@ class Simulation {
     this.#logged,
     (group) => this.#partitionOf(CHATS_TOPIC, group) !== undefined,
   );
+  readonly #doubts = new Doubts({
+    cluster: () => this.#cluster,
+    view: () => this.view,
+    fail: (error) => this.#failed(error),
+  });
   readonly view: View;
   readonly #workloads: readonly { readonly name: string; readonly random: Prng; readonly run: WorkloadRun }[];
   readonly #options: SimulationOptions;
@@ -162,6 +168,7 @@ class Simulation {
     this.view = new View(
       [
         ...allInvariants(),
+        this.#doubts.invariant,
         interruptedCatchUps((group, interruption) => {
           const partition = this.#made.find(({ name }) => this.#groupsOf(name).includes(group))?.name;
           if (partition !== undefined)
@@ -402,11 +409,10 @@ class Simulation {
   #healSome(): readonly string[] {
     const ids = [...this.#cluster.nodes.keys()];
     const majority = Math.floor(ids.length / 2) + 1;
-    const { unlucky } = this.#harm;
-    // The other nodes may hold the only good copies of its damaged data, so the majority must not need it.
-    const isSpared = this.#cluster.node(unlucky).faults.isUnreliable;
+    // The other nodes may hold the only good copies of damaged data, so the majority must not need a damaged disk.
+    const isSpared = (id: string): boolean => this.#cluster.node(id).faults.isUnreliable;
     const healed = ids
-      .map((id) => ({ id, draw: isSpared && id === unlucky ? 1 : this.#plan.random.next() }))
+      .map((id) => ({ id, draw: isSpared(id) ? 1 : this.#plan.random.next() }))
       .sort((a, b) => a.draw - b.draw)
       // During a membership change, a majority of the machines may be no majority of the voters.
       .slice(0, this.#plan.random.chance(0.5) && !this.#machines.isChanging ? majority : ids.length)
@@ -425,7 +431,6 @@ class Simulation {
     const catalog = this.view.groups.get(CATALOG_GROUP)!;
     const cut = interruptChange({
       cluster: this.#cluster,
-      unlucky: this.#harm.unlucky,
       random,
       catalog,
       groups: [catalog, ...topics.flatMap(({ name }) => this.#groupOf(name) ?? [])],
@@ -564,6 +569,7 @@ class Simulation {
     return {
       ...this.#effects,
       ...this.#world.done,
+      ...this.#doubts.effects,
       ...effectsOf(this.view),
       ...effectsOn(this.#cluster),
       'record compacted': compacted,
@@ -626,6 +632,7 @@ class Simulation {
     if (process.isOver) return;
     if (line.message === LEADS)
       this.#directChanges?.elected(process.name, (line.fields as { readonly group: number }).group);
+    this.#doubts.check(line);
     this.#damageReports.check(process.name, line);
   }
 

@@ -229,6 +229,7 @@ describe('repair', () => {
       'replace /logs/0000000001/manifest',
       'write /logs/0000000001/hard-state',
       'write /logs/0000000001/hard-state',
+      'create /logs/0000000001/doubt',
       'cut /logs/0000000001/0000000000000002.segment',
       'remove /logs/0000000001/snapshot-0000000000000002.new',
       'cut /logs/0000000001/0000000000000001.segment',

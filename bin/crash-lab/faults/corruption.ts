@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { appendFile, copyFile, open, readFile, rename, rm, stat, truncate } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../eventually.ts';
 import { listedSegments, segmentsOf, TOPIC_LOG } from '../files.ts';
 import type { Lab, LabNode } from '../lab.ts';
@@ -16,6 +17,8 @@ const SEALED_MIN = 6;
 /** Number of damaged files on one node. */
 const FILES_DAMAGED = 3;
 const FILLED_WITHIN_MS = 60_000;
+/** Long enough for several elections. */
+const ELECTIONS_MS = 3_000;
 
 type Damage = (file: string, lab: Lab) => Promise<string>;
 
@@ -104,6 +107,7 @@ export const CORRUPTIONS: readonly Fault[] = [
       return `${node.node.id} ${short(file)}: one bit at ${at} of ${written}`;
     });
   }),
+  fault('end of a log, while the third node lags', 1, damagedEnd),
   fault('garbage behind the last segment', 1, async (lab) => {
     const victim = await lab.pick('follower');
     return damaged(lab, [victim], async (node) => {
@@ -152,6 +156,34 @@ async function damaged(
     tookEffect &&= (await digestOf(victim)) !== before;
   }
   return { tookEffect, detail: details.join('; ') };
+}
+
+/** The damaged follower and the lagging one return first. If they elected a leader, it would lack records. */
+async function damagedEnd(lab: Lab): Promise<Evidence> {
+  await lab.repaired();
+  const { leader: intact } = await lab.leadership();
+  const [victim, lagging] = lab.others(intact) as [LabNode, LabNode];
+  await lagging.node.kill();
+  await lab.moreAcks(300);
+  await Promise.all([intact.node.kill(), victim.node.kill()]);
+  const file = await activeOf(victim);
+  const bytes = await readFile(file);
+  // The first block is the segment's header. One byte of garbage precedes the zeros, even in an empty segment.
+  const written = Math.max(
+    BLOCK_BYTES,
+    bytes.findLastIndex((byte) => byte !== 0),
+  );
+  const from = BLOCK_BYTES + Math.floor((written - BLOCK_BYTES) / 2);
+  await truncate(file, from);
+  await appendFile(file, Buffer.alloc(written - from + 1).fill(0xff, 0, 1));
+  for (const { node } of [victim, lagging]) node.start();
+  const report = async (): Promise<string> => (await fetch(`http://${victim.node.address}/readyz?verbose`)).text();
+  await eventually(async () => (await report()).includes(`${TOPIC_LOG} (in doubt on `), {
+    what: 'the report of a waiting partition',
+    timeoutMs: FILLED_WITHIN_MS,
+  });
+  await delay(ELECTIONS_MS);
+  return { tookEffect: true, detail: `${victim.node.id} ${short(file)}: zeros from ${from} to ${written}` };
 }
 
 /** Hash of names and contents of all segments. */

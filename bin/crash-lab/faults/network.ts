@@ -3,12 +3,15 @@
  * that discard bytes and with a packet filter. There are also slow links, packet loss, and connections that are reset.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { connect, LogError, utf8 } from '../../../src/client/index.ts';
+import { eventually } from '../eventually.ts';
 import type { Lab, LabNode } from '../lab.ts';
 import type { Direction, Relay } from '../relay.ts';
 import type { Evidence, Fault, FaultGroup } from './fault.ts';
 import { leaderChange } from './kill.ts';
 
 const SLOW_MS = 60;
+const CATALOG_WITHIN_MS = 30_000;
 const RESETS = 10;
 const PACKETS_LOST_SHARE = 0.2;
 
@@ -45,6 +48,7 @@ const DROPPED: Cut = {
 
 export const PARTITIONS: readonly Fault[] = [
   ...cutsBy(DISCARDED),
+  fault('partition', "link to the catalog's leader cut", catalogLinkCut),
   fault('partition', 'slow links', async (lab) => {
     for (const relay of lab.relays) relay.delay(SLOW_MS);
     await lab.moreAcks(50);
@@ -116,6 +120,37 @@ async function leaderCut(lab: Lab, cut: Cut, way: Way): Promise<Evidence> {
   return whileInterrupted(lab, cut, async () => {
     for (const other of lab.others(before.leader)) await cutBetween(lab, cut, before.leader, other, way);
     return leaderChange(lab, before);
+  });
+}
+
+/** A topic is deleted while one node cannot reach the catalog's leader. That node must learn of it from the third. */
+async function catalogLinkCut(lab: Lab): Promise<Evidence> {
+  // The logs of the lab's own topics have fixed numbers, so they are created first.
+  await lab.keys();
+  const timeoutMs = CATALOG_WITHIN_MS;
+  const leader = await eventually(
+    async () => {
+      const { catalogLeader } = (await lab.nodes[0]!.node.get('/v1/cluster')) as { readonly catalogLeader?: string };
+      return lab.nodes.find(({ node }) => node.id === catalogLeader);
+    },
+    { what: "the catalog's leader", timeoutMs },
+  );
+  const other = lab.random.pick(lab.others(leader));
+  await using viaLeader = await connect(`ws://${leader.node.address}`, { discover: false });
+  await using viaOther = await connect(`ws://${other.node.address}`, { discover: false });
+  const { name } = await viaOther.admin.createTopic({ name: 'lab-deleted' });
+  const append = (): Promise<unknown> => viaOther.topic(name, utf8).append({ value: 'record' });
+  await append();
+  return await whileInterrupted(lab, DISCARDED, async () => {
+    await cutBetween(lab, DISCARDED, leader, other, 'both');
+    await viaLeader.admin.deleteTopic(name);
+    const outcome = await append().catch((error: unknown) => error);
+    if (!LogError.is(outcome)) throw new Error(`${other.node.id} did not refuse a record for a deleted topic`);
+    const isGone = async (): Promise<boolean> =>
+      !JSON.stringify(await other.node.get('/v1/topics')).includes(`"${name}"`);
+    await eventually(isGone, { what: `${other.node.id} to learn of the deletion`, timeoutMs });
+    await lab.moreAcks(300);
+    return { tookEffect: true, detail: `${leader.node.id} and ${other.node.id}; an append got ${outcome.code}` };
   });
 }
 

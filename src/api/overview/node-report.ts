@@ -5,6 +5,8 @@ import type { ScheduleReport } from './schedule-health.ts';
 /** What a node reports about itself. */
 export interface NodeReport extends NodeOverview {
   readonly isDiskLow: boolean;
+  /** The check `partitions` reports damaged, waiting or stopped replicas. */
+  readonly hasDamage?: boolean;
   /** The busiest topics. */
   readonly topics: readonly TopicOverview[];
   /** The consumer groups with the highest lag. */

@@ -156,7 +156,7 @@ export class Overviews {
     if (featureLevel < LEVEL) return missing(node, `version ${version} does not report it: upgrade the node`);
     try {
       const { head } = await sendCall(peers, node, OVERVIEW_CALLS.overview, { points }, { timeoutMs: ANSWER_MS });
-      return head.report;
+      return { hasDamage: hasLegacyDamage(head.report), ...head.report };
     } catch (error) {
       if (LogError.is(error)) return missing(node, `it does not answer: ${error.message}`);
       throw error;
@@ -183,6 +183,7 @@ export class Overviews {
       checks: [...readiness.checks(), shedding.check()].map(({ name, isOk, detail }) => ({ name, isOk, detail })),
       roundTripMs: {},
       ...measure?.facts(),
+      hasDamage: readiness.hasDamage,
       isDiskLow: host.diskHealth.isLow,
       topics: busiest(topics),
       lags: lags.slice(0, ROWS_MAX),
@@ -199,8 +200,13 @@ function missing(node: string, why: string): NodeReport {
 }
 
 function publicFields(report: NodeReport): NodeOverview {
-  const { isDiskLow: _, topics: __, lags: ___, queues: ____, schedules: _____, ...node } = report;
+  const { isDiskLow: _, topics: __, lags: ___, queues: ____, schedules: _____, hasDamage: ______, ...node } = report;
   return node;
+}
+
+/** Nodes below feature level 11 do not send `hasDamage`, but their wording is fixed. */
+function hasLegacyDamage({ checks }: NodeReport): boolean {
+  return checks.some(({ name, detail }) => name === 'partitions' && detail !== 'no damage known');
 }
 
 function byRate(a: TopicOverview, b: TopicOverview): number {

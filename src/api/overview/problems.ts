@@ -84,8 +84,8 @@ function nodeProblems(report: NodeReport, { nowMs }: Facts): readonly Problem[] 
       text: `${node}, ${name}: ${detail}.`,
       node,
     }));
-  const damage = checks.find(({ name, detail }) => name === 'partitions' && detail !== 'no damage known');
-  if (damage !== undefined) {
+  const damage = checks.find(({ name }) => name === 'partitions');
+  if (report.hasDamage === true && damage !== undefined) {
     problems.push({ severity: 'warning', kind: 'damage', text: `${node}, partitions: ${damage.detail}.`, node });
   }
   if (isDiskLow) {

@@ -21,6 +21,8 @@ export interface DamageRepairParts {
   /** Transfers the leadership, if it is here, to a voter that holds everything committed. */
   yieldLeadership(): void;
   onError(what: string, error: unknown): void;
+  /** Stops the partition. */
+  onBroken(error: unknown): void;
 }
 
 /** Size of one read of verify(), and the unit of its throttling. */
@@ -98,7 +100,7 @@ export class DamageRepair {
 
   /** To be called when entries for a follower could not be read. */
   readFailed(error: unknown): void {
-    const { raft, isClosed, run, onError } = this.#parts;
+    const { raft, isClosed, run, onError, onBroken } = this.#parts;
     const isDamaged = error instanceof StorageError && error.code === 'CORRUPT';
     const index = isDamaged ? error.index : undefined;
     if (index === undefined) {
@@ -106,13 +108,15 @@ export class DamageRepair {
       onError('reading entries for a follower failed', error);
       return;
     }
-    // The outcome is a value. A rejection means a broken invariant, and ends the process.
-    void this.repair(index).then((isRepaired) => {
-      if (isRepaired || isClosed()) return;
-      // Perhaps no other replica ever had the entry, and a majority can commit without it.
-      raft.stepDown();
-      run();
-    });
+    // The outcome is a value. A rejection means a broken invariant.
+    this.repair(index)
+      .then((isRepaired) => {
+        if (isRepaired || isClosed()) return;
+        // Perhaps no other replica ever had the entry, and a majority can commit without it.
+        raft.stepDown();
+        run();
+      })
+      .catch(onBroken);
   }
 
   /** To be called when the damage of the log has changed. */

@@ -130,7 +130,7 @@ export class AppendQueue {
   }
 
   #runRound(): void {
-    const { raft, log, drive, clock } = this.#parts;
+    const { drive, clock } = this.#parts;
     const queued = this.#hasCommands ? joinCommands(this.#queued) : (this.#queued as QueuedAppend[]);
     this.#queued = [];
     this.#queuedBytes = 0;
@@ -139,6 +139,16 @@ export class AppendQueue {
     this.#nextRound?.cancel();
     this.#nextRound = undefined;
     this.#roundMs = clock.monotonicMs();
+    try {
+      this.#propose(queued);
+    } catch (error) {
+      drive.stopFor(error);
+      for (const append of queued) append.settle({ kind: 'unknown' });
+    }
+  }
+
+  #propose(queued: readonly QueuedAppend[]): void {
+    const { raft, log, drive, clock } = this.#parts;
     let { nextOffset, lastChain: chain } = log;
     const appendTimeMs = Math.max(clock.nowMs(), log.lastAppendTimeMs);
     for (const arrived of queued) {

@@ -8,8 +8,7 @@
  * to its end without an await.
  */
 import assert from 'node:assert';
-import { encodeEntry, type Log, type LogEntry } from '../../../storage/index.ts';
-import { UnsupportedEntry } from '../../machines/index.ts';
+import { encodeEntry, isStorageError, type Log, type LogEntry } from '../../../storage/index.ts';
 import type {
   Append,
   HardState,
@@ -51,8 +50,8 @@ export interface DriveParts {
   onTickRate(tickRate: TickRate): void;
   /** A follower lost entries that it had acknowledged (R21). */
   onLostAcks(lost: LostAcks): void;
-  /** This version cannot apply a committed entry: the partition stops. */
-  onUnsupported(error: UnsupportedEntry): void;
+  /** The partition has stopped, because an invariant is broken or this version cannot apply a committed entry. */
+  onBroken(error: Error): void;
   nowMs(): number;
 }
 
@@ -74,6 +73,7 @@ export class Drive {
   /** Messages that wait until the last hard state is written. */
   #afterHardState: Message[] = [];
   #isStopped = false;
+  #isBroken = false;
   /** The tick rate that was last reported. */
   #pace: TickRate = 'ticks';
 
@@ -87,12 +87,25 @@ export class Drive {
   }
 
   /**
-   * Stops the partition if a newer version wrote what is committed. @throws any other error, which ends the process.
+   * Stops this partition alone, and reports the first such error. Stored data or a peer may have caused it, so ending
+   * the process could take all other partitions down at every start.
    */
   stopFor(error: unknown): void {
+    if (this.#isBroken) return;
+    this.#isBroken = true;
     this.stop();
-    if (!(error instanceof UnsupportedEntry)) throw error;
-    this.#parts.onUnsupported(error);
+    this.#parts.onBroken(error instanceof Error ? error : new Error(String(error)));
+  }
+
+  /** Gives the core an input and carries out the result. An error in either stops the partition. */
+  input(step: (raft: Raft) => void): void {
+    if (this.#isStopped) return;
+    try {
+      step(this.#parts.raft);
+    } catch (error) {
+      this.stopFor(error);
+    }
+    this.run();
   }
 
   /**
@@ -115,10 +128,8 @@ export class Drive {
   }
 
   #receive(entries: readonly LogEntry[], step: () => void): void {
-    if (this.#isStopped) return;
     this.#received = entries;
-    step();
-    this.run();
+    this.input(step);
     this.#received = [];
   }
 
@@ -172,19 +183,19 @@ export class Drive {
 
   #saveHardState(hardState: HardState): void {
     this.#hardStatesInFlight += 1;
-    // A rejection is a failed flush: storage has called its onFatal, the process ends, and no message is sent.
+    // A storage error is a failed flush: storage has called its onFatal, the process ends, and no message is sent.
     this.#parts.log.saveHardState(hardState).then(
       () => this.#hardStateSaved(hardState),
-      () => this.stop(),
+      (error: unknown) => (isStorageError(error) ? this.stop() : this.stopFor(error)),
     );
   }
 
   #hardStateSaved(hardState: HardState): void {
-    if (this.#isStopped) return;
     this.#hardStatesInFlight -= 1;
-    this.#parts.raft.hardStatePersisted(hardState);
-    this.#sendAfterHardState([]);
-    this.run();
+    this.input((raft) => {
+      raft.hardStatePersisted(hardState);
+      this.#sendAfterHardState([]);
+    });
   }
 
   #sendAfterHardState(messages: readonly Message[]): void {

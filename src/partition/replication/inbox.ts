@@ -121,7 +121,7 @@ export class Inbox {
   /**
    * Whether the two logs differ at an index and term that both have, as far as the message shows. Entries are appended
    * or truncated only above the commit index, where the chain of this log is in memory. So nothing is accepted that
-   * does not follow the entries here, for which storage would end the process.
+   * does not follow the entries here, for which storage would stop the partition.
    */
   #differs({ from, previous }: Append, entries: readonly LogEntry[], previousChain: ChainSum | undefined): boolean {
     if (previousChain !== undefined && this.#isOther(previous, previousChain, from)) return true;

@@ -36,12 +36,16 @@ export interface ReplicatorParts {
   readonly pace: SnapshotPace | undefined;
   /** The last membership that was committed at the index of that snapshot (R14). */
   membershipOf(snapshot: Snapshot): Membership;
+  featureLevelOf(peer: NodeId): number;
   /** Runs the drive loop after a change of the core. */
   run(): void;
   isClosed(): boolean;
   /** A read for a follower found damage. The partition repairs it, and the follower requests the entries again. */
   onReadFailure(error: unknown): void;
 }
+
+/** The feature level from which a node can read a doubtful vote. */
+const DOUBT_LEVEL = 11;
 
 /** Small messages use the control connection, so that they never wait behind entries. */
 const LANES: Readonly<Record<Message['kind'], Lane>> = {
@@ -82,7 +86,14 @@ export class Replicator {
   sendMessage(message: Message): void {
     const isNotice = message.kind === 'heartbeat' && message.isNotice === true;
     if (isNotice) this.#notices.hold(message);
-    else this.#sendPlain(message);
+    else this.#sendPlain(this.#readableByPeer(message));
+  }
+
+  /** An older node would take a doubtful vote for a refusal, and could never win although its log is the longest. */
+  #readableByPeer(message: Message): Message {
+    if (message.kind !== 'vote-reply' && message.kind !== 'pre-vote-reply') return message;
+    const { isDoubtful, ...plain } = message;
+    return isDoubtful === true && this.#parts.featureLevelOf(message.to) < DOUBT_LEVEL ? plain : message;
   }
 
   #sendPlain(message: Message): void {

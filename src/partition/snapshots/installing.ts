@@ -24,7 +24,6 @@ export interface InstallingParts {
   readonly eligibility: VotingEligibility;
   readonly drive: Drive;
   readonly snapshots: Snapshots;
-  isClosed(): boolean;
   /** The snapshot is in place; the core does not know it yet. */
   onInstalled(): void;
   onApplied(): void;
@@ -50,7 +49,10 @@ export class Installing {
     // log is replaced, since a heartbeat may still commit some of them.
     pending.abandonWaiters();
     this.#replace(snapshot).then(
-      (decoded) => this.#installed(message, snapshot, decoded),
+      (decoded) => {
+        this.#isRunning = false;
+        drive.input(() => this.#installed(message, snapshot, decoded));
+      },
       (error: unknown) => {
         if (error instanceof StorageError) {
           // Storage failed and has ended the process, or the log was closed meanwhile.
@@ -77,24 +79,15 @@ export class Installing {
   }
 
   #installed(message: InstallSnapshot, snapshot: Snapshot, decoded: DecodedState): void {
-    const { raft, state, pending, cache, eligibility, drive, snapshots, isClosed, onInstalled, onApplied } =
-      this.#parts;
-    this.#isRunning = false;
-    if (isClosed()) return;
+    const { raft, state, pending, cache, eligibility, snapshots, onInstalled, onApplied } = this.#parts;
     pending.truncateSuffix(0);
     cache.clear();
     snapshots.truncated(0);
-    try {
-      state.adopt(snapshot, decoded);
-    } catch (error) {
-      drive.stopFor(error);
-      return;
-    }
+    state.adopt(snapshot, decoded);
     // The damaged log is gone. The core acknowledges the snapshot only if it may.
     eligibility.setDivergent(false);
     onInstalled();
     raft.installed(message.snapshot);
     onApplied();
-    drive.run();
   }
 }

@@ -33,6 +33,8 @@ export interface SnapshotParts {
   onTrimmed(): void;
   /** A snapshot or a trim failed. The partition continues, and tries again at the next occasion. */
   onFailure(error: StorageError): void;
+  /** An invariant is broken, for example by stored entries that cannot be applied again. */
+  onBroken(error: unknown): void;
 }
 
 /** The end of a sealed segment that has no snapshot yet. */
@@ -175,9 +177,8 @@ export class Snapshots {
       try {
         await work();
       } catch (error) {
-        // Any other error means a broken invariant, and ends the process.
-        if (!(error instanceof StorageError)) throw error;
-        if (!this.#isStopped) this.#parts.onFailure(error);
+        if (!(error instanceof StorageError)) this.#parts.onBroken(error);
+        else if (!this.#isStopped) this.#parts.onFailure(error);
       }
     });
   }

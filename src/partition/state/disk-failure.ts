@@ -1,7 +1,7 @@
 /** What a storage error means for the node that hosts the partition. */
 import { isTransient, StorageError } from '../../../storage/index.ts';
 
-export { isOutOfHandles } from '../../../storage/index.ts';
+export { isOutOfHandles, isStorageError } from '../../../storage/index.ts';
 
 function hasCode(error: unknown, code: StorageError['code']): error is StorageError {
   return error instanceof StorageError && error.code === code;

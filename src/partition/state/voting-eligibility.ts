@@ -63,7 +63,7 @@ export class VotingEligibility {
     const isTailIntact = !this.#isDivergent && !damage.some(({ where }) => where === 'tail');
     this.#raft.setMayVote(isTailIntact);
     const isWhole = isTailIntact && damage.length === 0;
-    // The core must learn this first: an entry that the log refuses would end the process.
+    // The core must learn this first: an entry that the log refuses would stop the partition.
     this.#raft.setMayAppend(!this.#log.isFull);
     this.#raft.setMayCampaign(isWhole && !this.#isResigned && this.#diskSpace.mayLead(this.#log.groupId));
   }

@@ -14,10 +14,10 @@ const DETECTED_BY_LEADER =
 
 const differentPlaces = held(DAMAGE, 'at different positions on %s is repaired');
 const waits = held(LOST_LOG, 'lost by $lostBy makes the group wait, and the remaining files stay untouched');
+const lossy: Cell = { kept: 'acknowledged records may be lost', tests: { none: 'nothing is promised' } };
 
 /** A disk that lost flushes it had confirmed. One such disk is outvoted; for more of them nothing is promised. */
 function olderCopy(titles: readonly string[], lab: string, sim: string): SurvivalRow['cells'] {
-  const lossy: Cell = { kept: 'acknowledged records may be lost', tests: { none: 'nothing is promised' } };
   return {
     'one of three': {
       kept: 'kept; the leader detects it',
@@ -79,6 +79,19 @@ export const FILES: readonly SurvivalRow[] = [
           (harm) => `corruption: ${harm}, different sealed segments of all nodes`,
         ),
       },
+    },
+  },
+  {
+    fault: 'end of a log damaged, zeroed or cut off',
+    cells: {
+      'one of three': {
+        kept: 'kept; without a leader, the partition waits for both other nodes',
+        tests: held('test/broker/log-end.test.ts', 'after %s, the partition waits and loses nothing'),
+        lab: ['corruption: end of a log, while the third node lags'],
+        sim: ['end-damage'],
+      },
+      'a majority': lossy,
+      all: lossy,
     },
   },
   {

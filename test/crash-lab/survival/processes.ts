@@ -99,11 +99,19 @@ export const PROCESSES: readonly SurvivalRow[] = [
         sim: ['power', 'crash-at-call', 'crash-at-change', 'kill-then-power'],
       },
       'a majority': {
-        kept: 'kept; no appends without a majority',
+        kept: 'kept; no appends without a majority; after a torn write, a partition may wait for all three',
         tests: withoutPower,
         lab: ['power cut of a majority'],
       },
-      all: { kept: 'kept', tests: withoutPower, lab: ['power cut of all nodes at once'], sim: ['blackout'] },
+      all: {
+        kept: 'kept; after a torn write, a partition waits for all three',
+        tests: [
+          ...withoutPower,
+          ...held('test/broker/log-end.test.ts', 'three replicas with torn ends elect a leader'),
+        ],
+        lab: ['power cut of all nodes at once'],
+        sim: ['blackout', 'torn-blackout'],
+      },
     },
   },
   {
@@ -123,6 +131,7 @@ export const PROCESSES: readonly SurvivalRow[] = [
             `${by}: follower cut off`,
             `${by}: one link cut`,
           ]),
+          "partition: link to the catalog's leader cut",
           'namespace: cable of the leader pulled',
           'namespace: cable of a follower pulled',
           'namespace: leader that nobody hears',

@@ -122,6 +122,7 @@ export class Replica {
       {
         env,
         metrics: { add: () => undefined, set: () => undefined, observe: () => undefined },
+        featureLevelOf: () => 11,
         transport: {
           send: (to, _lane, _groupId, chunks) => {
             if (this.isLinkUp) this.sent.push({ to, message: decodePeerMessage(Buffer.concat(chunks), 'n1', to) });

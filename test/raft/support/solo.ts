@@ -22,6 +22,7 @@ export interface SoloOptions {
   readonly terms?: readonly Term[];
   readonly hardState?: HardState;
   readonly commit?: LogIndex;
+  readonly isEndInDoubt?: boolean;
   readonly ids?: readonly string[];
   readonly raft?: Partial<RaftOptions>;
 }
@@ -42,7 +43,14 @@ export class Solo {
   #unsaved: HardState | undefined;
   #unflushed: EntryId | undefined;
 
-  constructor({ terms = [], hardState, commit = 0, ids = ['n1', 'n2', 'n3'], raft = {} }: SoloOptions = {}) {
+  constructor({
+    terms = [],
+    hardState,
+    commit = 0,
+    ids = ['n1', 'n2', 'n3'],
+    raft = {},
+    isEndInDoubt = false,
+  }: SoloOptions = {}) {
     const last = terms.at(-1) ?? 0;
     this.raft = new Raft(optionsFor('n1', ids, raft), {
       hardState: hardState ?? { term: last, votedFor: undefined },
@@ -50,6 +58,7 @@ export class Solo {
       termRuns: terms.map((term, i) => ({ term, lastIndex: i + 1 })).filter(({ term }, i) => terms[i + 1] !== term),
       commit,
       memberships: [],
+      isEndInDoubt,
     });
     this.#drain();
   }

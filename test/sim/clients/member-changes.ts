@@ -56,7 +56,7 @@ export function machinesOf(cluster: SimCluster, harm: Harm, view: View, mayLose:
       mayLose &&
       [...cluster.nodes.values()].every(({ isKeptDown }) => !isKeptDown) &&
       !cluster.node(harm.unlucky).faults.mayLackData &&
-      harm.isRedundant(id),
+      harm.isSpare(id),
     states: () =>
       [...cluster.running()].map(
         ({ broker }) => new Map(broker.api.cluster().nodes.map(({ id, state }) => [id, state])),

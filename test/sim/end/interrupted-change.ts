@@ -13,7 +13,6 @@ const TRIES_MAX = 40;
 
 export interface InterruptParts {
   readonly cluster: SimCluster;
-  readonly unlucky: string;
   readonly random: Prng;
   readonly catalog: GroupView;
   /** The groups whose changes may be interrupted. */
@@ -28,7 +27,7 @@ export interface InterruptParts {
 export function interruptChange(
   parts: InterruptParts,
 ): { readonly group: GroupView; readonly left: readonly string[] } | undefined {
-  const { cluster, unlucky, random, catalog, groups, begin, runUntil } = parts;
+  const { cluster, random, catalog, groups, begin, runUntil } = parts;
   let hasBegun = false;
   for (let tries = 0; tries < TRIES_MAX && !hasBegun; tries += 1) {
     if (!begin()) return undefined;
@@ -39,9 +38,8 @@ export function interruptChange(
   runUntil(someEventsLater(random));
   if (!isInTheMiddle(group)) return undefined;
   const ids = [...cluster.nodes.keys()];
-  // The other machines may hold the only good copies of its damaged data.
-  const isSpared = cluster.node(unlucky).faults.isUnreliable;
-  const sound = ids.filter((id) => !isSpared || id !== unlucky);
+  // The other machines may hold the only good copies of damaged data.
+  const sound = ids.filter((id) => !cluster.node(id).faults.isUnreliable);
   const left = fewestFor(group === catalog ? [catalog] : [catalog, group], sound, random);
   if (left === undefined) return undefined;
   for (const id of ids) if (!left.includes(id)) cluster.keepDown(id);

@@ -1,4 +1,5 @@
 import { DISK_FAULTS } from './disk-faults.ts';
+import { END_FAULTS } from './end-faults.ts';
 import type { Fault } from './fault.ts';
 import { FORGED_ENTRIES } from './forged-entries.ts';
 import { LEADER_FAULTS, WRITING_LEADER_FAULTS } from './leader-faults.ts';
@@ -16,4 +17,5 @@ export const FAULT_GENERATIONS: readonly (readonly Fault[])[] = [
   LEADER_FAULTS,
   FORGED_ENTRIES,
   WRITING_LEADER_FAULTS,
+  END_FAULTS,
 ];

@@ -1,12 +1,10 @@
 /** Faults of disks. harm.ts decides which machine may be damaged, and how far. */
-import { dirname } from 'node:path/posix';
 import { decodeEnvelope } from '../../../storage/disk/envelope.ts';
 import { FRAME_MAGIC } from '../../../storage/log/frame.ts';
-import { decodeManifest, MANIFEST_NAME, type Manifest } from '../../../storage/log/manifest.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
-import { segmentPath } from '../../../storage/log/stored-segment.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { awhile, type Fault, type FaultWorld } from './fault.ts';
+import { activeSegments, damageFile, logFiles } from './log-files.ts';
 
 const PAGE = 4096;
 
@@ -25,51 +23,23 @@ export function framesOf(bytes: Uint8Array): number[] {
 
 /** Files of the unlucky machine whose groups can lose its replica. */
 function spareFiles({ cluster, harm }: FaultWorld, suffix: string): string[] {
-  const { disk } = cluster.node(harm.unlucky);
-  const spare = new Set(harm.spareGroups().map((group) => String(group).padStart(10, '0')));
-  return disk
-    .files()
-    .filter((path) => path.endsWith(suffix) && spare.has(path.split('/').at(-2)!))
-    .sort();
-}
-
-/**
- * The segments that `select` picks from the manifest of each spare log. File names do not identify the active segment,
- * because compaction gives its copies of sealed segments higher ids.
- */
-function listedSegments(world: FaultWorld, select: (manifest: Manifest) => readonly { segmentId: number }[]): string[] {
-  const { disk } = world.cluster.node(world.harm.unlucky);
-  const listed = spareFiles(world, `/${MANIFEST_NAME}`).flatMap((path) => {
-    const decoded = decodeManifest(disk.peek(path), path);
-    const segments = decoded === undefined ? [] : select(decoded.manifest);
-    return segments.map(({ segmentId }) => segmentPath(dirname(path), segmentId));
-  });
-  return spareFiles(world, '.segment').filter((path) => listed.includes(path));
+  return logFiles(cluster.node(harm.unlucky), harm.spareGroups(), suffix);
 }
 
 /** Active segments of the unlucky machine whose groups can lose its replica. */
-export function spareSegments(world: FaultWorld): string[] {
-  return listedSegments(world, ({ active }) => [active]);
-}
-
-/** Omits the last sealed segment, which a power cut makes active again until its manifest is durable. */
-function sealedSegments(world: FaultWorld): string[] {
-  return listedSegments(world, ({ sealed }) => sealed.slice(0, -1));
+export function spareSegments({ cluster, harm }: FaultWorld): string[] {
+  return activeSegments(cluster.node(harm.unlucky), harm.spareGroups());
 }
 
 function damage(
   world: FaultWorld,
   random: Prng,
   change: (bytes: Uint8Array) => void,
-  files: readonly string[] = sealedSegments(world),
+  files: readonly string[] = spareFiles(world, '.segment'),
 ): boolean {
+  const { cluster, harm } = world;
   if (files.length === 0) return false;
-  const node = world.cluster.node(world.harm.unlucky);
-  node.faults.isDamaged = true;
-  node.disk.damage(random.pick(files), (bytes) => {
-    change(bytes);
-    return bytes;
-  });
+  damageFile(harm, cluster.node(harm.unlucky), random.pick(files), change);
   return true;
 }
 
@@ -89,23 +59,17 @@ export const DISK_FAULTS: readonly Fault[] = [
       }),
   },
   {
-    // Damages the active segment before its last frame, whose presence proves that this is no torn end. Damage to the
-    // last frame could be one, and would remove acknowledged entries.
+    // Damages any frame of the active segment, including the last one.
     name: 'active-damage',
     everyMs: 900,
     strike(world, random) {
-      if (world.harm.isShrinkingToTwo) return false;
-      const { disk, faults } = world.cluster.node(world.harm.unlucky);
-      const ends = new Map(spareSegments(world).map((path) => [path, framesOf(disk.peek(path)).at(-1) ?? 0]));
-      const files = [...ends.keys()].filter((path) => ends.get(path)! > SEGMENT_HEADER_BYTES);
-      if (files.length === 0) return false;
-      const path = random.pick(files);
+      const { disk } = world.cluster.node(world.harm.unlucky);
       const flip = (bytes: Uint8Array): void => {
-        const at = SEGMENT_HEADER_BYTES + random.below(ends.get(path)! - SEGMENT_HEADER_BYTES);
-        bytes[at]! ^= 1 << random.below(8);
+        const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
+        bytes[SEGMENT_HEADER_BYTES + random.below(end - SEGMENT_HEADER_BYTES)]! ^= 1 << random.below(8);
       };
-      faults.mayHaveLatentDamage = true;
-      return damage(world, random, flip, [path]);
+      const files = spareSegments(world).filter((path) => framesOf(disk.peek(path)).length > 0);
+      return damage(world, random, flip, files);
     },
   },
   {

@@ -1,16 +1,17 @@
 /**
- * Decides which disk may be damaged. The cluster survives damage that leaves a good copy of each committed entry on
- * other replicas, and no more. So each run has one unlucky machine, and it loses acknowledged data only while every
- * other replica holds them durably.
+ * Decides which disk may be damaged. The cluster survives any damage on a minority of a group's replicas. So each run
+ * has one unlucky machine, and a second one for groups of five voters. Only losses that leave no evidence, which are
+ * ignored flushes and a disk that is set back, wait until every other replica holds the data (isRedundant()).
  */
 import type { EntryHeader, Log } from '../../../storage/index.ts';
 import type { GroupView, View } from '../invariants/view.ts';
 
 export class Harm {
-  /** The only machine whose disk may lose or damage acknowledged data. */
+  /** The machine whose disk may lose or damage acknowledged data. */
   readonly unlucky: string;
   /** One of three nodes is being removed, which its groups may not show yet. */
   isShrinkingToTwo = false;
+  #second: string | undefined;
   readonly #view: View;
   readonly #isMember: (node: string) => boolean;
 
@@ -20,9 +21,29 @@ export class Harm {
     this.#isMember = isMember;
   }
 
-  /** Groups that can lose the unlucky machine's replica and have no forged entry on it. */
-  spareGroups(): number[] {
-    return [...this.#view.groups.values()].filter((group) => this.#isSpare(group)).map(({ id }) => id);
+  groups(): number[] {
+    return [...this.#view.groups.keys()];
+  }
+
+  /** The machines whose disks may be damaged. */
+  minority(nodeIds: readonly string[]): string[] {
+    if (nodeIds.length < 5) return [this.unlucky];
+    this.#second ??= nodeIds.find((id) => id !== this.unlucky)!;
+    return [this.unlucky, this.#second];
+  }
+
+  /** Groups without a forged entry that can lose the unlucky machine's replica, and also the one on `node`. */
+  spareGroups(node: string = this.unlucky): number[] {
+    if (this.isShrinkingToTwo) return [];
+    const losses = node === this.unlucky ? 1 : 2;
+    return [...this.#view.groups.values()].filter((group) => this.#isSpare(group, losses)).map(({ id }) => id);
+  }
+
+  /** Records that a fault may have destroyed entries that were durable on this replica. */
+  noteDamage(node: string, groupId: number): void {
+    const group = this.#view.groups.get(groupId);
+    const replica = group?.replicas.get(node);
+    if (replica !== undefined) group?.damaged.add(replica);
   }
 
   /**
@@ -51,16 +72,16 @@ export class Harm {
   }
 
   /**
-   * Whether a majority remains without any single replica, for every membership that a replica has appended. While two
+   * Whether a majority remains without any `losses` replicas, for every membership that one has appended. While two
    * voters are replaced by two others, three machines hold the log; the loss of one that belongs to both pairs, or of
    * the new one, is the loss of a majority.
    */
-  #isSpare({ id, replicas }: GroupView): boolean {
+  #isSpare({ id, replicas }: GroupView, losses = 1): boolean {
     const present = [...replicas.values()].filter(({ node }) => this.#isMember(node));
     const memberships = present.flatMap(({ membership }) => membership ?? []);
     // Lost machines stay voters until the catalog has moved their replicas.
     const isLeft = (voters: readonly string[]): boolean =>
-      (voters.filter((voter) => present.some(({ node }) => node === voter)).length - 1) * 2 > voters.length;
+      (voters.filter((voter) => present.some(({ node }) => node === voter)).length - losses) * 2 > voters.length;
     return (
       !this.#view.hasForgedEntry(this.unlucky, id) &&
       !this.#view.reducedGroups.has(id) &&

@@ -7,6 +7,7 @@ import type { Prng } from '../../raft/support/prng.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { framesOf, spareSegments } from './disk-faults.ts';
 import { awhile, type Fault, type FaultWorld, jumpClock } from './fault.ts';
+import { damageFile } from './log-files.ts';
 
 /**
  * Delay of the replies to heartbeats. The voters hear nothing more from the leader after the first of them; it still
@@ -133,11 +134,9 @@ export const LEADER_FAULTS: readonly Fault[] = [
       const path = random.pick(files);
       const frames = framesOf(node.disk.peek(path));
       if (frames.length < 2) return false;
-      node.faults.isDamaged = true;
-      node.disk.damage(path, (bytes) => {
+      damageFile(harm, node, path, (bytes) => {
         const from = frames[0]!;
         bytes[from + random.below(frames.at(-1)! - from)]! ^= 1 << random.below(8);
-        return bytes;
       });
       once(
         world,

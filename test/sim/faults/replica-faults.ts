@@ -1,11 +1,12 @@
 /**
  * Faults that may remove everything a replica acknowledged: damage in the files that record its promises, and a disk
- * that is set back. They affect the unlucky machine while it is down, and only while the other replicas hold everything
- * that it acknowledged (harm.ts).
+ * that is set back. They affect the unlucky machine while it is down. A disk that is set back leaves no evidence, so
+ * that happens only while the other replicas hold everything that it acknowledged (harm.ts).
  */
 import { spoil } from '../../support/spoil.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { awhile, type Fault, type FaultWorld } from './fault.ts';
+import { damageFile } from './log-files.ts';
 
 /** In a longer time, votes and groups nearly always change. */
 const COPY_AGE_MS_MAX = 600;
@@ -24,17 +25,14 @@ export const REPLICA_FAULTS: readonly Fault[] = [
     everyMs: 1_500,
     strike({ cluster, harm }, random) {
       const node = cluster.node(harm.unlucky);
-      if (node.process === undefined || !harm.isRedundant(node.id)) return false;
+      if (node.process === undefined) return false;
       const names = harm.spareGroups().map((group) => String(group).padStart(10, '0'));
       cluster.restart(node.id, 'kill', awhile(random));
       const files = node.disk.files().filter((path) => names.some((name) => path.includes(name)));
       const kept = files.filter((path) => node.disk.peek(path).length > 0);
       if (kept.length === 0) return false;
-      node.faults.isDamaged = true;
-      // The last flush may be unproven, and damage there looks like a torn end.
-      node.faults.hasLostFlushedData = true;
       for (let count = 1 + random.below(2); count > 0; count -= 1) {
-        node.disk.damage(random.pick(kept), (bytes) => spoil(bytes, random));
+        damageFile(harm, node, random.pick(kept), (bytes) => spoil(bytes, random));
       }
       return true;
     },

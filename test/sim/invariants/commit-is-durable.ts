@@ -35,11 +35,13 @@ export function commitIsDurable(): Invariant {
   };
 }
 
+/** A leader may count an ack that was true when it was sent, although a fault has destroyed the entry since. */
 function isDurableOn(group: GroupView, voter: string, index: number, term: number | undefined): boolean {
-  const replica = group.replicas.get(voter);
-  if (replica === undefined || replica.durableIndex < index) return false;
-  const { log } = replica.observed;
-  return log.base.index > index || log.termAt(index) === term;
+  return [group.replicas.get(voter), ...group.damaged].some((replica) => {
+    if (replica?.node !== voter || replica.durableIndex < index) return false;
+    const { log } = replica.observed;
+    return log.base.index > index || log.termAt(index) === term;
+  });
 }
 
 function describe({ voters, votersOutgoing }: Membership): string {

@@ -48,6 +48,8 @@ interface Forgery {
 export interface GroupView {
   readonly id: number;
   readonly replicas: Map<string, ReplicaView>;
+  /** Replicas whose disk a fault has damaged or removed, as their process last knew them. */
+  readonly damaged: Set<ReplicaView>;
   /** The highest commit index of any replica, and the term of that entry. */
   commit: number;
   commitTerm: number;
@@ -182,7 +184,11 @@ export class View implements ObserverEvents {
 
   /** The machine was removed with everything that was durable on it. */
   forget(node: string): void {
-    for (const group of this.groups.values()) group.replicas.delete(node);
+    for (const { replicas, damaged } of this.groups.values()) {
+      const replica = replicas.get(node);
+      if (replica !== undefined) damaged.add(replica);
+      replicas.delete(node);
+    }
   }
 
   /** Like forget(), for one log. */
@@ -432,7 +438,7 @@ export class View implements ObserverEvents {
   #group(id: number): GroupView {
     let group = this.groups.get(id);
     if (group === undefined) {
-      group = { id, replicas: new Map(), commit: 0, commitTerm: 0, committedTerms: new Map() };
+      group = { id, replicas: new Map(), damaged: new Set(), commit: 0, commitTerm: 0, committedTerms: new Map() };
       if (!this.#deleted.has(id)) this.groups.set(id, group);
     }
     return group;

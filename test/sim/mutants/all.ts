@@ -9,6 +9,7 @@ import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
+import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
 import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
@@ -27,6 +28,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_BALANCING_MUTANTS,
   ...TESTED_CATALOG_MUTANTS,
   ...TESTED_GROUP_MUTANTS,
+  ...TESTED_LOG_END_MUTANTS,
   ...TESTED_LATER_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
 ];
@@ -35,6 +37,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
 export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
   ...RAFT_MUTANTS,
+  ...LOG_END_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...BALANCING_MUTANTS,
   ...READ_MUTANTS,

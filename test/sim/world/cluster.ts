@@ -22,7 +22,7 @@ import type { Scheduler } from './scheduler.ts';
 
 export const TIMING: BrokerOptions['timing'] = { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4 };
 const SILENT: Metrics = { add: () => undefined, set: () => undefined, observe: () => undefined };
-const DATA_PATH = '/data';
+export const DATA_PATH = '/data';
 /** How often a node tries to connect to peers and checks its links, ms. */
 const DIAL_MS = 40;
 /** Delay before a supervisor starts a process again that ended by itself, ms. */
@@ -54,6 +54,8 @@ export interface SimNode {
   isKeptDown: boolean;
   /** Ends the process after this many disk calls; with `kind`, after so many calls of that kind. */
   crashIn: { calls: number; readonly kind?: CallKind; readonly how: Ending; readonly downMs: number } | undefined;
+  /** How each of its processes ended. */
+  readonly crashes: ('a kill' | 'a power cut' | 'a failed write' | 'a forced tear')[];
   /** Why the last process did not start, or ended by itself. */
   lastError: unknown;
 }
@@ -147,6 +149,7 @@ export class SimCluster {
       isStopping: false,
       isKeptDown: false,
       crashIn: undefined,
+      crashes: [],
       lastError: undefined,
     };
     node.disk = new ModelDisk(this.#diskOptions(node));
@@ -262,6 +265,8 @@ export class SimCluster {
     const options = this.#diskOptions(node);
     const isPowerCut = how === 'power' && this.mayLosePower(node);
     this.endings[isPowerCut ? 'power cuts' : 'kills'] += 1;
+    const mayHaveFailed = node.faults.mayFail || disk.capacityBytes < Number.MAX_SAFE_INTEGER;
+    node.crashes.push(isPowerCut ? 'a power cut' : mayHaveFailed ? 'a failed write' : 'a kill');
     if (isPowerCut && node.faults.hasIgnoredFlush) {
       node.faults.hasIgnoredFlush = false;
       node.faults.hasLostFlushedData = true;

@@ -46,8 +46,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ELECTION,
-        from: "sendDurably(state, { kind: 'vote-reply',",
-        to: "send(state, { kind: 'vote-reply',",
+        from: 'sendDurably(state, { ...reply,',
+        to: 'send(state, { ...reply,',
       },
     ],
   },

@@ -1,0 +1,93 @@
+/**
+ * Keeps the witness of this node's logs current, and reports the partitions that have no leader while the end of a
+ * replica's log is in doubt (docs/raft.md, "A log end in doubt").
+ */
+import { isStorageError, type Partition } from '../partition/index.ts';
+import type { BrokerDependencies } from './options.ts';
+
+const PERIOD_MS = 500;
+/** A shorter wait is an ordinary election. */
+const REPORT_AFTER_MS = 2_000;
+const GROUPS_LISTED_MAX = 10;
+const REMEDY =
+  'start or reconnect the other replicas; if one is lost for good, stop each node in doubt and run ' +
+  '`logdrive wal accept-end DIR` on it, which may lose acknowledged records';
+
+interface Wait {
+  readonly sinceMs: number;
+  readonly isReported: boolean;
+  readonly inDoubt: readonly string[];
+  readonly replicas: readonly string[];
+}
+
+type Dependencies = Pick<BrokerDependencies, 'env' | 'metrics' | 'directory'>;
+
+export class LogEnds {
+  readonly #dependencies: Dependencies;
+  readonly #partitions: () => Iterable<Partition>;
+  #waits = new Map<number, Wait>();
+  #dueMs = 0;
+  #isSaving = false;
+  #hasSaveFailed = false;
+
+  constructor(dependencies: Dependencies, partitions: () => Iterable<Partition>) {
+    this.#dependencies = dependencies;
+    this.#partitions = partitions;
+  }
+
+  /** Which partitions wait, why, and what to do. Undefined if none does. */
+  get waitReport(): string | undefined {
+    const waits = [...this.#waits].filter(([, { isReported }]) => isReported);
+    if (waits.length === 0) return undefined;
+    const listed = waits
+      .slice(0, GROUPS_LISTED_MAX)
+      .map(
+        ([group, { inDoubt, replicas }]) => `${group} (in doubt on ${inDoubt.join(', ')} of ${replicas.join(', ')})`,
+      );
+    if (waits.length > listed.length) listed.push(`${waits.length - listed.length} more`);
+    return `groups without a leader whose log may have lost its end: ${listed.join(', ')}: ${REMEDY}`;
+  }
+
+  tick(): void {
+    const nowMs = this.#dependencies.env.clock.monotonicMs();
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = nowMs + PERIOD_MS;
+    this.#findWaits(nowMs);
+    if (!this.#isSaving) void this.saveWitness();
+  }
+
+  /** The logs do not depend on the witness, so a failed write is only reported, and repeated by the next call. */
+  async saveWitness(): Promise<void> {
+    const { directory, env } = this.#dependencies;
+    this.#isSaving = true;
+    try {
+      await directory.saveWitness();
+      this.#hasSaveFailed = false;
+    } catch (error) {
+      if (!isStorageError(error)) throw error;
+      if (!this.#hasSaveFailed) env.logger.warn({ err: error }, 'writing the witness file failed; retrying');
+      this.#hasSaveFailed = true;
+    } finally {
+      this.#isSaving = false;
+    }
+  }
+
+  #findWaits(nowMs: number): void {
+    const { env, metrics } = this.#dependencies;
+    const waits = new Map<number, Wait>();
+    for (const { groupId, blockingDoubts: inDoubt, membership } of this.#partitions()) {
+      if (inDoubt.length === 0) continue;
+      const { sinceMs = nowMs, isReported: wasReported = false } = this.#waits.get(groupId) ?? {};
+      const isReported = nowMs - sinceMs >= REPORT_AFTER_MS;
+      const replicas = membership.voters;
+      waits.set(groupId, { sinceMs, isReported, inDoubt, replicas });
+      if (!isReported || wasReported) continue;
+      env.logger.warn(
+        { group: groupId, inDoubt, replicas, remedy: REMEDY },
+        'a partition waits for more replicas, because a log may have lost its end',
+      );
+    }
+    this.#waits = waits;
+    metrics.set('logdrive_partitions_in_doubt', [...waits.values()].filter(({ isReported }) => isReported).length);
+  }
+}

@@ -1,0 +1,157 @@
+/** A follower loses the end of its log while the leader, which has the only other copy of those records, is down. */
+// @module-tag slow
+import { afterEach, expect, test } from 'vitest';
+import { acceptEnd } from '../../storage/index.ts';
+import { framesOf } from '../sim/faults/disk-faults.ts';
+import { THREE, valuesOn } from './support/clients.ts';
+import { crashAll, endLater } from './support/endings.ts';
+import { fileBytes, putFile, segmentsOf } from './support/files.ts';
+import { append } from './support/records.ts';
+import { SimCluster } from './support/sim-cluster.ts';
+
+const LOG = '/data/logs/0000000001';
+afterEach(crashAll);
+
+type Damage = (bytes: Uint8Array) => Uint8Array;
+const positionOfPaid = (bytes: Uint8Array): number => Buffer.from(bytes).indexOf('paid');
+const frameOfPaid = (bytes: Uint8Array): number => framesOf(bytes).findLast((at) => at < positionOfPaid(bytes))!;
+const DAMAGES = {
+  'zeros from within a frame': (bytes) => bytes.fill(0, positionOfPaid(bytes)),
+  'zeros from a frame boundary': (bytes) => bytes.fill(0, frameOfPaid(bytes)),
+  'a cut at a frame boundary': (bytes) => bytes.subarray(0, frameOfPaid(bytes)),
+} satisfies Record<string, Damage>;
+const tear: Damage = (bytes) => Buffer.concat([bytes, Buffer.from('torn')]);
+
+async function change(cluster: SimCluster, id: string, damage: Damage): Promise<void> {
+  const path = (await segmentsOf(cluster, id, LOG)).at(-1)!;
+  await putFile(cluster, id, path, damage(await fileBytes(cluster, id, path)));
+}
+
+/** n1 leads, and only n1 and n2 hold the record 'paid'. n2 and n3 are down. */
+async function withoutFollowers(): Promise<SimCluster> {
+  const cluster = new SimCluster(THREE, { segmentBytes: 65_536 });
+  endLater(cluster);
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.createTopic('t');
+  await cluster.createTopic('other');
+  await append(cluster, 'n1', 'early');
+  await cluster.time.advance(100);
+  await cluster.crash('n3');
+  await append(cluster, 'n1', 'paid');
+  await cluster.time.advance(600);
+  // Only the regular write of the witness counts, not the one at shutdown.
+  const witness = await fileBytes(cluster, 'n2', '/data/witness');
+  await cluster.crash('n2');
+  await putFile(cluster, 'n2', '/data/witness', witness);
+  return cluster;
+}
+
+async function waiting(damage: Damage): Promise<SimCluster> {
+  const cluster = await withoutFollowers();
+  await cluster.crash('n1');
+  await change(cluster, 'n2', damage);
+  await cluster.start('n2');
+  await cluster.start('n3');
+  await cluster.time.advance(4_000);
+  return cluster;
+}
+
+async function expectRecovered(cluster: SimCluster, ids: readonly string[]): Promise<void> {
+  await cluster.ready();
+  await cluster.time.advance(2_000);
+  for (const id of ids) {
+    expect(await valuesOn(cluster, id, 't')).toEqual(['0:early', '1:paid']);
+    expect(await cluster.node(id).disk.stat(`${LOG}/doubt`)).toBeUndefined();
+    expect(cluster.damageOn(id)).toBe('no damage known');
+    expect(cluster.node(id).metrics.get('logdrive_partitions_in_doubt')).toBe(0);
+  }
+}
+
+test.each(Object.entries(DAMAGES))('after %s, the partition waits and loses nothing', async (_, damage) => {
+  const cluster = await waiting(damage);
+  // The first start has cut the log and overwritten the witness.
+  await cluster.crash('n2');
+  await cluster.start('n2');
+  await cluster.time.advance(4_000);
+  await expect(append(cluster, 'n3', 'new')).rejects.toMatchObject({ code: 'NO_LEADER' });
+  await cluster.start('n1');
+  await expectRecovered(cluster, THREE);
+});
+
+test('a waiting partition reports the reason and the remedy', async () => {
+  const cluster = await waiting(tear);
+  const report = /1 \(in doubt on n2 of n1, n2, n3\): start .* `logdrive wal accept-end DIR`/;
+  expect(cluster.damageOn('n2')).toMatch(report);
+  const { problems } = await cluster.wait(cluster.broker('n3').run('overview', {}));
+  expect(problems.find(({ kind }) => kind === 'damage')?.text).toMatch(report);
+  const { metrics, lines } = cluster.node('n2');
+  expect(metrics.get('logdrive_partitions_in_doubt')).toBe(1);
+  expect(lines.filter(({ message }) => message.startsWith('a partition waits'))).toMatchObject([
+    { fields: { group: 1, inDoubt: ['n2'], remedy: expect.stringContaining('accept-end') } },
+  ]);
+});
+
+test('three replicas with torn ends elect a leader', async () => {
+  const cluster = await withoutFollowers();
+  await cluster.crash('n1');
+  for (const id of THREE) await change(cluster, id, tear);
+  await cluster.startAll();
+  await expectRecovered(cluster, THREE);
+});
+
+test('replicas with torn ends do not wait for one that reports the loss of its log', async () => {
+  const cluster = await withoutFollowers();
+  await cluster.crash('n1');
+  for (const id of ['n1', 'n2']) await change(cluster, id, tear);
+  await cluster.node('n3').disk.remove(`${LOG}/manifest`);
+  await cluster.startAll();
+  await expectRecovered(cluster, THREE);
+});
+
+test('the last leader is elected again with a doubtful vote, if it has kept running', async () => {
+  const cluster = await withoutFollowers();
+  await cluster.time.advance(3_000);
+  await change(cluster, 'n2', DAMAGES['zeros from within a frame']);
+  await cluster.start('n2');
+  await expectRecovered(cluster, ['n1', 'n2']);
+});
+
+test('a leader ends the doubt of a follower without an election', async () => {
+  const cluster = await withoutFollowers();
+  await cluster.start('n3');
+  await cluster.ready();
+  await cluster.start('n2');
+  await cluster.time.advance(2_000);
+  await cluster.crash('n2');
+  await change(cluster, 'n2', tear);
+  await cluster.start('n2');
+  await expectRecovered(cluster, THREE);
+});
+
+test('after a damaged end was accepted, the old leader stops only that partition, and keeps its records', async () => {
+  const cluster = await waiting(DAMAGES['zeros from a frame boundary']);
+  await cluster.stop('n2');
+  expect(await acceptEnd(cluster.node('n2').disk, '/data', 1)).toBe(true);
+  await cluster.start('n2');
+  await cluster.ready();
+  await append(cluster, 'n2', 'new');
+  const path = (await segmentsOf(cluster, 'n1', LOG)).at(-1)!;
+  const before = await fileBytes(cluster, 'n1', path);
+  for (const value of ['first start', 'second start']) {
+    await cluster.start('n1');
+    await cluster.until(() => cluster.damageOn('n1').includes('stopped groups: 1 ('), 'n1 has stopped the partition');
+    expect(cluster.node('n1').metrics.get('logdrive_partitions_stopped')).toBe(1);
+    await cluster.ready();
+    await append(cluster, 'n1', value, 'other');
+    await cluster.time.advance(500);
+    expect((await valuesOn(cluster, 'n1', 'other')).at(-1)).toContain(value);
+    await cluster.stop('n1');
+    expect(await fileBytes(cluster, 'n1', path)).toEqual(before);
+  }
+  // The remedy of the manual: without its log, the replica rejoins.
+  await cluster.node('n1').disk.rename(LOG, `${LOG}.saved`);
+  await cluster.start('n1');
+  await cluster.time.advance(3_000);
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
+});

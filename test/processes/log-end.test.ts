@@ -1,0 +1,75 @@
+/** Elections after torn writes, with real processes. */
+import { appendFile } from 'node:fs/promises';
+import { expect, test } from 'vitest';
+import { listedSegments } from '../../bin/crash-lab/files.ts';
+import { connect, utf8 } from '../../src/client/index.ts';
+import { logdrive } from '../support/command.ts';
+import { eventually } from '../support/eventually.ts';
+import { hasReleased, Released } from '../support/released.ts';
+import { TestCluster } from './support/test-cluster.ts';
+
+/** Kills the nodes, and leaves an unfinished write in the catalog's log and in the topic's. */
+async function tear(cluster: TestCluster, ids: readonly string[]): Promise<void> {
+  await Promise.all(ids.map((id) => cluster.node(id).kill()));
+  for (const id of ids) {
+    for (const log of [0, 1])
+      await appendFile((await listedSegments(cluster.node(id).dataDir, log)).at(-1)!.path, 'torn');
+  }
+}
+
+/** Appends through one node, and returns all records once the `replicas` have them. */
+async function append(cluster: TestCluster, replicas: readonly string[], value: string): Promise<string[]> {
+  let values: string[] = [];
+  for (const id of replicas) {
+    await cluster.node(id).ready();
+    await using client = await connect(cluster.node(id).address, { discover: false });
+    await client.admin.ensureTopic({ name: 'orders' });
+    const orders = client.topic('orders', utf8);
+    if (id === replicas[0]) await orders.append({ value });
+    values = (await orders.read({ from: 'earliest', level: 'linearizable' })).records.map((record) => record.value);
+  }
+  return values;
+}
+
+const ALL = ['n1', 'n2', 'n3'];
+
+test.runIf(hasReleased)(
+  'a cluster with a node of 0.4.0 elects leaders of either version after torn writes',
+  async () => {
+    await using cluster = await TestCluster.create({ released: { n3: '0.4.0' } });
+    const { executable } = await Released.build('0.4.0');
+    const start = (id: string): void => cluster.node(id).start(id === 'n3' ? { executable } : {});
+    await append(cluster, ALL, 'a');
+    await tear(cluster, ['n3']);
+    await append(cluster, ['n1', 'n2'], 'b');
+    await tear(cluster, ['n1', 'n2']);
+    // n3 lacks a record, so a new node must win, and needs the vote of n3.
+    for (const id of ALL) start(id);
+    await append(cluster, ALL, 'c');
+    await tear(cluster, ['n1']);
+    await append(cluster, ['n2', 'n3'], 'd');
+    await tear(cluster, ['n2', 'n3']);
+    // n1 lacks a record, so n3 must win, and needs the vote of n1.
+    for (const id of ['n1', 'n3']) start(id);
+    expect(await append(cluster, ['n1', 'n3'], 'e')).toEqual(['a', 'b', 'c', 'd', 'e']);
+  },
+);
+
+test('`cluster info` explains a waiting catalog, and `wal accept-end` ends the wait', async () => {
+  await using cluster = await TestCluster.create();
+  await append(cluster, ALL, 'a');
+  await tear(cluster, ALL);
+  const nodes = [cluster.node('n1'), cluster.node('n2')];
+  for (const node of nodes) node.start();
+  const info = async (): Promise<string> =>
+    (await logdrive(['cluster', 'info', '-s', nodes[0]!.address])).stdout.toString();
+  await eventually(async () => /0 \(in doubt on .*wal accept-end/.test(await info()), { what: 'the report' });
+  expect((await logdrive(['wal', 'accept-end', nodes[0]!.dataDir])).stderr).toContain('stop the node first');
+  for (const node of nodes) {
+    await node.kill();
+    const { stdout } = await logdrive(['wal', 'accept-end', node.dataDir, '--output', 'json']);
+    expect(JSON.parse(stdout.toString()).accepted).toEqual([0, 1]);
+    node.start();
+  }
+  expect(await append(cluster, ['n1', 'n2'], 'b')).toEqual(['a', 'b']);
+});

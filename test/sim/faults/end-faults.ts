@@ -1,0 +1,63 @@
+/** Damage at the end of a log, which recovery cannot tell from an unfinished write. */
+import { PAGE_BYTES } from '../../../storage/disk/disk.ts';
+import type { Prng } from '../../raft/support/prng.ts';
+import { framesOf } from './disk-faults.ts';
+import { awhile, type Fault } from './fault.ts';
+import { activeSegments, damageFile } from './log-files.ts';
+
+/** Zeroes the last page, or everything from a frame boundary or from any byte on, or flips a bit in the last frame. */
+function damageEnd(bytes: Uint8Array, random: Prng): void {
+  const frames = framesOf(bytes);
+  if (frames.length === 0) return;
+  const last = bytes.findLastIndex((byte) => byte !== 0);
+  const after = (start: number): number => start + random.below(last + 1 - start);
+  const how = random.below(4);
+  if (how === 0) bytes.fill(0, last - (last % PAGE_BYTES));
+  else if (how === 1) bytes.fill(0, random.pick(frames));
+  else if (how === 2) bytes.fill(0, after(frames[0]!));
+  else bytes[after(frames.at(-1)!)]! ^= 1 << random.below(8);
+}
+
+export const END_FAULTS: readonly Fault[] = [
+  {
+    // A minority falls behind. Then all nodes stop, and another minority loses the ends of its logs. These two
+    // minorities return first, so they may form a majority that lacks committed entries.
+    name: 'end-damage',
+    everyMs: 2_000,
+    strike({ cluster, harm, nodeIds, later }, random) {
+      const damaged = harm.minority(nodeIds);
+      const others = nodeIds.filter((id) => !damaged.includes(id));
+      const intact = random.pick(others);
+      const lagMs = 50 + random.below(1_200);
+      for (const id of others) if (id !== intact) cluster.restart(id, 'kill', lagMs + random.below(100));
+      later(lagMs, () => {
+        cluster.restart(intact, random.pick(['kill', 'power']), 500 + awhile(random));
+        for (const id of damaged) {
+          const node = cluster.node(id);
+          if (!cluster.restart(id, 'power', random.below(100))) continue;
+          for (const path of activeSegments(node, harm.spareGroups(id))) {
+            damageFile(harm, node, path, (bytes) => damageEnd(bytes, random));
+          }
+          // A second crash must not erase the evidence.
+          if (random.chance(0.3)) later(100 + random.below(150), () => void cluster.restart(id, 'power', 5));
+        }
+      });
+      return true;
+    },
+  },
+  {
+    // All nodes lose power during a write. Other faults seldom tear one, since most writes fit in a page.
+    name: 'torn-blackout',
+    everyMs: 2_500,
+    strike({ cluster, harm, nodeIds }, random) {
+      const struck = nodeIds.filter((id) => cluster.restart(id, 'power', random.below(800)));
+      for (const node of struck.map((id) => cluster.node(id))) {
+        node.crashes.splice(-1, 1, 'a forced tear');
+        for (const path of activeSegments(node, harm.groups())) {
+          if (random.chance(0.5)) node.disk.damage(path, (bytes) => Buffer.concat([bytes, Buffer.of(1)]));
+        }
+      }
+      return struck.length > 0;
+    },
+  },
+];

@@ -1,0 +1,84 @@
+/** Finds and damages the files of a machine's logs. */
+import { dirname } from 'node:path/posix';
+import { FRAME_HEADER_BYTES, frameSeed, parseFrameHeader } from '../../../storage/log/frame.ts';
+import { decodeManifest, MANIFEST_NAME, type Manifest } from '../../../storage/log/manifest.ts';
+import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
+import { segmentIdOf, segmentPath } from '../../../storage/log/stored-segment.ts';
+import { decodeWitness, WITNESS_NAME } from '../../../storage/log/witness.ts';
+import type { SimNode } from '../world/cluster.ts';
+import type { Harm } from './harm.ts';
+
+function groupOf(path: string): number {
+  return Number(/\/(\d{10})\b/.exec(path)?.[1]);
+}
+
+/** The files in the directories of these groups' logs whose names end with `suffix`. */
+export function logFiles({ disk }: SimNode, groups: readonly number[], suffix: string): string[] {
+  return disk
+    .files()
+    .filter((path) => path.endsWith(suffix) && groups.includes(Number(path.split('/').at(-2))))
+    .sort();
+}
+
+function manifestBeside({ disk }: SimNode, file: string): Manifest | undefined {
+  const path = `${dirname(file)}/${MANIFEST_NAME}`;
+  return disk.files().includes(path) ? decodeManifest(disk.peek(path), path)?.manifest : undefined;
+}
+
+/** File names do not identify the active segment, because compaction gives its copies higher ids. */
+export function activeSegments(node: SimNode, groups: readonly number[]): string[] {
+  const listed = logFiles(node, groups, `/${MANIFEST_NAME}`).flatMap((path) => {
+    const active = manifestBeside(node, path)?.active;
+    return active === undefined ? [] : segmentPath(dirname(path), active.segmentId);
+  });
+  return logFiles(node, groups, '.segment').filter((path) => listed.includes(path));
+}
+
+/**
+ * Damages a file that belongs to a log. One loss is beyond the guarantees: zeros from a frame boundary on, over entries
+ * that the witness has not recorded yet. In that case, the first of the zeros becomes garbage.
+ */
+export function damageFile(harm: Harm, node: SimNode, path: string, change: (bytes: Uint8Array) => void): void {
+  node.faults.isDamaged = true;
+  harm.noteDamage(node.id, groupOf(path));
+  const manifest = manifestBeside(node, path);
+  // A power cut makes the last sealed segment active again until its manifest is durable.
+  const segmentId = segmentIdOf(path.split('/').at(-1)!);
+  const segment = [manifest?.active, manifest?.sealed.at(-1)].find((one) => one && one.segmentId === segmentId);
+  node.faults.mayHaveLatentDamage ||= segment !== undefined;
+  node.disk.damage(path, (bytes) => {
+    const before = Uint8Array.from(bytes);
+    change(bytes);
+    if (manifest === undefined || segment === undefined) return bytes;
+    const { position, index } = endOfFrames(bytes, manifest.diskUuid, segment);
+    const isBlank = (all: Uint8Array): boolean =>
+      all.subarray(position, position + FRAME_HEADER_BYTES).every((byte) => byte === 0);
+    if (isBlank(bytes) && !isBlank(before) && witnessedIndex(node, groupOf(path), segment.segmentId) <= index)
+      bytes[position] = 1;
+    return bytes;
+  });
+}
+
+/** Where the chain of intact frame headers ends, and the index of the last entry before that position. */
+function endOfFrames(
+  bytes: Uint8Array,
+  diskUuid: string,
+  { segmentId, before }: Manifest['active'],
+): { readonly position: number; readonly index: number } {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const seed = frameSeed(diskUuid, segmentId);
+  for (let position = SEGMENT_HEADER_BYTES, { index } = before; ; ) {
+    const frame = parseFrameHeader(bytes, view, position, { seed, segmentId, position });
+    if (frame === undefined) return { position, index };
+    position += FRAME_HEADER_BYTES + frame.bodyBytes;
+    index += frame.entryCount;
+  }
+}
+
+/** The last entry of a segment that the witness records. 0 while the process runs, since a write may be in progress. */
+function witnessedIndex({ disk, process }: SimNode, groupId: number, segmentId: number): number {
+  const path = disk.files().find((file) => file.endsWith(`/${WITNESS_NAME}`));
+  if (path === undefined || process !== undefined) return 0;
+  const end = decodeWitness(disk.peek(path), path).get(groupId)?.end;
+  return end?.segmentId === segmentId ? end.index : 0;
+}

@@ -1,0 +1,108 @@
+/** Mistakes in the rules for a log that may have lost its end. */
+import type { Mutant, TestedMutant } from '../mutant.ts';
+
+export const LOG_END_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'torn-end-without-doubt',
+    mistake: 'Recovery cuts torn bytes without recording a doubt.',
+    edits: [{ file: 'storage/log/recovery.ts', from: 'return tornBytes > 0 &&', to: 'return false &&' }],
+  },
+  {
+    id: 'witness-ignored',
+    mistake: 'A log that is shorter than its witness raises no doubt.',
+    edits: [{ file: 'storage/log/recovery.ts', from: 'if (witnessed !== undefined &&', to: 'if (false &&' }],
+  },
+  {
+    id: 'footer-raises-doubt',
+    mistake: 'The intact footer of an unfinished seal raises a doubt.',
+    edits: [
+      {
+        file: 'storage/log/recovery.ts',
+        from: '(await readFooter(active.file, { ...active, last, dataEnd })) === undefined',
+        to: 'true',
+      },
+    ],
+  },
+  {
+    id: 'doubt-forgotten-at-restart',
+    mistake: 'A second start forgets the doubt of the first.',
+    edits: [
+      {
+        file: 'storage/log/recovery.ts',
+        from: 'await storeDoubt(context);',
+        to: "await storeDoubt(context);\nelse if (await hasDoubt(context)) await disk.remove(joinPath(directory, 'doubt'));",
+      },
+    ],
+  },
+  {
+    id: 'vote-hides-doubt',
+    mistake: 'A voter does not tell the candidate of its doubt.',
+    edits: [
+      { file: 'src/raft/election.ts', from: 'return granted && isDoubtfulFor(state, last) ?', to: 'return false ?' },
+    ],
+  },
+  {
+    id: 'own-doubt-ignored',
+    mistake: 'A candidate counts its own doubtful vote in full.',
+    edits: [
+      {
+        file: 'src/raft/election.ts',
+        from: 'isDoubtfulFor(state, state.log.last) ? [state.options.id] : []',
+        to: '[]',
+      },
+    ],
+  },
+  {
+    id: 'doubt-ends-in-same-term',
+    mistake: 'An entry of the term in which the log lost its end removes the doubt.',
+    edits: [{ file: 'src/raft/doubt.ts', from: 'log.lastTerm <= doubtTerm', to: 'log.lastTerm < doubtTerm' }],
+  },
+  {
+    id: 'doubt-ends-without-entry',
+    mistake: 'A doubt ends before a leader has appended the requested entry.',
+    edits: [
+      {
+        file: 'src/partition/repair/rejoining.ts',
+        from: 'if (raft.isInDoubt && state.rejoinOf(nodeId) !== this.#doubt) return;',
+        to: '',
+      },
+    ],
+  },
+  {
+    id: 'all-doubts-subtracted',
+    mistake: 'No doubtful vote counts, even if more than a minority is in doubt.',
+    edits: [{ file: 'src/raft/doubt.ts', from: 'Math.max(0, minority - knownLosses)', to: 'half.length' }],
+  },
+  {
+    id: 'known-loss-ignored',
+    mistake: 'Replicas in doubt wait for one that reports the loss of its log.',
+    edits: [{ file: 'src/raft/doubt.ts', from: 'minority - knownLosses', to: 'minority' }],
+  },
+];
+
+export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'witness-only-at-shutdown',
+    mistake: 'The witness is not written while the node runs.',
+    edits: [{ file: 'src/node/log-ends.ts', from: 'if (!this.#isSaving) void this.saveWitness();', to: '' }],
+    test: 'test/broker/log-end.test.ts',
+  },
+  {
+    id: 'last-leader-waits',
+    mistake: 'A leader that has kept running needs extra votes for its next term.',
+    edits: [{ file: 'src/raft/election.ts', from: 'state.ledTerm = state.term;', to: '' }],
+    test: 'test/broker/log-end.test.ts',
+  },
+  {
+    id: 'contradiction-ends-node',
+    mistake: 'A leader that contradicts a committed entry ends the whole process.',
+    edits: [
+      {
+        file: 'src/partition/replication/drive.ts',
+        from: 'if (this.#isBroken) return;',
+        to: 'if (!this.#isBroken) throw error;',
+      },
+    ],
+    test: 'test/broker/log-end.test.ts',
+  },
+];

@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest';
+import { Witness } from '../../storage/log/witness.ts';
+import { ModelDisk } from '../support/model-disk.ts';
+
+async function saved(groups: readonly number[]): Promise<{ disk: ModelDisk; witness: Witness }> {
+  const disk = new ModelDisk();
+  const witness = await Witness.load(disk, '/');
+  for (const group of groups) witness.note(group, { segmentId: 1, index: 10 * group });
+  await witness.save();
+  return { disk, witness };
+}
+
+async function indexesOn(disk: ModelDisk): Promise<(number | undefined)[]> {
+  const witness = await Witness.load(disk.afterCrash(1), '/');
+  return [1, 2, 3, 4].map((group) => witness.endOf(group)?.index);
+}
+
+test('a new log reuses the slot of a removed one, and a save survives a power cut', async () => {
+  const { disk, witness } = await saved([1, 2, 3]);
+  witness.forget(2);
+  witness.note(4, { segmentId: 1, index: 40 });
+  await witness.save();
+  expect(await indexesOn(disk)).toEqual([10, undefined, 30, 40]);
+  expect(disk.peek('/witness')).toHaveLength(3 * 64);
+});
+
+test('a damaged slot does not affect the others', async () => {
+  const { disk } = await saved([1, 2, 3]);
+  disk.damage('/witness', (bytes) => bytes.fill(7, 90, 91));
+  expect(await indexesOn(disk)).toEqual([10, undefined, 30, undefined]);
+});
+
+test('a save that found the disk full is repeated without a further change', async () => {
+  const { disk, witness } = await saved([]);
+  witness.note(1, { segmentId: 1, index: 10 });
+  disk.capacityBytes = 0;
+  await expect(witness.save()).rejects.toMatchObject({ code: 'FULL' });
+  disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+  await witness.save();
+  expect(await indexesOn(disk)).toEqual([10, undefined, undefined, undefined]);
+});
