@@ -89,7 +89,8 @@ function run(bundleFile: string, { regions }: Mutant, { firstSeed, seeds, minute
     const args = [
       '-n',
       '10',
-      process.execPath,
+      'sh',
+      'test/sim/node.sh',
       bundleFile,
       String(firstSeed),
       String(seeds),
