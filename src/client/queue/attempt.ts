@@ -6,7 +6,7 @@
  * race that cannot be seen from here. So its error is withheld while the handler makes progress. A handler that ends
  * meanwhile has not needed the wait, and cannot have swallowed its error.
  */
-import type { TimerHandle, Timers } from '../../base/env.ts';
+import type { Env, TimerHandle } from '../../base/env.ts';
 import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.ts';
 import { type Races, WaitGroup } from './races.ts';
 import type { WaitResult } from './waits.ts';
@@ -50,8 +50,8 @@ const STALL_MS = 1_000;
 const CAUSES_MAX = 8;
 
 export class Attempt {
-  readonly #timers: Timers;
-  readonly #mayWithhold: boolean;
+  readonly #env: Pick<Env, 'clock' | 'timers'>;
+  readonly #endsMs: number | undefined;
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
   readonly #lookups = new Set<Promise<unknown>>();
@@ -70,10 +70,10 @@ export class Attempt {
   /** The error for a handler that goes on although it was taken to await a nested Promise.all(). */
   #misjudged: LogError | undefined;
 
-  /** @param mayWithhold False if nothing marks the end of the handler, as in a loop over jobs(). */
-  constructor(timers: Timers, mayWithhold: boolean) {
-    this.#timers = timers;
-    this.#mayWithhold = mayWithhold;
+  /** @param endsMs When the handler times out. Undefined in a loop over jobs(), where nothing is withheld. */
+  constructor(env: Pick<Env, 'clock' | 'timers'>, endsMs: number | undefined) {
+    this.#env = env;
+    this.#endsMs = endsMs;
   }
 
   /** The group of a wait that begins now. */
@@ -141,7 +141,9 @@ export class Attempt {
     const open = this.#openMisses;
     const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
     if (!needsAll && open.length === 0) return () => end;
-    if (end.kind === 'done' && this.#misjudged !== undefined) return () => ({ kind: 'failed', error: this.#misjudged });
+    if (this.#misjudged !== undefined && !thrown.some((error) => this.isMiss(error))) {
+      return () => ({ kind: 'failed', error: this.#misjudged });
+    }
     return () => {
       const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
       // The step that failed may be the one that asks for the answer.
@@ -164,7 +166,7 @@ export class Attempt {
     await Promise.allSettled(this.#lookups);
     const error = new LogError('NOT_HELD', `The job ${reasonOf([wait])}: this attempt is over.`);
     const miss = { ...wait, dueMs: answer.dueMs, error };
-    if (this.#mayWithhold && this.#closed === undefined && group.mayContinue) {
+    if (this.#endsMs !== undefined && this.#closed === undefined && group.mayContinue) {
       const result = new Promise((_, reject) =>
         this.#withheld.add({ miss, earlierErrors, release: () => reject(error) }),
       );
@@ -185,7 +187,11 @@ export class Attempt {
   #track<T>(call: Promise<T>): Promise<T> {
     const restartTimer = (): void => {
       this.#stallTimer?.cancel();
-      if (this.#withheld.size > 0) this.#stallTimer = this.#timers.after(STALL_MS, () => this.#releaseStalled());
+      if (this.#withheld.size === 0) return;
+      const { clock, timers } = this.#env;
+      // The job must begin to wait before its handler times out.
+      const stallMs = Math.min(STALL_MS, Math.max(0, this.#endsMs! - clock.monotonicMs()) / 2);
+      this.#stallTimer = timers.after(stallMs, () => this.#releaseStalled());
     };
     tracked(this.#running, call).then(restartTimer, restartTimer);
     return call;
@@ -203,9 +209,9 @@ export class Attempt {
     const nested = this.#openMisses.filter(({ group }) => group.mayContinue && group.hasNestedAll);
     if (nested.length === 0) return;
     // A handler that did await these waits gets their error before the next event-loop tick.
-    this.#timers.soon(() => {
+    this.#env.timers.soon(() => {
       if (this.#closed !== undefined) return;
-      const what = `After a Promise.all() inside a Promise.race() or Promise.any(), the handler spent ${STALL_MS} ms outside of steps`;
+      const what = 'After a Promise.all() inside a Promise.race(), the handler spent too long outside of steps';
       const doubt = `so it is unknown whether the job still ${reasonOf(nested)}`;
       this.#misjudged = new LogError('INVALID', `${what}, ${doubt}. Move that work into a step.`);
     });

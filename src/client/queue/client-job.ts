@@ -113,8 +113,8 @@ export class ClientJob<V, K> implements Job<V, K> {
   #attempt: Attempt | undefined;
   /** Whether the settlement is decided, but waits for running steps. */
   #isDeferred = false;
-  /** Whether a worker ends the attempt when the handler ends. In a loop over jobs(), nothing marks that moment. */
-  hasHandler = false;
+  /** The monotonic time at which the handler times out. Undefined in a loop over jobs(), which has no handler. */
+  handlerEndsMs: number | undefined;
 
   constructor(record: LogRecord<V, K>, held: HeldJob, origin: JobOrigin, holder: JobHolder) {
     this.topic = record.topic;
@@ -181,7 +181,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     try {
       return (await attempt.waitFor({ ...call, ...combined }, () => waits.lookUp(call))) as T;
     } catch (error) {
-      if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
+      if (this.handlerEndsMs === undefined && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });
         this.#defer(attempt, () => (attempt.isIdle ? this.end(outcome()) : this.#endUnfinished()));
       }
@@ -203,7 +203,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get #ownAttempt(): Attempt {
-    this.#attempt ??= new Attempt(this.#origin.host.platform.timers, this.hasHandler);
+    this.#attempt ??= new Attempt(this.#origin.host.platform, this.handlerEndsMs);
     return this.#attempt;
   }
 
@@ -311,7 +311,8 @@ export class ClientJob<V, K> implements Job<V, K> {
       timer?.cancel();
       if (!this.isSettled && !this.isLost) settle();
     };
-    const timer = this.hasHandler ? undefined : this.#origin.host.platform.timers.after(LOOP_STEPS_MS, finish);
+    const timer =
+      this.handlerEndsMs !== undefined ? undefined : this.#origin.host.platform.timers.after(LOOP_STEPS_MS, finish);
     void attempt.close().then(finish);
     if (attempt.isIdle || this.signal.aborted) finish();
     else onAbort(this.signal, finish);

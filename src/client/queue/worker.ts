@@ -240,8 +240,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
 
   #begin(job: ClientJob<V, K>): void {
     this.#running += 1;
-    job.hasHandler = true;
     const begunMs = this.#host.platform.clock.monotonicMs();
+    job.handlerEndsMs = begunMs + this.#options.timeoutMs;
     let result: unknown;
     let isAsync = true;
     try {

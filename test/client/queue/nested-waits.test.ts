@@ -14,7 +14,7 @@ const both: Flow = (job) => Promise.all([job.waitFor('ann'), job.waitFor('bob')]
 const deadline: Flow = (job) => job.sleep('deadline', DAY_MS);
 
 /** Runs one job through the flow and two steps. */
-async function scene(flow: Flow, answers: readonly string[] = []) {
+async function scene(flow: Flow, answers: readonly string[] = [], timeoutMs = 60_000) {
   const broker = await testBroker();
   onTestFinished(() => broker.stop());
   const client = broker.client();
@@ -31,7 +31,7 @@ async function scene(flow: Flow, answers: readonly string[] = []) {
     await job.step('first', () => undefined);
     await job.step('second', () => results.push(result));
   };
-  queue.work(handler, { onFailed: (_, error) => void failures.push(String(error)) });
+  queue.work(handler, { timeoutMs, onFailed: (_, error) => void failures.push(String(error)) });
   const reaches = (state: string) =>
     eventually(
       async () => {
@@ -85,6 +85,11 @@ test.each<[string, Flow]>([
   expect([results, failures]).toEqual([[], []]);
   await queue.answer(id, 'bob', 'bob');
   await reaches('completed');
+});
+
+test('race() in all() begins to wait before a short timeoutMs ends the handler', async () => {
+  const { reaches } = await scene(raceAndBob, ['ann'], 500);
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
 });
 
 test('slow work outside of steps after all() in race() fails with an error that names the combination', async () => {
