@@ -273,7 +273,16 @@ export class Broker {
     this.#featureList = Object.values(this.features);
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
-    this.#maintenance = new Maintenance({ nodeId, env: removal.env, metrics, host, levels, mayLead, scrubber });
+    this.#maintenance = new Maintenance({
+      nodeId,
+      env: removal.env,
+      metrics,
+      host,
+      levels,
+      mayLead,
+      scrubber,
+      release: (partition, before) => this.features.queues.letters.release(partition, before),
+    });
     this.#compaction = CompactionDriver.of(options, removal, host, gossip);
     const isCleaning = (groupId: number): boolean => this.#compaction.isCleaning(groupId);
     this.#packing = new Packing({ env, metrics, host, options, isOverloaded: () => shedding.isShedding, isCleaning });

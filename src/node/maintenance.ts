@@ -2,7 +2,7 @@
  * Regular work of a node: retention, leaderships back to their preferred leaders, repair of damaged entries, scrubbing.
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
-import { Background } from '../base/background.ts';
+import { Background, onLogError } from '../base/background.ts';
 import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
@@ -16,6 +16,11 @@ export interface MaintenanceParts extends Pick<NodeContext, 'nodeId' | 'env' | '
   readonly scrubber: Pick<Scrubber, 'tick'>;
   /** Whether a peer takes leaderships. */
   mayLead(peer: string): boolean;
+  /**
+   * Asks the features to give up the records below an offset, which other partitions may refer to.
+   * @returns the first offset that they need. If it is below `before`, they have given up nothing.
+   */
+  release(partition: Partition, before: number): Promise<number>;
 }
 
 const RETENTION_PERIOD_MS = 1_000;
@@ -50,6 +55,8 @@ export class Maintenance {
   /** The groups that retention would trim, if this node's catalog is up to date. */
   readonly #trimsDue = new Set<number>();
   readonly #trims: Background;
+  /** The groups whose trim waits for release(). */
+  readonly #releasing = new Set<number>();
   #balanceDueMs = 0;
   #repairDueMs = 0;
   #isRepairing = false;
@@ -129,7 +136,7 @@ export class Maintenance {
     const { env, host } = this.#parts;
     const nowMs = env.clock.nowMs();
     const { retention, compaction, wasSwitched } = host.catalog.topicOfGroup(partition.groupId) ?? CATALOG;
-    const segments = this.#segmentTimes.of(partition, partition.segments(), env.clock);
+    const segments = this.#segmentsOf(partition);
     const sealAfterMs = host.internalTopicOf(partition.groupId)?.sealAfterMs;
     // A failed seal or trim needs no handling, since the next round checks again.
     const rules = { logStart: partition.reads.earliest, retention, compaction, sealAfterMs, nowMs };
@@ -148,18 +155,50 @@ export class Maintenance {
     for (const groupId of groups) {
       const partition = host.get(groupId);
       if (partition?.isReadyLeader !== true) continue;
-      const before = this.#trimPoint(partition, this.#segmentTimes.of(partition, partition.segments(), env.clock));
-      if (before !== undefined) void partition.proposeTrim(before);
+      const before = this.#trimPoint(partition, this.#segmentsOf(partition));
+      // A size limit protects the disk, so it waits for nobody.
+      const bySize = this.#trimPoint(partition, this.#segmentsOf(partition), () => 0);
+      if (bySize !== undefined) void partition.proposeTrim(bySize);
+      if (before === bySize || this.#releasing.has(groupId)) continue;
+      this.#releasing.add(groupId);
+      void this.#trimReleased(partition)
+        .catch(onLogError((err) => env.logger.debug({ err, group: groupId }, 'retention waits for other partitions')))
+        .finally(() => this.#releasing.delete(groupId));
     }
   }
 
+  /** Trims as far as the features allow. The retention and the queues may change while they are asked. */
+  async #trimReleased(partition: Partition): Promise<void> {
+    const trimPointUpTo = (limit: number): number => {
+      const segments = this.#segmentsOf(partition);
+      const end = segments.findLast(({ nextOffset }) => nextOffset <= limit)?.nextOffset ?? 0;
+      return Math.min(end, this.#trimPoint(partition, segments) ?? 0);
+    };
+    let released = 0;
+    for (let before = trimPointUpTo(Number.POSITIVE_INFINITY); before > partition.reads.earliest; ) {
+      if (before <= released) return void partition.proposeTrim(before);
+      const needed = await this.#parts.release(partition, before);
+      if (needed >= before) released = before;
+      if (!partition.isReadyLeader) return;
+      before = trimPointUpTo(Math.min(before, needed));
+    }
+  }
+
+  #segmentsOf(partition: Partition): readonly SegmentView[] {
+    return this.#segmentTimes.of(partition, partition.segments(), this.#parts.env.clock);
+  }
+
   /** The log start that retention requires. Undefined if there is nothing to trim. */
-  #trimPoint(partition: Partition, segments: readonly SegmentView[]): number | undefined {
+  #trimPoint(
+    partition: Partition,
+    segments: readonly SegmentView[],
+    keepFrom = (): number | undefined => partition.keepFrom,
+  ): number | undefined {
     const { env, host } = this.#parts;
     const topic = host.catalog.topicOfGroup(partition.groupId);
     // The mirror trims what its source has trimmed.
     if (topic === undefined || mirrorOf(topic) !== undefined) return undefined;
-    const before = trimTarget(segments, topic.retention, env.clock.nowMs(), () => partition.keepFrom);
+    const before = trimTarget(segments, topic.retention, env.clock.nowMs(), keepFrom);
     return before > partition.reads.earliest ? Math.min(before, partition.reads.tail) : undefined;
   }
 

@@ -87,6 +87,8 @@ export interface BrokerOptions extends ClientUrls {
    * Returns the used fraction of the memory that the process may have, from 0 to 1. It is absent if that is unknown.
    */
   readonly memoryShare?: () => number;
+  /** The limit of a queue's read-ahead index, in records. Tests use less than the default. */
+  readonly keyIndexMax?: number;
   /** Overrides the default periods in compaction.ts. */
   readonly compactionPeriods?: CompactionPeriods;
   /** The internal topics of the features. By default there are none. */

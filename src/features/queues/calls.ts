@@ -125,6 +125,22 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
+  // The keys of the unfinished jobs below an offset, for the barrier of an added partition. Needs feature level 11.
+  'unfinished-keys': {
+    method: 'take',
+    form: 'keysBefore',
+    fields: { groupId: 'count', queue: 'text', from: 'count', keysBefore: 'count' },
+    answer: { keyHashes: 'count[]?', next: 'count?' },
+    isRepeatable: true,
+  },
+  // Forgets the dead jobs whose letters lie below `before` in `letterGroup`. Needs feature level 11.
+  'release-letters': {
+    method: 'take',
+    form: 'letterGroup',
+    fields: { groupId: 'count', letterGroup: 'count', from: 'count', before: 'count' },
+    answer: { firstNeeded: 'count?' }, // the first letter from `from` on whose job was redriven and is unsettled
+    isRepeatable: true,
+  },
   // The head of the answer is followed by record batches.
   take: {
     form: 'take',

@@ -1,8 +1,10 @@
 /** Removes dead jobs whose dead letters are gone, through retention or the deletion of the dead-letter topic. */
 import { Background } from '../../base/background.ts';
-import { expectAppended } from '../../broker/leader-requests.ts';
+import { expectAppended, expectLeading } from '../../broker/leader-requests.ts';
+import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import type { TopicLog } from '../../node/index.ts';
 import { NUMBER_MAX } from '../../protocol/index.ts';
+import type { QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { type DeadLetterRef, encodeQueueCommand, type Queues as QueueMachine, rangesOf } from './machine/index.ts';
 
@@ -39,6 +41,21 @@ export class DeadJobPruner {
         this.#nextMs = clock.monotonicMs() + PAUSE_MS;
       }),
     );
+  }
+
+  /** Gives up the dead letters that retention is about to remove, except those of redriven jobs. See LetterRetention. */
+  async release(
+    jobs: Jobs,
+    { letterGroup, from, before }: CallOf<'release-letters', QueueCalls>,
+  ): Promise<AnswerOf<'release-letters', QueueCalls>> {
+    const { machine, log } = jobs;
+    for (const { name } of before > from ? [...machine.all()] : []) {
+      await this.#forget(jobs, name, async (group) => (group === letterGroup ? before : 0));
+    }
+    // A deposed leader may not know of a redrive.
+    await expectLeading(log);
+    const first = Math.min(...[...machine.all()].map((queue) => queue.firstLetter(letterGroup, from)));
+    return Number.isFinite(first) ? { firstNeeded: first } : {};
   }
 
   async #forgetAll(led: readonly Jobs[]): Promise<void> {

@@ -2,7 +2,7 @@
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import { stepsTopicOf } from '../../protocol/index.ts';
-import type { StreamHolder } from '../streams/index.ts';
+import type { IdleStream, StreamHolder } from '../streams/index.ts';
 import type { QueueContext } from './context.ts';
 import { findJob } from './job-ids.ts';
 import { queueIn } from './settings.ts';
@@ -23,7 +23,7 @@ export class JobStreams implements StreamHolder {
   }
 
   /** @throws LogError if the leader of the job's partition cannot be asked. */
-  async isNeeded(topic: string, stream: string): Promise<boolean> {
+  async isNeeded({ topic, stream }: IdleStream): Promise<boolean> {
     const { env, host, jobsLevel, ask } = this.#context;
     const jobs = this.#jobsTopic(topic);
     if (jobs === undefined) return false;

@@ -39,11 +39,13 @@ import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
 import type { TakeAnswer } from './leader/queue-leader.ts';
+import { LetterRetention } from './letter-retention.ts';
 import { Queues as QueueMachine } from './machine/index.ts';
 import { type MayCreate, QueueOperations } from './operations.ts';
 import { withoutEarlierRecords } from './queue-start.ts';
 import type { Slots } from './rate.ts';
 import { expectQueue, queueIn } from './settings.ts';
+import { UnfinishedStreams } from './unfinished-streams.ts';
 import { queueVersionOf } from './versions.ts';
 
 export interface TakeResult extends TakeAnswer {
@@ -64,6 +66,7 @@ export class Queues implements Feature {
   readonly operations: OperationHandlers;
   readonly calls: CallServer;
   readonly topicMachine: TopicMachine;
+  readonly letters: LetterRetention;
   readonly #context: QueueContext;
   /** The partitions that this node leads, by Raft group. */
   readonly #leaders: LocalLeaders<PartitionLeader, QueueCalls>;
@@ -82,6 +85,8 @@ export class Queues implements Feature {
       'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
+      'unfinished-keys': (leader, { queue, from, keysBefore }) => leader.unfinishedKeys(queue, from, keysBefore),
+      'release-letters': (leader, request) => this.#pruner.release(leader, request),
       'describe-queue': (leader, request) => leader.describe(request),
       take: async (leader, { queue, take }) => {
         const { batches, ...head } = await leader.expectQueue(queue).take(take);
@@ -113,7 +118,10 @@ export class Queues implements Feature {
         return this.#leaders.begin(groupId, leader);
       },
     };
+    this.letters = new LetterRetention(this.#context);
+    streams.addHolder(this.letters);
     streams.addHolder(new JobStreams(this.#context));
+    streams.addHolder(new UnfinishedStreams(context.host, (groupId) => this.#leaders.get(groupId)?.machine));
   }
 
   tick(): void {

@@ -13,12 +13,21 @@ import { LogError, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
 import { endMsOf, isOver } from './ends.ts';
 import { endsOf } from './leader.ts';
 
+export interface IdleStream {
+  readonly topic: string;
+  readonly stream: string;
+  /** Its partition, which this node leads. */
+  readonly partition: Partition;
+  /** The offset of its last record. */
+  readonly last: number;
+}
+
 /** Keeps idle streams that another feature still needs. */
 export interface StreamHolder {
   /** Whether the holder may need streams of this topic. */
   areIn(topic: string): boolean;
   /** @throws LogError if that cannot be determined now. */
-  isNeeded(topic: string, stream: string): Promise<boolean>;
+  isNeeded(stream: IdleStream): Promise<boolean>;
 }
 
 interface Deletions {
@@ -166,21 +175,27 @@ export class IdleStreams {
     const idleMs = topic?.retention.streamIdleMs;
     if (topic === undefined || idleMs === undefined || mirrorOf(topic) !== undefined) return;
     if (!partition.isReadyLeader) return;
-    const holder = this.#holders.find((each) => each.areIn(topic.name));
-    if (holder !== undefined) await this.#deleteUnheld(topic.name, partition, idleMs, holder);
+    const holders = this.#holders.filter((each) => each.areIn(topic.name));
+    if (holders.length > 0) await this.#deleteUnheld(topic.name, partition, idleMs, holders);
     else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));
   }
 
-  /** Pages through all idle streams, because the holder may need any number of them. */
-  async #deleteUnheld(topic: string, partition: Partition, idleMs: number, holder: StreamHolder): Promise<void> {
+  /** Pages through all idle streams, because the holders may need any number of them. */
+  async #deleteUnheld(
+    topic: string,
+    partition: Partition,
+    idleMs: number,
+    holders: readonly StreamHolder[],
+  ): Promise<void> {
     const { clock } = this.#env;
     const found = await partition.reads.offsetOfTime(clock.nowMs() - idleMs);
     let before = found.kind === 'offset' ? found.offset : undefined;
     let kept = 0;
     while (before !== undefined && partition.isReadyLeader) {
       const page = await partition.reads.newestStreams(before, CONCURRENCY, { skipsUnreadable: true });
-      const each = (page?.listed ?? []).map(async ({ stream, version }) => {
-        if (await holder.isNeeded(topic, stream)) kept += 1;
+      const each = (page?.listed ?? []).map(async ({ stream, version, last }) => {
+        const needs = await Promise.all(holders.map((holder) => holder.isNeeded({ topic, stream, partition, last })));
+        if (needs.includes(true)) kept += 1;
         else await this.#streams.deleteIdle(topic, stream, version);
       });
       await Promise.all(each);

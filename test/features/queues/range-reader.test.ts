@@ -22,7 +22,10 @@ test('a log of single records is read once, however few of them a worker takes a
       return Promise.resolve({ kind: 'batches', batches: batches.slice(from) });
     },
   };
-  const reader = new RangeReader(log as unknown as TopicLog['reads'], () => undefined);
+  const reader = new RangeReader(log as unknown as TopicLog['reads'], {
+    isOpen: () => false,
+    read: async () => undefined,
+  });
   const values = [];
   for (let first = 0; first < RECORDS; first += 10) {
     const read = await reader.read([{ first, last: first + 9 }], 1_000_000);

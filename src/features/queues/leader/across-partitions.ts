@@ -1,4 +1,4 @@
-/** The two decisions for which the leader of a queue's partition needs the state of the other partitions. */
+/** Asks all partitions of a queue for their state, and deletes a queue that none of them has used. */
 import { askAll } from '../../../broker/leader-requests.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
@@ -31,28 +31,7 @@ export async function deleteIfUnused(
   env.logger.info({ topic: topic.name, queue }, 'deleting a queue that had no workers for expiresAfterMs');
 }
 
-/**
- * When partitions are added, keys move to them. To keep the order of a key, the jobs of an added partition wait until
- * the earlier partitions have settled everything that they had when the first of these jobs arrived.
- * @returns a function that tells whether they have.
- */
-export function orderBarrier(
-  context: QueueContext,
-  { topicId, partition, name, log }: QueuePartition,
-): () => Promise<boolean> {
-  let tails: readonly number[] | undefined;
-  return async () => {
-    if (log.reads.tail === log.reads.earliest) return false;
-    const earlier = context.host.catalog.topicById(topicId)?.partitions.filter((other) => other.partition < partition);
-    const answers = await describeAll(context, earlier ?? [], name);
-    tails ??= answers.map(({ tail = 0 }) => tail);
-    return answers.every(
-      ({ firstOpen, firstRemoved = firstOpen }, at) => Math.min(firstOpen, firstRemoved) >= tails![at]!,
-    );
-  };
-}
-
-async function describeAll(
+export async function describeAll(
   { env, ask }: QueueContext,
   partitions: readonly CatalogPartition[],
   queue: string,

@@ -21,6 +21,14 @@ export interface CandidatesParts {
   found(nonJobs: readonly OffsetRange[]): void;
 }
 
+/** One page of the keys that have unfinished jobs. */
+export interface KeyPage {
+  /** Absent while the keys are unknown. */
+  readonly keyHashes?: readonly number[] | undefined;
+  /** The offset at which the next page starts. Absent on the last page. */
+  readonly next?: number | undefined;
+}
+
 /** Postponed jobs are loaded only this long before they are due, because a million may be due next month. */
 const WINDOW_MS = 10_000;
 /** How many jobs are loaded or promoted between two yields. */
@@ -203,11 +211,21 @@ export class Candidates {
     return undefined;
   }
 
+  /** The keys of the jobs in [from, before) that a later job of their key must wait for. */
+  unfinishedKeys(_from: number, _before: number): KeyPage {
+    return {};
+  }
+
+  /** Why waiting jobs are not found, for operators. */
+  get blockedReason(): string | undefined {
+    return undefined;
+  }
+
   /** Stops background work. */
   end(): void {}
 
-  /** To be called at the start and every TICK_MS. @param _isTrimmed Retention has removed unsettled records. */
-  tick(_isTrimmed: boolean, nowMs: number): void {
+  /** To be called at the start and every TICK_MS. @param _mayBeUnblocked Any key may have become free. */
+  tick(_mayBeUnblocked: boolean, nowMs: number): void {
     if (this.#lookup === undefined && nowMs + WINDOW_MS / 2 >= this.#knownUntilMs) void this.#lookUp(nowMs + WINDOW_MS);
   }
 

@@ -4,23 +4,18 @@
  */
 import type { TimerHandle } from '../../../base/env.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
-import { crc32c } from '../../../partition/index.ts';
 import {
   DELIVERIES_DEFAULT,
-  encodeRecordBatch,
   type JobDemand,
   type JobRange,
-  patchBatch,
   QUEUE_AHEAD_MAX,
   QUEUE_OPEN_MAX,
   type TakenRange,
   withinBudget,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { recordIn } from '../dead-letters/index.ts';
 import {
   countOf,
-  type DeadLetterRef,
   type OffsetRange,
   type OpenRecord,
   offsetsOf,
@@ -28,9 +23,10 @@ import {
   type WantedRange,
 } from '../machine/index.ts';
 import { RateLimit } from '../rate.ts';
-import { orderBarrier } from './across-partitions.ts';
 import { Candidates } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
+import { letterCopies } from './letter-copies.ts';
+import { OrderBarrier } from './order-barrier.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { type RangeRead, RangeReader } from './range-reader.ts';
@@ -64,9 +60,7 @@ export class Dispatcher {
   readonly #polls = new Map<() => void, string>();
   #watch: { cancel(): void } | undefined;
   #dueTimer: TimerHandle | undefined;
-  /** Set while the jobs of an added partition wait for those of the earlier partitions. See orderBarrier(). */
-  #barrier: (() => Promise<boolean>) | undefined;
-  #isCheckingBarrier = false;
+  readonly #barrier: OrderBarrier | undefined;
   readonly #onLogClosed: () => void;
 
   constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, onLogClosed: () => void) {
@@ -75,17 +69,17 @@ export class Dispatcher {
     this.#log = log;
     this.#onLogClosed = onLogClosed;
     const { env, time, nextTick } = context;
-    const { rules, topicId, partition, name } = queue;
+    const { rules, topicId, name } = queue;
     const { reads } = queue.log;
     const state = (): Queue | undefined => log.state;
     const parts = { nextTick, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
-    this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...parts, rules, reads });
+    const barrier = OrderBarrier.of(context, queue, log, () => this.candidates.tick(true, env.clock.nowMs()));
+    this.#barrier = barrier;
+    const keyed = { ...parts, reads, barrier, indexedMax: context.options.keyIndexMax };
+    this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
     const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
-    this.#reader = new RangeReader(reads, (offset) => {
-      const copy = log.state?.find(offset)?.copy;
-      return copy && this.#readFromDeadLetter(copy, offset);
-    });
+    this.#reader = new RangeReader(reads, letterCopies(context, queue));
     this.#rate = new RateLimit({
       clock: env.clock,
       timers: env.timers,
@@ -94,20 +88,16 @@ export class Dispatcher {
       onSlots: () => this.wake(),
     });
     this.candidates.tick(false, env.clock.nowMs());
-    const isAdded = partition >= (log.settings?.originalPartitions ?? log.settings?.partitions ?? 0);
-    if (rules?.isOrdered === true && isAdded && log.state?.isDispatched(reads.earliest) === false) {
-      this.#barrier = orderBarrier(context, queue);
-    }
   }
 
   /** Why jobs are not dispatched as usual, for operators. */
   get blockedReason(): string | undefined {
     if (this.#log.settings?.paused === true) return 'the queue is paused';
-    if (this.#barrier !== undefined) {
+    if (this.#barrier?.holdsAll === true) {
       return 'jobs of this new partition wait until those before them in other partitions are settled';
     }
     if (this.#isFull()) return `${QUEUE_OPEN_MAX} records are open: only these are delivered`;
-    if ((this.#log.state?.ahead.runCount ?? 0) < QUEUE_AHEAD_MAX) return undefined;
+    if ((this.#log.state?.ahead.runCount ?? 0) < QUEUE_AHEAD_MAX) return this.candidates.blockedReason;
     return `${QUEUE_AHEAD_MAX} ranges of records were delivered ahead of others: the oldest go first`;
   }
 
@@ -122,8 +112,7 @@ export class Dispatcher {
   /** @param isTrimmed Whether retention has removed unsettled records since the last tick. */
   tick(isTrimmed: boolean): void {
     this.candidates.tick(isTrimmed, this.#context.env.clock.nowMs());
-    if (this.#barrier !== undefined && !this.#isCheckingBarrier)
-      this.#log.inBackground(this.#checkBarrier(this.#barrier));
+    this.#barrier?.tick();
   }
 
   forgetWorker(id: string): void {
@@ -143,7 +132,7 @@ export class Dispatcher {
     const { batches, ranges, erased } = await this.#reader.read(jobs, bytesMax);
     if (erased.length > 0) {
       // These records were erased during the lease. The others are read again without them.
-      await this.skip(erased);
+      await this.#skipErased(erased);
       const isErased = (offset: number): boolean => offsetsOf(erased).includes(offset);
       const single = jobs.flatMap((range) =>
         offsetsOf([range]).map((offset) => ({ ...range, first: offset, last: offset })),
@@ -263,7 +252,7 @@ export class Dispatcher {
     let taken: readonly TakenRange[] = [];
     try {
       const found = await this.#read(chosen, capacity.bytesMax);
-      if (found.erased.length > 0) await this.skip(found.erased);
+      if (found.erased.length > 0) await this.#skipErased(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;
       // The reader splits only ranges of several records, and those have no key hash.
@@ -353,10 +342,26 @@ export class Dispatcher {
     this.#log.inBackground(rejected.finally(() => this.candidates.add(offset)));
   }
 
+  /** Settles records that are gone for good, and reports the open jobs among them. */
+  async #skipErased(ranges: readonly OffsetRange[]): Promise<void> {
+    const { env, metrics } = this.#context;
+    const { topic, name } = this.#queue;
+    const records = ranges.flatMap((range) => this.#log.state?.unsettledIn(range) ?? []).length;
+    await this.skip(ranges);
+    if (records === 0) return;
+    env.logger.warn({ topic, queue: name, records }, 'records were removed before workers settled them');
+    metrics.add('logdrive_queue_trimmed_total', records);
+  }
+
+  /** A gap in the log may contain jobs that were dispatched out of order, and that live on in their dead letters. */
+  #withoutJobs(gaps: readonly OffsetRange[]): readonly OffsetRange[] {
+    return gaps.flatMap((gap) => this.#log.state?.withoutJobs(gap) ?? []);
+  }
+
   /** Skips the undispatched rest of each gap in one command. KeyedCandidates finds gaps by reading ahead. */
   async #skipGaps(gaps: readonly OffsetRange[]): Promise<void> {
     const next = this.#log.state?.next ?? 0;
-    const ranges = gaps
+    const ranges = this.#withoutJobs(gaps)
       .filter(({ last }) => last >= next)
       .map(({ first, last }) => ({ first: Math.max(first, next), last }));
     if (ranges.length > 0) await this.#log.propose({ kind: 'skip', queue: this.#queue.name, ranges });
@@ -373,29 +378,10 @@ export class Dispatcher {
 
   /** See CandidatesParts.found(). */
   #found(nonJobs: readonly OffsetRange[]): void {
+    const ranges = this.#withoutJobs(nonJobs);
     // If the command fails, the next leader finds these records again.
-    if (nonJobs.length > 0) this.#log.inBackground(this.skip(nonJobs));
+    if (ranges.length > 0) this.#log.inBackground(this.skip(ranges));
     this.wake();
-  }
-
-  async #checkBarrier(isPassed: () => Promise<boolean>): Promise<void> {
-    this.#isCheckingBarrier = true;
-    try {
-      if (await isPassed()) this.#barrier = undefined;
-    } finally {
-      this.#isCheckingBarrier = false;
-    }
-    this.wake();
-  }
-
-  /** Rebuilds the record of a redriven job from its dead letter. @returns undefined if that is gone too. */
-  async #readFromDeadLetter(copy: DeadLetterRef, offset: number): Promise<Uint8Array | undefined> {
-    const letter = await this.#context.deadLetters.readRecord(copy);
-    const record = letter && recordIn(letter);
-    if (record === undefined) return undefined;
-    const batch = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c, isStored: true });
-    patchBatch(batch, offset, 0);
-    return batch;
   }
 
   /** Whether there are jobs for the worker, but none may be dispatched. If so, time slots are being requested. */
@@ -410,7 +396,7 @@ export class Dispatcher {
 
   /** How many jobs may be dispatched now. */
   #allowed(): number {
-    return this.#barrier !== undefined || this.#log.settings?.paused === true ? 0 : this.#rate.allowed;
+    return this.#barrier?.holdsAll === true || this.#log.settings?.paused === true ? 0 : this.#rate.allowed;
   }
 }
 

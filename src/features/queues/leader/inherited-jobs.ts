@@ -2,6 +2,8 @@
  * The unsettled jobs that the leader of an ordered queue finds when it starts. A key can have several of them, because
  * the queue may have been unordered before, or a dead job may have been redriven. They continue one at a time, oldest
  * first, and the new records of their key wait for all of them.
+ *
+ * A postponed job whose key has nothing else to do joins them, so that its key can leave the read-ahead index.
  */
 import type { TopicLog } from '../../../node/index.ts';
 import type { CandidatesParts } from './candidates.ts';
@@ -80,7 +82,7 @@ export class InheritedJobs {
 
   #inheritJob(offset: number, keyHash: number): void {
     if (keyHash === 0) this.#unkeyed.add(offset);
-    else this.#add(offset, keyHash);
+    else this.add(offset, keyHash);
   }
 
   /**
@@ -97,7 +99,7 @@ export class InheritedJobs {
         for (const { offset, keyHash } of keyedRecordsOf(batch)) {
           if (!this.#unkeyed.delete(offset) || keyHash === 0) continue;
           this.#loadedKeys.set(offset, keyHash);
-          this.#add(offset, keyHash);
+          this.add(offset, keyHash);
         }
       }
     }
@@ -106,12 +108,16 @@ export class InheritedJobs {
     return true;
   }
 
-  #add(offset: number, keyHash: number): void {
+  add(offset: number, keyHash: number): void {
     this.#all.set(offset, keyHash);
     if (this.#byKey.has(keyHash)) this.#unsorted.add(keyHash);
     addTo(this.#byKey, keyHash, offset);
     const record = this.#parts.queue()?.open.get(offset);
     if (record?.worker !== undefined) addTo(this.#leases, keyHash, { offset, grant: record.grant });
+  }
+
+  keyHashes(): Iterable<number> {
+    return this.#byKey.keys();
   }
 
   keyHashOf(offset: number): number | undefined {

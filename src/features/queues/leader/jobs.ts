@@ -32,6 +32,15 @@ export function jobsOf(view: JobsView, state: JobState, from: number, max: numbe
   return sorted.map((offset) => describe(view, offset, state));
 }
 
+/** The first `max` offsets in [from, before) that are not settled. */
+export function unsettledOffsets(queue: Queue, from: number, before: number, max: number): readonly number[] {
+  const others = [queue.postponed.from(from), neverDispatched(queue, from, before)].flatMap((rows) =>
+    firstOf(rows, max),
+  );
+  const offsets = [...queue.open.keys(), ...others].filter((offset) => from <= offset && offset < before);
+  return offsets.sort((a, b) => a - b).slice(0, max);
+}
+
 function firstOf(rows: Iterable<{ readonly offset: number }>, max: number): readonly number[] {
   const offsets: number[] = [];
   for (const { offset } of rows) {

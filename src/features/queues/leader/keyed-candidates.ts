@@ -10,8 +10,9 @@ import { Fifo } from '../../../base/fifo.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX, QUEUE_OPEN_MAX } from '../../../protocol/index.ts';
 import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from '../machine/index.ts';
-import { Candidates, type CandidatesParts } from './candidates.ts';
+import { Candidates, type CandidatesParts, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
+import { unsettledOffsets } from './jobs.ts';
 import { OffsetMap } from './offset-map.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
@@ -47,6 +48,10 @@ interface KeyState {
 export interface KeyedParts extends CandidatesParts {
   readonly rules: KeyRules;
   readonly reads: TopicLog['reads'];
+  /** See OrderBarrier. */
+  readonly barrier?: { holds(keyHash: number): boolean } | undefined;
+  /** Overrides INDEXED_MAX. */
+  readonly indexedMax?: number | undefined;
 }
 
 /** How many records are indexed, and how many keys visited, between two yields. */
@@ -80,6 +85,8 @@ export class KeyedCandidates extends Candidates {
   readonly #keysByOffset = new OffsetMap<KeyState>();
   /** Records that are chosen but not leased yet. */
   readonly #chosen = new Map<number, KeyState>();
+  /** The jobs that were removed while leased, and may still be running. */
+  readonly #removed = new Set<{ readonly offset: number; readonly keyHash: number }>();
   /** The number of undispatched records in the index. */
   #indexed = 0;
   /** The records below this offset are indexed or dispatched. */
@@ -112,7 +119,29 @@ export class KeyedCandidates extends Candidates {
   }
 
   get #isIndexFull(): boolean {
-    return this.#indexed + this.#keys.size * RECORDS_PER_KEY >= INDEXED_MAX;
+    return this.#indexed + this.#keys.size * RECORDS_PER_KEY >= (this.#parts.indexedMax ?? INDEXED_MAX);
+  }
+
+  override get blockedReason(): string | undefined {
+    if (!this.#isIndexFull || this.#hasNew || this.#from() >= this.#parts.reads.tail) return undefined;
+    return `${this.#indexed} jobs of ${this.#keys.size} blocked keys fill the read-ahead: later jobs wait for them`;
+  }
+
+  override unfinishedKeys(from: number, before: number): KeyPage {
+    const { rules, reads } = this.#parts;
+    const queue = this.#parts.queue();
+    this.readAhead();
+    const end = Math.min(before, reads.tail);
+    if (queue === undefined || !rules.isOrdered || this.#inherited.isLoading || this.#from() < end) return {};
+    const offsets = unsettledOffsets(queue, from, end, KEYS_AT_ONCE);
+    const keyHashes = new Set([...this.#removed].filter(({ offset }) => offset < end).map(({ keyHash }) => keyHash));
+    for (const offset of offsets) {
+      const record = queue.find(offset);
+      if (record === undefined) keyHashes.add(this.#keysByOffset.get(offset)?.keyHash ?? 0);
+      else if (record.reason === undefined) keyHashes.add(this.#keyHashOf(offset));
+    }
+    keyHashes.delete(0);
+    return { keyHashes: [...keyHashes], next: offsets.length === KEYS_AT_ONCE ? offsets.at(-1)! + 1 : undefined };
   }
 
   /** An estimate, because some ready keys may have no records left. */
@@ -316,9 +345,12 @@ export class KeyedCandidates extends Candidates {
     const keyHash = this.#inherited.loadedKeyHashOf(offset) ?? record.keyHash;
     if (keyHash === 0 || this.#parts.rules.perKey === 0) return undefined;
     const key = this.#keyState(keyHash);
+    const job = { offset, keyHash };
     key.removed += 1;
+    this.#removed.add(job);
     return () => {
       key.removed -= 1;
+      this.#removed.delete(job);
       this.#release(keyHash);
     };
   }
@@ -328,15 +360,15 @@ export class KeyedCandidates extends Candidates {
     this.#inherited.end();
   }
 
-  override tick(isTrimmed: boolean, nowMs: number): void {
-    super.tick(isTrimmed, nowMs);
+  override tick(mayBeUnblocked: boolean, nowMs: number): void {
+    super.tick(mayBeUnblocked, nowMs);
     this.#unthrottle(nowMs);
     const queue = this.#parts.queue();
     if (queue === undefined) return;
     const touched = [...this.#touched];
     this.#touched.clear();
     for (const key of touched) this.#recheck(key, queue);
-    this.#isSweepDue ||= isTrimmed || (this.#hasDropped && this.#isIndexFull);
+    this.#isSweepDue ||= mayBeUnblocked || (this.#hasDropped && this.#isIndexFull);
     if (this.#isSweepDue && !this.#isSweeping) void this.#sweep();
     this.#keysByOffset.forgetBelow(queue.next);
   }
@@ -353,7 +385,15 @@ export class KeyedCandidates extends Candidates {
       if (queue === undefined || this.#isEnded) break;
       this.#recheck(key, queue);
     }
+    // Inherited jobs that were trimmed are forgotten only when their key is looked at.
+    for (const keyHash of this.#inherited.keyHashes()) {
+      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
+      visits += 1;
+      if (this.#isEnded) break;
+      this.#resumeInherited(keyHash);
+    }
     this.#isSweeping = false;
+    this.#parts.found([]);
   }
 
   #recheck(key: KeyState, queue: Queue): void {
@@ -367,7 +407,11 @@ export class KeyedCandidates extends Candidates {
     const mayDispatch = this.#mayDispatch(key, queue);
     if (mayDispatch || hasRetries(key)) this.#markReady(key);
     const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew;
-    if (!isIdle || !mayDispatch) return;
+    if (!isIdle) return;
+    if (!mayDispatch && key.last >= 0 && !queue.isDecided(key.last)) {
+      if (!queue.postponed.has(key.last)) return;
+      this.#inherited.add(key.last, key.keyHash);
+    }
     this.#keys.delete(key.keyHash);
     this.#leftOut.delete(key);
     this.#ready.delete(key);
@@ -477,6 +521,7 @@ export class KeyedCandidates extends Candidates {
 
   #mayDispatch(key: KeyState, queue: Queue): boolean {
     if (key.keyHash === 0) return true;
+    if (this.#parts.barrier?.holds(key.keyHash) === true) return false;
     // Redriven jobs are unordered, and their key may be unknown when they are settled, so they must not block it.
     if (key.last >= 0 && isRedriven(queue.find(key.last))) key.last = -1;
     const isNext = !this.#parts.rules.isOrdered || key.last < 0 || queue.isDecided(key.last);

@@ -114,6 +114,12 @@ export class PartitionLeader implements Leader {
     return { ...queue.info(), due, oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs, firstRemoved };
   }
 
+  async unfinishedKeys(name: string, from: number, before: number): Promise<AnswerOf<'unfinished-keys', QueueCalls>> {
+    // A deposed leader may lack jobs.
+    await expectLeading(this.log);
+    return this.expectQueue(name).dispatcher.candidates.unfinishedKeys(from, before);
+  }
+
   async listJobs(
     name: string,
     { state, from, max }: CallOf<'list-jobs', QueueCalls>['list'],

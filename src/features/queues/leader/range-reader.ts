@@ -11,7 +11,7 @@ export interface RangeRead {
   readonly ranges: readonly OffsetRange[];
   /** Whether records were left out because they did not fit. */
   readonly isFull: boolean;
-  /** Offsets whose records were erased. */
+  /** Offsets whose records are gone, and have no copy. */
   readonly erased: readonly OffsetRange[];
   /** The complete offset gaps that the read has encountered. In a mirror, one gap may span billions of offsets. */
   readonly gaps: readonly OffsetRange[];
@@ -20,15 +20,17 @@ export interface RangeRead {
 /** The jobs of a batch are dispatched one after the other, so recent batches are cached. */
 const BATCHES_CACHED = 8;
 
-/**
- * Reads a trimmed record from its dead letter, as a batch. Resolves with undefined if the dead letter is gone too.
- * Returns undefined instead of a promise if the job has no dead letter.
- */
-export type ReadCopy = (offset: number) => Promise<Uint8Array | undefined> | undefined;
+/** The fallback for records that are trimmed or erased. */
+export interface Copies {
+  /** Whether the record was dispatched and is unsettled. Only such a record can have a copy. */
+  isOpen(offset: number): boolean;
+  /** Reads the copy as a batch. Undefined if there is none. */
+  read(offset: number): Promise<Uint8Array | undefined>;
+}
 
 export class RangeReader {
   readonly #reads: TopicLog['reads'];
-  readonly #readCopy: ReadCopy;
+  readonly #copies: Copies;
   /** The cached batches, newest last. */
   #recent: IndexedBatch[] = [];
   /** The remaining batches of the last read, in order. With single-record batches there are thousands. */
@@ -37,9 +39,9 @@ export class RangeReader {
   /** The log's count of rewrites when the cached batches were read. */
   #rewrites = 0;
 
-  constructor(reads: TopicLog['reads'], readCopy: ReadCopy) {
+  constructor(reads: TopicLog['reads'], copies: Copies) {
     this.#reads = reads;
-    this.#readCopy = readCopy;
+    this.#copies = copies;
   }
 
   /**
@@ -56,25 +58,29 @@ export class RangeReader {
     let left = ranges;
     while (left.length > 0 && bytes < bytesMax) {
       const { first: head, last: headLast } = left[0]!;
-      if (head < this.#reads.earliest) {
-        const reading = this.#readCopy(head);
-        if (reading === undefined) break;
-        const copy = await reading;
+      const { earliest } = this.#reads;
+      // A number is the end of a stretch without records.
+      const batch = head < earliest ? earliest : (this.#cached(head) ?? (await this.#readLog(head, bytesMax - bytes)));
+      // The log was trimmed, closed or damaged. The missing jobs are dispatched again, or reported as trimmed.
+      if (batch === undefined) break;
+      const missing = this.#firstOpenMissingIn(batch, left);
+      if (missing === head) {
+        const copy = await this.#copies.read(head);
         if (copy !== undefined) batches.push(copy);
         bytes += copy?.length ?? 0;
         (copy === undefined ? erased : found).push({ first: head, last: head });
         left = head === headLast ? left.slice(1) : [{ first: head + 1, last: headLast }, ...left.slice(1)];
         continue;
       }
-      const batch = this.#cached(head) ?? (await this.#readLog(head, bytesMax - bytes));
-      // The log was trimmed, closed or damaged. The missing jobs are dispatched again, or reported as trimmed.
-      if (batch === undefined) break;
+      if (head < earliest) break;
       if (typeof batch === 'number') {
         gaps.push({ first: head, last: batch - 1 });
-        for (const { first, last } of left) if (first < batch) erased.push({ first, last: Math.min(last, batch - 1) });
+        const end = (missing ?? batch) - 1;
+        for (const { first, last } of left) if (first <= end) erased.push({ first, last: Math.min(last, end) });
         break;
       }
-      const { first: begin, last: end } = batch;
+      const begin = batch.first;
+      const end = missing === undefined ? batch.last : missing - 1;
       if (begin > head) gaps.push({ first: head, last: begin - 1 });
       const inside: OffsetRange[] = [];
       let at = 0;
@@ -102,6 +108,19 @@ export class RangeReader {
     }
     isFull ||= left.length > 0 && bytes >= bytesMax;
     return { batches, ranges: found, isFull, erased, gaps };
+  }
+
+  /** The first open job up to the end of a batch or gap whose record is gone. */
+  #firstOpenMissingIn(batch: IndexedBatch | number, ranges: readonly OffsetRange[]): number | undefined {
+    const isGap = typeof batch === 'number';
+    if (!isGap && batch.isWhole && batch.first <= ranges[0]!.first) return undefined;
+    for (const { first, last } of ranges) {
+      for (let offset = first; offset <= last; offset += 1) {
+        if (isGap ? offset >= batch : offset > batch.last) return undefined;
+        if ((isGap || offset < batch.first || !batch.has(offset)) && this.#copies.isOpen(offset)) return offset;
+      }
+    }
+    return undefined;
   }
 
   #cached(offset: number): IndexedBatch | undefined {

@@ -31,6 +31,7 @@ const wanted: Layout<WantedRange> = {
 };
 
 export const RANGES: Layout<readonly OffsetRange[]> = list(varint, range);
+export const OFFSETS: Layout<readonly number[]> = list(varint, varint);
 export const NAMES: Layout<readonly string[]> = list(varint, text);
 
 const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
@@ -96,6 +97,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   used: [14, { queue: text }],
   forget: [15, { queue: text, group: varint, before: varint, ranges: RANGES }],
   import: [16, { queue: text, ranges: RANGES, jobs: list(varint, imported) }],
+  barrier: [17, { queue: text, tails: OFFSETS }],
   lease: [20, { queue: text, leaseMs: varint }],
   expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
 });

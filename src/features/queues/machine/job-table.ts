@@ -191,6 +191,17 @@ export class JobTable {
     return Number.POSITIVE_INFINITY;
   }
 
+  /** The lowest offset, from `from` on, of the rows' dead letters in a Raft group, or Infinity. */
+  firstLetter(group: number, from: number): number {
+    let first = Number.POSITIVE_INFINITY;
+    for (const { values, rows } of this.#chunks) {
+      for (let at = GROUP; at < rows * COLUMNS; at += COLUMNS) {
+        if (values[at] === group && values[at + 1]! >= from) first = Math.min(first, values[at + 1]!);
+      }
+    }
+    return first;
+  }
+
   /** A copy-on-write clone. */
   copy(): JobTable {
     const copy = new JobTable();

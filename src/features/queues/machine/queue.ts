@@ -56,6 +56,11 @@ export class Queue {
   #hasAdopted = false;
   /** When a worker last used the queue, in ms since the epoch, or 0 if unknown. */
   usedAtMs = 0;
+  /**
+   * In an added partition of an ordered queue: for each earlier partition, the offset below which its jobs go first.
+   * Empty once they are all finished.
+   */
+  barrier: readonly number[] | undefined;
   /** The longest lease that a worker may be relying on, or 0 if unknown. */
   leaseMs = 0;
   /** Tells the leader of a leased record that a trim or a `skip` removes. Not part of the state. */
@@ -304,6 +309,14 @@ export class Queue {
     return [...this.#openIn(range).filter((offset) => this.#open.has(offset)), ...this.#postponed.offsetsIn(range)];
   }
 
+  /** The parts of a range that have no open, postponed or dead job. */
+  withoutJobs(range: OffsetRange): readonly OffsetRange[] {
+    const jobs = [...this.unsettledIn(range), ...this.#dead.offsetsIn(range)].sort((a, b) => a - b);
+    return [...jobs, range.last + 1]
+      .map((end, at) => ({ first: at === 0 ? range.first : jobs[at - 1]! + 1, last: end - 1 }))
+      .filter(({ first, last }) => first <= last);
+  }
+
   /** Returns the open offsets in a range. A range of erased records may be much longer than the list of open ones. */
   #openIn({ first, last }: OffsetRange): readonly number[] {
     if (last - first < this.#open.size) return offsetsOf([{ first, last }]);
@@ -422,6 +435,15 @@ export class Queue {
     return Math.min(this.#next, this.#firstOpen, this.#postponed.firstLate(nowMs, SCANNED_MAX));
   }
 
+  /** The first dead letter in a Raft group, from an offset on, whose job was redriven and is unsettled, or Infinity. */
+  firstLetter(group: number, from: number): number {
+    let first = this.#postponed.firstLetter(group, from);
+    for (const { copy } of this.#open.values()) {
+      if (copy?.group === group && copy.offset >= from) first = Math.min(first, copy.offset);
+    }
+    return first;
+  }
+
   /** The first open or postponed offset, or Infinity. */
   get #first(): number {
     return Math.min(this.#firstOpen, this.#postponed.first);
@@ -505,6 +527,7 @@ export class Queue {
     copy.#waits = this.#waits.copy();
     copy.#hasAdopted = this.#hasAdopted;
     copy.usedAtMs = this.usedAtMs;
+    copy.barrier = this.barrier;
     copy.leaseMs = this.leaseMs;
     return copy;
   }

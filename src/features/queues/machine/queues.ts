@@ -15,6 +15,8 @@ export const JOBS_LEVEL = 7;
 export const WAITS_LEVEL = 10;
 /** The feature level of the command `import`. */
 export const IMPORT_LEVEL = 10;
+/** The feature level at which the order barrier of an added partition is stored. */
+export const BARRIER_LEVEL = 11;
 /** The feature level of the commands `lease` and `expire`. */
 export const LEASES_LEVEL = 11;
 
@@ -110,6 +112,9 @@ export class Queues implements StateMachine {
         return DONE;
       case 'expire':
         queue.expire(command.worker, command.ranges);
+        return DONE;
+      case 'barrier':
+        if (queue.barrier === undefined || command.tails.length === 0) queue.barrier = command.tails;
         return DONE;
       case 'used':
         queue.usedAtMs = appendTimeMs;

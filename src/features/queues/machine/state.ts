@@ -5,14 +5,14 @@
  *
  * Version 1 is a version byte and then, for each queue: name, id, next, ahead, workers, leases, open records and
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
- * Version 4 adds the duration of leases.
+ * Version 4 adds the duration of leases and the order barrier.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
-import { RANGES, WORKER_ID } from './commands.ts';
+import { OFFSETS, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet } from './offset-set.ts';
 import { Queue } from './queue.ts';
 import type { DeliveryState, OpenRecord } from './types.ts';
@@ -48,13 +48,16 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     writeTargets(writer, queue.targets);
     if (version >= VERSION_WITH_JOBS) yield* queue.encodeJobs(writer);
     if (version >= VERSION_WITH_WAITS) yield* queue.waits.encode(writer);
-    if (version >= VERSION_WITH_LEASES) writer.varint(queue.leaseMs);
+    if (version < VERSION_WITH_LEASES) continue;
+    writer.varint(queue.leaseMs);
+    writer.u8(queue.barrier === undefined ? 0 : 1);
+    if (queue.barrier !== undefined) OFFSETS.write(writer, queue.barrier);
   }
   return writer.finish();
 }
 
 function versionOf(queue: Queue): number {
-  if (queue.leaseMs > 0) return VERSION_WITH_LEASES;
+  if (queue.leaseMs > 0 || queue.barrier !== undefined) return VERSION_WITH_LEASES;
   if (queue.waits.size > 0) return VERSION_WITH_WAITS;
   return queue.needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION;
 }
@@ -76,7 +79,10 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     readTargets(reader, queue);
     if (version >= VERSION_WITH_JOBS) yield* queue.decodeJobs(reader);
     if (version >= VERSION_WITH_WAITS) yield* queue.decodeWaits(reader);
-    if (version >= VERSION_WITH_LEASES) queue.leaseMs = reader.varint();
+    if (version >= VERSION_WITH_LEASES) {
+      queue.leaseMs = reader.varint();
+      if (reader.u8() === 1) queue.barrier = OFFSETS.read(reader);
+    }
     queues.push(queue);
   }
   return queues;

@@ -172,6 +172,8 @@ export type QueueCommand =
       readonly worker: string;
       readonly ranges: readonly OffsetRange[];
     }
+  /** Sets Queue.barrier, unless that is set already and `tails` is not empty. Needs feature level 11. */
+  | { readonly kind: 'barrier'; readonly queue: string; readonly tails: readonly number[] }
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */
   | {
       readonly kind: 'import';

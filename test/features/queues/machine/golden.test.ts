@@ -91,6 +91,10 @@ const LEASE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'expire', queue, worker: A, ranges: [{ first: 1, last: 2 }] },
   { kind: 'expire', queue, worker: B, ranges: [{ first: 3, last: 3 }] },
   { kind: 'open', queue: 'other', next: 0 },
+  { kind: 'barrier', queue, tails: [7, 2 ** 40] },
+  { kind: 'barrier', queue, tails: [9, 2 ** 41] },
+  { kind: 'open', queue: 'passed', next: 0 },
+  { kind: 'barrier', queue: 'passed', tails: [] },
 ];
 
 function hexOf(bytes: Uint8Array): string {

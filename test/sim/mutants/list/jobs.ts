@@ -89,7 +89,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/streams/idle-streams.ts',
-        from: 'await holder.isNeeded(topic, stream)',
+        from: 'needs.includes(true)',
         to: 'false',
       },
     ],

@@ -43,7 +43,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: INHERITED,
-        from: 'else this.#add(offset, keyHash);',
+        from: 'else this.add(offset, keyHash);',
         to: '',
       },
     ],

@@ -1,0 +1,136 @@
+/**
+ * When partitions are added, keys move to them. To keep the order of a key, its jobs in an added partition wait for
+ * its older jobs: those that the earlier partitions had when the first record arrived here.
+ *
+ * The tails of that moment are stored before any job is dispatched, and so is the fact that no older job is left. A
+ * queue without either, such as a restored one, takes the current tails. That is safe, because they are no lower.
+ *
+ * Below feature level 11 nothing is stored. All keys wait, so that a dispatched job shows that the barrier was passed.
+ */
+import { Background } from '../../../base/background.ts';
+import { REQUEST_MS } from '../../../broker/leader-requests.ts';
+import type { CatalogPartition } from '../../../machines/index.ts';
+import type { QueueContext } from '../context.ts';
+import { BARRIER_LEVEL } from '../machine/index.ts';
+import { describeAll } from './across-partitions.ts';
+import type { QueueLog, QueuePartition } from './queue-log.ts';
+
+/** If more keys than this have older jobs, all keys wait. */
+const KEYS_MAX = 1_000_000;
+/** The ticks between two checks while no job waits here. */
+const IDLE_TICKS = 40;
+
+export class OrderBarrier {
+  readonly #context: QueueContext;
+  readonly #queue: QueuePartition;
+  readonly #log: QueueLog;
+  readonly #onLowered: () => void;
+  readonly #checks: Background;
+  #tails: readonly number[] | undefined;
+  /** The hashes of the keys that have older jobs. Undefined while they are unknown. */
+  #keys: ReadonlySet<number> | undefined;
+  /** The earlier partitions that have no older jobs. */
+  readonly #cleared = new Set<number>();
+  /** The ticks since the last check, minus one for each extra page that it took. */
+  #ticks = 0;
+
+  /** Returns undefined unless the queue is ordered and the partition was added. @param onLowered Fewer keys wait. */
+  static of(
+    context: QueueContext,
+    queue: QueuePartition,
+    log: QueueLog,
+    onLowered: () => void,
+  ): OrderBarrier | undefined {
+    const isAdded = queue.partition >= (log.settings?.originalPartitions ?? log.settings?.partitions ?? 0);
+    return queue.rules?.isOrdered === true && isAdded ? new OrderBarrier(context, queue, log, onLowered) : undefined;
+  }
+
+  private constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, onLowered: () => void) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#log = log;
+    this.#onLowered = onLowered;
+    this.#checks = new Background(context.env.logger, 'the older jobs of an added partition are unknown; retrying');
+    const { state } = log;
+    const isPassed = this.#isStored ? state?.barrier?.length === 0 : state?.isDispatched(queue.log.reads.earliest);
+    if (isPassed === true) this.#keys = new Set();
+  }
+
+  get holdsAll(): boolean {
+    return this.#keys === undefined;
+  }
+
+  holds(keyHash: number): boolean {
+    return this.#keys?.has(keyHash) ?? true;
+  }
+
+  tick(): void {
+    const { state, settings } = this.#log;
+    const { tail } = this.#queue.log.reads;
+    // A paused queue may be in the middle of an import.
+    if (state === undefined || state.barrier?.length === 0 || tail === 0 || settings?.paused === true) return;
+    if (this.#checks.isBusy) return;
+    this.#ticks += 1;
+    if (this.#keys?.size === 0) {
+      if (this.#isStored) this.#checks.run(() => this.#store([]));
+    } else if (this.#ticks > (this.holdsAll || state.next < tail ? 0 : IDLE_TICKS)) {
+      this.#ticks = 0;
+      this.#checks.run(() => this.#check());
+    }
+  }
+
+  get #isStored(): boolean {
+    return this.#context.host.catalog.level >= BARRIER_LEVEL || this.#log.state?.barrier !== undefined;
+  }
+
+  async #check(): Promise<void> {
+    const { topicId, partition } = this.#queue;
+    const earlier = this.#context.host.catalog.topicById(topicId)?.partitions.slice(0, partition);
+    if (earlier === undefined) return;
+    const keys = this.#isStored ? await this.#olderKeys(earlier) : await this.#noneIfSettled(earlier);
+    if (keys === undefined || keys.size === this.#keys?.size) return;
+    this.#keys = keys;
+    this.#onLowered();
+  }
+
+  async #noneIfSettled(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
+    const answers = await describeAll(this.#context, earlier, this.#queue.name);
+    this.#tails ??= answers.map(({ tail = 0 }) => tail);
+    const isSettled = answers.every(
+      ({ firstOpen, firstRemoved = firstOpen }, at) => Math.min(firstOpen, firstRemoved) >= this.#tails![at]!,
+    );
+    return isSettled ? new Set() : undefined;
+  }
+
+  /** @returns those of the waiting keys that still have older jobs, or undefined if that is unknown. */
+  async #olderKeys(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
+    const { env, ask, nextTick } = this.#context;
+    const { name: queue } = this.#queue;
+    if (this.#log.state?.barrier === undefined) {
+      this.#tails ??= (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
+      await this.#store(this.#tails);
+    }
+    const keys = new Set<number>();
+    for (const [at, keysBefore] of (this.#log.state?.barrier ?? []).entries()) {
+      if (this.#cleared.has(at)) continue;
+      const { groupId } = earlier[at]!;
+      let isClear = true;
+      for (let from = 0; ; this.#ticks -= 1) {
+        const call = { groupId, queue, from, keysBefore };
+        const { head } = await ask(groupId, 'unfinished-keys', call, env.clock.monotonicMs() + REQUEST_MS);
+        if (head.keyHashes === undefined || keys.size > KEYS_MAX || this.#log.isEnded) return undefined;
+        for (const keyHash of head.keyHashes) if (this.holds(keyHash)) keys.add(keyHash);
+        isClear &&= head.keyHashes.length === 0;
+        if (head.next === undefined) break;
+        from = head.next;
+        await nextTick();
+      }
+      if (isClear) this.#cleared.add(at);
+    }
+    return keys;
+  }
+
+  async #store(tails: readonly number[]): Promise<void> {
+    await this.#log.propose({ kind: 'barrier', queue: this.#queue.name, tails });
+  }
+}

@@ -1,0 +1,35 @@
+/** Keeps the idle streams of a topic with queues as long as one of their records is an unfinished job. */
+import type { IdleStream, StreamHolder } from '../streams/index.ts';
+import type { QueueContext } from './context.ts';
+import type { Queues as QueueMachine } from './machine/index.ts';
+
+const OFFSETS_AT_ONCE = 1_000;
+
+export class UnfinishedStreams implements StreamHolder {
+  readonly #host: QueueContext['host'];
+  readonly #machineOf: (groupId: number) => QueueMachine | undefined;
+
+  /** @param machineOf The queues of a partition that this node leads. */
+  constructor(host: QueueContext['host'], machineOf: (groupId: number) => QueueMachine | undefined) {
+    this.#host = host;
+    this.#machineOf = machineOf;
+  }
+
+  areIn(topic: string): boolean {
+    return this.#host.catalog.topic(topic)?.queues !== undefined;
+  }
+
+  /** A stream stays if its offsets cannot be read, or a queue has not been opened yet. */
+  async isNeeded({ topic, stream, partition, last }: IdleStream): Promise<boolean> {
+    const machine = this.#machineOf(partition.groupId);
+    const queues = (this.#host.catalog.topic(topic)?.queues ?? []).map(({ name }) => machine?.get(name));
+    const firstUnsettled = Math.min(...queues.map((queue) => queue?.firstUnsettled ?? 0));
+    for (let after = Math.max(firstUnsettled, partition.reads.earliest) - 1; after < last; ) {
+      const offsets = await partition.reads.offsetsOf(Buffer.from(stream), after, OFFSETS_AT_ONCE);
+      if (offsets === undefined || 'kind' in offsets) return true;
+      if (offsets.some((offset) => queues.some((queue) => queue?.isSettled(offset) !== true))) return true;
+      after = offsets.at(-1) ?? last;
+    }
+    return false;
+  }
+}

@@ -1,0 +1,125 @@
+/** Unfinished jobs under retention and erasing, on a real broker in memory. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { type Job, utf8 } from '../../../../src/client/index.ts';
+import { DeadJobPruner } from '../../../../src/features/queues/dead-job-pruner.ts';
+import { testBroker } from '../../../../src/testing/index.ts';
+import { listOf } from '../../../support/copies.ts';
+import { eventually } from '../../../support/eventually.ts';
+
+const DAY_MS = 86_400_000;
+
+/** The job "book" is dead, and its dead letter is kept for a day. */
+async function scene(topic: object = {}, letters: object = { retention: { maxAgeMs: DAY_MS } }) {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const { admin } = client;
+  await admin.createTopic({ name: 'orders', ...topic });
+  await admin.createTopic({ name: 'failed', ...letters });
+  await admin.ensureQueue({ topic: 'orders', name: 'ship', deadLetters: 'failed' });
+  const orders = client.topic('orders', utf8);
+  /** Handles the jobs that are due. */
+  const work = async (handler: (job: Job<string, string>) => unknown = () => undefined) => {
+    const jobs: Job<string, string>[] = [];
+    const worker = orders.queue('ship').work((job) => jobs.push(job) && handler(job));
+    await sleep(1_000);
+    await worker.drain();
+    return jobs;
+  };
+  await orders.append({ key: 'ann', value: 'book', headers: { tenant: 'acme' } });
+  const [dead] = await work((job) => job.reject('a bug'));
+  return {
+    broker,
+    admin,
+    orders,
+    work,
+    id: dead!.id,
+    trim: (name: string) => admin.run('trim', { topic: name, partition: 0, before: 1 }),
+    redrive: () => admin.redriveQueue('orders', 'ship'),
+    firstLetter: async () => (await admin.describeTopic('failed')).partitions[0]!.earliest,
+    async passDays(): Promise<void> {
+      for (let day = 0; day < 4; day += 1) await broker.advance(DAY_MS);
+      await sleep(5_000);
+    },
+  };
+}
+
+test.each(['failed', 'other'])(
+  'a redriven job keeps its letter until it is done, with deadLetters: %s',
+  async (name) => {
+    const { broker, admin, work, id, trim, redrive, firstLetter, passDays } = await scene();
+    await trim('orders');
+    await redrive();
+    await admin.setQueue('orders', 'ship', { deadLetters: name });
+    await broker.kill('n1');
+    await broker.restart();
+    await passDays();
+    expect(await work()).toMatchObject([{ id, value: 'book', headers: [{ key: 'tenant' }] }]);
+    await eventually(async () => (await firstLetter()) === 1, { what: 'the letter expires' });
+  },
+);
+
+test.each([
+  ['before', 1],
+  ['after', 0],
+])('a redrive just %s its letter is released runs as many jobs as it reports', async (when, jobs) => {
+  const { work, trim, redrive, firstLetter, passDays } = await scene();
+  await trim('orders');
+  const { release } = DeadJobPruner.prototype;
+  let redriven: number | undefined;
+  const spy = vi.spyOn(DeadJobPruner.prototype, 'release');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(async function (this: DeadJobPruner, leader, request) {
+    if (request.before > 0 && when === 'before') redriven ??= await redrive();
+    const answer = await release.call(this, leader, request);
+    if (request.before > 0) redriven ??= await redrive();
+    return answer;
+  });
+  await passDays();
+  expect([redriven, await firstLetter(), (await work()).length]).toEqual([jobs, 1 - jobs, jobs]);
+});
+
+test('a redriven job whose record was erased runs from its letter, whose idle stream is kept', async () => {
+  const letters = { streams: true, retention: { streamIdleMs: DAY_MS } };
+  const { orders, work, id, redrive, passDays } = await scene({ streams: true }, letters);
+  await orders.append({ key: 'bob', value: 'pen' });
+  await orders.stream('ann').delete();
+  await redrive();
+  await passDays();
+  expect(await work()).toMatchObject([{ id, value: 'book' }, { value: 'pen' }]);
+});
+
+test('a new leader does not skip a dead job with the erased records around it', async () => {
+  const { broker, admin, orders, work, redrive, passDays } = await scene({ streams: true }, {});
+  await admin.setQueue('orders', 'ship', { order: 'key' });
+  await orders.appendBatch(['bob', 'bob', 'cyd'].map((key) => ({ key, value: key })));
+  await work((job) => (job.key === 'bob' ? job.postpone({ afterMs: 100 * DAY_MS }) : job.reject('a bug')));
+  await orders.stream('cyd').delete();
+  await passDays();
+  await broker.kill('n1');
+  await broker.restart();
+  expect(await work()).toEqual([]);
+  expect(await redrive()).toBe(2);
+  expect(await work()).toMatchObject([{ value: 'book' }, { value: 'cyd' }]);
+});
+
+test('an idle stream is deleted only once its jobs are finished', async () => {
+  const { admin, orders, work, passDays } = await scene({ streams: true, retention: { streamIdleMs: DAY_MS } });
+  const streams = async () => (await listOf(admin.listStreams('orders'))).map(({ stream }) => stream).sort();
+  await orders.appendBatch(['postponed', 'done'].map((key) => ({ key, value: key })));
+  await work((job) => job.key === 'postponed' && job.postpone({ afterMs: DAY_MS }));
+  await orders.append({ key: 'waiting', value: 'waiting' });
+  await passDays();
+  expect(await streams()).toEqual(['postponed', 'waiting']);
+  expect(await work()).toHaveLength(2);
+  await passDays();
+  expect(await streams()).toEqual([]);
+});
+
+test('a job that 0.2.0 has redriven keeps its id, but does not pass it on in its headers', async () => {
+  const { orders, work, id } = await scene();
+  await orders.append({ value: 'book', headers: { 'logdrive-origin': id, 'logdrive-queue': 'ship', tenant: 'acme' } });
+  expect(await work()).toMatchObject([{ id, headers: [{ key: 'tenant' }] }]);
+});

@@ -1,0 +1,75 @@
+/** Ordered queues with added partitions, on a real broker in memory. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { utf8 } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
+
+/** Appends jobs to partition 0, and adds partition 1. The first word of a value is its key. */
+async function scene(older: readonly string[]) {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const { admin } = client;
+  const orders = client.topic('orders', utf8);
+  const append = (partition: number, values: readonly string[]) =>
+    orders.appendBatch(values.map((value) => ({ partition, key: value.split(' ')[0]!, value })));
+  await admin.createTopic({ name: 'orders' });
+  await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key' });
+  await append(0, older);
+  await admin.setPartitions('orders', 2);
+  return {
+    admin,
+    append,
+    restart: () => broker.kill('n1').then(() => broker.restart()),
+    /** @returns the jobs that finish. */
+    async work(): Promise<readonly string[]> {
+      const done: string[] = [];
+      const queue = orders.queue('ship');
+      const worker = queue.work((job) =>
+        job.value.endsWith('sleeps') ? job.postpone({ afterMs: 1e9 }) : done.push(job.value),
+      );
+      await sleep(3_000);
+      await worker.drain();
+      return done;
+    },
+  };
+}
+
+test('an added partition holds back only the keys that have older jobs, also after a restart', async () => {
+  const { admin, append, restart, work } = await scene(['ann sleeps', 'ann 2', 'bob 1']);
+  await append(1, ['ann 3', 'bob 2']);
+  expect(await work()).toEqual(['bob 1', 'bob 2']);
+  await restart();
+  await append(1, ['bob 3']);
+  expect(await work()).toEqual(['bob 3']);
+  await admin.dropJobs('orders', 'ship', { state: 'postponed' });
+  expect(await work()).toEqual(['ann 2', 'ann 3']);
+});
+
+test('an older job behind thousands of others holds back its key', async () => {
+  const { append, work } = await scene([...new Array<string>(6_000).fill('ann sleeps'), 'bob sleeps']);
+  await append(1, ['bob 2', 'cyd 1']);
+  expect(await work()).toEqual(['cyd 1']);
+});
+
+test.each(['ann 1', 'ann sleeps'])('a restart does not extend the barrier behind "%s" to newer jobs', async (older) => {
+  const { admin, append, restart, work } = await scene([older]);
+  await append(1, ['bob 1']);
+  expect(await work()).toContain('bob 1');
+  await admin.run('trim', { topic: 'orders', partition: 1, before: 1 });
+  await append(0, ['bob sleeps']);
+  await restart();
+  await append(1, ['bob 2']);
+  expect(await work()).toEqual(['bob 2']);
+});
+
+test('below feature level 11 all keys wait, until the cluster is upgraded', async () => {
+  foundClustersAt(10);
+  const { admin, append, work } = await scene(['ann sleeps']);
+  await append(1, ['ann 2', 'bob 1']);
+  expect(await work()).toEqual([]);
+  await admin.upgradeCluster();
+  expect(await work()).toEqual(['bob 1']);
+});
