@@ -26,7 +26,9 @@ export const failures: Scenario = defineScenario({
     nodes: { default: 1, least: 1, description: 'nodes of the cluster' },
   },
   async run(context, { jobs, stack, nodes }) {
-    const cluster = await BenchCluster.start(context, { nodes });
+    // Attempts are stored from feature level 10 on.
+    const flags = stack === 0 ? ['--feature-level-max', '9'] : [];
+    const cluster = await BenchCluster.start(context, { nodes, flags });
     const client = await connectTo(context, cluster);
     await cluster.createTopic(TOPIC);
     await client.admin.ensureQueue({ topic: TOPIC, name: QUEUE, backoffMs: [DAY_MS] });
@@ -44,7 +46,6 @@ export const failures: Scenario = defineScenario({
           failed += 1;
           if (failed === jobs) allFailed.abort();
           const reason = `job ${job.id} has failed`;
-          // Without a whole error, the cluster stays below the feature level at which attempts are stored.
           if (stack === 0) return job.retry({ reason });
           throw Object.assign(new Error(reason), { stack: reason.padEnd(stack, ' at handle (worker.js:1:1)') });
         },

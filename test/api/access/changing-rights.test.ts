@@ -42,13 +42,14 @@ async function callOnce(cluster: SimCluster, guest: Guest, random: () => number)
   const api = cluster.broker(node);
   const topic = TOPICS[Math.floor(random() * 2)]!;
   const right = random() < 0.5 ? 'append' : 'read';
-  // Time stands still from here until the call has begun.
   const mayCall = async (): Promise<boolean> => {
     const rights = await rightsOn(api, guest);
     return rights !== undefined && isCovered(rights[right], topic);
   };
-  const isAllowed = await mayCall();
+  let isAllowed = false;
   const call = async (): Promise<unknown> => {
+    // This may wait for the node's catalog. Afterward, time stands still until the call has begun.
+    isAllowed = await mayCall();
     const credential = { address: 'c:1', protocol: 'http', token: guest.token, isForwarded: false } as const;
     const caller = guest.callers.get(node) ?? (await api.login(credential));
     guest.callers.set(node, caller);
