@@ -45,7 +45,7 @@ const ROWS = {
     isRepeatable: false,
   },
 } as const;
-const PEER_CALLS: CallTable<typeof ROWS> = defineCalls(ROWS, {});
+export const CATALOG_PEER_CALLS: CallTable<typeof ROWS> = defineCalls(ROWS, {});
 
 export interface CatalogPeersParts extends NodeContext {
   readonly leaders: Leaders;
@@ -81,7 +81,7 @@ export class CatalogPeers implements CallSender {
   constructor(parts: CatalogPeersParts) {
     this.#parts = parts;
     this.#leaderSeenMs = this.#nowMs();
-    this.calls = serveCalls(PEER_CALLS, {
+    this.calls = serveCalls(CATALOG_PEER_CALLS, {
       entries: ({ after }, _, from) => this.#supply(from, after),
       announce: async ({ index, also }) => {
         parts.lag.learn(index);
@@ -146,8 +146,8 @@ export class CatalogPeers implements CallSender {
     const { peers } = this.#parts;
     const relay = to === this.#ownLeader() ? undefined : this.#relay();
     if (relay?.report.leader !== to) return await peers.call(to, method, body, options);
-    const request: CallOf<'forward', typeof PEER_CALLS> = { leader: to, method, ...options };
-    return (await sendCall(peers, relay.id, PEER_CALLS.forward, request, { ...options, bytes: body })).bytes;
+    const request: CallOf<'forward', typeof CATALOG_PEER_CALLS> = { leader: to, method, ...options };
+    return (await sendCall(peers, relay.id, CATALOG_PEER_CALLS.forward, request, { ...options, bytes: body })).bytes;
   }
 
   /**
@@ -169,7 +169,7 @@ export class CatalogPeers implements CallSender {
     const asked = peers.list
       .filter(({ id, featureLevel = 0 }) => nodes.includes(id) && featureLevel >= SUPPORTED_LEVEL && this.#isHeard(id))
       .map(({ id }) =>
-        sendCall(peers, id, PEER_CALLS.announce, { index, also }, { timeoutMs }).then(
+        sendCall(peers, id, CATALOG_PEER_CALLS.announce, { index, also }, { timeoutMs }).then(
           ({ head }) => [id, ...head.reached],
           onLogError(() => []),
         ),
@@ -195,7 +195,7 @@ export class CatalogPeers implements CallSender {
     fetch.run(async () => {
       // A log that is being replaced holds less than the catalog in use.
       const after = catalog.reads.appliedIndex;
-      const { bytes } = await sendCall(peers, id, PEER_CALLS.entries, { after }, { timeoutMs: FETCH_MS });
+      const { bytes } = await sendCall(peers, id, CATALOG_PEER_CALLS.entries, { after }, { timeoutMs: FETCH_MS });
       catalog.committedEntries.take(id, bytes);
       if (catalog.reads.appliedIndex > after) this.#fetchDueMs = 0;
     });
