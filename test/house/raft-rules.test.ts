@@ -1,10 +1,10 @@
-/** docs/raft.md names existing tests for each of the rules R1 to R28. */
+/** docs/raft.md names existing tests for each of the rules R1 to R29. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ROOT } from './sources.ts';
 
-const RULES = Array.from({ length: 28 }, (_, at) => `R${at + 1}`);
+const RULES = Array.from({ length: 29 }, (_, at) => `R${at + 1}`);
 const SCENARIOS = 'test/raft/scenarios';
 /** Short names of whole files in the rows; the paragraph above the table explains them. */
 const SHORT = /\b(paper|thesis|members|random)\b/;
