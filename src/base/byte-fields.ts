@@ -1,7 +1,7 @@
 /**
  * Big-endian reading and writing for small formats: peer messages and snapshot state. Every read is
  * bounds-checked and every u53 is checked to be a safe integer; a violation throws MalformedBytes, which the code that
- * received the bytes turns into a refusal.
+ * received the bytes turns into a refusal. No DataView is used: creating one costs more than decoding a small message.
  */
 import assert from 'node:assert';
 
@@ -16,35 +16,35 @@ const HIGH = 0x1_0000_0000;
 
 export class ByteWriter {
   #bytes: Uint8Array;
-  #view: DataView;
   #at = 0;
 
   constructor(capacity = 256) {
     // The buffer comes from Node's pool, since messages are small and short-lived. Only written bytes are ever
     // returned.
     this.#bytes = Buffer.allocUnsafe(capacity);
-    this.#view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset, capacity);
   }
 
   u8(value: number): void {
     this.#reserve(1);
-    this.#view.setUint8(this.#at, value);
-    this.#at += 1;
+    this.#bytes[this.#at++] = value;
   }
 
   u32(value: number): void {
     this.#reserve(4);
-    this.#view.setUint32(this.#at, value);
+    const bytes = this.#bytes;
+    const at = this.#at;
+    bytes[at] = value >>> 24;
+    bytes[at + 1] = value >>> 16;
+    bytes[at + 2] = value >>> 8;
+    bytes[at + 3] = value;
     this.#at += 4;
   }
 
   u53(value: number): void {
     // assert.ok() would build its message for each of the millions of numbers in a large snapshot.
     if (!Number.isSafeInteger(value) || value < 0) assert.fail(`not a safe unsigned integer: ${value}`);
-    this.#reserve(8);
-    this.#view.setUint32(this.#at, Math.floor(value / HIGH));
-    this.#view.setUint32(this.#at + 4, value % HIGH);
-    this.#at += 8;
+    this.u32(Math.floor(value / HIGH));
+    this.u32(value >>> 0);
   }
 
   /** Writes 7 bits per byte, low bits first. Values up to 127 take one byte. */
@@ -95,31 +95,32 @@ export class ByteWriter {
     const grown = new Uint8Array(Math.max(this.#bytes.length * 2, this.#at + count));
     grown.set(this.#bytes.subarray(0, this.#at));
     this.#bytes = grown;
-    this.#view = new DataView(grown.buffer);
   }
 }
 
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  readonly #view: DataView;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   u8(): number {
-    return this.#view.getUint8(this.#take(1));
+    return this.#bytes[this.#take(1)]!;
   }
 
   u32(): number {
-    return this.#view.getUint32(this.#take(4));
+    return this.#u32At(this.#take(4));
   }
 
   u53(): number {
     const at = this.#take(8);
-    const value = this.#view.getUint32(at) * HIGH + this.#view.getUint32(at + 4);
+    const high = this.#u32At(at);
+    const low = this.#u32At(at + 4);
+    // The multiplication would turn every small term and index into a heap number.
+    if (high === 0) return low;
+    const value = high * HIGH + low;
     if (!Number.isSafeInteger(value)) throw new MalformedBytes('an integer is over 2^53 - 1');
     return value;
   }
@@ -173,6 +174,11 @@ export class ByteReader {
 
   expectEnd(): void {
     if (this.#at !== this.#bytes.length) throw new MalformedBytes(`${this.#bytes.length - this.#at} bytes too many`);
+  }
+
+  #u32At(at: number): number {
+    const bytes = this.#bytes;
+    return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
   }
 
   #take(count: number): number {

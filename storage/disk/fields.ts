@@ -17,7 +17,9 @@ export function putU64(view: DataView, at: number, value: number): void {
 export function getU64(view: DataView, at: number): number | undefined {
   const high = view.getUint32(at + 4, true);
   if (high > 0x1f_ffff) return undefined;
-  return high * TWO_32 + view.getUint32(at, true);
+  const low = view.getUint32(at, true);
+  // The multiplication would turn every small term and index into a heap number.
+  return high === 0 ? low : high * TWO_32 + low;
 }
 
 /** Reads fields one after the other. Throws RangeError past the end, which cannot happen for bytes with a right

@@ -38,9 +38,10 @@ export interface FrameHeader {
 
 /** The seed of all frame checksums of one segment on one disk. */
 export function frameSeed(diskUuid: string, segmentId: number): number {
-  const bytes = new Uint8Array(24);
+  // Every read computes this, so the buffer comes from Node's pool. All of it is overwritten.
+  const bytes = Buffer.allocUnsafe(24);
   bytes.set(fromHex(diskUuid, 16), 0);
-  putU64(new DataView(bytes.buffer), 16, segmentId);
+  putU64(new DataView(bytes.buffer, bytes.byteOffset), 16, segmentId);
   return crc32c(bytes);
 }
 

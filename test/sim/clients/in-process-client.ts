@@ -75,13 +75,12 @@ export function call(
 
 /** A batch with these records. */
 export function batchOf(topic: SimTopic, ids: readonly string[], padding: number): Uint8Array {
-  const encoder = new TextEncoder();
   const records = ids.map((id) => {
     const { value, key, headers } = recordOf(topic, id, padding);
     return {
-      value: encoder.encode(value),
-      key: key === undefined ? undefined : encoder.encode(key),
-      headers: Object.entries(headers ?? {}).map(([name, text]) => ({ key: name, value: encoder.encode(text) })),
+      value: Buffer.from(value),
+      key: key === undefined ? undefined : Buffer.from(key),
+      headers: Object.entries(headers ?? {}).map(([name, text]) => ({ key: name, value: Buffer.from(text) })),
     };
   });
   return encodeRecordBatch(records, { nowMs: EPOCH_MS, crc32c: crc32cPortable });

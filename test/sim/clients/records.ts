@@ -14,7 +14,6 @@ const SHARED_KEYS = 10;
 const OWN_KEY_EVERY = 8;
 const TOMBSTONE_EVERY = 6;
 const ID_HEADER = 'id';
-const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 export interface SimRecord {
@@ -40,12 +39,12 @@ export function keysOf(
 }
 
 function keyOf(id: string): string {
-  const sum = crc32c(ENCODER.encode(id));
+  const sum = crc32c(Buffer.from(id));
   return sum % OWN_KEY_EVERY === 0 ? id : `k${sum % SHARED_KEYS}`;
 }
 
 function isTombstone(id: string): boolean {
-  return Math.floor(crc32c(ENCODER.encode(id)) / 2 ** 8) % TOMBSTONE_EVERY === 0;
+  return Math.floor(crc32c(Buffer.from(id)) / 2 ** 8) % TOMBSTONE_EVERY === 0;
 }
 
 interface SeenRecord {

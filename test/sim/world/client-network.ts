@@ -180,7 +180,8 @@ class Direction {
 
   send(receiver: SimProcess, chunks: readonly Uint8Array[], deliver: (bytes: Uint8Array) => void): void {
     // Copied, because processes do not share memory.
-    const bytes = new Uint8Array(Buffer.concat(chunks));
+    const { buffer, byteOffset, length } = Buffer.concat(chunks);
+    const bytes = new Uint8Array(buffer, byteOffset, length);
     this.queuedBytes += bytes.length;
     this.#isAboveMark ||= this.queuedBytes > DRAIN_MARK_BYTES;
     this.arrive(receiver, bytes.length, () => {

@@ -235,7 +235,7 @@ export class SimPeers implements Peers {
     if (end === undefined || end.queuedBytes[lane] > QUEUED_BYTES_MAX) return false;
     if (groupId === CATALOG_GROUP && lane === 'bulk' && this.#network.options.isStale?.(to)) return true;
     // Copied, because processes do not share memory.
-    const bytes = chunks.length === 1 ? Uint8Array.prototype.slice.call(chunks[0]) : Buffer.concat(chunks);
+    const bytes = Buffer.concat(chunks);
     const from = this.process.name;
     this.#network.carry(this, to, lane, bytes.length, (peers) => {
       this.#network.options.onMessage?.(from, to, groupId, bytes);
