@@ -287,7 +287,9 @@ test('a node that is cut off does not call the first group missing', async () =>
   expect(await cluster.wait(failure(n3.run('describeGroup', { group: 'g' })))).toMatchObject({ code: 'NO_LEADER' });
 });
 
-test('a node that lacks a topic lets no stranger delete the groups that read it', { tags: 'slow' }, async () => {
+test('a node that lacks a topic lets no unauthorized user delete the groups that read it', {
+  tags: 'slow',
+}, async () => {
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];

@@ -22,7 +22,7 @@ test('a healthy cluster has no problems, and each node reports', async () => {
   }
 });
 
-test('says which node is down, and what works no more without a majority', async () => {
+test('reports which node is down, and what is unavailable without a majority', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders', { partitions: 3, replicas: 3 });
   cluster.kill('n3');

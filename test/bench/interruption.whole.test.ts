@@ -19,7 +19,7 @@ async function processesAt(dir: string): Promise<string[]> {
   const found: string[] = [];
   for (const pid of await readdir('/proc')) {
     if (!/^\d+$/.test(pid) || pid === String(process.pid)) continue;
-    // The file is empty for a process that is exiting, and does not exist afterwards.
+    // The file is empty for a process that is exiting, and does not exist afterward.
     const args = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
     const workDir = await readlink(`/proc/${pid}/cwd`).catch(() => '');
     if (args !== '' && (args.includes(dir) || workDir.startsWith(dir)))

@@ -58,7 +58,7 @@ describe('a run', () => {
     expect((await cluster.done()).nodes.map(({ leaders }) => leaders)).toEqual([2, 2, 2]);
   });
 
-  test('waits for a node that is down, and goes on under the next leader of the catalog', async () => {
+  test('waits for a node that is down, and continues under the next leader of the catalog', async () => {
     const cluster = await Growing.of(3, { partitions: 8, replicas: 3 });
     await cluster.add('n4');
     await cluster.run('startBalance', {});
@@ -71,7 +71,7 @@ describe('a run', () => {
     expect((await cluster.done('n4')).nodes.map(({ replicas }) => replicas)).toEqual([6, 6, 6, 6]);
   });
 
-  test('copies at its own rate, and a stop takes the moves under way back', async () => {
+  test('copies at its own rate, and a stop reverts the moves in progress', async () => {
     const cluster = await Growing.of(1, { partitions: 2 });
     for (let at = 0; at < 16; at += 1) await cluster.append(at % 2, MIB / 2);
     await cluster.add('n2');

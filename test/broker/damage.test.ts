@@ -30,7 +30,7 @@ async function fill(cluster: SimCluster): Promise<void> {
   }
 }
 
-function hasBegunAnew(cluster: SimCluster): boolean {
+function hasRebuiltLog(cluster: SimCluster): boolean {
   return cluster.node('n2').lines.some(({ message }) => message.startsWith('a replica has rejoined'));
 }
 
@@ -154,9 +154,9 @@ describe('damage at the end of a log, which a replica needs in order to vote', (
     await cluster.start('n2');
     await cluster.time.advance(3_000);
     // The node that is down may still have an intact copy.
-    expect(hasBegunAnew(cluster)).toBe(false);
+    expect(hasRebuiltLog(cluster)).toBe(false);
     await cluster.start('n3');
-    await cluster.until(() => hasBegunAnew(cluster), 'begun anew', 30_000);
+    await cluster.until(() => hasRebuiltLog(cluster), 'the log is rebuilt', 30_000);
     await cluster.ready();
     // It is needed for the majority now.
     await cluster.crash('n3');

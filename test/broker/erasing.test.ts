@@ -288,7 +288,7 @@ test('a stream reader stays idle while its replica receives entries whose record
   let waits = 0;
   const read = reader.next(1_000_000, () => {
     waits += 1;
-    // A reader that is woken for records that it cannot see yet would wait for ever.
+    // A reader that is woken for records that it cannot see yet would wait forever.
     if (waits > 3) reader.close();
   });
   for (const other of ['n1', 'n2']) cluster.disconnect('n3', other);

@@ -27,7 +27,7 @@ function send(
   return cluster.wait(cluster.broker(on).append({ ...request, producer, isFence }));
 }
 
-test('a batch that has arrived is reported with its offset, and the epoch goes on', async () => {
+test('a batch that has arrived is reported with its offset, and the epoch continues', async () => {
   const cluster = await withTopic();
   await send(cluster, 'n1', 0, 2);
   expect(await send(cluster, 'n2', 0, 2, true)).toMatchObject({ isDuplicate: true, baseOffset: 2 });

@@ -1,4 +1,4 @@
-/** Appends on their way to a leader elsewhere: what is sent again, what never is, and what the client is told. */
+/** Appends that are forwarded to a leader: which are retried, and which result the client gets. */
 import { describe, expect, test } from 'vitest';
 import { Admission } from '../../src/broker/admission.ts';
 import type { Caller } from '../../src/broker/api.ts';

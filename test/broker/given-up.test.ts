@@ -43,7 +43,7 @@ async function filled(replicas?: number): Promise<SimCluster> {
 
 const said = (cluster: SimCluster, text: string): boolean =>
   cluster.node('n2').lines.some(({ message }) => message.startsWith(text));
-const hasBegunAnew = (cluster: SimCluster): boolean => said(cluster, 'a replica has rejoined');
+const hasRebuiltLog = (cluster: SimCluster): boolean => said(cluster, 'a replica has rejoined');
 
 /** n2, which can receive but not send, detects damage in the tail of its log. */
 async function damaged(cluster: SimCluster): Promise<void> {
@@ -74,7 +74,7 @@ describe('a damaged tail that all peers have trimmed', () => {
     const codes = new Set<string>();
     const noted = (error: unknown): void => void codes.add(LogError.is(error) ? error.code : String(error));
     cluster.cut.clear();
-    while (!hasBegunAnew(cluster)) {
+    while (!hasRebuiltLog(cluster)) {
       cluster
         .broker('n2')
         .read({ ...from(tail), bytesMax: 1, waitMs: 0 })
@@ -99,7 +99,7 @@ describe('a damaged tail that all peers have trimmed', () => {
     cluster.cut.clear();
     await cluster.until(() => said(cluster, 'the log of a replica is lost'), 'given up', 60_000);
     (cluster.node('n2').disk as FaultyDisk).failsToClose = () => false;
-    await cluster.until(() => hasBegunAnew(cluster), 'begun anew', 60_000);
+    await cluster.until(() => hasRebuiltLog(cluster), 'the log is rebuilt', 60_000);
     expect(cluster.damageOn('n2')).toBe('no damage known');
   });
 
@@ -118,7 +118,7 @@ describe('a damaged tail that all peers have trimmed', () => {
     for (const position of [12_000, 200_000]) await damageFile(cluster, 'n2', segment!, position);
     for (let offset = RECORDS / 2; offset < RECORDS; offset += 1)
       await cluster.wait(cluster.broker('n2').read({ ...from(offset), bytesMax: 1, waitMs: 0 }));
-    await cluster.until(() => hasBegunAnew(cluster), 'begun anew', 60_000);
+    await cluster.until(() => hasRebuiltLog(cluster), 'the log is rebuilt', 60_000);
     await cluster.ready();
   });
 
@@ -133,7 +133,7 @@ describe('a damaged tail that all peers have trimmed', () => {
     await cluster.time.advance(20_000);
     expect(said(cluster, 'the log of a replica is lost')).toBe(false);
     cluster.cut.clear();
-    await cluster.until(() => hasBegunAnew(cluster), 'begun anew', 60_000);
+    await cluster.until(() => hasRebuiltLog(cluster), 'the log is rebuilt', 60_000);
     await cluster.ready();
   });
 
@@ -144,10 +144,10 @@ describe('a damaged tail that all peers have trimmed', () => {
       await trimmedElsewhere(cluster);
       cluster.cut.clear();
       await cluster.time.advance(ms);
-      const isOver = hasBegunAnew(cluster);
+      const isOver = hasRebuiltLog(cluster);
       await cluster.crash('n2');
       await cluster.start('n2');
-      await cluster.until(() => hasBegunAnew(cluster), 'begun anew', 60_000);
+      await cluster.until(() => hasRebuiltLog(cluster), 'the log is rebuilt', 60_000);
       await cluster.ready();
       expect(cluster.damageOn('n2')).toBe('no damage known');
       if (isOver) return;
@@ -191,7 +191,7 @@ test('while a catalog is replaced, the node keeps the previous one and its parti
     return false;
   };
   cluster.cut.clear();
-  while (!hasBegunAnew(cluster)) {
+  while (!hasRebuiltLog(cluster)) {
     await cluster.time.advance(5);
     const { partitions } = await cluster.wait(
       cluster

@@ -42,7 +42,7 @@ async function createSums(cluster: SimCluster): Promise<void> {
 }
 
 describe('an internal topic', () => {
-  test('goes on with its state when another node leads', async () => {
+  test('keeps its state after a leader change', async () => {
     const leaders = new Map<number, Leader>();
     const cluster = new SimCluster(THREE);
     endLater(cluster);

@@ -130,7 +130,7 @@ describe('the same entry damaged on every replica', () => {
     await cluster.start('n3');
     await cluster.until(
       () => THREE.every((id) => cluster.damageOn(id) === 'no damage known'),
-      'mended from n3',
+      'repaired from n3',
       60_000,
     );
     for (const id of THREE) expect(await readToTail(cluster, id)).toBe(RECORDS + 1);

@@ -201,7 +201,7 @@ test.each([{ lostBy: ['n1', 'n2'] }, { lostBy: ['n1', 'n2', 'n3'] }])(
       expect(cluster.damageOn(id)).toContain('rejoining groups: 1 (');
       expect(await files(cluster, id, `${TOPIC_LOG}.lost`)).toEqual(expect.arrayContaining(segments.get(id)!));
     }
-    // The other groups of these nodes go on.
+    // The other groups of these nodes continue.
     await cluster.createTopic('other');
   },
 );

@@ -1,4 +1,4 @@
-/** The append verb by itself: what it hands to the partition, when, and whose bytes those are. */
+/** The append operation in isolation: what it passes to the partition, when, and who owns the bytes. */
 import { expect, test } from 'vitest';
 import type { TimerHandle } from '../../src/base/env.ts';
 import { Admission } from '../../src/broker/admission.ts';
@@ -19,7 +19,7 @@ const APPENDED: AppendOutcome = {
 
 const CALLER: Caller = { name: 'c', address: '', protocol: 'in-process', inflightBytes: 0 };
 
-/** What each test asks for, but for what it is about. */
+/** The default request of these tests. */
 const APPEND = {
   topic: { name: 't' },
   partition: 0,
@@ -28,7 +28,9 @@ const APPEND = {
   redirect: false,
 } satisfies AppendRequest;
 
-/** A Produce on a node that leads the only partition, which answers in turn; timers fire at once but for deadlines. */
+/**
+ * A Produce on the leader of the only partition, with scripted responses. Timers other than deadlines fire immediately.
+ */
 function produceOn(
   outcomes: AppendOutcome[],
   routes: Partial<ProduceParts['routes']> = {},
@@ -82,7 +84,7 @@ test('a batch that may already be in the log is retried as a copy, even if it is
   expect(result.baseOffset).toBe(7);
   expect(batches).toHaveLength(2);
   expect(Buffer.compare(batches[0]!, batches[1]!)).toBe(0);
-  // The partition patches offsets into what it is given: the first copy may still be on its way to disk or to a peer.
+  // The partition writes offsets into the batch, and the first copy may still be in flight to the disk or a peer.
   expect(batches[1]!.buffer).not.toBe(batches[0]!.buffer);
 });
 
@@ -116,7 +118,7 @@ test('a sequence gap is reported with the expected and the actual number', async
 test('an append whose topic is deleted fails immediately with an unknown outcome', async () => {
   let asked = 0;
   const route = { topic: { id: 1, name: 't' }, partition: { groupId: 9, partition: 0, replicas: ['n1'] } };
-  // First asked what the request means, then before each attempt.
+  // It is called once to resolve the request, and then before each attempt.
   const partition = (): never => {
     if (++asked <= 2) return route as never;
     throw new LogError('TOPIC_NOT_FOUND', 'The topic with id 1 was deleted.');

@@ -1,4 +1,4 @@
-/** A promotion starts its timeline exactly where the copy ends, whatever is under way or fails. */
+/** A promotion starts its timeline exactly where the copy ends, whatever is in progress or fails. */
 import { afterEach, expect, test } from 'vitest';
 import {
   crc32cPortable,

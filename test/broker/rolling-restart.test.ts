@@ -85,15 +85,15 @@ class Clients {
     const broker = this.#cluster.broker(on);
     const partition = Math.floor(this.#random() * PARTITIONS);
     const topic = { name: 't' };
-    const chance = this.#random();
+    const draw = this.#random();
     const last = this.#lastOffsets[partition];
     const range = { topic, partition, bytesMax: 1, waitMs: 0 };
-    if (chance < 0.7 || last === undefined) {
+    if (draw < 0.7 || last === undefined) {
       const request = { topic, partition, batch: batchOf(['a']), producer: undefined, redirect: false };
       void this.#note('append', on, broker.append(request)).then((result) => {
         if (result?.baseOffset !== undefined) this.#lastOffsets[partition] = result.baseOffset;
       });
-    } else if (chance < 0.85) {
+    } else if (draw < 0.85) {
       void this.#note('read', on, broker.read({ ...range, start: { kind: 'offset', offset: last }, level: 'any' }));
     } else {
       void this.#note('tail', on, broker.tail(topic, partition));

@@ -1,4 +1,4 @@
-/** One partition has no leader, because its only replica is on a node that is down. The others go on. */
+/** One partition has no leader, because its only replica is on a node that is down. The others continue. */
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';

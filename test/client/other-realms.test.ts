@@ -53,7 +53,7 @@ test('a page in a test with jsdom reads messages whose buffers are of another re
 test('the browser client loads without MessageChannel, as in jsdom', async () => {
   vi.stubGlobal('MessageChannel', undefined);
   onTestFinished(() => void vi.unstubAllGlobals());
-  // With a query it is loaded anew.
+  // With a query it is loaded again.
   const path = '../../src/client/connection/platform-browser.ts?jsdom';
   const { browserPlatform } = (await import(path)) as typeof import('../../src/client/connection/platform-browser.ts');
   await new Promise<void>((resolve) => browserPlatform.timers.soon(resolve));

@@ -9,7 +9,7 @@ function text(count: number, prefix = 'r'): string[] {
 }
 
 describe('sending', () => {
-  test('records of one turn share a batch, and each gets its own offset', async () => {
+  test('records of one tick share a batch, and each gets its own offset', async () => {
     const { world, client, partition } = await scene();
     const producer = client.topic('orders', utf8).producer();
     const acks = await world.run(Promise.all(text(5).map((value) => producer.send({ value }))));
@@ -66,7 +66,7 @@ describe('sending', () => {
     expect(new Set(buffers).size).toBeLessThan(buffers.length / 2);
   });
 
-  test('records of several turns share the next batch while one is in flight', async () => {
+  test('records of several ticks share the next batch while one is in flight', async () => {
     const { world, cluster, client, partition } = await scene();
     const producer = client.topic('orders', utf8).producer();
     await world.run(producer.send({ value: 'first' }));

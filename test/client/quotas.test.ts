@@ -31,7 +31,7 @@ test('a producer waits before its next batch, and all records arrive in order', 
   expect(partition.values()).toEqual(['a', 'b', 'c', 'd']);
 });
 
-test('append() waits too, while reads go on', async () => {
+test('append() waits too, while reads continue', async () => {
   const { world, cluster, client } = await scene();
   const topic = client.topic('orders', utf8);
   throttle(cluster, 3_000, ({ kind }) => kind === 'ack');
@@ -44,7 +44,7 @@ test('append() waits too, while reads go on', async () => {
   expect(world.nowMs - startMs).toBeGreaterThanOrEqual(3_000);
 });
 
-test('the next read waits, while other requests go on', async () => {
+test('the next read waits, while other requests continue', async () => {
   const { world, cluster, client, partition } = await scene();
   fill(partition, [['a']]);
   const topic = client.topic('orders', utf8);

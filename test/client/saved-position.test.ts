@@ -29,7 +29,7 @@ describe('a saved position', () => {
       form: 'as JSON of its entries',
       saved: (all: ReadonlyMap<number, number>) => JSON.parse(JSON.stringify([...all])),
     },
-  ])('$form is where the next subscription goes on', async ({ saved }) => {
+  ])('$form is where the next subscription continues', async ({ saved }) => {
     const it = await twoPartitions();
     const subscription = subscribe(it, { from: { offset: 1 } });
     const records = subscription[Symbol.asyncIterator]();

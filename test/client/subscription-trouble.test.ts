@@ -229,7 +229,7 @@ describe('what ends an iteration', () => {
     expect((await it.world.run(records.next())).value?.value).toBe('a');
     const next = records.next();
     await it.world.settle();
-    // Of other streams.
+    // These records belong to other streams.
     fill(it.partition, batches(6));
     it.cluster.rest(19);
     await it.world.settle();

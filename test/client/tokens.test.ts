@@ -78,7 +78,7 @@ describe('a token', () => {
     expect(opened).toEqual(['wss://n1:4437/v1/ws']);
   });
 
-  test('that is fixed and refused fails immediately, and for good', async () => {
+  test('that is fixed and refused fails immediately, and permanently', async () => {
     const world = new World();
     const check = new TokenCheck(new FakeCluster(world, ['n1']));
     const startMs = world.nowMs;

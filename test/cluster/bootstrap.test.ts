@@ -88,7 +88,7 @@ describe('a power cut at any disk call of the bootstrap', () => {
       await cluster.start(id);
       await cluster.until(() => isStopped || disk.calls > stopAt, `call ${stopAt} of ${id}`);
       cluster.kill(id);
-      // The others may go on without it, or wait.
+      // The others may continue without it, or wait.
       await cluster.time.advance(stopAt % 2 === 0 ? 10 : 600);
       cluster.node(id).disk = disk.afterCrash(stopAt);
       await cluster.start(id);
@@ -193,7 +193,7 @@ describe('two of three nodes whose disks were emptied', () => {
       for (const other of wiped) expect(cluster.nodes.get(other)?.broker?.api.cluster().clusterId).toBeUndefined();
     }
     expect(cluster.broker(survivor).cluster().clusterId).toBe(born);
-    // Whichever end of a link is told, what to do about each of them is said.
+    // Both ends of a link report the remedy for each node.
     const words = [...cluster.nodes.values()].flatMap(({ lines }) => lines.map(({ message }) => message));
     for (const id of wiped) {
       expect(words).toContainEqual(

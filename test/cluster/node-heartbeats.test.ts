@@ -171,7 +171,7 @@ describe('a process that stalls', () => {
     pulse.stop();
   });
 
-  test('ticks all the same, however slow each turn is: nothing would be sent, elected or tidied up otherwise', async () => {
+  test('keeps ticking however slow the event loop is, since messages, elections and cleanup depend on it', async () => {
     const time = new SimTime();
     const env = simEnv(time, 1, []);
     let skewMs = 0;

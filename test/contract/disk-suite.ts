@@ -1,4 +1,4 @@
-/** What every Disk must do, whatever lies below it. Durability itself is judged by the model disk's crash tests. */
+/** The contract of every Disk implementation. The crash tests of the model disk check durability. */
 import { expect, test } from 'vitest';
 import { CHUNKS_MAX, type Disk, joinPath } from '../../storage/disk/disk.ts';
 import { isStorageError, StorageError } from '../../storage/disk/errors.ts';
@@ -150,7 +150,7 @@ export function diskSuite(make: () => Promise<DiskUnderTest>): void {
     await disk.syncDirectory(root);
   });
 
-  test('a file that was removed goes on working for whoever has it open', async () => {
+  test('a removed file stays usable through open handles', async () => {
     const { disk, root } = await make();
     const path = joinPath(root, 'a');
     const file = await disk.open(path, 'create');

@@ -158,7 +158,7 @@ async function answerTo([method, path, body]: Call): Promise<string> {
   return `${response.status} ${type} ${JSON.stringify({ status, code, outcome, retriable })}`;
 }
 
-/** Of a leader or a term, of ids and addresses only the name stays. */
+/** Leaders, terms, ids and addresses are reduced to their field names. */
 function withoutChance(text: string): string {
   return (
     text

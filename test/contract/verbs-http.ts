@@ -1,4 +1,4 @@
-/** The verbs over HTTP, as docs/http.md has them, by the `fetch` that everybody has. Nothing is tried again. */
+/** The operations over HTTP, as in docs/http.md, with the standard `fetch` and no retries. */
 import { type ErrorCode, LogError, type Outcome } from '../../src/client/index.ts';
 import type { Appended, Incoming, NumberedProducer, Outgoing, Page, Start, TopicFacts, Verbs } from './verbs.ts';
 
@@ -56,7 +56,7 @@ export function httpVerbs(node: string, url: string): Verbs {
       const page = await call('GET', at(topic, `/records?${query}`));
       return { ...page, records: (page.records as readonly JsonRecord[]).map(incomingOf) } as unknown as Page;
     },
-    // HTTP has no verb of that name; a topic's description has what its leaders say.
+    // HTTP has no such operation, but a topic's description includes the reports of its leaders.
     async tail(topic, partition = 0) {
       const found = topicOf(await call('GET', at(topic))).partitions[partition];
       if (found === undefined) throw new LogError('PARTITION_NOT_FOUND');

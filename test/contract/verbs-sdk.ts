@@ -1,4 +1,4 @@
-/** The verbs through the SDK, over whatever transport its client has. */
+/** The operations through the SDK, over any transport. */
 import type { Client, Topic } from '../../src/client/index.ts';
 import type { Appended, Face, NumberedProducer, Outgoing, Page, ReadRequest, TopicFacts, Verbs } from './verbs.ts';
 

@@ -1,7 +1,7 @@
 /**
- * What a client can do, in words that every face can say: the SDK over a WebSocket, the SDK of an embedded broker, and
- * plain HTTP. verbs-sdk.ts and verbs-http.ts fulfil this contract, verbs-cases.ts is what all of them must do alike.
- * Failures are LogErrors on every face.
+ * The client operations that all interfaces share: the SDK over a WebSocket, the SDK of an embedded broker, and plain
+ * HTTP. verbs-sdk.ts and verbs-http.ts implement this contract, and verbs-cases.ts tests it. All failures are
+ * LogErrors.
  */
 
 import type { ReadLevel, RetentionSpec } from '../../src/client/index.ts';

@@ -26,7 +26,7 @@ async function folderOf(context: TestContext): Promise<string> {
 }
 
 describe('the image', () => {
-  test('has a sound Dockerfile', { tags: 'slow' }, (context) => {
+  test('has a valid Dockerfile', { tags: 'slow' }, (context) => {
     expectAccepted(context, 'hadolint', [`${DEPLOY}/Dockerfile`]);
   });
 
@@ -79,7 +79,7 @@ describe('the image', () => {
   });
 });
 
-test('the files for Compose are sound, alone and together', { tags: 'slow' }, (context) => {
+test('the Compose files are valid, separately and together', { tags: 'slow' }, (context) => {
   const files = ['compose.yaml', 'compose.secure.yaml'].map((name) => `${DEPLOY}/${name}`);
   expectAccepted(context, join(BIN, 'dclint'), ['--max-warnings', '0', ...files]);
   expectAccepted(context, 'docker-compose', [...files.flatMap((file) => ['-f', file]), 'config', '--quiet']);

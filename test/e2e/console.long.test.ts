@@ -64,7 +64,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.setViewportSize({ width: 360, height: 740 });
     await page.emulateMedia({ colorScheme: 'dark' });
     await expectUsable(page);
-    // Nothing that a stranger wrote has become an element.
+    // No untrusted text has become an element.
     expect(await page.locator('img, b, script:not([src="app.js"])').count()).toBe(0);
   }
 
@@ -406,7 +406,7 @@ const ONE_RIGHT = {
   },
 };
 
-/** Markup stands wherever a stranger can put it. */
+/** Puts markup into every field that an untrusted client controls. */
 async function fill(client: Client): Promise<void> {
   const { admin } = client;
   await admin.createTopic({ name: 'orders', partitions: 3 });

@@ -79,7 +79,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     for (const close of closers.splice(0).reverse()) await close();
   }, 30_000);
 
-  test('reads a topic for three lives of its token, and after a revocation, without a gap', async () => {
+  test('reads a topic without a gap through three token lifetimes and a revocation', async () => {
     const page = await browser.newPage();
     await page.goto(`${site.origin}/?token&servers=${broker.url}`);
     await eventually(async () => (await stateOf(page)).isCaughtUp, { what: 'the page to catch up' });

@@ -1,4 +1,4 @@
-/** docs/http.md lists the operations as their table has them. `UPDATE_DOCS=1` writes its tables anew. */
+/** docs/http.md matches the table of operations. `UPDATE_DOCS=1` regenerates its tables. */
 import { test } from 'vitest';
 import { DESCRIPTIONS } from '../../src/protocol/descriptions.ts';
 import {

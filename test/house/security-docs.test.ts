@@ -1,4 +1,4 @@
-/** docs/security.md lists what each operation needs, as the tables have it. `UPDATE_DOCS=1` writes the list anew. */
+/** docs/security.md lists the permission that each operation needs. `UPDATE_DOCS=1` regenerates the list. */
 import { test } from 'vitest';
 import { PERMISSIONS } from '../../src/protocol/descriptions.ts';
 import { OPERATIONS, type Permission, RECORD_PERMISSIONS } from '../../src/protocol/index.ts';

@@ -139,7 +139,7 @@ describe('issuers', () => {
     expect(applied(catalog, [revocation('u1', 5, 100, 'none')])).toEqual(['not-found']);
   });
 
-  test('refuse again what they refused once, also when the clock of the next node is behind', () => {
+  test('refuse again what they refused once, even when the clock of the next node is behind', () => {
     const catalog = catalogWith(issuer('web'), revocation('u1', 50), revocation('u1', 40));
     expect(catalog.access.revocations).toMatchObject([{ subject: 'u1', issuedBeforeMs: 50 }]);
     applied(catalog, [revocation('u1', 60)]);

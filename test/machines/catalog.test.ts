@@ -86,7 +86,7 @@ describe('rules', () => {
     expect([last, catalog.topics().length]).toEqual(['too-many', TOPICS_MAX]);
   });
 
-  test('a kind of a newer version stops by name, without its fields, and is never proposed', () => {
+  test('a kind from a newer version is reported as unsupported without its fields, and never proposed', () => {
     const command = { kind: 'rename-topic', secret: 's3cret' };
     expect(() => applied([command])).toThrow(UnsupportedEntry);
     expect(() => applied([command])).toThrow(/^a catalog command of kind "rename-topic": written by a newer logdrive$/);

@@ -191,7 +191,7 @@ describe('the members', () => {
     const word: MemberCommand = { kind: 'moved', groupId: 1, from: 'n4' };
     expect(bench.do(word, gone('n4'))).toEqual(['done', 'done']);
     expect(bench.placed).toEqual(['n1 n2']);
-    // The same again with another node, and that word once more, late: it says nothing of this one.
+    // The same change with another node. A late duplicate of the earlier report must not affect it.
     bench.do(add('n5'), joined('n5'), remove('n5'));
     expect(bench.do(word, gone('n5'))).toEqual(['not-found', 'busy']);
   });

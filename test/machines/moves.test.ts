@@ -122,7 +122,7 @@ test('a node may join during a removal only from the balancing level on', () => 
   ]);
 });
 
-test('a restored catalog goes on with the same bytes', () => {
+test('a restored catalog continues with the same bytes', () => {
   const [kept, restored] = [new Cluster(), new Cluster()];
   const commands: CatalogCommand[] = [
     { kind: 'describe-node', id: 'n1', machine: 'm' },

@@ -183,7 +183,7 @@ describe('work on the files of a log', () => {
     expect(health.waitCause(7)).toBeUndefined();
   });
 
-  test('that fails for good is not tried again', async () => {
+  test('that fails permanently is not tried again', async () => {
     const { health } = bench();
     const work = async (): Promise<void> => Promise.reject(failure('IO', 'EIO'));
     await expect(health.retry(7, work, () => false)).rejects.toMatchObject({ code: 'IO' });

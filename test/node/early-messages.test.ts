@@ -25,7 +25,7 @@ describe('messages of groups that are not open yet', () => {
     expect(early.take(2)).toHaveLength(1);
   });
 
-  test('keep no more than themselves in memory', () => {
+  test('do not keep their enclosing buffers in memory', () => {
     const early = new EarlyMessages();
     early.keep(1, { from: 'n2', bytes: bytes(1_000_000).subarray(5, 10) });
     expect(early.take(1)[0]!.bytes.buffer.byteLength).toBe(5);

@@ -31,7 +31,7 @@ describe('turns to campaign', () => {
     expect(group.raft).toMatchObject({ role: 'follower', leader: 'n2' });
   });
 
-  test('reach every group: hundreds that campaign in vain do not delay the ones after them', () => {
+  test('reach every group: hundreds of unsuccessful campaigns do not delay later ones', () => {
     const turns = new ElectionLimit();
     // Without a majority that is up. They are ticked in this order, the one that could win at the end.
     const groups = Array.from(

@@ -37,7 +37,7 @@ function trimmedOn(nodeId: string, catalog: Catalog, committed?: EntryId): Entry
   return new EntryRequests({ nodeId, dependencies: { env, peers }, host });
 }
 
-/** n1, which has not opened its catalog unless one is given, among nodes of which those in `up` can be heard. */
+/** Node n1, whose catalog is closed unless one is given. Only the peers in `up` are reachable. */
 function asking(
   up: ReadonlyMap<string, EntryRequests>,
   members: readonly CatalogMember[] = [],

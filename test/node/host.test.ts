@@ -218,7 +218,7 @@ test('a log of a deleted topic is looked for again when it could not be looked f
   expect(await made.directory.groups()).toEqual([0, 2]);
 });
 
-test('a deleted topic whose log is not closed in order is gone all the same', async () => {
+test('a deleted topic is removed even if its log does not close cleanly', async () => {
   const disk = new FaultyDisk();
   const made = await bench(disk);
   await made.time.advance(100);
@@ -242,7 +242,7 @@ describe('a write that fails while a topic is deleted', () => {
     disk.isBroken = (path) => path.includes('/0000000001/');
     made.command(remove('t'));
     await made.host.settled();
-    // The catalog goes on telling, until the process is gone.
+    // The catalog continues telling, until the process is gone.
     made.command(create('u'));
     await made.host.settled();
     expect(made.fatal).toMatchObject([{ code: 'FLUSH_FAILED' }]);

@@ -96,7 +96,7 @@ describe('leaderships', () => {
     expect(gaps[0]).toBeLessThan(10_000);
     expect(made.transfers.length).toBeLessThan(25);
     expect(gaps.at(-1)).toBeGreaterThanOrEqual(300_000);
-    // It came up anew: whatever it was may be over.
+    // The peer has restarted, so the cause may be gone.
     made.maintenance.peerUp('n2');
     const before = made.transfers.length;
     await made.run(10_000);

@@ -44,7 +44,7 @@ async function leaderOf(cluster: SimCluster): Promise<string> {
   return partitions[0]!.leader!;
 }
 
-/** Raft messages to `id` wait until the returned function is called; questions between brokers go on. */
+/** Raft messages to `id` wait until the returned function is called; questions between brokers continue. */
 function holdBack(cluster: SimCluster, id: string): () => void {
   const { handler } = cluster.network.node(id)!;
   const { onMessage } = handler;

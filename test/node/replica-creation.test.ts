@@ -39,7 +39,7 @@ test('a node that starts without its peers makes no log that it removed, though 
   cluster.node('n1').disk = disk.copy();
   await cluster.start('n1');
   await cluster.time.advance(2_000);
-  // The end of the topic lies in its log, and nothing there says that it was committed.
+  // The topic's deletion is in its log, but is not known to be committed.
   expect((await cluster.broker('n1').run('listTopics', {})).topics.map(({ name }) => name)).toEqual(['kept', 'gone']);
   expect(await groups(cluster, 'n1')).toEqual([0, 1]);
   expect(logsCheck(cluster, 'n1')).toMatchObject({ isOk: false, detail: expect.stringContaining('is up to date') });
@@ -55,13 +55,13 @@ test('what was placed on a node while it was away is made once its catalog is cu
   expect(logsCheck(cluster, 'n3')).toMatchObject({ isOk: true });
 });
 
-test('logs that are on the disk are opened at once: two nodes of three go on while nobody leads the catalog yet', async () => {
+test('logs that are on the disk are opened at once: two nodes of three continue while nobody leads the catalog yet', async () => {
   const cluster = await started();
   await cluster.createTopic('t');
   for (const id of THREE) await cluster.crash(id);
   await cluster.start('n2');
   await cluster.time.advance(2_000);
-  // Alone, so that nothing is current; its replica campaigns all the same.
+  // Alone, so that nothing is current; its replica campaigns anyway.
   expect(logsCheck(cluster, 'n2')).toMatchObject({ isOk: false, detail: expect.stringContaining('0 partitions') });
   await cluster.start('n3');
   await cluster.ready();

@@ -53,7 +53,7 @@ describe('the active segment is sealed', () => {
     expect(isSealDue(active!, { logStart: 0, retention: NONE, nowMs: 1e12 })).toBe(false);
   });
 
-  test('never for its age when nothing in it can be read: an idle topic would seal for ever', () => {
+  test('never for its age when nothing in it can be read: an idle topic would seal forever', () => {
     expect(isSealDue(active!, { logStart: 10, retention: aged, nowMs: 1e12 })).toBe(false);
     const empty = { ...active!, nextOffset: active!.firstOffset };
     expect(isSealDue(empty, { logStart: 0, retention: aged, nowMs: 1e12 })).toBe(false);

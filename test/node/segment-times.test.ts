@@ -18,7 +18,7 @@ const at = (monotonicMs: number, aheadMs = 0): Clock => ({
   monotonicMs: () => monotonicMs,
 });
 
-test('records with a time that lies ahead age from the moment at which the node saw them', () => {
+test('records with a future timestamp age from the moment the node saw them', () => {
   const [times, partition] = [new SegmentTimes(), {}];
   const active = [segment(0, false, YEARS_MS)];
   const isDue = (nowMs: number): boolean =>

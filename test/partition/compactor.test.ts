@@ -68,7 +68,7 @@ class Bench {
     return state;
   }
 
-  anew(): Compactor {
+  restart(): Compactor {
     return new Compactor(this.log, this.state, this.state, this.cache, this.#segmentBytes);
   }
 
@@ -440,7 +440,7 @@ describe('compaction of random writes', () => {
           else if (one.do === 'wait') bench.nowMs += HOUR_MS / 2;
           else if (one.do === 'agree') await bench.compactedByAll(compactor.cleanOffset);
           else if (one.do === 'no-op') await bench.append({ kind: 'no-op' });
-          else compactor = bench.anew();
+          else compactor = bench.restart();
         }
         await bench.log.roll();
         await bench.compact({ compactor });
@@ -467,8 +467,8 @@ describe('compaction of random writes', () => {
       fc.asyncProperty(
         fc.array(fc.array(put, { minLength: 1, maxLength: 4 }), { minLength: 4, maxLength: 30 }),
         fc.infiniteStream(fc.boolean()),
-        async (batches, chance) => {
-          const coin = (): boolean => chance.next().value as boolean;
+        async (batches, random) => {
+          const coin = (): boolean => random.next().value as boolean;
           const sources = [await Bench.open(), await Bench.open()];
           const all: Put[] = [];
           const agree = async (): Promise<void> => {

@@ -34,7 +34,7 @@ interface Bench {
   readonly done: string[];
   readonly readies: Ready[];
   readonly pending: PendingEntries;
-  /** Ends the oldest save of a hard state. */
+  /** Completes the oldest pending write of a hard state. */
   saved(): Promise<void>;
   failSave(): Promise<void>;
   apply: (index: number) => unknown;
@@ -119,8 +119,8 @@ function bench(): Bench {
   return made;
 }
 
-describe('one turn', () => {
-  test('keeps the order of house B4', () => {
+describe('one tick', () => {
+  test('carries out the parts of a Ready in the required order', () => {
     const made = bench();
     const list = entries({}, {}, {});
     for (const entry of list.slice(0, 1)) made.pending.push(entry);
@@ -203,7 +203,7 @@ describe('one turn', () => {
     expect(made.pending.memberships()).toEqual([{ index: 10, membership }]);
   });
 
-  test('entries that are not those the core means are a broken invariant', () => {
+  test('entries that differ from those in the Ready violate an invariant', () => {
     const made = bench();
     const list = entries({}, {});
     made.readies.push({ ...NOTHING, append: { first: { term: 1, index: 1 }, last: { term: 1, index: 3 } } });
@@ -212,8 +212,8 @@ describe('one turn', () => {
   });
 });
 
-describe('what depends on term and vote', () => {
-  test('leaves when they are durable, not before', async () => {
+describe('a message that depends on the hard state', () => {
+  test('is sent only after the hard state is durable', async () => {
     const made = bench();
     made.readies.push({
       ...NOTHING,
@@ -226,7 +226,7 @@ describe('what depends on term and vote', () => {
     expect(made.done).toEqual(['save term 2', 'term 2 is durable', 'send vote']);
   });
 
-  test('waits for the newest of several that are on their way', async () => {
+  test('waits for the latest of several pending writes', async () => {
     const made = bench();
     made.readies.push({
       ...NOTHING,
@@ -246,7 +246,7 @@ describe('what depends on term and vote', () => {
     expect(made.done.slice(-3)).toEqual(['send vote', 'send vote', 'send heartbeat-reply']);
   });
 
-  test('never leaves when they cannot be saved, and nothing else is done either', async () => {
+  test('is never sent if the write fails, which stops all other work too', async () => {
     const made = bench();
     made.readies.push({
       ...NOTHING,
@@ -262,7 +262,7 @@ describe('what depends on term and vote', () => {
 });
 
 describe('trouble', () => {
-  test('a broken invariant stops the partition for good and reaches the process', () => {
+  test('an invariant violation stops the partition permanently and is rethrown', () => {
     const made = bench();
     made.pending.push(entries({})[0]!);
     made.apply = () => {
@@ -289,7 +289,7 @@ describe('trouble', () => {
     expect([made.done, told]).toEqual([['broken: a new kind: written by a newer logdrive'], []]);
   });
 
-  test('an applied entry is never cut', () => {
+  test('an applied entry is never truncated', () => {
     const made = bench();
     made.pending.push(entries({})[0]!);
     made.readies.push({ ...NOTHING, commit: 1 });

@@ -131,13 +131,13 @@ function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-describe('mending', () => {
+describe('repair', () => {
   test('repairs the entries of a region in order, up to the requested one', async () => {
     const made = bench(region(2, 4));
-    const mended = made.entryRepair.repair(3);
+    const repaired = made.entryRepair.repair(3);
     await made.supply(FOUR[1]);
     await made.supply(FOUR[2]);
-    expect(await mended).toBe(true);
+    expect(await repaired).toBe(true);
     expect([made.asked, made.repairs, made.damage]).toEqual([[2, 3], 2, [region(4, 4)]]);
   });
 
@@ -152,14 +152,14 @@ describe('mending', () => {
   test('of an entry that no peer has is reported once, and can be tried again', async () => {
     const made = bench(region(2, 2));
     for (let i = 0; i < 3; i += 1) {
-      const mended = made.entryRepair.repair(2);
+      const repaired = made.entryRepair.repair(2);
       await made.supply(undefined);
-      expect(await mended).toBe(false);
+      expect(await repaired).toBe(false);
     }
     expect(made.troubles).toHaveLength(1);
-    const mended = made.entryRepair.repair(2);
+    const repaired = made.entryRepair.repair(2);
     await made.supply(FOUR[1]);
-    expect(await mended).toBe(true);
+    expect(await repaired).toBe(true);
     // Later damage is reported again.
     made.damage = [region(2, 2)];
     const again = made.entryRepair.repair(2);
@@ -170,9 +170,9 @@ describe('mending', () => {
   test('with a mismatching entry is refused', async () => {
     const made = bench(region(2, 2));
     made.failRepair = new StorageError('OUT_OF_RANGE', 'another chain');
-    const mended = made.entryRepair.repair(2);
+    const repaired = made.entryRepair.repair(2);
     await made.supply(FOUR[1]);
-    expect([await mended, made.repairs]).toEqual([false, 0]);
+    expect([await repaired, made.repairs]).toEqual([false, 0]);
     expect(made.troubles[0]).toContain('did not fit');
   });
 
@@ -195,9 +195,9 @@ describe('mending', () => {
     test("truncates it if the peer's entry is committed and the log is not in use yet", async () => {
       const made = bench(region(2, 3));
       made.mayCut = true;
-      const mended = made.entryRepair.repair(3);
+      const repaired = made.entryRepair.repair(3);
       await made.supply(other[1]);
-      expect([await mended, made.cuts, made.damage, made.repairs]).toEqual([true, [2], [], 0]);
+      expect([await repaired, made.cuts, made.damage, made.repairs]).toEqual([true, [2], [], 0]);
     });
 
     test.each([
@@ -209,9 +209,9 @@ describe('mending', () => {
       made.mayCut = true;
       change(made);
       made.failRepair = new StorageError('OUT_OF_RANGE', 'another term');
-      const mended = made.entryRepair.repair(index);
+      const repaired = made.entryRepair.repair(index);
       await made.supply(other[index - 1]);
-      expect([await mended, made.cuts]).toEqual([false, []]);
+      expect([await repaired, made.cuts]).toEqual([false, []]);
     });
   });
 
@@ -225,9 +225,9 @@ describe('mending', () => {
     }
 
     async function cutsOf(made: Bench): Promise<number[]> {
-      const mended = made.entryRepair.repair(4);
+      const repaired = made.entryRepair.repair(4);
       await made.supply(undefined);
-      expect(await mended).toBe(made.cuts.length > 0);
+      expect(await repaired).toBe(made.cuts.length > 0);
       return made.cuts;
     }
 
@@ -262,17 +262,17 @@ describe('mending', () => {
 
     test('does not truncate because of an uncertain term, since the entry may have been acknowledged', async () => {
       const made = guessing();
-      const mended = made.entryRepair.repair(2);
+      const repaired = made.entryRepair.repair(2);
       await made.supply(committed[1]);
-      expect([await mended, made.cuts, made.repairs]).toEqual([true, [], 1]);
+      expect([await repaired, made.cuts, made.repairs]).toEqual([true, [], 1]);
     });
 
     test('truncates where the committed entry does not fit, or where a known term conflicts', async () => {
       const unfit = guessing();
       unfit.failRepair = new StorageError('OUT_OF_RANGE', 'too long');
-      const mended = unfit.entryRepair.repair(2);
+      const repaired = unfit.entryRepair.repair(2);
       await unfit.supply(committed[1]);
-      expect([await mended, unfit.cuts]).toEqual([true, [2]]);
+      expect([await repaired, unfit.cuts]).toEqual([true, [2]]);
       const last = guessing();
       const all = last.entryRepair.repair(3);
       await last.supply(committed[1]);
@@ -283,9 +283,9 @@ describe('mending', () => {
     test('does not mistake an unreadable region for a conflicting entry', async () => {
       const made = guessing();
       made.failRepair = new StorageError('IO', 'a bad sector');
-      const mended = made.entryRepair.repair(2);
+      const repaired = made.entryRepair.repair(2);
       await made.supply(committed[1]);
-      expect([await mended, made.cuts]).toEqual([false, []]);
+      expect([await repaired, made.cuts]).toEqual([false, []]);
       made.isRewritable = true;
       const again = made.entryRepair.repair(2);
       await made.supply(committed[1]);
@@ -295,10 +295,10 @@ describe('mending', () => {
     test('does not mistake the size of a compacted entry for a conflict', async () => {
       const made = guessing();
       made.failRepair = new StorageError('OUT_OF_RANGE', 'too short');
-      const mended = made.entryRepair.repair(2);
+      const repaired = made.entryRepair.repair(2);
       const { header } = committed[1]!;
       await made.supply({ ...committed[1]!, header: { ...header, compacted: {} as typeof header.compacted } });
-      expect([await mended, made.cuts]).toEqual([false, []]);
+      expect([await repaired, made.cuts]).toEqual([false, []]);
     });
   });
 
@@ -312,11 +312,11 @@ describe('mending', () => {
       const failRepair = new StorageError('OUT_OF_RANGE', 'too short');
       Object.assign(made, { mayCut: true, failRepair, unreachable: [], alsoDamaged: { index: 4, outcome: elsewhere } });
       Object.assign(made, change);
-      const mended = made.entryRepair.repair(2);
+      const repaired = made.entryRepair.repair(2);
       const { header } = FOUR[1]!;
       await made.supply({ ...FOUR[1]!, header: { ...header, compacted: {} as typeof header.compacted } });
       await made.supply(supplied);
-      expect([await mended, made.cuts]).toEqual([false, []]);
+      expect([await repaired, made.cuts]).toEqual([false, []]);
       return made.entryRepair.whyBeyondRepair(2);
     }
 
@@ -342,14 +342,14 @@ describe('mending', () => {
 
   test('of an entry that others have trimmed ends when all have responded', async () => {
     const made = bench(region(2, 3));
-    for (const [unreachable, isInVain] of [
+    for (const [unreachable, isBeyondRepair] of [
       [['n3'], false],
       [[], true],
     ] as const) {
       made.unreachable = [...unreachable];
-      const mended = made.entryRepair.repair(3);
+      const repaired = made.entryRepair.repair(3);
       await made.supply('trimmed');
-      expect([await mended, made.entryRepair.whyBeyondRepair(3) !== undefined]).toEqual([false, isInVain]);
+      expect([await repaired, made.entryRepair.whyBeyondRepair(3) !== undefined]).toEqual([false, isBeyondRepair]);
     }
     // This loss does not stop the partition, because the peers continue after it.
     expect([made.entryRepair.isStopped, made.entryRepair.whyBeyondRepair(4)]).toEqual([false, undefined]);
@@ -370,9 +370,9 @@ describe('an entry that no peer supplied', () => {
     const made = bench(region(2, 2));
     const ask = async (entry: LogEntry | undefined, unreachable: string[]): Promise<void> => {
       made.unreachable = unreachable;
-      const mended = made.entryRepair.repair(2);
+      const repaired = made.entryRepair.repair(2);
       await made.supply(entry);
-      await mended;
+      await repaired;
     };
     await ask(undefined, ['n3']);
     expect([made.entryRepair.isWaiting, made.entryRepair.isStopped]).toEqual([true, false]);
@@ -396,9 +396,9 @@ describe('an entry that no peer supplied', () => {
   test('no longer counts as lost once it is truncated or trimmed', async () => {
     const made = bench(region(2, 2));
     made.unreachable = [];
-    const mended = made.entryRepair.repair(2);
+    const repaired = made.entryRepair.repair(2);
     await made.supply(undefined);
-    await mended;
+    await repaired;
     made.damage = [];
     await made.entryRepair.repairAll();
     expect([made.entryRepair.isStopped, made.losses]).toEqual([false, [2, undefined]]);

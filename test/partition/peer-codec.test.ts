@@ -87,7 +87,7 @@ function decode(bytes: Uint8Array): ReturnType<typeof decodePeerMessage> {
 }
 
 /** Decodes like a receiver. Any result other than a message or one of the two refusals is a bug. */
-function judge(bytes: Uint8Array): 'message' | 'refused' {
+function classify(bytes: Uint8Array): 'message' | 'refused' {
   try {
     decode(bytes);
     return 'message';
@@ -152,7 +152,7 @@ describe('a malformed message', () => {
   test.each(SAMPLES)('%s is refused if truncated, except at an entry boundary', (name, bytes) => {
     const taken: number[] = [];
     for (let length = 0; length < bytes.length; length += 1) {
-      if (judge(bytes.slice(0, length)) === 'message') taken.push(length);
+      if (classify(bytes.slice(0, length)) === 'message') taken.push(length);
     }
     // Truncation at an entry boundary yields a valid, shorter append. The frame length protects against that.
     const ends = [0, ...THREE.map(({ payload }) => 96 + payload.length)].map(
@@ -162,7 +162,7 @@ describe('a malformed message', () => {
   });
 
   test.each(SAMPLES)('%s with trailing bytes is refused', (_, bytes) => {
-    expect(judge(new Uint8Array([...bytes, 0]))).toBe('refused');
+    expect(classify(new Uint8Array([...bytes, 0]))).toBe('refused');
   });
 
   test('an append with any bit of its entries flipped is refused', () => {
@@ -170,7 +170,7 @@ describe('a malformed message', () => {
     for (let at = head; at < APPEND.length; at += 1) {
       const bytes = new Uint8Array(APPEND);
       bytes[at]! ^= 1 << (at % 8);
-      expect([at, judge(bytes)]).toEqual([at, 'refused']);
+      expect([at, classify(bytes)]).toEqual([at, 'refused']);
     }
   });
 
@@ -179,7 +179,7 @@ describe('a malformed message', () => {
     for (let at = bytes.length - SNAPSHOT.state.length; at < bytes.length; at += 1) {
       const flipped = new Uint8Array(bytes);
       flipped[at]! ^= 1 << (at % 8);
-      expect(judge(flipped)).toBe('refused');
+      expect(classify(flipped)).toBe('refused');
     }
   });
 
@@ -199,7 +199,7 @@ describe('a malformed message', () => {
       });
     fc.assert(
       fc.property(fc.oneof(mutilated, fc.uint8Array({ maxLength: 300 })), (bytes) => {
-        judge(bytes);
+        classify(bytes);
       }),
       { numRuns: 2_000 },
     );
@@ -211,17 +211,17 @@ describe('a malformed message', () => {
       /begin at 1, not at 6/,
     );
     expect(() => decode(bytesOf(appendOf(THREE), { entries: THREE }))).toThrow(/without the chain/);
-    expect(judge(bytesOf(appendOf(THREE), { entries: THREE, previousChain: { high: 0, low: 1 } }))).toBe('refused');
+    expect(classify(bytesOf(appendOf(THREE), { entries: THREE, previousChain: { high: 0, low: 1 } }))).toBe('refused');
   });
 
   test('a huge length or number is refused before anything is allocated for it', () => {
     const bytes = SAMPLES[1]![1].slice();
     // The length of the state.
     new DataView(bytes.buffer).setUint32(bytes.length - SNAPSHOT.state.length - 4, 0xffff_ffff);
-    expect(judge(bytes)).toBe('refused');
+    expect(classify(bytes)).toBe('refused');
     const vote = SAMPLES[2]![1].slice();
     vote.fill(0xff, 1, 9);
-    expect(judge(vote)).toBe('refused');
+    expect(classify(vote)).toBe('refused');
   });
 });
 

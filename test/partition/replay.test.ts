@@ -142,14 +142,14 @@ describe('replay', () => {
       let damage = [{ file: '/log', position: 512, firstIndex: 2, lastIndex: 3, where: 'tail' }];
       Object.defineProperty(log, 'damage', { get: () => damage });
       log.termAt = (index) => (index < 2 ? 1 : 2);
-      const mended: number[] = [];
+      const repaired: number[] = [];
       const repair = async (index: number): Promise<boolean> => {
-        mended.push(index);
+        repaired.push(index);
         damage = [];
         return true;
       };
       await replay(partsOf(log, { state, entryRepair: { repair } as unknown as EntryRepair }));
-      expect(mended).toEqual([2]);
+      expect(repaired).toEqual([2]);
     });
 
     describe('by peers that have committed other entries', () => {

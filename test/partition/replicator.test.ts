@@ -167,7 +167,7 @@ describe('entries for a follower', () => {
 
   test.each([
     ['are not sent when the core wants them no more', (made: Bench) => Object.assign(made, { isOvertaken: true })],
-    ['are not sent when the log was cut and grew anew meanwhile', (made: Bench) => Object.assign(made, { term: 2 })],
+    ['are not sent when the log was cut and grew again meanwhile', (made: Bench) => Object.assign(made, { term: 2 })],
     ['are not called sent when the transport takes nothing', (made: Bench) => Object.assign(made, { isLinkUp: false })],
     ['are not called sent when there are none', (made: Bench) => Object.assign(made, { disk: [] })],
   ])('%s', async (_, change) => {

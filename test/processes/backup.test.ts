@@ -270,7 +270,7 @@ describe('positions of consumer groups', () => {
 });
 
 describe('work queues', () => {
-  test('go on after a restore with the records that were not settled', async () => {
+  test('continue after a restore with the records that were not settled', async () => {
     await using source = await TestCluster.create({ isNear: true, nodes: 1 });
     await using target = await TestCluster.create({ isNear: true, nodes: 3 });
     await using client = await connect(source.servers);

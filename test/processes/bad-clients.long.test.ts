@@ -9,7 +9,7 @@ import { MEASURED } from '../support/measured.ts';
 /** On a busy machine, the calm phase may miss the pauses that hit the next phase. */
 const BUSY_MS = 2_000;
 
-test('appends go on beside 200 clients that behave badly', { ...MEASURED, timeout: 180_000 }, async () => {
+test('appends continue beside 200 clients that behave badly', { ...MEASURED, timeout: 180_000 }, async () => {
   const dir = await mkdtemp(join(tmpdir(), 'logdrive-test-'));
   onTestFinished(() => rm(dir, { recursive: true }));
   const sizes = ['--clients', '200', '--seconds', '3', '--repeats', '1'];

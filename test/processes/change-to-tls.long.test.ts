@@ -15,7 +15,7 @@ import { TestCluster } from './support/test-cluster.ts';
 import type { TestNode } from './support/test-node.ts';
 
 const SLOW_MS = 1_000;
-/** When this process stood still for longer, so did the nodes. */
+/** If this process stalled for longer, so did the nodes. */
 const BUSY_MS = 100;
 const CALLS_PER_SECOND = 100;
 /** A busy machine may take its time. */

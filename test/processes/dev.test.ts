@@ -24,7 +24,7 @@ afterEach(async () => {
   }
 });
 
-/** A free port whose neighbours are free: the command also uses +1, +10, +11, +20 and +21. */
+/** A free port whose neighbors are free: the command also uses +1, +10, +11, +20 and +21. */
 async function basePort(): Promise<number> {
   return (await freePorts(22))[0]!;
 }

@@ -27,7 +27,7 @@ const work = mkdtempSync(join(tmpdir(), 'logdrive-examples-'));
 const covered: string[] = [];
 let site: Server;
 let origin: string;
-/** Of tokens.mjs. */
+/** The port of tokens.mjs. */
 let port: number;
 let cluster: TestCluster;
 let client: Client;

@@ -1,6 +1,6 @@
 /**
  * Features that the released version does not know: refused, with its name, while a node of that version is a member,
- * and there once every node is upgraded. Producers go on meanwhile.
+ * and there once every node is upgraded. Producers continue meanwhile.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Admin, type Client, connect, utf8 } from '../../src/client/index.ts';

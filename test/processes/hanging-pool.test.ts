@@ -9,7 +9,7 @@ import { TestCluster } from './support/test-cluster.ts';
 
 const PRELOAD = fileURLToPath(new URL('./support/hang-thread-pool.mjs', import.meta.url));
 
-test('a node without a free thread reports its disk, and continues afterwards', async () => {
+test('a node without a free thread reports its disk, and continues afterward', async () => {
   const env = { NODE_OPTIONS: `--import=${PRELOAD}` };
   await using cluster = await TestCluster.create({ nodes: 1, env, flags: ['--no-wal-inline-flush'] });
   const load = await underLoad(cluster, 'orders');

@@ -32,7 +32,7 @@ afterAll(async () => {
 const run = (...words: string[]): Promise<Finished> => logdrive([...words, '--data-dir', node.dataDir]);
 const textOf = ({ code, stdout, stderr }: Finished): string => `${code} ${stdout}${stderr}`;
 
-test('the owner of the data creates the first administrator, who goes on with a token', async () => {
+test('the owner of the data creates the first administrator, who continues with a token', async () => {
   const created = await run('user', 'add', 'alice', '--admin');
   expect(created.code, created.stderr).toBe(0);
   const env = { LOGDRIVE_TOKEN: created.stdout.toString(), LOGDRIVE_CA: certificates.caFile };

@@ -43,7 +43,7 @@ test.runIf(hasReleased)(
     await n3.drain();
     n3.start();
     await n3.ready();
-    // The client's producers go on with their sequences, and its metadata of topic a is stale.
+    // The client's producers continue with their sequences, and its metadata of topic a is stale.
     await using operator = await connect(cluster.servers.split(','));
     const isRaised = async (): Promise<boolean> => {
       await client.topic('b', utf8).appendLater({ key: 'ann', value: 'raises the level' }, { afterMs: 3_600_000 });

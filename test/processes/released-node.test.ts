@@ -10,7 +10,7 @@ import { eventually } from '../support/eventually.ts';
 import { hasReleased } from '../support/released.ts';
 import { STEADY_LEADERS, TestCluster } from './support/test-cluster.ts';
 
-// It knows no operations by name: what the two do alike stays as it was.
+// It does not support named operations. The behavior that both versions share is unchanged.
 describe.runIf(hasReleased)("today's client towards a node of 0.1.0", () => {
   let cluster: TestCluster;
   let verbs: Verbs;

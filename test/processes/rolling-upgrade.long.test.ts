@@ -7,7 +7,7 @@ import { describeReport, problemsIn, runRollingUpgrade, type Version } from './s
 
 /** A node starts within this time on an idle machine. Plain HTTP requests that it receives meanwhile wait for it. */
 const START_MS = 500;
-/** When this process stood still for longer, so did the nodes, and leaders were replaced for it. */
+/** When this process stalled for longer, so did the nodes, and leaders were replaced for it. */
 const BUSY_MS = 100;
 
 test.runIf(hasReleased)('a rolling upgrade, and the way back', { ...MEASURED, timeout: 600_000 }, async ({ skip }) => {

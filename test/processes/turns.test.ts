@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { MEASURED } from '../support/measured.ts';
 import { longTurns } from './support/long-turns.ts';
 
-test('no turn of the event loop takes more than 50 ms of processor time', {
+test('no tick of the event loop takes more than 50 ms of processor time', {
   ...MEASURED,
   timeout: 180_000,
 }, async () => {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { MEASURED } from '../support/measured.ts';
 import { longTurns } from './support/long-turns.ts';
 
-test('no turn takes more than 50 ms with a million records, and many keys, streams, jobs, groups and locks', {
+test('no tick takes more than 50 ms with a million records, and many keys, streams, jobs, groups and locks', {
   ...MEASURED,
   timeout: 900_000,
 }, async () => {

@@ -19,7 +19,7 @@ describe('crc32cPortable', () => {
     expect(crc32cPortable(bytes)).toBe(expected);
   });
 
-  test('goes on from the checksum of the bytes before, wherever they are cut', () => {
+  test('continues from the checksum of the bytes before, wherever they are cut', () => {
     const bytes = randomBytes(randomBelow(SEED), 67);
     const whole = crc32cPortable(bytes);
     for (let cut = 0; cut <= bytes.length; cut++) {

@@ -76,7 +76,7 @@ describe('an error between processes', () => {
     expect(new TextDecoder().decode(bytes)).not.toMatch(/secret|failure\.test/);
   });
 
-  test('cuts a text that is too long, and mends one that is not well-formed', () => {
+  test('truncates overlong text, and repairs malformed text', () => {
     const arrived = travel(new LogError('INVALID', '\u{1f600}'.repeat(FAILURE_TEXT_CHARS_MAX)));
     expect(arrived.message).toHaveLength(FAILURE_TEXT_CHARS_MAX);
     expect(arrived.message.endsWith('\ufffd…')).toBe(true);

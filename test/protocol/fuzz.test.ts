@@ -57,7 +57,7 @@ describe('frames', () => {
   });
 
   test.each(FRAMES)('$name survives every single flipped bit', ({ bytes, batchBytes }) => {
-    // Of the batch behind it a byte stands for all: nothing here looks into it.
+    // One byte stands in for the batch that follows, since nothing here parses it.
     const end = bytes.length - Math.max(0, batchBytes - 1);
     for (const { flipped, at } of singleBitFlips(bytes)) if (at < end) tryFrame(flipped, `flipped in byte ${at}`);
   });

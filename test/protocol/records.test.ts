@@ -70,7 +70,7 @@ describe('decodeRecords', () => {
     );
   });
 
-  test('gives plain Uint8Array views of the batch, also when that is a Buffer', () => {
+  test('gives plain Uint8Array views of the batch, even when that is a Buffer', () => {
     const buffer = Buffer.concat([Buffer.alloc(7), GOLDEN]).subarray(7);
     const [first] = decodeRecords(buffer);
     expect(first!.value.constructor).toBe(Uint8Array);
@@ -192,7 +192,7 @@ describe('RecordBatchBuilder', () => {
     expect([1, 2, 3].map(() => builder.tryAdd({ value }, 1))).toEqual([true, true, false]);
   });
 
-  test('keeps a copy: what the caller does to a value afterwards changes nothing', () => {
+  test('keeps a copy: what the caller does to a value afterward changes nothing', () => {
     const mine = Uint8Array.of(1, 2, 3);
     const builder = new RecordBatchBuilder({ bytesMax: 1_000, recordsMax: 2 });
     builder.tryAdd({ value: mine }, 1);
@@ -246,7 +246,7 @@ describe('RecordBatchBuilder', () => {
       'too many headers',
       { value, headers: Array.from({ length: RECORD_HEADERS_MAX + 1 }, () => ({ key: 'a', value })) },
     ],
-  ])('refuses %s, and goes on with the next record', (_, record) => {
+  ])('refuses %s, and continues with the next record', (_, record) => {
     const builder = new RecordBatchBuilder({ bytesMax: 1_000_000, recordsMax: 2 });
     const refused = () => builder.tryAdd(record as NewRecord, 1);
     expect(refused).toThrow(expect.objectContaining({ code: 'INVALID', outcome: 'none' }));

@@ -28,7 +28,7 @@ test('is a batch with the offsets and times of those that stay', () => {
   expect(thinBatch(batch, () => false, crc32cPortable)).toHaveLength(0);
 });
 
-test('of one whose records lie past all time nothing is taken: its header could not say so, nor be read again', () => {
+test('nothing is removed from a batch whose timestamps its header could not represent', () => {
   const late = batch.slice();
   const header = { recordCount: 3, baseTimestampMs: Number.MAX_SAFE_INTEGER, maxTimestampMs: 9 };
   writeBatchHeader(late, header, crc32cPortable);

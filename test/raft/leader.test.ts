@@ -37,7 +37,7 @@ describe('a leader', () => {
     ]);
   });
 
-  test('hands over its no-op and a proposal of the same turn as one range, the no-op first', () => {
+  test('hands over its no-op and a proposal of the same tick as one range, the no-op first', () => {
     const solo = new Solo().tick(30).step({ kind: 'pre-vote-reply', term: 1, granted: true }).saved();
     solo.take();
     const { raft } = solo;
@@ -218,7 +218,7 @@ describe('a broken link to the leader', () => {
   test('makes a pre-candidate repeat its request to one that noticed later and has a shorter log', () => {
     const solo = new Solo({ terms: [1, 1] }).step({ kind: 'heartbeat', term: 1, commit: 0, round: 1 });
     solo.do((raft) => raft.peerDown('n2'));
-    // The leader may be alive: another follower that tries in vain is no reason to campaign earlier.
+    // The leader may be alive: another follower that tries without success is no reason to campaign earlier.
     solo.step({ kind: 'pre-vote', from: 'n3', term: 2, last: at(1, 1) });
     expect(solo.sent('pre-vote-reply')).toMatchObject([{ granted: false }]);
     expect(solo.tick(1).raft.role).toBe('follower');
@@ -230,7 +230,7 @@ describe('a broken link to the leader', () => {
 });
 
 describe('a vote that a slow disk is still writing', () => {
-  test('keeps its candidate waiting, which would otherwise start new campaigns for ever', () => {
+  test('keeps its candidate waiting, which would otherwise start new campaigns forever', () => {
     const solo = new Solo({ terms: [1] });
     solo.do((raft) => raft.campaign());
     solo.step({ kind: 'pre-vote-reply', term: 2, granted: true });

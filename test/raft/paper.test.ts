@@ -143,7 +143,7 @@ describe('leader election (5.2)', () => {
     expect(solo.raft).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('it does not repeat the request for ever', () => {
+  test('it does not repeat the request forever', () => {
     const solo = new Solo().tick(30).step({ kind: 'pre-vote-reply', term: 1, granted: true }).saved();
     solo.take();
     for (let timeouts = 1; timeouts < 16; timeouts += 1) solo.tick(30);

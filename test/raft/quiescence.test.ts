@@ -347,8 +347,8 @@ describe('end of quiescence', () => {
   });
 });
 
-describe('a process that stood still', () => {
-  test('a leader that stood still for an election timeout steps down', () => {
+describe('a process that stalled', () => {
+  test('a leader that stalled for an election timeout steps down', () => {
     const leader = new Solo().lead();
     leader.raft.stalled(40);
     expect(leader.raft).toMatchObject({ role: 'follower', leader: undefined });

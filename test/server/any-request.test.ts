@@ -88,7 +88,7 @@ function request(): RequestBody {
     () => operation('addNode', { id: name(), peerAddress: name() }),
     () => operation('removeNode', { node: name() }),
     () => operation('replaceNode', { node: name(), by: name(), peerAddress: maybe(name()) }),
-    // Of a later version, or of none.
+    // Input from a later version, or from none.
     () => ({ kind: 'operation', name: pick('setQuota', '__proto__', ''), fields: {}, isLegacy: false }),
     () => ({
       kind: 'operation',

@@ -112,7 +112,7 @@ describe('sources of values', () => {
     expect(problemsOf({ env: { LOGDRIVE_DATA_DIR: '""' } })).toEqual([expect.stringMatching(/DIR is empty/)]);
   });
 
-  test('a word of a few can be written in any case, and yes and no in each way', () => {
+  test('enum values are case-insensitive, and booleans accept every spelling', () => {
     const env = { LOGDRIVE_LOG__LEVEL: 'WARN', LOGDRIVE_TLS__PLAINTEXT: 'true', LOGDRIVE_AUTH__ANONYMOUS: 'Auto' };
     const { log, tls, auth } = loadConfig({ env, file: file({ log: { pretty: false } }) }).config;
     expect([log, tls.plaintext, auth.anonymous]).toEqual([{ level: 'warn', pretty: 'no' }, 'yes', 'auto']);

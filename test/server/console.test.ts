@@ -20,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => broker.stop());
 
-test('a browser that opens a node comes to the console', async () => {
+test("a browser that opens a node's address gets the console", async () => {
   const page = await fetch(origin);
   expect([page.url, page.status]).toEqual([`${origin}/console/`, 200]);
   expect(page.headers.get('content-security-policy')).toBe(

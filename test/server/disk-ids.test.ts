@@ -1,4 +1,4 @@
-/** With the id of its disk a stranger could pose as a node: callers get it only if they may see the cluster. */
+/** A disk id would let an attacker pose as a node, so callers get it only if they may see the cluster. */
 import { afterEach, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import type { Rights } from '../../src/protocol/index.ts';
@@ -9,7 +9,7 @@ import { MemoryLogger } from './support/world.ts';
 
 afterEach(closeAll);
 
-test('only callers with the right to monitor get the ids of disks, whatever way they take', async () => {
+test('only callers with the monitor permission get disk ids, on every route', async () => {
   const config = { listen: '127.0.0.1:0', dataDir: 'memory', storage: 'memory', bootstrap: true } as const;
   const node = await startServer(configOf(config), { logger: new MemoryLogger() });
   closeLater(() => node.stop());

@@ -29,7 +29,7 @@ async function send(user: string, method: string, body?: string): Promise<number
 }
 
 test.each([
-  // To a stranger the topic does not exist, and creating it needs a right.
+  // To an unauthorized user the topic does not exist, and creating it needs a permission.
   ['PUT', 'append', 201, 403],
   ['POST', 'append', 204, 404],
   ['GET', 'read', 200, 404],
@@ -85,7 +85,7 @@ test.each([
   await expect(appendAs('append', 'streams', headers)).rejects.toMatchObject({ code: 'FORBIDDEN' });
 });
 
-test('what a record with a value says of its stream does not count', async () => {
+test('stream markers on a record with a value are ignored', async () => {
   expect(await send('append', 'PUT')).toBe(201);
   expect(await send('append', 'POST', 'a')).toBe(204);
   const headers = { 'stream-gone': 'true', 'stream-ttl': '0', [MARKER_HEADER]: 'delete' };

@@ -45,7 +45,7 @@ test('the records are those of a stream of the topic', async () => {
   expect(await (await stream.read()).text()).toMatch(/^\[12345678901234567890,.*,4]$/);
 });
 
-test('a Stream-Seq counts, also when other programs have appended since', async () => {
+test('a Stream-Seq counts, even when other programs have appended since', async () => {
   const stream = await Stream.made();
   expect((await stream.append('a', { 'stream-seq': '5' })).status).toBe(204);
   expect((await stream.append('b', { 'stream-seq': '7' })).status).toBe(204);
@@ -75,7 +75,7 @@ test('headers may be written as clients and proxies do', async () => {
   expect(closed.headers.get('stream-closed')).toBe('true');
 });
 
-test('an offset of a stream that was deleted is gone, also when the path is used again', async () => {
+test('an offset of a stream that was deleted is gone, even when the path is used again', async () => {
   const stream = await Stream.made();
   const old = offsetOf(await stream.append('old'));
   expect((await stream.send('DELETE')).status).toBe(204);
@@ -85,7 +85,7 @@ test('an offset of a stream that was deleted is gone, also when the path is used
   expect(await (await stream.read('?offset=-1')).text()).toBe('new');
 });
 
-test('a producer begins anew in a stream that has the path of an older one', async () => {
+test("a producer restarts its sequence in a stream that reuses an older stream's path", async () => {
   const producer = (sequence: number) => {
     return { 'producer-id': 'p', 'producer-epoch': '0', 'producer-seq': String(sequence) };
   };

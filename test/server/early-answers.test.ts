@@ -81,7 +81,9 @@ describe('a refusal while the body arrives', () => {
     },
   );
 
-  test('ends the connection once the rest has come, and nothing behind it is worked on', { tags: 'slow' }, async () => {
+  test('closes the connection after the rest of the body, and ignores pipelined requests', {
+    tags: 'slow',
+  }, async () => {
     const sender = post(FOREIGN);
     sender.socket.write('Content-Length: 10\r\n\r\nhello');
     await until('the answer', () => sender.text.includes('"outcome":"none"'));

@@ -37,7 +37,7 @@ test('the pause between two samples is no delay', () => {
   expect(delay.longestSeconds).toBe(0);
 });
 
-test('a closed one measures no more', () => {
+test('stops measuring once it is closed', () => {
   const [timers, delays] = [new HandTimers(), new Delays()];
   new EventLoopDelay(timers, delays).close();
   delays.max = 1e9;

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { GatheredBytes } from '../../src/server/socket/gathered-bytes.ts';
 
-test('pieces of all sizes become one whole, in order, and then there are none', () => {
+test('chunks of any size are joined in order, which empties the buffer', () => {
   const gathered = new GatheredBytes();
   const pieces = Array.from({ length: 3_000 }, (_, i) => Buffer.alloc(i % 7 === 0 ? 3_000 : i % 3, i));
   for (const piece of pieces) gathered.push(piece);

@@ -1,4 +1,4 @@
-/** How often the log says that somebody was refused. */
+/** How often a refused handshake is logged. */
 import { expect, test } from 'vitest';
 import { HandshakeLog } from '../../src/server/peers/handshake-log.ts';
 import { type LogLine, SimTime, simEnv } from '../broker/support/sim-env.ts';
@@ -27,7 +27,7 @@ test('a node that is refused and dials on is named at once, and then once in a w
   ]);
 });
 
-test('strangers with ever new reasons take no more and more memory: the oldest is forgotten, and said anew', () => {
+test('memory stays bounded under ever new reasons: the oldest is evicted, and logged again', () => {
   const { refusals: made, said } = refusals();
   for (let n = 0; n < 65; n += 1) made.add(`stranger ${n}`);
   expect(said()).toHaveLength(65);

@@ -12,7 +12,7 @@ beforeEach(openUsual);
 afterEach(closeAll);
 
 describe('appending', () => {
-  test('a JSON body is one record batch, answered with where its records lie', async () => {
+  test('a JSON body is one record batch, and the response has its offsets', async () => {
     await append([{ value: 'zero' }]);
     const answer = await append([
       { value: 'a', key: 'k', headers: { h: 'x' }, timestamp: 12 },
@@ -47,7 +47,7 @@ describe('appending', () => {
     expect(Buffer.from(record?.value as Uint8Array).toString()).toBe(body);
   });
 
-  test.each(['foo', 'a/b/c', '/'])('a Content-Type of %s is none: 415', async (type) => {
+  test.each(['foo', 'a/b/c', '/'])('an invalid Content-Type of %s gets 415', async (type) => {
     const answer = await call('POST', '/v1/topics/orders/records', { body: 'x', headers: { 'content-type': type } });
     expectProblem(answer, 415, 'INVALID');
   });
@@ -58,7 +58,7 @@ describe('appending', () => {
     expect(decodeRecords(listener.broker.appends[0]?.batch as Uint8Array)[0]?.value).toHaveLength(0);
   });
 
-  test('NDJSON is a record a line, in as many batches as it takes', async () => {
+  test('NDJSON has one record per line, split into batches as needed', async () => {
     const big = 'x'.repeat(400_000);
     const lines = Array.from({ length: 7 }, (_, i) => JSON.stringify({ value: `${i}${big}` }));
     const body = `${lines.slice(0, 3).join('\n')}\n\n${lines.slice(3).join('\n')}`;
@@ -88,7 +88,7 @@ describe('appending', () => {
     expect(answer.json).toMatchObject({ offset: 0, count: 2 });
   });
 
-  test('a bad NDJSON line is named, and what stood before it is in', async () => {
+  test('an invalid NDJSON line is reported, and earlier lines are appended', async () => {
     const body = '{"value":"a"}\n{"value":"b"}\n{"value":3}\n{"value":"d"}\n';
     const headers = { 'content-type': 'application/x-ndjson' };
     const answer = await call('POST', '/v1/topics/orders/records', { body, headers });
@@ -106,7 +106,7 @@ describe('appending', () => {
     expect(answer.json).toMatchObject({ line: 2, appended: 1 });
   });
 
-  test('a client that goes away in the middle of its NDJSON leaves what was appended, and no defect', async () => {
+  test('a disconnect in the middle of NDJSON keeps the appended records, and causes no internal error', async () => {
     const world = realWorld();
     const own = await openListener(world.env);
     closeLater(() => own.close());
@@ -294,7 +294,7 @@ describe('failures of the broker', () => {
     expect(answer.headers.location).toBe('https://n2.internal:4447/v1/topics/orders/records?partition=0');
   });
 
-  test('nobody is redirected with a body of which a part is in the log: it would be appended twice', async () => {
+  test('a partly appended body is never redirected, since it would be appended twice', async () => {
     listener.broker.beforeAppend = () => {
       if (listener.broker.appends.length < 2) return;
       throw new LogError('NOT_LEADER', undefined, {
@@ -311,7 +311,7 @@ describe('failures of the broker', () => {
     expect(answer.headers.get('location')).toBeNull();
   });
 
-  test('of a body with a bad line, the good lines before it may fail as well: what is in the log already counts', async () => {
+  test('if the valid lines before an invalid one fail too, the response counts only appended records', async () => {
     listener.broker.beforeAppend = () => {
       if (listener.broker.appends.length >= 2) throw new LogError('STORAGE_FULL');
     };

@@ -38,14 +38,14 @@ describe.each(BODIES)('%s', (type, body) => {
     expect(values()).toEqual(['hello']);
   });
 
-  test.each(['zstd', 'gzip, br', 'constructor'])('in %s is 415, with what is taken', async (coding) => {
+  test.each(['zstd', 'gzip, br', 'constructor'])('in %s gets 415 with the accepted encodings', async (coding) => {
     const answer = await post(type, body, { 'content-encoding': coding });
     expectProblem(answer, 415, 'INVALID');
     expect(answer.headers.get('accept-encoding')).toBe('gzip, deflate, br');
     expect(listener.broker.appends).toHaveLength(0);
   });
 
-  test('that is not what its Content-Encoding says is refused', async () => {
+  test('that does not match its Content-Encoding is refused', async () => {
     expectProblem(await post(type, body, { 'content-encoding': 'gzip' }), 400, 'INVALID');
     expectProblem(await post(type, gzipSync(body).subarray(0, -12), { 'content-encoding': 'gzip' }), 400, 'INVALID');
   });
@@ -61,7 +61,7 @@ test.each([
     const headers = { 'content-type': type, 'content-encoding': coding };
     await call(method, '/v1/topics/orders/records', { headers, ...(body !== undefined && { body }) });
   }
-  // The decoder fails a turn later. Vitest reports an error without a listener.
+  // The decoder fails a tick later. Vitest reports an error without a listener.
   expect((await call('GET', '/livez')).status).toBe(200);
 });
 
@@ -83,7 +83,7 @@ test.each(['nonsense', 'a/b/c', '"a"/b'])('the type %s is refused, also without 
   expect(listener.broker.appends).toHaveLength(0);
 });
 
-test('a compressed body counts with what it is decoded', { tags: 'slow' }, async () => {
+test('a compressed body counts with its decoded size', { tags: 'slow' }, async () => {
   await openListenerWith({ batchBytesMax: 64 * 1024, recordBytesMax: 1024 });
   const zeros = gzipSync(Buffer.alloc(50 * 1024 * 1024));
   const gzip = { 'content-encoding': 'gzip' };
@@ -96,7 +96,7 @@ test('a compressed body counts with what it is decoded', { tags: 'slow' }, async
 });
 
 test.each(BODIES.slice(1))(
-  '%s may begin with a byte-order mark, and is refused by name in UTF-16',
+  '%s may begin with a byte-order mark, and gets a specific error in UTF-16',
   async (type, body) => {
     expect((await post(type, Buffer.from(`\ufeff${body}`))).status).toBe(200);
     expect(values()).toEqual(['hello']);
@@ -115,7 +115,7 @@ describe('an NDJSON body that is not over', () => {
   const HEAD = 'POST /v1/topics/orders/records HTTP/1.1\r\nHost: x\r\nContent-Type: application/x-ndjson\r\n';
   const chunk = (text: string): string => `${text.length.toString(16)}\r\n${text}\r\n`;
 
-  test('has its lines in the log when no more come for a moment', async () => {
+  test('has its lines appended when the input pauses', async () => {
     const socket = connect(listener.port, '127.0.0.1');
     let answer = '';
     socket.on('data', (bytes) => {
@@ -133,7 +133,7 @@ describe('an NDJSON body that is not over', () => {
     socket.destroy();
   });
 
-  test('leaves its whole lines in the log when its client goes away', async () => {
+  test('keeps its complete lines in the log if the client disconnects', async () => {
     const socket = connect(listener.port, '127.0.0.1');
     socket.write(`${HEAD}Content-Length: 1000\r\n\r\n{"value":"a"}\n{"value":"b"}\n{"value":"c"}`, () =>
       socket.destroy(),

@@ -46,7 +46,7 @@ test('a WebSocket is counted as one, and not under HTTP too', async () => {
   }
 });
 
-test('a client that goes away in the middle of its body is counted no more', async () => {
+test('a client that disconnects in the middle of its body is no longer counted', async () => {
   const count = async (): Promise<string | undefined> =>
     /^logdrive_connections\{face="http"\} (\d+)$/m.exec(await listener.metrics.scrape())?.[1];
   const clients = ['text/plain', 'application/json', 'application/x-ndjson'].map((type) => {
@@ -60,7 +60,7 @@ test('a client that goes away in the middle of its body is counted no more', asy
   await eventually(async () => (await count()) === '0', { what: 'the end of the clients' });
 });
 
-test('a plain request at the address of WebSockets is told what a proxy may have dropped', async () => {
+test('a plain request to the WebSocket path gets a hint about headers that a proxy may have dropped', async () => {
   const answer = await call('GET', '/v1/ws');
   expectProblem(answer, 426, 'UNSUPPORTED');
   expect(answer.headers.get('upgrade')).toBe('websocket');
@@ -157,7 +157,7 @@ test('a node that drains waits until clients use no kept connection any more', a
 });
 
 describe('a node that stops', () => {
-  test('answers requests that it was receiving, and those behind them, as any other', async () => {
+  test('answers partly received and pipelined requests normally', async () => {
     const raw = open();
     raw.socket.write('POST /v1/topics/orders/records HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhel');
     await until('it has begun', () => listener.http.port > 0 && raw.socket.readyState === 'open');

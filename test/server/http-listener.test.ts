@@ -1,4 +1,4 @@
-/** The HTTP listener itself: what it refuses before any verb is reached, web pages of other origins, probes. */
+/** The HTTP listener itself: refusals before routing, cross-origin requests, and probes. */
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
@@ -28,7 +28,7 @@ function warningsOf(): readonly string[] {
   return warnings;
 }
 
-describe('what is not there, or not allowed', () => {
+describe('unknown routes and methods', () => {
   test.each([
     ['GET', '/v1/nothing', 404, 'NOT_FOUND'],
     ['GET', '/', 404, 'NOT_FOUND'],
@@ -47,7 +47,7 @@ describe('what is not there, or not allowed', () => {
     expectProblem(await call(method, path), status, code);
   });
 
-  test('405 names what is allowed', async () => {
+  test('405 lists the allowed methods', async () => {
     const answer = await call('PUT', '/v1/topics/orders/records');
     expect(answer.headers.get('allow')).toBe('POST, GET, HEAD');
   });
@@ -68,7 +68,7 @@ describe('what is not there, or not allowed', () => {
     return text;
   }
 
-  test('clients that go on behind a broken request cost one answer each', async () => {
+  test('clients that keep sending after a malformed request get one response each', async () => {
     const warnings = warningsOf();
     const broken = `no request\r\n\r\n${'x'.repeat(1024 * 1024)}`;
     await Promise.all(Array.from({ length: 100 }, () => raw(broken)));
@@ -129,7 +129,7 @@ describe('what is not there, or not allowed', () => {
     socket.destroy();
   });
 
-  test('of reads that arrive in one packet none is begun for a client that hung up', async () => {
+  test('pipelined reads are not started for a client that disconnected', async () => {
     const signals: (AbortSignal | undefined)[] = [];
     listener.broker.read = ({ signal }) => {
       signals.push(signal);
@@ -161,7 +161,7 @@ describe('what is not there, or not allowed', () => {
     expect(signals.length).toBeLessThan(10);
   });
 
-  test('a read sent behind an append is begun once that is answered, and not for a client that hung up', async () => {
+  test('a read pipelined after an append starts after its response, unless the client disconnected', async () => {
     const goOn: (() => void)[] = [];
     listener.broker.beforeAppend = () => new Promise((resolve) => goOn.push(resolve));
     const append = 'POST /v1/topics/orders/records HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\na';
@@ -187,7 +187,7 @@ describe('what is not there, or not allowed', () => {
       request: 'POST /v1/topics/orders/records HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\na',
     },
   ])(
-    'a client that sends thousands of $name, and hears no answer yet, is cut off',
+    'a client that pipelines thousands of $name before any response is disconnected',
     { tags: 'slow' },
     async ({ request }) => {
       const warnings = warningsOf();
@@ -211,7 +211,7 @@ describe('what is not there, or not allowed', () => {
     },
   );
 
-  test('an offer to go on in HTTP/2 is ignored, and the requests answered, as Java clients expect', async () => {
+  test('an offer to continue in HTTP/2 is ignored, and the requests answered, as Java clients expect', async () => {
     const socket: Socket = connect(listener.port, '127.0.0.1');
     let text = '';
     socket.on('data', (chunk) => {
@@ -241,7 +241,7 @@ describe('what is not there, or not allowed', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('a close waits for an append that is here, and not for one that does not come', async () => {
+  test('a shutdown waits for a received append, but not for one that never arrives', async () => {
     const { listener, world } = await room();
     let goOn = (): void => undefined;
     listener.broker.beforeAppend = () =>
@@ -399,7 +399,7 @@ describe('web pages', () => {
 });
 
 describe('probes', () => {
-  test('a node that is well says ok, and all checks when asked', async () => {
+  test('a healthy node answers ok, and lists all checks on request', async () => {
     expect((await call('GET', '/readyz')).text).toBe('ok');
     const verbose = await call('GET', '/readyz?verbose');
     expect(verbose.text).toContain('[+] leaders: all have leaders');
@@ -417,7 +417,7 @@ describe('probes', () => {
     expect((await call('GET', '/startupz')).status).toBe(200);
   });
 
-  test('of a node that serves, what is wrong with some of it is shown and does not count', async () => {
+  test('a partial failure of a serving node is reported, but does not fail the probe', async () => {
     const detail = 'no space for appends; reads continue';
     listener.broker.checks = [{ name: 'disk', isOk: false, isCounted: false, code: 'STORAGE_FULL', detail }];
     expect((await call('GET', '/readyz')).text).toBe('ok');

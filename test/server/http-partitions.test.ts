@@ -48,7 +48,7 @@ describe.each([
     expect((await post([{ value: 'v' }, { value: 'w', key: null }])).json).toMatchObject({ partition: 0, count: 2 });
   });
 
-  test('records of several partitions are a batch in each, in their order; the answer says where all of them lie', async () => {
+  test('records for several partitions form one ordered batch each, and the response has all offsets', async () => {
     const records = [first, second, first, second].map((key, at) => ({ key, value: `${key} ${at}` }));
     const { json: answer, status } = await post(records);
     expect(status).toBe(200);
@@ -90,7 +90,7 @@ test('a sequence counts in one partition: with Producer headers all records go t
   expect((await ndjson(records, producer)).json).toMatchObject({ partition: 0 });
 });
 
-test('nobody is redirected with records of several partitions: no node leads them all', async () => {
+test('records for several partitions are never redirected, since no node leads them all', async () => {
   const redirect = { 'logdrive-redirect': '1' };
   await json([{ key: first, value: 'v' }], '', redirect);
   await json(

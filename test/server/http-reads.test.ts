@@ -16,7 +16,7 @@ describe('reading', () => {
   const read = (query: string, headers: Record<string, string> = {}): Promise<Answer> =>
     call('GET', `/v1/topics/orders/records${query}`, { headers });
 
-  test('gives what was appended, bytes as text or base64, with where the node stands', async () => {
+  test("returns the appended records as text or base64, with the node's position", async () => {
     await append([
       { value: 'a', key: 'k', headers: { h: 'x', __proto__x: 'y' }, timestamp: 5 },
       { valueBase64: '/w==', timestamp: 6 },
@@ -59,7 +59,7 @@ describe('reading', () => {
     });
   });
 
-  test('ends in front of a batch that holds no records, and says where others follow', async () => {
+  test('ends before an undecodable batch, and reports where records continue', async () => {
     // With a good checksum, as a producer may make one that does not know better, or does.
     const noRecords = batchOf('x', 'y').fill(0xff, BATCH_OVERHEAD_BYTES);
     writeBatchHeader(noRecords, { recordCount: 2, baseTimestampMs: 5, maxTimestampMs: 5 }, crc32cPortable);
@@ -73,7 +73,7 @@ describe('reading', () => {
     expect((await read('?offset=3')).json).toMatchObject({ records: [{ value: 'b' }], nextOffset: 4 });
   });
 
-  test('what was read can be sent again as it is', async () => {
+  test('its output can be appended again unchanged', async () => {
     await append([
       { valueBase64: '/w==', keyBase64: '/g==', headers: [{ key: 'r', valueBase64: '/w==' }], timestamp: 6 },
     ]);
@@ -84,7 +84,7 @@ describe('reading', () => {
     expect(again).toEqual({ ...record, offset: 1 });
   });
 
-  test('starts inside a batch, stops at limit, and says where to go on', async () => {
+  test('starts inside a batch, stops at the limit, and returns the next offset', async () => {
     await append(Array.from({ length: 10 }, (_, i) => ({ value: String(i) })));
     const answer = await read('?offset=3&limit=4');
     expect(answer.json.records.map(({ value }: { value: string }) => value)).toEqual(['3', '4', '5', '6']);

@@ -1,4 +1,4 @@
-/** Server-sent events: what a stream says, where it goes on, and what it costs while nobody takes it. */
+/** Server-sent events: what a stream says, where it continues, and what it costs while nobody takes it. */
 import { type IncomingMessage, request } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { encodeRecordBatch, LogError } from '../../src/protocol/index.ts';
@@ -74,7 +74,7 @@ function eventsOf(text: string): Event[] {
 
 const values = (stream: Stream): string[] => stream.events().map(({ data }) => data.value);
 
-test('records come as they are appended, each with its place and where to go on', async () => {
+test('records are delivered as they are appended, each with its offset and resume position', async () => {
   await append([{ key: 'k', value: 'one\ntwo', headers: { h: 'x' }, timestamp: 7 }]);
   const stream = await listen('/v1/topics/orders/records');
   expect(stream.response.headers).toMatchObject({
@@ -95,7 +95,7 @@ test('records come as they are appended, each with its place and where to go on'
   await until('the reader to be closed', () => listener.broker.openReaders === 0);
 });
 
-test('a stream begins where it is told, and goes on behind the event that was seen last', async () => {
+test('a stream starts at the requested position, and resumes after the last event seen', async () => {
   await append(['a', 'b', 'c', 'd'].map((value) => ({ value })));
   const begun = await listen('/v1/topics/orders/records?offset=1');
   await until('three', () => begun.events().length === 3);
@@ -202,7 +202,7 @@ test.each(['/v1/topics/orders/records', '/v1/topics/orders/streams/a', '/v1/stre
   },
 );
 
-test('what cannot be read as records is an event, and what follows comes', async () => {
+test('an undecodable batch becomes an event, and later records are delivered', async () => {
   await append([{ value: 'a' }]);
   const batch = encodeRecordBatch([{ value: Buffer.from('b') }], { nowMs: 1, crc32c: () => 0 });
   // Compressed, it says.
@@ -258,7 +258,7 @@ function isSteady(read: () => number): boolean {
   return value > 0 && performance.now() - steady.sinceMs > 300;
 }
 
-test('a silent stream has a comment now and then; one whose replica is cut off ends, and so does one of a node that drains', async () => {
+test('an idle stream gets keepalive comments, and ends if its replica is isolated or its node drains', async () => {
   const world = handWorld();
   const own = await openListener(world.env);
   closeLater(() => own.close());
@@ -286,7 +286,7 @@ test('a silent stream has a comment now and then; one whose replica is cut off e
   expect(cutOff.events()).toMatchObject([{ type: 'problem', data: { code: 'NO_LEADER' } }]);
 });
 
-test('a client of a stream that rests goes on with the log, before retention overtakes it', async () => {
+test("the position of an idle stream's client advances, so that retention does not overtake it", async () => {
   const world = handWorld();
   const own = await openListener(world.env);
   closeLater(() => own.close());

@@ -59,7 +59,7 @@ test('are read page by page without a gap, however many records a batch has', as
   }
 });
 
-test('that rest are read on, although retention has removed what is behind them', async () => {
+test("that are idle stay readable after retention has passed the reader's position", async () => {
   await call('POST /v1/topics', { name: 'short', streams: true });
   const at = '/v1/topics/short/streams';
   const { version } = (await post(`${at}/rests`, 'a')).json;
@@ -109,7 +109,7 @@ describe('as events', () => {
     return await fetch(node.httpUrl + at, { headers });
   }
 
-  test('go on behind the last one, and end with the stream', async () => {
+  test('resume after the last one, and end with the stream', async () => {
     const at = path();
     const { json } = await post(at, 'a');
     const events = await follow(at);

@@ -45,7 +45,7 @@ async function pair(): Promise<{ client: Seen; server: ClientSocket; received: U
 }
 
 describe('the in-process connection', () => {
-  test('copies messages and delivers them in order, in a later turn', async () => {
+  test('copies messages and delivers them in order, in a later tick', async () => {
     const { client, received } = await pair();
     const bytes = Buffer.from('abc');
     client.socket.send([bytes, Buffer.from('d')]);
@@ -57,7 +57,7 @@ describe('the in-process connection', () => {
     expect(client.socket.bufferedBytes).toBe(0);
   });
 
-  test('a paused side is waited for, and a queue that emptied is told', async () => {
+  test('a paused side applies backpressure, and a drained queue is signaled', async () => {
     const { client, server, received, events } = await pair();
     server.pause();
     client.socket.send([Buffer.alloc(10)]);
@@ -83,7 +83,7 @@ describe('the in-process connection', () => {
     expect(client.socket.bufferedBytes).toBe(0);
   });
 
-  test('a broker that takes no connection says why', async () => {
+  test('a broker that refuses a connection gives the reason', async () => {
     const seen = watch(
       openInProcess(realWorld().env.timers, () => {
         throw new Error('stopped');

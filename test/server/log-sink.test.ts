@@ -32,8 +32,8 @@ function fixture(waitingBytesMax: number) {
   return { destination, timers, sink, pauses };
 }
 
-describe('log lines that stderr does not take', () => {
-  test.each(['EAGAIN', 'ENOSPC', 'EPIPE'])('throw nothing, and follow once it takes them again: %s', (code) => {
+describe('log lines that stderr refuses', () => {
+  test.each(['EAGAIN', 'ENOSPC', 'EPIPE'])('do not throw, and are written once it recovers: %s', (code) => {
     const { destination, timers, sink } = fixture(1_000);
     destination.code = code;
     sink.write('first\n');
@@ -59,7 +59,7 @@ describe('log lines that stderr does not take', () => {
     expect(reports).toEqual([2]);
   });
 
-  test('are never cut: the rest of a line that has left in part follows, whatever else is dropped', () => {
+  test('are never truncated: a partly written line is completed even if others are dropped', () => {
     const { destination, timers, sink } = fixture(12);
     destination.roomBytes = 3;
     for (const line of ['abcdef\n', 'second\n', 'third\n']) sink.write(line);

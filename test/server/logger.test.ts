@@ -24,12 +24,12 @@ describe('the log', () => {
     expect(text.trimEnd()).not.toContain('\n');
   });
 
-  test('leaves out what is below its level', () => {
+  test('omits lines below its level', () => {
     expect(linesOf(false, (logger) => logger.debug({}, 'x'))).toBe('');
     expect(linesOf(false, (logger) => logger.debug({}, 'x'), 'debug')).toContain('"msg":"x"');
   });
 
-  test.each([true, false])('cannot be forged or drive a terminal by what it is given (pretty: %s)', (isPretty) => {
+  test.each([true, false])('prevents log injection and terminal escapes (pretty: %s)', (isPretty) => {
     const evil = 'a\nERROR forged\r\u001b[2J\u0007\u009b\u2028\u202e';
     const text = linesOf(isPretty, (logger) =>
       logger.error({ topic: evil, nested: [{ deep: evil }], error: new Error(evil, { cause: new Error(evil) }) }, evil),

@@ -69,7 +69,7 @@ test('requests of one connection may have different tokens, as a proxy sends the
   expect(names).toEqual(['alice', 'bob', 'alice', 'alice', 'bob'].map((name) => `${name} ${local}`));
 });
 
-test('what a client sends behind HELLO waits until its token is checked', async () => {
+test('messages after HELLO wait until the token is verified', async () => {
   const { listener } = await room();
   let accept = (): void => undefined;
   const { broker } = listener;

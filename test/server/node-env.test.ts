@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { flushesAtOnce } from '../../src/server/node-env.ts';
 import { realWorld } from './support/world.ts';
 
-describe('the real source of chance', () => {
-  it('draws numbers from 0 to below 1, none twice, also where one handful of bytes ends and the next begins', () => {
+describe('the real source of randomness', () => {
+  it('draws distinct numbers in [0, 1), even across buffer refills', () => {
     const { random } = realWorld().env;
     // More than are drawn ahead at once, three times over.
     const drawn = Array.from({ length: 1_000 }, () => random.next());
@@ -19,10 +19,10 @@ describe('the real source of chance', () => {
   });
 });
 
-describe('the end of a turn', () => {
+describe('the end of a tick', () => {
   const { timers } = realWorld().env;
 
-  it('comes once for all that was asked for, in order, and again at once for what that asks for', async () => {
+  it('runs all queued callbacks in order, and then immediately those that they queue', async () => {
     const calls: string[] = [];
     timers.soon(() => {
       calls.push('append 1');
@@ -34,7 +34,7 @@ describe('the end of a turn', () => {
     expect(calls.slice(0, 3)).toEqual(['append 1', 'append 2', 'send both']);
   });
 
-  it('lets others have a turn when it is asked for over and over', async () => {
+  it('yields to other work when it is requested repeatedly', async () => {
     let isOver = false;
     let calls = 0;
     const again = (): void => {
@@ -49,7 +49,7 @@ describe('the end of a turn', () => {
     expect(calls).toBeGreaterThan(0);
   });
 
-  it('is cut short by nobody: a call that throws leaves the others theirs', async () => {
+  it('still runs the other callbacks if one throws', async () => {
     const errors: unknown[] = [];
     const listeners = process.listeners('uncaughtException');
     process.removeAllListeners('uncaughtException');

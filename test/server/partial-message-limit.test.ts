@@ -40,7 +40,7 @@ test.each<[string, () => Promise<Socket>]>([
   ['a body', () => sendHalf(post(''))],
   ['a line', () => sendHalf(post(LINES))],
   ['a WebSocket message', () => sendHalf(upgrade(), FRAME_HEAD)],
-])('half of %s gives way to what began later, and is no burden any more', async (_, begin) => {
+])('half of %s is evicted for a newer message, and releases its memory', async (_, begin) => {
   const first = await begin();
   const isGone = new Promise((resolve) => first.once('close', resolve));
   const second = await sendHalf(post(''));

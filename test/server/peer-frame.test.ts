@@ -26,7 +26,7 @@ function read(chunks: readonly Buffer[], frameBytesMax = 1 << 20): { kind: PeerF
 }
 
 describe('peer frames', () => {
-  test('arrive the same however the stream is cut', () => {
+  test('are decoded identically however the stream is split', () => {
     const bodies = ['', 'x', 'y'.repeat(300), 'z'.repeat(5_000)];
     const stream = Buffer.concat(bodies.map((body, at) => frame('batch', at, Buffer.from(body))));
     const whole = read([stream]);
@@ -59,7 +59,7 @@ describe('peer frames', () => {
     expect(() => read([zero, zero])).toThrow('frame 0 where 1 was due');
   });
 
-  test('before the handshake nothing larger than its cap is waited for', () => {
+  test('a frame over the handshake limit is refused without waiting for its bytes', () => {
     const large = frame('hello', 0, Buffer.alloc(PEER_HANDSHAKE_BYTES_MAX));
     expect(() => read([large.subarray(0, 16)], PEER_HANDSHAKE_BYTES_MAX)).toThrow(/frame of 4097 bytes/);
   });
@@ -77,7 +77,7 @@ describe('peer frames', () => {
 });
 
 describe('raft messages in a frame', () => {
-  test('come out as they went in', { tags: 'slow' }, () => {
+  test('survive a round trip', { tags: 'slow' }, () => {
     const messages = fc.array(fc.tuple(fc.nat(), fc.uint8Array({ maxLength: 50 })), { minLength: 1, maxLength: 20 });
     fc.assert(
       fc.property(messages, (list) => {

@@ -9,7 +9,7 @@ import { handWorld, until } from './support/world.ts';
 afterEach(closeAll);
 
 describe('two nodes', () => {
-  test('find each other, know what the other said, and pass messages both ways in order', async () => {
+  test('connect, exchange identities, and pass messages both ways in order', async () => {
     const [first, second] = await pair();
     expect([first.handler.events, second.handler.events]).toEqual([['up n2'], ['up n1']]);
     expect(second.links.list).toMatchObject([
@@ -32,7 +32,7 @@ describe('two nodes', () => {
     expect(texts).toEqual(Array.from({ length: 100 }, (_, i) => `${i}:a${i}!`));
   });
 
-  test('find each other when the one that dials has an address at which the other one is no more', {
+  test('connect even if the dialing node has an outdated address', {
     tags: 'slow',
   }, async () => {
     const first = await node('n1', { n2: '127.0.0.1:1' });
@@ -98,7 +98,7 @@ describe('two nodes', () => {
     expect(first.world.metrics.get('logdrive_peer_sends_refused_total', { lane: 'bulk' })).toBe(1);
   });
 
-  test('nothing is taken for a peer that is not there', async () => {
+  test('messages for a disconnected peer are refused', async () => {
     const lonely = await node('n1', { n2: '127.0.0.1:1' });
     lonely.links.attach(lonely.handler);
     expect(lonely.links.send('n2', 'control', 1, [Buffer.from('x')])).toBe(false);
@@ -111,7 +111,7 @@ describe('two nodes', () => {
 });
 
 describe('questions', () => {
-  test('come back answered, small and large, each to its asker', async () => {
+  test('of any size return their responses to the right callers', async () => {
     const [first, second] = await pair();
     second.handler.answer = async (method, body) => [Buffer.from(method), body];
     const large = Buffer.alloc(3 * 1024 * 1024, 5);
@@ -135,7 +135,7 @@ describe('questions', () => {
     });
   });
 
-  test('a defect of the answerer is INTERNAL, with nothing of it told', async () => {
+  test('a bug in the handler is reported as INTERNAL, without details', async () => {
     const [first, second] = await pair();
     second.handler.answer = () => Promise.reject(new TypeError('secret'));
     await expect(first.links.call('n2', 'read', [], { timeoutMs: 5_000 })).rejects.toMatchObject({
@@ -145,7 +145,7 @@ describe('questions', () => {
     expect(second.world.logger.lines.filter(({ level }) => level === 'error')).toHaveLength(1);
   });
 
-  test('one that is not answered in time is TIMEOUT, outcome unknown; a late answer disturbs nobody', async () => {
+  test('a timeout has an unknown outcome, and a late response is ignored', async () => {
     const [first, second] = await pair();
     let release: (() => void) | undefined;
     second.handler.answer = () => new Promise((resolve) => (release = () => resolve([Buffer.from('late')])));
@@ -190,7 +190,7 @@ describe('questions', () => {
 });
 
 describe('a link that ends', () => {
-  test('is told at once on both sides, and comes back by itself', async () => {
+  test('is reported immediately on both sides, and reconnects automatically', async () => {
     const second = await node('n2', { n1: '127.0.0.1:1' });
     const relay = new Relay(second.links.port);
     const first = await node('n1', { n2: `127.0.0.1:${await relay.listen()}` });
@@ -205,7 +205,7 @@ describe('a link that ends', () => {
     expect(second.handler.events).toEqual(['up n1', 'down n1', 'up n1']);
   });
 
-  test('half a link is no link: one lane cut ends both', async () => {
+  test('the failure of one lane closes both', async () => {
     const second = await node('n2', { n1: '127.0.0.1:1' });
     const relay = new Relay(second.links.port);
     const first = await node('n1', { n2: `127.0.0.1:${await relay.listen()}` });
@@ -216,7 +216,7 @@ describe('a link that ends', () => {
     await until('down', () => first.handler.events.includes('down n2') && second.handler.events.includes('down n1'));
   });
 
-  test('silence ends it: a peer that is stopped, or a cable that is cut, closes no socket', async () => {
+  test('is detected by silence, since a paused peer or a cut cable closes no socket', async () => {
     const second = await node('n2', { n1: '127.0.0.1:1' });
     const relay = new Relay(second.links.port);
     const world = handWorld();
@@ -241,7 +241,7 @@ describe('a link that ends', () => {
     expect(first.handler.events).toEqual(['up n2', 'down n2']);
   });
 
-  test('a stall of this node is not taken for silence of the other', async () => {
+  test('a stall of this node is not mistaken for silence of the peer', async () => {
     const second = await node('n2', { n1: '127.0.0.1:1' });
     const world = handWorld();
     const first = await node('n1', { n2: `127.0.0.1:${second.links.port}` }, 0, world);
@@ -252,7 +252,7 @@ describe('a link that ends', () => {
     expect(first.links.isUp('n2')).toBe(true);
   });
 
-  test('a node that starts anew on its port is found again', async () => {
+  test('a node that restarts on its port is reconnected', async () => {
     const [first, second] = await pair();
     const { port } = second.links;
     await second.links.close();

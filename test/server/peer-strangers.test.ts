@@ -29,7 +29,7 @@ describe('a node that is not in --peers', () => {
     expect(first.links.list).toMatchObject([{ id: 'n2', isUp: true, peerAddress: `127.0.0.1:${second.links.port}` }]);
   });
 
-  test('is let go when it is forgotten, for good', async () => {
+  test('is disconnected permanently when it is forgotten', async () => {
     const [first, second] = await strangers();
     first.links.learn('n2', `127.0.0.1:${second.links.port}`);
     await until('the link is up', () => first.links.isUp('n2') && second.links.isUp('n1'));
@@ -48,7 +48,7 @@ describe('a node that is not in --peers', () => {
   });
 });
 
-describe('who is let in', () => {
+describe('peer admission', () => {
   test.each([
     ['another cluster', (_a: Handler, b: Handler) => Object.assign(b, { clusterId: 'c2' }), /belongs to cluster c/],
     [
@@ -70,7 +70,7 @@ describe('who is let in', () => {
     expect(first.links.isUp('n2') || second.links.isUp('n1')).toBe(false);
   });
 
-  test('whoever is refused and dials on is named once, not each time', async () => {
+  test('a refused peer that keeps dialing is logged only once', async () => {
     const second = await node('n2', { n1: '127.0.0.1:1' });
     const first = await node('n1', { n2: `127.0.0.1:${second.links.port}` });
     Object.assign(second.handler, { verdict: () => 'new disk' });
@@ -81,7 +81,7 @@ describe('who is let in', () => {
     expect(logger.lines.filter(({ level }) => level === 'warn')).toHaveLength(1);
   });
 
-  test('before the birth of the cluster no cluster id is asked for', async () => {
+  test('no cluster id is required before the bootstrap', async () => {
     const second = await node('n2', { n1: '127.0.0.1:1' });
     const first = await node('n1', { n2: `127.0.0.1:${second.links.port}` });
     first.handler.clusterId = undefined;
@@ -91,7 +91,7 @@ describe('who is let in', () => {
     expect(second.links.list[0]?.clusterId).toBeUndefined();
   });
 
-  test('an address that leads to another node is told by name', async () => {
+  test('an address that belongs to another node gets a specific error', async () => {
     const third = await node('n3', { n1: '127.0.0.1:1', n2: '127.0.0.1:1' });
     const first = await node('n1', { n2: `127.0.0.1:${third.links.port}` });
     third.links.attach(third.handler);
@@ -102,7 +102,7 @@ describe('who is let in', () => {
   });
 });
 
-/** A stranger with a socket of its own. */
+/** An unauthenticated peer with its own socket. */
 class Stranger {
   readonly frames: { kind: PeerFrameKind; text: string }[] = [];
   isClosed = false;
@@ -155,7 +155,7 @@ const hello = (changes: Record<string, unknown> = {}): string =>
     ...changes,
   });
 
-describe('what strangers send to the peer port', () => {
+describe('unauthenticated input on the peer port', () => {
   async function target(): Promise<Node> {
     const second = await node('n2', { n1: '127.0.0.1:1', n3: '127.0.0.1:1' });
     second.links.attach(second.handler);
@@ -236,7 +236,7 @@ describe('what strangers send to the peer port', () => {
     expect(dialer.frames).toMatchObject([{ kind: 'accept' }]);
   });
 
-  test('what a peer said when it refused is not forgotten when it only hangs up the next time', async () => {
+  test("a peer's refusal reason is kept if it merely disconnects the next time", async () => {
     const second = await target();
     const attempt = async (link: string, hangUp: 'end' | 'reset', ...rejection: string[]): Promise<void> => {
       const dialer = new Stranger(second.links.port);
@@ -344,7 +344,7 @@ describe('what strangers send to the peer port', () => {
     expect(second.links.isUp('n1')).toBe(true);
   });
 
-  test('many strangers do not keep a peer out, and no more than 64 are held', async () => {
+  test('unauthenticated connections are limited to 64, and do not lock out a peer', async () => {
     const second = await target();
     const strangers = Array.from({ length: 80 }, () => new Stranger(second.links.port));
     await until('some are turned away', () => strangers.filter(({ isClosed }) => isClosed).length >= 16);

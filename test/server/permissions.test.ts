@@ -358,7 +358,7 @@ describe.each(Object.entries(RECORD_PERMISSIONS))('%s', (name, permission) => {
   });
 });
 
-test('what a group has needs `read` on its topics, also where a request names none', async () => {
+test("group data needs `read` on the group's topics, even if the request names none", async () => {
   const api = node.broker!;
   const has = async () => {
     const { consumers, partitions } = await api.run('describeGroup', { group: 'billing.eu' });

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { ERROR_TABLE, type ErrorCode, LogError } from '../../src/protocol/index.ts';
 import { problemOf } from '../../src/server/http/problem.ts';
 
-test('no error makes fetch send its request once more by itself: what it asked for may have happened', async () => {
+test('no error makes fetch retry automatically, since the request may have taken effect', async () => {
   const asked: string[] = [];
   const server = createServer((request, response) => {
     const code = request.url!.slice(1) as ErrorCode;

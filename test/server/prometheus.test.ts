@@ -15,7 +15,7 @@ test('a time or size that is not known yet is missing, since 0 would raise an al
   expect(await linesOf(metrics, 'logdrive_partitions_stopped')).toEqual(['logdrive_partitions_stopped 0']);
 });
 
-test('a removed node has no series, and begins anew if its metrics come again', async () => {
+test('a removed node has no series, and they restart if its metrics return', async () => {
   const metrics = new PrometheusMetrics({ node: 'n1', version: '1' });
   for (const peer of ['n2', 'n3']) {
     metrics.set('logdrive_raft_peer_up', 0, { peer });

@@ -33,7 +33,7 @@ test.each([
   expect(find(path)).toEqual([pattern, params]);
 });
 
-test.each(['/topic', '/files', '/topics/orders/records/', '/topics/orders/other'])('"%s" is none', (path) => {
+test.each(['/topic', '/files', '/topics/orders/records/', '/topics/orders/other'])('"%s" is invalid', (path) => {
   expect(find(path)).toBeUndefined();
 });
 

@@ -63,7 +63,7 @@ describe('one node', () => {
     await expect(node.ready()).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  test('a port that is taken is told by key, address and reason, and nothing stays open', async () => {
+  test('a port in use is reported with key, address and reason, and nothing stays open', async () => {
     const node = await start({});
     const { port } = new URL(node.httpUrl as string);
     const refused = start({ listen: `127.0.0.1:${port}` });
@@ -73,7 +73,7 @@ describe('one node', () => {
     );
   });
 
-  test('what was appended is there after a restart; meanwhile the directory belongs to one', {
+  test('appended records survive a restart, and the directory has one owner at a time', {
     tags: 'slow',
   }, async () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-server-'));
@@ -142,7 +142,7 @@ describe('three nodes', () => {
     }
   });
 
-  test('a node that drains is not ready, leads nothing, and the others go on', { tags: 'slow' }, async () => {
+  test('a node that drains is not ready, leads nothing, and the others continue', { tags: 'slow' }, async () => {
     const nodes = await threeNodes();
     const [first, ...others] = nodes as [NodeServer, ...NodeServer[]];
     await call(first, 'POST', '/v1/topics', { name: 't', partitions: 3 });

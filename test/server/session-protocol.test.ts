@@ -11,7 +11,7 @@ import { until } from './support/world.ts';
 
 afterEach(closeAll);
 
-describe('what breaks the protocol closes the connection, with the reason', () => {
+describe('a protocol violation closes the connection with a reason', () => {
   const cases: [string, (client: Client) => void, string, number][] = [
     ['a text message', (c) => c.socket.send('hello'), 'INVALID', CLOSE_CODES.unsupportedData],
     ['an empty message', (c) => c.socket.send(Buffer.alloc(0)), 'INVALID', CLOSE_CODES.protocolError],
@@ -55,7 +55,7 @@ describe('what breaks the protocol closes the connection, with the reason', () =
     expect(await client.closed()).toBe(CLOSE_CODES.tooLarge);
   });
 
-  test('random bytes and cut messages never do more than close it', { tags: 'slow' }, async () => {
+  test('random bytes and truncated messages at most close the connection', { tags: 'slow' }, async () => {
     const { listener } = await room();
     const whole = Buffer.concat(encodeFrame(0, append(1), [batchOf('a')]));
     const anything = fc.oneof(
@@ -118,13 +118,13 @@ describe('upgrades', () => {
     answer.resume();
   });
 
-  test('of a page of this host, or one on the list, are taken', async () => {
+  test('from the same origin or a listed one are accepted', async () => {
     const { listener } = await room({ origins: ['https://app.example'] });
     await new Client(listener, { origin: `http://127.0.0.1:${listener.port}` }).opened();
     await new Client(listener, { origin: 'https://app.example' }).opened();
   });
 
-  test('are told to come back while the node recovers', async () => {
+  test('are told to retry while the node recovers', async () => {
     const { listener } = await room();
     listener.health.broker = undefined;
     await expect(new Client(listener).opened()).rejects.toThrow('503');

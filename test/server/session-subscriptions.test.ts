@@ -13,7 +13,7 @@ import { until } from './support/world.ts';
 afterEach(closeAll);
 
 describe('subscriptions', () => {
-  test('say where they stand, then deliver what was paid for, then what comes', async () => {
+  test('report their position, then deliver existing records within their credit, then new ones', async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     client.send(append(1), 0, [batchOf('a', 'b', 'c')]);
@@ -66,7 +66,7 @@ describe('subscriptions', () => {
     expect(position).toMatchObject({ tail: 11, caughtUp: false });
   });
 
-  test('end when they wait in vain: the records may come elsewhere', async () => {
+  test('end when this node cannot get their records, which another node may have', async () => {
     const { listener, world } = await room();
     const client = await welcomed(listener);
     client.send(append(1), 0, [batchOf('x')]);
@@ -92,7 +92,7 @@ describe('subscriptions', () => {
     expect(listener.broker.openReaders).toBe(1);
   });
 
-  test('that cannot begin end with the reason, and the connection lives', async () => {
+  test('that cannot start end with the reason, and the connection stays open', async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     client.send(subscribe({ topic: { name: 'none' } }), 1);
@@ -129,7 +129,7 @@ describe('subscriptions', () => {
     expect(client.of('end')).toHaveLength(2);
   });
 
-  test('to a stream that rests go on with the log, before retention overtakes them', async () => {
+  test('to a stream that rests continue with the log, before retention overtakes them', async () => {
     const { listener, world } = await room();
     const client = await welcomed(listener);
     client.send(append(1), 0, [batchOf('a')]);
@@ -147,13 +147,13 @@ describe('subscriptions', () => {
     topic.earliest = 9;
     world.time.advance(15_000);
     expect(await client.got('position', 4)).toMatchObject({ offset: 12, earliest: 9 });
-    // The next record lies behind what the client expects.
+    // The next record has a higher offset than the client expects.
     topic.tail = 20;
     client.send(append(2), 0, [batchOf('b')]);
     expect(await client.got('data', 2)).toMatchObject({ fromOffset: 12, nextOffset: 21 });
   });
 
-  test('of a channel that is taken end the connection; word to one that ended does not', async () => {
+  test('on a channel in use close the connection, but a message for an ended one does not', async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     client.send({ kind: 'credit', bytes: 5 }, 9);
@@ -200,14 +200,14 @@ describe('subscriptions', () => {
     expect(begun).toEqual(channels);
   });
 
-  test('that wait behind a hole up to the tail keep no room from those that have something to read', async () => {
+  test('that wait after a gap at the tail use none of the send budget of others', async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     client.send(append(1), 0, [batchOf('a', 'b', 'c')]);
     await client.got('ack');
     const { broker } = listener;
     const subscribeBelow = broker.subscribe.bind(broker);
-    // Compaction took what lies between the position and the tail: the read ends with the next record.
+    // Compaction removed everything between the position and the tail, so the read ends with the next record.
     const behindHole = {
       topicId: 1,
       position: 0,
@@ -240,7 +240,7 @@ describe('subscriptions', () => {
     const client = await welcomed(listener);
     client.socket.pause();
     client.send(subscribe({ creditBytes: CREDIT_BYTES_MAX }), 1);
-    // What the two kernels' buffers and the cap take is read, and no more.
+    // The node reads only as much as fits into both kernel buffers and the send limit.
     let seen = -1;
     await until('the reader stands still', () => {
       const isStill = listener.broker.reads > 2 && listener.broker.reads === seen;

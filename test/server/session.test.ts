@@ -15,7 +15,7 @@ import { until } from './support/world.ts';
 afterEach(closeAll);
 
 describe('hello', () => {
-  test('is answered with who this is, the limits and the nodes', async () => {
+  test("is answered with the node's identity, the limits and the node list", async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     expect(client.of('welcome')[0]).toMatchObject({
@@ -37,7 +37,7 @@ describe('hello', () => {
     expect(client.of('error')[0]?.failure).toMatchObject({ code: 'UNSUPPORTED' });
   });
 
-  test('has to come first, once, and within its time', async () => {
+  test('must be sent first, only once, and before its deadline', async () => {
     const { listener, world } = await room();
     const early = await new Client(listener).opened();
     early.send({ kind: 'ping', nonce: 1 });
@@ -106,7 +106,7 @@ describe('appends', () => {
       expect(batch.buffer.byteLength).toBeLessThan(2 * batch.byteLength + 200);
   });
 
-  test('answers of one turn leave together, and all of a connection count as one client', async () => {
+  test('answers of one tick leave together, and all of a connection count as one client', async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     for (let i = 0; i < 200; i++) client.send(append(i + 1), 0, [batchOf(String(i))]);
@@ -222,7 +222,7 @@ describe('requests', () => {
 });
 
 describe('the life of a connection', () => {
-  test('silence is asked about, then ends it; an answer keeps it', async () => {
+  test('silence triggers a ping, and closes the connection unless it is answered', async () => {
     const { listener, world } = await room();
     const [alive, dead] = [await welcomed(listener), await welcomed(listener)];
     for (let beat = 0; beat < 6; beat++) {
@@ -235,7 +235,7 @@ describe('the life of a connection', () => {
     expect(alive.closeCode).toBeUndefined();
   });
 
-  test('while a message arrives in parts the client hears from the node every half second', async () => {
+  test('the node sends a keepalive every 500 ms while a message arrives in parts', async () => {
     const { listener, world } = await room();
     const client = await welcomed(listener);
     const bytes = Buffer.concat(encodeFrame(0, append(1), [batchOf('a', 'b', 'c')]));
@@ -264,7 +264,7 @@ describe('the life of a connection', () => {
     expect(await Promise.all(clients.map((client) => client.closed()))).toEqual([1001, 1001, 1001]);
   });
 
-  test('a node that stops answers what waits before it closes, for a while', async () => {
+  test('a graceful shutdown answers pending requests for a limited time', async () => {
     const { listener, world } = await room();
     const releases: (() => void)[] = [];
     listener.broker.beforeAppend = () => new Promise((resolve) => releases.push(resolve));

@@ -31,7 +31,7 @@ describe('sharingCrc32c', () => {
     }
   });
 
-  test('looks at each byte of a batch once, however many peers it goes to', () => {
+  test('checksums each byte of a batch once, however many peers receive it', () => {
     const batch = new Uint8Array(LARGE_BYTES).fill(3);
     const { crc32c, looked } = counting();
     const shared = sharedCrc32c(crc32c);

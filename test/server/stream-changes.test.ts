@@ -24,7 +24,7 @@ test('a trim changes the ETag of a Durable Stream', async () => {
   expect([changed.status, await changed.text()]).toEqual([200, 'greeting']);
 });
 
-test('an EventSource ends after the event delete, also when the name is in use again', async () => {
+test('an EventSource ends after the event delete, even when the name is in use again', async () => {
   const follow = (query: string, headers = {}): Promise<Response> =>
     fetch(node.httpUrl + STREAM + query, { headers: { accept: 'text/event-stream', ...headers } });
   const events = await follow('');

@@ -68,7 +68,7 @@ export class DamageReports {
     else fail(new Violation(`${node} lost the log of group ${group} without a fault: ${err}`));
   }
 
-  /** A node goes on without one of its partitions and reports that. */
+  /** A node continues without one of its partitions and reports that. */
   #partitionStopped(node: string, { group, err }: AlarmFields): void {
     const { cluster, fail } = this.#parts;
     const { faults } = cluster.node(node);

@@ -29,7 +29,7 @@ function segmentBytesOf(seed: number): number {
   return seed % 3 === 0 ? ROOMY_SEGMENT_BYTES : SEGMENT_BYTES;
 }
 
-/** Twelve random steps. Cuts and trims stay within what a replica may do. */
+/** Twelve random steps. Truncations and trims stay within what a replica may do. */
 async function work(disk: ModelDisk, promises: Promises, seed: number): Promise<void> {
   const random = seededRandom(seed);
   const below = (count: number): number => Math.floor(random() * count);

@@ -72,14 +72,14 @@ async function runUntil(n: number, promises: Promises): Promise<{ disk: ModelDis
 async function assertKept(disk: ModelDisk, promises: Promises, story: string): Promise<void> {
   const opened = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
   expect(promises.broken(await recoveredOf(opened)), story).toBeUndefined();
-  // The result of recovery is durable and final: after a power failure right behind it, the log is the same. (After a
+  // The result of recovery is durable and final: after a power failure right after it, the log is the same. (After a
   // kill, some writes may only have been in the page cache.)
   const before = describeEntries(await readAll(opened.log));
   const { hardState } = opened.log;
   const again = await openLog(disk.afterCrash(1), { segmentBytes: SEGMENT_BYTES });
   expect(describeEntries(await readAll(again.log)), `${story}, opened again`).toEqual(before);
   expect(again.log.hardState, `${story}, opened again`).toEqual(hardState);
-  // Nothing is ever written behind bytes that a later start would not read.
+  // Nothing is ever written after bytes that a later start would not read.
   again.log.append(nextEntries(again.log, [{ payloadBytes: 700 }, { payloadBytes: 5_000 }]));
   await again.log.flush();
   expect(again.fatal).toEqual([]);

@@ -1,5 +1,5 @@
 /**
- * Reads of files that are cut or removed meanwhile see the old content, a part of it, or nothing. That is neither
+ * Reads of files that are truncated or removed meanwhile see the old content, a part of it, or nothing. That is neither
  * damage of the remaining log nor a failure of the disk.
  */
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** The log is cut while a damaged entry there is being repaired. The cut must win. */
+/** The log is truncated while a damaged entry there is being repaired. The truncation must win. */
 import { expect, test } from 'vitest';
 import type { LogEntry } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';

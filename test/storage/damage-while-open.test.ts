@@ -1,5 +1,7 @@
-/** Bytes of an open log are damaged, which it does not know when it is cut. A cut that failed to find its position
- *  would end the process, and with it all other logs. */
+/**
+ * Bytes of an open log are damaged, which it does not know when it is truncated. A truncation that failed to find its
+ * position would end the process, and with it all other logs.
+ */
 // @module-tag slow
 import { expect, test } from 'vitest';
 import type { Log, LogEntry } from '../../storage/index.ts';
@@ -64,7 +66,7 @@ test.each([4, 5, 8])(
       const disk = new ModelDisk();
       const { log, fatal } = await eight(disk);
       disk.damage(segment!, (bytes) => bytes.map((byte, i) => (i === at ? byte ^ 4 : byte)));
-      // In half of the cases the damage was noticed before the cut.
+      // In half of the cases the damage was noticed before the truncation.
       if (at % 2 === 0) for (const { header } of whole) await log.read(header.index, 1).catch(() => undefined);
       log.truncateSuffix(from);
       const added = nextEntries(log, [{ term: 2, payloadBytes: 300 }, {}]);

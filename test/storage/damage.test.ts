@@ -1,8 +1,8 @@
 /**
- * Damaged files: every byte of every file of a small log is flipped, and every file is cut at every length. The result
- * may be a refusal, no effect, or damage that is reported, kept and repaired from a peer. It must never be other data
- * than was written, or a log that is shorter than the rule for torn ends allows. `npm test`
- * tries a part of them and the long suite all.
+ * Damaged files: every byte of every file of a small log is flipped, and every file is truncated at every length. The
+ * result may be a refusal, no effect, or damage that is reported, kept and repaired from a peer. It must never be other
+ * data than was written, or a log that is shorter than the rule for torn tails allows. `npm test` tries a part of them
+ * and the long suite all.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { isStorageError, type Log, type LogEntry, type LogEvent } from '../../storage/index.ts';
@@ -208,7 +208,7 @@ describe('misplaced blocks', () => {
   });
 });
 
-/** Raft cuts a damaged entry when another one was committed in its place. */
+/** Raft truncates a damaged entry when another one was committed in its place. */
 test('a damaged entry above the commit hint can be truncated, whichever bytes are wrong', {
   tags: 'slow',
 }, async () => {
@@ -247,8 +247,8 @@ test('a damaged entry above the commit hint can be truncated, whichever bytes ar
   for (const [from, count] of cuts) expect(count, `cuts at ${from}`).toBeGreaterThan(15);
 });
 
-// A cut that does not find its position ends the process. The lowest possible cut is right behind the last committed
-// entry.
+// A truncation that does not find its position ends the process. The lowest possible truncation is right after the last
+// committed entry.
 test.each([1, 4])(
   'after a repair the log can be truncated anywhere above commit %i, also at entries that were hidden',
   { tags: 'slow' },

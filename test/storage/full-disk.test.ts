@@ -150,7 +150,7 @@ async function appendWhenOpen<T>(disk: ModelDisk, timers: { fire(): void }, appe
 }
 
 describe('a trim on a full disk', () => {
-  /** A log whose first segment can be trimmed, with an entry behind it. */
+  /** A log whose first segment can be trimmed, with an entry after it. */
   async function sealedLog(): Promise<Opened & { disk: ModelDisk; index: number; full: unknown[] }> {
     const disk = new ModelDisk();
     const full: unknown[] = [];

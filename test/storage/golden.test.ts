@@ -167,7 +167,7 @@ const expected: Record<string, unknown> = {
   snapshot,
 };
 
-/** The first copy or slot, without the zeros behind it. */
+/** The first copy or slot, without the zeros after it. */
 function trimmed(bytes: Uint8Array): Uint8Array {
   const body = new DataView(bytes.buffer, bytes.byteOffset).getUint32(12, true);
   return bytes.slice(0, 20 + body);

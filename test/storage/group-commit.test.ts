@@ -61,7 +61,7 @@ describe('group commit', () => {
     expect(describeEntries(await readAll(log, 1024 * 1024))).toEqual(describeEntries(entries));
   });
 
-  test('entries are readable before their flush, which is reported only afterwards', async () => {
+  test('entries are readable before their flush, which is reported only afterward', async () => {
     const disk = new ModelDisk();
     const { log, flushed } = await openLog(disk);
     log.append(nextEntries(log, [SMALL, SMALL]));

@@ -1,4 +1,4 @@
-/** Inspection of a data directory: the report on a sound one, and on damage. */
+/** Inspection of a data directory: the report on an intact one, and on damage. */
 import { describe, expect, test } from 'vitest';
 import { inspectDirectory, inspectSegment, type SegmentItem, type SegmentReport } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';

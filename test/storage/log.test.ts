@@ -1,4 +1,4 @@
-/** The interface of a log: reads, and the state after cuts, trims, snapshots and installs. */
+/** The interface of a log: reads, and the state after truncations, trims, snapshots and installs. */
 import { describe, expect, test } from 'vitest';
 import { encodeEntry, entryBytes, isStorageError, type Log, MemoryDisk, type Snapshot } from '../../storage/index.ts';
 import { FRAME_MAGIC } from '../../storage/log/frame.ts';
@@ -425,7 +425,7 @@ describe('repair', () => {
     const file = await disk.open(path, 'write');
     const bytes = Buffer.alloc(await file.bytes());
     await file.read(0, bytes);
-    // The header of entry 2: the start of the entries behind it is then unknown.
+    // The header of entry 2: the start of the entries after it is then unknown.
     await file.write(bytes.indexOf(entries[1]!.headerBytes), [new Uint8Array(8)]);
     const again = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
     expect(again.log.damage).toMatchObject([{ firstIndex: 2, lastIndex: 4, where: 'tail' }]);

@@ -187,7 +187,7 @@ describe('system errors', () => {
     vi.spyOn(fs, 'closeSync').mockImplementation((fd) => {
       closeSync(fd);
       free += 1;
-      // Connections wait for handles, and take a free one in the next turn.
+      // Connections wait for handles, and take a free one in the next tick.
       setImmediate(() => {
         free = 0;
       });

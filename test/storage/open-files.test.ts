@@ -1,5 +1,5 @@
 /**
- * File handles: each is closed in the end, and never used afterwards. The number of a closed handle is soon reused for
+ * File handles: each is closed in the end, and never used afterward. The number of a closed handle is soon reused for
  * another file, which a late write would damage.
  */
 import { describe, expect, test } from 'vitest';

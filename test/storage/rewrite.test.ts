@@ -274,7 +274,7 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
     await again.directory.close();
   });
 
-  test('is also rewritten when it was sealed meanwhile, and can be truncated afterwards', async () => {
+  test('is also rewritten when it was sealed meanwhile, and can be truncated afterward', async () => {
     const disk = new MemoryDisk();
     const { log, directory } = await openLog(disk, { segmentBytes: SEGMENT_BYTES });
     log.append(

@@ -1,6 +1,6 @@
 /**
  * The functions behind `wal verify`, `diff` and `repair`: bytes of every kind of file are flipped, and every file is
- * cut. The predicted result of a start must be right, repaired files must be sound, and a dry run must change nothing.
+ * cut. The predicted result of a start must be right, repaired files must be intact, and a dry run must change nothing.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import {
@@ -49,7 +49,7 @@ beforeAll(async () => {
   files = pristine.files().filter((file) => !/\/(reserve|lock|admin\.json)$/.test(file));
 });
 
-/** Every meaningful byte, the zeros right behind it, and some of the padding. */
+/** Every meaningful byte, the zeros right after it, and some of the padding. */
 function spots(path: string): number[] {
   const bytes = pristine.peek(path);
   let lastSet = -100;

@@ -285,7 +285,7 @@ export class ModelDisk implements Disk {
 
   /**
    * Counts a call and applies `begin` to the cache, even if the call is then stopped or fails: the change may survive
-   * or not. Returns undefined if the call may go on. Never resolves after a power cut.
+   * or not. Returns undefined if the call may continue. Never resolves after a power cut.
    */
   enter(kind: CallKind, path: string, begin: () => void = () => undefined): Promise<void> | undefined {
     if (this.#isStopped) return forever();

@@ -1,4 +1,4 @@
-/** Records for later and schedules, as applications test them: time goes on when the test says so. */
+/** Records for later and schedules, as applications test them: time continues when the test says so. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Client, json, LogError, type ScheduledRun, utf8 } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
@@ -245,7 +245,7 @@ describe('a schedule', () => {
     expect(runs).toHaveLength(1);
   });
 
-  test('takes new times from whoever gives them last, and is refused without any', async () => {
+  test('uses the timing that was given last, and is refused without any', async () => {
     const { broker, client } = await started();
     const record = { topic: 'orders', value: 'run' };
     await client.schedule('s', { everyMs: HOUR_MS }, record);

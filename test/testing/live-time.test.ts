@@ -1,8 +1,8 @@
-/** Simulated time that goes on by itself, and that tests advance. */
+/** Simulated time that continues by itself, and that tests advance. */
 import { expect, test } from 'vitest';
 import { LiveTime } from '../../src/testing/live-time.ts';
 
-test('time goes on while a condition waits for a timer, such as a request to a busy broker', async () => {
+test('time continues while a condition waits for a timer, such as a request to a busy broker', async () => {
   const time = new LiveTime();
   const beganMs = time.nowMs;
   await time.until(() => new Promise((resolve) => time.add(50, undefined, () => resolve(true))), 'the timer has run');

@@ -37,7 +37,7 @@ describe('a token', () => {
     expect(info.expiresAtMs).toBeGreaterThan(cluster.time.nowMs);
   });
 
-  test('that no user has is refused, without a word of what it was', async () => {
+  test('that belongs to no user is refused without being echoed', async () => {
     const [cluster, other] = [await started(['n1']), await started(['n1'], { nodeId: 'n1' })];
     const token = await addUser(cluster, 'shop', {});
     const foreign = await addUser(other, 'shop', {});
@@ -168,7 +168,7 @@ describe('without a token', () => {
   });
 });
 
-test('a node that has just started refuses nobody for good before it knows the newest users', async () => {
+test('a node that has just started refuses nobody permanently before it knows the latest users', async () => {
   const cluster = await started(['n1', 'n2', 'n3'], { anonymous: 'local' });
   // Raises the feature level, which needs every node.
   await addUser(cluster, 'early', {});

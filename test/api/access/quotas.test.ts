@@ -19,7 +19,7 @@ function quotaOf(quota: Quota) {
 }
 
 describe('a rate', () => {
-  test('allows two seconds at once, then asks to wait, and refuses a caller that goes on', () => {
+  test('allows two seconds at once, then asks to wait, and refuses a caller that continues', () => {
     const { time, user } = quotaOf({ appendBytesPerSecond: 1_000 });
     user.use('appendBytesPerSecond', 2_000);
     expect(user.waitMs('appendBytesPerSecond')).toBeUndefined();
@@ -56,7 +56,7 @@ test('connections are limited, and each counts once', () => {
   expect(() => user.connect()).toThrow('as many connections');
 });
 
-test('a user that appends too much is told to wait, and others go on', async () => {
+test('a user that appends too much is told to wait, and others continue', async () => {
   const cluster = await started(['n1']);
   const owner = cluster.broker('n1');
   await cluster.createTopic('orders');

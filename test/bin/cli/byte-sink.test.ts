@@ -15,7 +15,7 @@ describe('ByteSink', () => {
     expect(chunks.length).toBeLessThan(10);
   });
 
-  test('writes to the stream at the end of the turn', async () => {
+  test('writes to the stream at the end of the tick', async () => {
     const stream = new PassThrough();
     const sink = new ByteSink(stream, () => expect.unreachable());
     sink.writeText('now');

@@ -101,7 +101,7 @@ test.each([
   stdout.resume();
 });
 
-test('an input that goes on ends at a record of a closed stream', async () => {
+test('an input that continues ends at a record of a closed stream', async () => {
   await stream('shut').append('1', { close: true });
   const producing = new Command(['produce', 'chats', '-k', '=', '-s', node.httpUrl!]);
   for (const value of ['1', '2']) {

@@ -225,7 +225,7 @@ test('has the latest record of each key of a compacted topic, at its offset', as
   expect(copy).toEqual(kept);
 }, 60_000);
 
-test('has the streams of its source, without deleted ones, also when the topic gets them later', async () => {
+test('has the streams of its source, without deleted ones, even when the topic gets them later', async () => {
   await source!.admin.createTopic({ name: 'chats' });
   const chats = source!.topic('chats', utf8);
   for (let at = 0; at < 20; at += 1) await chats.append({ key: `c${at % 4}`, value: `v${at}` });
@@ -299,7 +299,7 @@ test('can be promoted: with queues, groups and records for later, and without th
   expect((await logdrive(['mirror', 'promote', '--to', us!.url!, '-t', 'orders'])).code).toBe(2);
 }, 90_000);
 
-test('is made anew after a trial, with what a group and later records had, also when nothing is written', async () => {
+test('is recreated after a drill with its group state and delayed records, even without new writes', async () => {
   const { admin } = source!;
   await admin.createTopic({ name: 'trial' });
   const trial = source!.topic('trial', utf8);
@@ -328,7 +328,7 @@ test('is never the copy of itself', async () => {
   await source!.topic('own', utf8).append({ value: 'still mine' });
 });
 
-test('can go back, and deletes nothing before somebody has named the offset', async () => {
+test('can fail back, and deletes nothing until the operator names the offset', async () => {
   await source!.admin.createTopic({ name: 'back' });
   const [there, here] = [source!.topic('back', utf8), target!.topic('back', utf8)];
   await source!.admin.ensureQueue({ topic: 'back', name: 'mails', from: 'earliest' });

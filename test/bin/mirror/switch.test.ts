@@ -107,7 +107,7 @@ test('includes a topic that a lagging catalog omits', async () => {
   expect(await isPromoted('new')).toBe(true);
 });
 
-test('promotes nothing while producers go on', async () => {
+test('promotes nothing while producers continue', async () => {
   await using _mirror = new Mirror(eu, us);
   let [reads, aheadMs] = [0, 0];
   const source = intercepted(eu.client, async (method, _, call) => {

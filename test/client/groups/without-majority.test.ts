@@ -15,7 +15,7 @@ afterAll(async () => {
   await broker.stop();
 });
 
-test('they stop with their session, since others may have the rest, and go on where they were', async () => {
+test('they stop with their session, since others may have the rest, and continue where they were', async () => {
   const setup = broker.client();
   await setup.admin.createTopic({ name: 'orders' });
   for (let at = 0; at < 120; at += 1) await setup.topic('orders', utf8).append({ value: String(at) });

@@ -4,7 +4,7 @@ import { utf8 } from '../../../src/client/index.ts';
 import { failureOf, LogError, type ResponseBody } from '../../../src/protocol/index.ts';
 import { scene } from '../support/setup.ts';
 
-test('a worker fails when its queue is not made anew for 20 s', async () => {
+test('a worker fails if its queue is not recreated within 20 s', async () => {
   const { world, cluster, client } = await scene();
   const failure = failureOf(new LogError('QUEUE_NOT_FOUND'));
   // At first it is there.

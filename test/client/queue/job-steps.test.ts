@@ -1,6 +1,6 @@
 /**
  * Remembered steps, while workers are killed, paused and replaced between any two of their instructions. Each operation
- * on the stream waits until the test lets it go on, before and after its effect.
+ * on the stream waits until the test lets it continue, before and after its effect.
  */
 import { expect, test } from 'vitest';
 import { JobSteps } from '../../../src/client/queue/steps.ts';
@@ -21,13 +21,13 @@ interface Instruction {
 
 class Scene {
   readonly chance: () => number;
-  /** Of the stream. */
+  /** The records of the stream. */
   readonly log: Uint8Array[] = [];
   readonly waiting: Instruction[] = [];
   /** The attempt that has the job. */
   holder = 0;
   #turns = 0;
-  /** By attempt: the turn in which a worker that was replaced goes on. */
+  /** By attempt: the turn in which a worker that was replaced continues. */
   readonly #silentUntil = new Map<number, number>();
   isDone = false;
   readonly acknowledged = new Map<string, string>();

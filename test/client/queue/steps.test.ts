@@ -147,7 +147,7 @@ async function jobsOf(topic: string): Promise<JobInfo[]> {
   return jobs;
 }
 
-test('a job waits for an answer without a worker, says for what, and goes on with it', { tags: 'slow' }, async () => {
+test('a job waits for an answer without a worker, says for what, and continues with it', { tags: 'slow' }, async () => {
   const topic = await queueWith(['refund', 'next']);
   const queue = connect().topic(topic, utf8).queue('ship');
   const [runs, results, failures]: [string[], unknown[], unknown[]] = [[], [], []];

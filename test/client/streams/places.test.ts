@@ -1,4 +1,4 @@
-/** Each record with a key lies where its stream is: nobody would find it elsewhere. */
+/** A keyed record must be in its stream's partition, or readers would not find it. */
 import { afterEach, expect, test } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
 import { crc32cPortable, encodeRecordBatch, partitionOfKey } from '../../../src/protocol/index.ts';

@@ -107,7 +107,7 @@ describe('a stream', () => {
     await eventually(() => late.aborted, { what: 'the signal of a stream that is closed already' });
   });
 
-  test('goes on with its work while no node answers, and when the client is closed', async () => {
+  test('continues with its work while no node answers, and when the client is closed', async () => {
     const one = chat();
     await one.append('a');
     const other = broker.client();
@@ -192,7 +192,7 @@ describe('a stream', () => {
     expect(await valuesOf(one.read())).toEqual(tokens);
   });
 
-  test('goes on for its reader when the leader dies', async () => {
+  test('continues for its reader when the leader dies', async () => {
     const one = chat();
     await one.append('a');
     const seen: string[] = [];

@@ -1,4 +1,4 @@
-/** A pair of WebSockets in memory, which copy bytes and deliver them in order, one turn later. */
+/** A pair of WebSockets in memory, which copy bytes and deliver them in order, one tick later. */
 import type { SocketLike } from '../../../src/client/connection/socket.ts';
 
 /** State of the network between the two ends. */

@@ -1,6 +1,6 @@
 /**
  * A simulated platform for the client: tests advance the time, random numbers depend on a seed, and messages are
- * delivered turn by turn.
+ * delivered tick by tick.
  */
 
 import { createHash } from 'node:crypto';
@@ -17,7 +17,7 @@ interface Timer {
   readonly fn: () => void;
 }
 
-/** Idle turns of the real event loop after which the world is quiet: promises settle in between. */
+/** Idle ticks of the real event loop after which the world is quiet: promises settle in between. */
 const QUIET_TURNS = 3;
 
 export class World {

@@ -14,7 +14,7 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.mi
 
 export interface WatchedPage {
   readonly page: Page;
-  /** Fails if a script of a stranger could have run: a dialog, a request to another host, a report of the policy. */
+  /** Fails on any sign of script injection: a dialog, a request to another host, or a CSP report. */
   expectSafe(): Promise<void>;
 }
 

@@ -222,7 +222,7 @@ describe('a session', () => {
     }
   });
 
-  test('does not end because the leader stood still', async () => {
+  test('does not end because the leader stalled', async () => {
     const one = led();
     const { seen } = await one.joined('a');
     one.life.heldUntilMs = one.time.nowMs + 60_000;
@@ -239,7 +239,7 @@ describe('a session', () => {
     }
   });
 
-  test('begins anew with another leader', async () => {
+  test('restarts after a leader change', async () => {
     const one = led();
     await one.joined('a', { sessionMs: 1_000 });
     await one.time.advance(900);
@@ -285,7 +285,7 @@ describe('a waiting request', () => {
     expect(await one.wait(waiting, 20)).toMatchObject({ code: 'CONSUMER_FENCED', outcome: 'none' });
   });
 
-  test('ends for few of many consumers in one turn', async () => {
+  test('ends for few of many consumers in one tick', async () => {
     const one = led({ partitions: 200 });
     const add = one.time.add.bind(one.time);
     let [answers, most] = [0, 0];
@@ -432,7 +432,7 @@ describe('an assignment', () => {
     expect(one.machine.size.rows).toBe(1);
   });
 
-  test('is made in a turn of its own, and again only when a topic of the group changes', async () => {
+  test('is made in a tick of its own, and again only when a topic of the group changes', async () => {
     const led = new Led();
     await led.joined('a');
     const { turns } = led;
@@ -477,7 +477,9 @@ describe('limits', () => {
     return machine;
   };
 
-  test('a full coordinator takes no new partitions, and goes on with those that it has', { tags: 'slow' }, async () => {
+  test('a full coordinator takes no new partitions, and continues with those that it has', {
+    tags: 'slow',
+  }, async () => {
     const one = led({ machine: filled(COORDINATOR_ROWS_MAX - 6) });
     const { rows } = await one.joined('a');
     await one.wait(one.ask(save([{ grant: rows[0]!.grant }], 'a')));

@@ -145,7 +145,7 @@ describe('a consumer group', () => {
     expect(second.assignment!.partitions[0]).toMatchObject({ partition: 0, position: { next: 5 } });
   });
 
-  test('goes on when the nodes that coordinate it die', { tags: 'slow' }, async () => {
+  test('continues when the nodes that coordinate it die', { tags: 'slow' }, async () => {
     const cluster = await withTopic();
     const consumers = ['c1', 'c2'].map((id) => new Consumer(cluster, id, { on: 'n1' }));
     await cluster.until(() => isDivided(consumers, 6), 'both have half');
@@ -296,7 +296,7 @@ describe('a consumer group', () => {
 });
 
 describe('a coordinator without a majority', () => {
-  test('refuses saves with their outcome, and takes them again afterwards', { tags: 'slow' }, async () => {
+  test('refuses saves with their outcome, and takes them again afterward', { tags: 'slow' }, async () => {
     const cluster = await withTopic(1);
     const broker = cluster.broker('n1');
     const save = (next: number) =>

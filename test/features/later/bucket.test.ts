@@ -32,6 +32,6 @@ async function turnsFor(targets: number): Promise<number> {
   return turns;
 }
 
-test('records for many partitions are ordered in no fewer turns than those for one', async () => {
+test('sorting records for many partitions yields to the event loop as often as for one', async () => {
   expect(await turnsFor(100)).toBeGreaterThanOrEqual(await turnsFor(1));
 });

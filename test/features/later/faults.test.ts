@@ -92,9 +92,9 @@ async function run(seed: number): Promise<void> {
     calls.push(cancel(cluster, ack).then(settle, () => undefined));
   };
   for (let step = 0; step < 60; step += 1) {
-    const chance = random.next();
-    if (chance < 0.75) for (let left = 1 + random.below(3); left > 0; left -= 1) append();
-    else if (chance < 0.9) cancelOne();
+    const draw = random.next();
+    if (draw < 0.75) for (let left = 1 + random.below(3); left > 0; left -= 1) append();
+    else if (draw < 0.9) cancelOne();
     else {
       const id = random.pick(THREE);
       if (THREE.every(isUp)) await cluster.crash(id);

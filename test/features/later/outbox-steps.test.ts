@@ -129,17 +129,17 @@ async function random(seed: number): Promise<void> {
   const database = new Map<string, Verdict>();
   for (let step = 0; step < 60; step += 1) {
     logs.fateOf = () => (random.chance(0.05) ? random.pick(FATES) : 'done');
-    const chance = random.next();
-    if (chance < 0.4) {
+    const draw = random.next();
+    if (draw < 0.4) {
       const id = `t${database.size}`;
       database.set(id, random.chance(0.7) ? 'commit' : 'rollback');
       all.prepare(id);
-    } else if (chance < 0.8 && database.size > 0) {
+    } else if (draw < 0.8 && database.size > 0) {
       const id = random.pick([...database.keys()]);
       if (random.chance(0.2)) all.prepare(id);
       else all.decide(id, database.get(id)!);
-    } else if (chance < 0.9) logs.elect();
-    else if (chance < 0.95) {
+    } else if (draw < 0.9) logs.elect();
+    else if (draw < 0.95) {
       for (const { id, ref } of await settled(logs, logs.outbox.takeChecks('o'))) all.decide(id, database.get(ref)!);
     }
     await logs.time.advance(random.chance(0.1) ? random.below(2 * MINUTE_MS) : random.below(400));

@@ -112,7 +112,7 @@ describe('after partitions were added', () => {
   });
 });
 
-test('a batch that its target refuses for good is named, and is the only one that resolve drops', async () => {
+test('a batch that its target refuses permanently is named, and is the only one that resolve drops', async () => {
   const logs = await started();
   logs.targets.get(1)!.bytesMax = 500;
   const atMs = logs.nowMs + 500;

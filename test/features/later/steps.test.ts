@@ -97,8 +97,8 @@ async function random(seed: number): Promise<void> {
   const hasJumps = random.chance(0.5);
   for (let step = 0; step < 60; step += 1) {
     logs.fateOf = () => (random.chance(0.05) ? random.pick(FATES) : 'done');
-    const chance = random.next();
-    if (chance < 0.6) {
+    const draw = random.next();
+    if (draw < 0.6) {
       for (let left = 1 + random.below(4); left > 0; left -= 1) {
         const one: Sent = { target: random.pick(TARGETS), value: `v${sent.length}`, fate: 'perhaps' };
         sent.push(one);
@@ -107,7 +107,7 @@ async function random(seed: number): Promise<void> {
           if (accepted !== undefined) Object.assign(one, { fate: 'comes', dueMs: accepted.dueMs, id: accepted.id });
         });
       }
-    } else if (chance < 0.75) {
+    } else if (draw < 0.75) {
       const one = random.pick(sent.filter(({ fate }) => fate === 'comes'));
       if (one !== undefined) {
         one.fate = 'perhaps';
@@ -116,10 +116,10 @@ async function random(seed: number): Promise<void> {
         };
         void logs.leader.cancel(one.target, one.id!, Math.floor(one.dueMs! / MINUTE_MS)).then(settle, () => undefined);
       }
-    } else if (chance < 0.85) logs.elect();
-    else if (chance < 0.9 && hasJumps) {
+    } else if (draw < 0.85) logs.elect();
+    else if (draw < 0.9 && hasJumps) {
       logs.life.skewMs = random.pick([0, -HOUR_MS, HOUR_MS, -5_000, 5_000, 3 * MINUTE_MS]);
-    } else if (chance < 0.95) {
+    } else if (draw < 0.95) {
       const target = logs.targets.get(random.pick(TARGETS))!;
       target.isFull = !target.isFull;
     } else await logs.arriveLate();

@@ -4,7 +4,7 @@ import { DeadJobPruner } from '../../../src/features/queues/dead-job-pruner.ts';
 import { JobTable } from '../../../src/features/queues/machine/job-table.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
-test('looks at the dead jobs of each partition in a turn of its own, also if they are few', async () => {
+test('looks at the dead jobs of each partition in a tick of its own, also if they are few', async () => {
   const time = new SimTime();
   const dead = new JobTable();
   dead.set({ offset: 0, grant: 1, timeMs: 0, deliveries: 1, losses: 0, keyHash: 0, copy: undefined });

@@ -174,7 +174,7 @@ describe('people', () => {
     expect((await cluster.wait(waiting)).notHeld).toHaveLength(1);
   });
 
-  test('drop all of them, however the clock goes on meanwhile, and others have turns', async () => {
+  test('drop all of them while the clock advances, and yield to other work', async () => {
     const queue = new Queue('send', 1, 0);
     let [nowMs, turns] = [0, 0];
     const parts = {

@@ -123,7 +123,7 @@ describe('a key whose job is postponed', () => {
     expect(candidates.takeNew(2).map(({ first }) => first)).toEqual([1]);
   });
 
-  test('goes on when that is trimmed', async () => {
+  test('continues when that is trimmed', async () => {
     const { queue, candidates } = await held();
     queue.trimmed(1);
     candidates.tick(true, 0);

@@ -120,7 +120,7 @@ describe('a work queue', () => {
     expect(next.values).toEqual(Array.from({ length: 10 }, (_, at) => `m${at + 10}`));
   });
 
-  test('fails a request as a whole when its node leads no more', async () => {
+  test('fails a whole request when its node is no longer the leader', async () => {
     const cluster = await withQueue(20);
     const { taken } = await cluster.wait(take(cluster, A));
     const on = await leaderOf(cluster);
@@ -135,7 +135,7 @@ describe('a work queue', () => {
     expect(again).toMatchObject({ notHeld: [], values: Array.from({ length: 10 }, (_, at) => `m${at + 10}`) });
   });
 
-  test('does not confirm jobs from a node that leads no more', async () => {
+  test('does not confirm jobs on a deposed leader', async () => {
     const cluster = await withQueue(5);
     const { taken } = await cluster.wait(take(cluster, A));
     const on = await leaderOf(cluster);
@@ -164,7 +164,7 @@ describe('a work queue', () => {
     expect(values.slice(0, 5)).toEqual(['m0', 'm1', 'm2', 'm3', 'm4']);
   });
 
-  test('leaves a worker its jobs for as long as it promised, whenever the worker was last heard', {
+  test("honors a worker's full lease, whenever the worker last renewed it", {
     tags: 'slow',
   }, async () => {
     const cluster = await withQueue(1);
@@ -201,7 +201,7 @@ describe('a work queue', () => {
     }
   });
 
-  test('begins anew when it is deleted and created again', async () => {
+  test('starts from scratch when it is deleted and recreated', async () => {
     const cluster = await withQueue(3);
     const { taken } = await cluster.wait(take(cluster, A));
     await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
@@ -302,7 +302,7 @@ describe('a work queue', () => {
     expect(await blocked()).toEqual([false, QUEUE_OPEN_MAX - WORKER_JOBS_MAX, 10]);
   });
 
-  test('gives such a record to a busy worker, also when another one leaves', async () => {
+  test('gives such a record to a busy worker, even when another one leaves', async () => {
     const cluster = await withQueue(40, { holdMs: 1_000 });
     const one = { max: 1 };
     await cluster.wait(take(cluster, '1'.repeat(32), one));

@@ -1,4 +1,4 @@
-/** Random workers that die or stand still, while the leader changes or waits for its followers. */
+/** Random workers die or stall, while the leader changes or waits for its followers. */
 // @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import {
@@ -144,7 +144,7 @@ const RULES = [{ order: 'key' }, { perKey: 2 }, { share: 'key' }, {}];
 const PATIENT = { electionTicksMin: 400, electionTicksMax: 800, heartbeatTicks: 4 };
 const SEEDS = Array.from({ length: amount(2, 100) }, (_, at) => firstSeed(25, 2) + at);
 
-test.each(SEEDS)('each job is settled, whoever dies; seed %i', async (seed) => {
+test.each(SEEDS)('every job is settled while random workers die; seed %i', async (seed) => {
   const below = randomBelow(seed);
   const rules: { readonly perKey?: number } = RULES[below(RULES.length)]!;
   const settings = { ...rules, holdMs: 1_000, backoffMs: [50], maxDeliveries: 100 };

@@ -420,7 +420,7 @@ describe('the streams of a topic', () => {
     expect(lengths).toEqual(new Set([3]));
   });
 
-  test('can be described, closed, deleted and begun anew', async () => {
+  test('can be described, closed, deleted and recreated', async () => {
     const chats = await Chats.made();
     const { cluster } = chats;
     const a = { topic: 'chats', stream: 'a' };
@@ -572,7 +572,7 @@ describe('trimming a stream', () => {
   });
 });
 
-test('a stream that is deleted while it is closed can be begun anew', async () => {
+test('a stream that is deleted while it is closed can be recreated', async () => {
   const chats = await Chats.made();
   const { cluster } = chats;
   await cluster.wait(chats.append([['a', '1']]));

@@ -127,7 +127,7 @@ describe('a topic that is switched to streams', () => {
     expect(await run('describeStream', 'a')).toMatchObject({ records: 2, isClosed: false });
     expect(await run('describeStream', 'b')).toMatchObject({ records: 1, version: 1 });
     expect(await run('closeStream', 'b')).toMatchObject({ isClosed: true });
-    // More than a file has, then all indexes are made anew.
+    // This is more than one file holds. Then all indexes are rebuilt.
     for (let at = 0; at < 20; at += 1) {
       await append(
         cluster,

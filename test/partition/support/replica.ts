@@ -1,6 +1,6 @@
 /**
- * One partition by itself, on simulated time and a disk of memory, among peers that are played by the test: what it
- * sends is recorded, what peers would answer is delivered by hand.
+ * One partition on simulated time and an in-memory disk. Its messages are recorded, and the test supplies the responses
+ * of its peers.
  */
 
 import type { StateMachine } from '../../../src/machines/machine.ts';
@@ -55,15 +55,15 @@ export class Replica {
   readonly events: LogEvent[] = [];
   readonly troubles: string[] = [];
   readonly broken: Error[] = [];
-  /** Terms that it began to lead in; undefined where that ended. */
+  /** The terms in which it became leader; undefined marks the end of a leadership. */
   readonly led: (number | undefined)[] = [];
   /** Peers found to have lost what they acked. */
   readonly lost: string[] = [];
-  /** Why the log is to be begun anew. */
+  /** The reasons for which the log was abandoned. */
   readonly givenUp: string[] = [];
   rejoined = 0;
   readonly statuses: Pick<PartitionStatus, 'role' | 'term' | 'leader'>[] = [];
-  /** False: the transport takes nothing. */
+  /** If false, the transport refuses all messages. */
   isLinkUp = true;
   readonly #options: ReplicaOptions;
   readonly #diskSpace = {
@@ -194,7 +194,7 @@ export class Replica {
     }
   }
 
-  /** What was sent of a kind since last asked. */
+  /** Returns the messages of one kind that were sent since the last call. */
   take<K extends Message['kind']>(
     kind: K,
   ): { readonly to: string; readonly message: PeerMessage & { message: Extract<Message, { kind: K }> } }[] {
@@ -216,7 +216,7 @@ export class Replica {
     this.partition.receive(message.from, Buffer.concat(chunks));
   }
 
-  /** Elects this replica; alone it elects itself. Nothing of it is acknowledged by peers yet. */
+  /** Elects this replica. No peer has acknowledged its entries yet. */
   async lead(): Promise<void> {
     for (let i = 0; i < 60 && this.partition.role === 'follower'; i += 1) await this.ticks(1);
     await this.settle(5);
@@ -231,7 +231,7 @@ export class Replica {
     if (this.partition.role !== 'leader') throw new Error(`it is ${this.partition.role}`);
   }
 
-  /** A follower says that it holds everything up to `index`, flushed. */
+  /** Delivers a follower's acknowledgment of all entries up to `index`. */
   ack(from: string, index: number = this.partition.status.lastIndex): void {
     const { term } = this.partition;
     const hint = { term, index };
@@ -243,7 +243,7 @@ export class Replica {
     return this.partition.append(batch, readBatchHeader(batch), producer);
   }
 
-  /** Entries of the leader `from` arrive behind `previous`. */
+  /** Delivers the entries after `previous` from the leader `from`. */
   feed(
     received: readonly LogEntry[],
     options: {

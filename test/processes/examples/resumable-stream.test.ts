@@ -73,7 +73,7 @@ test('of many calls at a time one writes, and all read', async () => {
   expect(sources).toBe(1);
 });
 
-test('the writing goes on when all readers leave, and ends when it is stopped', async () => {
+test('the writing continues when all readers leave, and ends when it is stopped', async () => {
   let sent = 0;
   let isCancelled = false;
   const source = new ReadableStream<string>({

@@ -1,4 +1,4 @@
-/** docs/examples/rooms.mjs: a client loses its server, and goes on with another one. */
+/** docs/examples/rooms.mjs: a client loses its server, and continues with another one. */
 import { once } from 'node:events';
 import { connect as connectTcp, createServer, type Server } from 'node:net';
 import { io as connect, type Socket } from 'socket.io-client';

@@ -1,5 +1,5 @@
 /**
- * Looks for long turns of the event loop: while a node computes, it answers nobody, and after some hundred milliseconds
+ * Looks for long ticks of the event loop: while a node computes, it answers nobody, and after some hundred milliseconds
  * the others elect new leaders. Real nodes get many records, keys, streams, jobs, groups and locks, and then do all
  * that nodes do.
  */
@@ -46,7 +46,7 @@ export interface Amounts {
   readonly loadMs: number;
 }
 
-/** @returns a line for each long turn, with what the nodes did at that time. */
+/** @returns a line for each long tick, with what the nodes did at that time. */
 export async function longTurns(amounts: Amounts): Promise<readonly string[]> {
   // On a busy machine, too, no node is taken for dead.
   const flags = ['--raft-election-ms-min', '4000', '--raft-election-ms-max', '8000'];
@@ -68,7 +68,7 @@ export async function longTurns(amounts: Amounts): Promise<readonly string[]> {
   const found: string[] = [];
   try {
     for (const [name, work] of Object.entries(WORK)) {
-      // Then no turn belongs to two kinds of work.
+      // Then no tick belongs to two kinds of work.
       await pause(50);
       const fromMs = Date.now();
       // A node that computes for seconds is given up by its clients.

@@ -20,7 +20,7 @@ export interface Call {
   readonly tookMs: number;
   /** Why it failed. */
   readonly failure: string | undefined;
-  /** Of a plain HTTP call that failed: host:port of the node that had taken the connection. */
+  /** For a failed plain HTTP call, the host:port of the node that accepted the connection. */
   readonly failedAt: string | undefined;
 }
 
@@ -132,11 +132,11 @@ const STEP_MS = 5;
 /** Makes the calls of one program, `perSecond` of them, and notes what became of each. */
 export class Caller {
   readonly calls: Call[] = [];
-  /** Where each acknowledged value lies. */
+  /** The position of each acknowledged value. */
   readonly acked: Map<string, Place> = new Map();
   readonly #name: string;
   readonly #program: Program;
-  /** Of each partition: where its last value lies. */
+  /** The offset of the last value in each partition. */
   readonly #ownOffsets: (number | undefined)[] = [];
   readonly #underWay = new Set<Promise<void>>();
   readonly #timer: NodeJS.Timeout;

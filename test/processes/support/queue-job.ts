@@ -16,7 +16,7 @@ export interface QueueJob {
 }
 
 const CONCURRENCY = 100;
-/** Of a hundred records. */
+/** The outcomes within every hundred records. */
 const FATES: ReadonlyMap<number, Fate> = new Map([
   [17, 'stumble'],
   [41, 'reject'],

@@ -17,7 +17,7 @@ export class QueueScene implements AsyncDisposable {
   readonly #keyOfRecord = new Map<string, string>();
   readonly client: Client;
   readonly name: string;
-  /** Of the records; undefined: each has another one. */
+  /** The number of distinct keys; undefined if each record has its own. */
   readonly #keys: number | undefined;
   readonly #cluster: TestCluster;
 

@@ -63,7 +63,7 @@ export interface Outcome {
   readonly skipped: readonly string[];
   /** Records that were delivered again although their worker had settled them. */
   readonly repeated: readonly string[];
-  /** Records that are not in the dead letters exactly as often as their fate says. */
+  /** Records that do not appear in the dead letters exactly as often as expected. */
   readonly misplaced: readonly string[];
   /** Records that were delivered again because a worker was killed or too slow, or a handler threw. */
   readonly excused: number;

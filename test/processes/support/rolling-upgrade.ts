@@ -9,9 +9,9 @@ import { TestCluster } from './test-cluster.ts';
 
 export interface RollingUpgradeOptions {
   readonly released: Released;
-  /** Of the nodes in the beginning, and in each round: every node is replaced once in a round. */
+  /** What the nodes run at the start and in each round. Every node is replaced once per round. */
   readonly versions: readonly Version[];
-  /** Of all programs together. */
+  /** The total rate of all programs. */
   readonly callsPerSecond: number;
   readonly onLine?: (line: string) => void;
 }
@@ -36,7 +36,7 @@ export interface Report {
   readonly lost: readonly string[];
   /** Values that are in the log more than once. */
   readonly repeated: readonly string[];
-  /** Longest time in which the programs themselves stood still, ms. */
+  /** Longest time in which the programs themselves stalled, ms. */
   readonly longestStallMs: number;
 }
 

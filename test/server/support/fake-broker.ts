@@ -1,7 +1,6 @@
 /**
- * A broker of one process and no disk, for the listeners' tests: topics are lists of batches, and a test can make any
- * verb fail or wait. Appends patch offsets as the real one does, so what a listener sends out can be decoded and
- * compared.
+ * An in-memory broker for the tests of listeners. Topics are lists of batches, and a test can make any operation fail
+ * or wait. Appends patch offsets like the real broker, so a listener's output can be decoded and compared.
  */
 import type {
   AppendRequest,
@@ -60,7 +59,7 @@ export class FakeBroker implements BrokerApi, Operations {
   readonly calls: string[] = [];
   /** When set, runs before each append; may throw or wait. */
   beforeAppend: ((request: AppendRequest) => Promise<void> | void) | undefined;
-  /** When set, every other verb fails with it. */
+  /** When set, all other operations fail with it. */
   failure: Error | undefined;
   checks: HealthCheck[] = [{ name: 'leaders', isOk: true, detail: 'all have leaders' }];
   /** Readers that exist and were not closed. */
@@ -68,7 +67,7 @@ export class FakeBroker implements BrokerApi, Operations {
   /** Calls of next() so far. */
   reads = 0;
   isStranded = false;
-  /** Of its readers. */
+  /** The offset at which its readers wait. */
   restsAt: number | undefined;
   #nextId = 1;
   #waiting: (() => void)[] = [];
@@ -107,7 +106,7 @@ export class FakeBroker implements BrokerApi, Operations {
   }
 
   expectRight(): void {
-    // Of an administrator.
+    // The caller is an administrator.
   }
 
   async append(request: AppendRequest): Promise<AppendResult> {

@@ -189,7 +189,7 @@ test('a new certificate serves new connections, and open ones stay', async () =>
   expect(after.socket.getCipher().standardName).toBe('TLS_AES_128_GCM_SHA256');
 });
 
-test('many new connections at once leave turns of the event loop to other work', async () => {
+test('many new connections at once leave ticks of the event loop to other work', async () => {
   const { env } = handWorld();
   let [nowMs, turns] = [0, 0];
   // Each look at the clock takes a millisecond.
@@ -214,7 +214,7 @@ test('many new connections at once leave turns of the event loop to other work',
   expect(turns - before).toBeGreaterThanOrEqual(10);
 });
 
-test('a node that stops answers what is under way, and does not wait for half of a handshake', async () => {
+test('a graceful shutdown answers requests in flight, and does not wait for incomplete handshakes', async () => {
   const { listener, world } = await open();
   const half = plain(listener);
   half.socket.write(Buffer.from([0x16]));

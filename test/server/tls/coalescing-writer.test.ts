@@ -26,7 +26,7 @@ test('a client that does not read has few bytes encrypted, and receives all of t
   const [socket] = await accepted;
   const writer = new CoalescingWriter(socket, new NodeTimers());
   for (let at = 0; at < FRAMES; at++) writer.push(Buffer.of(at), Buffer.alloc(FRAME_BYTES - 1, at));
-  // The buffers of the system take some megabytes; the rest stands still.
+  // The kernel buffers take a few megabytes, and the rest is blocked.
   let before = -1;
   while (before !== writer.queuedBytes) {
     before = writer.queuedBytes;

@@ -158,7 +158,7 @@ test('a body of unknown length belongs to its request, whatever the method', asy
   expect(statusOf(await call(session, 'DELETE /v1/topics/orders', JSON_BODY, '{}'))).toBe(204);
 });
 
-test('requests that their client gives up leave nothing', { tags: 'slow' }, async () => {
+test('aborted requests leak nothing', { tags: 'slow' }, async () => {
   const node = await openNode({ tls: { dir: made.dirOf('n1') }, insecure: true, limits: { connectionsMax: 64 } });
   const watching = dial(node);
   const count = () => connectionsOf(watching);
@@ -216,7 +216,7 @@ test('a caller without a token is refused, and its connection ends after seconds
   await once(session, 'close');
 });
 
-test('a node that drains answers what is under way, and sends its clients elsewhere', { tags: 'slow' }, async () => {
+test('a draining node answers requests in flight, and sends its clients elsewhere', { tags: 'slow' }, async () => {
   const node = await open();
   const session = dial(node);
   await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');

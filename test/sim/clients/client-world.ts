@@ -1,4 +1,4 @@
-/** What simulated clients share: process, client library, randomness, and the history for the judge. */
+/** What simulated clients share: process, client library, randomness, and the history for the history checker. */
 import { createHash } from 'node:crypto';
 import type { Answer, Recorder } from '../../../bin/crash-lab/history/index.ts';
 import { type Client, createClient } from '../../../src/client/client.ts';
@@ -8,7 +8,7 @@ import { Prng } from '../../raft/support/prng.ts';
 import type { SimCluster } from '../world/cluster.ts';
 import type { SimProcess } from '../world/process.ts';
 
-/** A topic whose complete history the judge checks. */
+/** A topic whose complete history the history checker checks. */
 export interface SimTopic {
   readonly name: string;
   readonly replicas: number;
@@ -18,7 +18,7 @@ export interface SimTopic {
 export interface ClientWorld {
   readonly cluster: SimCluster;
   readonly recorder: Recorder;
-  /** The faults have ended: clients that wait for that go on. */
+  /** The faults have ended: clients that wait for that continue. */
   isHealed: boolean;
   /** Clients finish their current call and stop. */
   isOver: boolean;

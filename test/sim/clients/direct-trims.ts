@@ -1,6 +1,6 @@
 /**
  * Trims that the broker would not send: two concurrent ones, the lower one second, and one past the end of the log,
- * sent to a partition directly (of topics whose records the judge does not check).
+ * sent to a partition directly (of topics whose records the history checker does not check).
  */
 import {
   call,

@@ -25,7 +25,7 @@ const TIMEOUTS_MS = [50, 150, 400, 2_000] as const;
 const READ_BYTES = 2_000;
 /** Time between two checks for deposed leaders, which exist only for a short time. */
 const LOOK_MS = 6;
-/** How long the successor goes on trimming after the deposed leader has stepped down. */
+/** How long the successor continues trimming after the deposed leader has stepped down. */
 const TRIMMING_MS = 500;
 
 export function callBrokers(context: InProcess, paceMs: number, hasLeases: boolean): void {

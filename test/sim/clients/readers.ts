@@ -66,8 +66,8 @@ async function consume(
 const LEVELS = ['any', 'linearizable', 'lease'] as const;
 
 /**
- * Reads at random known offsets and at any read level, and requests the tail. The judge checks each result by its
- * level.
+ * Reads at random known offsets and at any read level, and requests the tail. The history checker checks each result by
+ * its level.
  */
 export async function readAnywhere(it: SimClient, name: string, paceMs: number): Promise<void> {
   const { world, random } = it;

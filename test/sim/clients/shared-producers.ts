@@ -1,6 +1,6 @@
 /**
- * Two in-process producers with the same id. Each fences the other, and both go on. They send more batches at once than
- * the broker remembers, and send some again while the first attempt is in progress.
+ * Two in-process producers with the same id. Each fences the other, and both continue. They send more batches at once
+ * than the broker remembers, and send some again while the first attempt is in progress.
  */
 import type { ProducerTuple } from '../../../src/protocol/index.ts';
 import {

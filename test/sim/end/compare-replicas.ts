@@ -1,4 +1,4 @@
-/** Reads every replica to its end through its own broker, for the judge. */
+/** Reads every replica to its end through its own broker, for the history checker. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Recorder, Sighting } from '../../../bin/crash-lab/history/index.ts';
 import type { Broker } from '../../../src/api/index.ts';
@@ -32,7 +32,7 @@ export async function compareReplicas(
   }
 }
 
-/** A node may still shed load after the faults have ended. The judge's deadline bounds the retries. */
+/** A node may still shed load after the faults have ended. The history checker's deadline bounds the retries. */
 async function retryOverloaded<T>({ scheduler }: SimCluster, read: () => Promise<T>): Promise<T> {
   for (;;) {
     try {

@@ -1,6 +1,6 @@
 /**
  * Stops all machines in the middle of a membership change except for the fewest that make up majorities of the old and
- * of the new voters. These must finish the change and go on alone.
+ * of the new voters. These must finish the change and continue alone.
  */
 import type { Prng } from '../../raft/support/prng.ts';
 import type { GroupView } from '../invariants/view.ts';

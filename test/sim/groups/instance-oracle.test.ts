@@ -10,7 +10,7 @@ interface History {
   readonly isEvicted?: boolean;
 }
 
-function judge({ dateMs, delayMs = 0, hasClockJumped = false, isEvicted = false }: History): void {
+function check({ dateMs, delayMs = 0, hasClockJumped = false, isEvicted = false }: History): void {
   const time = { nowMs: 0, skippedMs: 0, hasClockJumped };
   const oracle = new InstanceOracle();
   oracle.started('a', time);
@@ -30,14 +30,14 @@ test.each<[string, History]>([
   ['a wrong clock', { dateMs: 9_000, hasClockJumped: true }],
   ['a session that had ended', { dateMs: 0, isEvicted: true }],
 ])('accepts %s', (_, history) => {
-  expect(() => judge(history)).not.toThrow();
+  expect(() => check(history)).not.toThrow();
 });
 
 test.each<[string, History]>([
   ['a date that the delay does not explain', { dateMs: 500, delayMs: 50 }],
   ['a takeover against the dates, also with wrong clocks', { dateMs: 0, hasClockJumped: true }],
 ])('finds %s', (_, history) => {
-  expect(() => judge(history)).toThrow('b is replaced by a, which was started before it');
+  expect(() => check(history)).toThrow('b is replaced by a, which was started before it');
 });
 
 test.each([undefined, 0])('finds a later request with the age %s', (startedAgoMs) => {

@@ -11,7 +11,7 @@ export function leaderCommitsOwnTerm(): Invariant {
     stepped({ id }, replica, { role, term, commit, log }, commitBefore) {
       if (role !== 'leader') return;
       let known = began.get(replica);
-      // It may have learned a commit index as a follower in the same turn.
+      // It may have learned a commit index as a follower in the same tick.
       if (known?.term !== term) {
         known = { term, commit };
         began.set(replica, known);

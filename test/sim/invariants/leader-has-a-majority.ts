@@ -1,6 +1,6 @@
 /**
  * A leader without replies from a majority of the voters steps down within an election timeout, or ten where node
- * heartbeats replace those of groups. Otherwise its clients would wait in vain. Source: Raft thesis 6.2.
+ * heartbeats replace those of groups. Otherwise its clients would wait forever. Source: Raft thesis 6.2.
  *
  * After a pause, many ticks without a reply are noticed at once, so only heartbeat rounds during the silence count.
  */

@@ -39,7 +39,7 @@ export function openIn(queue: Queue): ReadonlyMap<number, OpenRecord> {
   return new Map([...queue.open, ...postponed]);
 }
 
-/** Those that wait for their time are described anew each time. */
+/** Delayed jobs are described again each time. */
 export function isSame(a: OpenRecord | undefined, b: OpenRecord | undefined): boolean {
   return a === b || JSON.stringify(a) === JSON.stringify(b);
 }

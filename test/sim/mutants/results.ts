@@ -74,7 +74,7 @@ export function parseResults(text: string): Row[] {
   return rows;
 }
 
-/** A failure in one word, or the anomalies that the judge names. */
+/** A failure in one word, or the anomalies that the history checker names. */
 export function summaryOf(failure: string): string {
   const anomalies = [...failure.matchAll(/^([a-z-]+) in \S+: /gm)].map((match) => match[1]!);
   if (anomalies.length > 0) return `judge: ${[...new Set(anomalies)].slice(0, 3).join(', ')}`;

@@ -6,7 +6,7 @@ const namesOf = (events: Parameters<typeof checkHistory>[0]): string[] => [
   ...new Set(checkHistory(events).anomalies.map(({ name }) => name)),
 ];
 
-describe('the judge', () => {
+describe('the history checker', () => {
   test.each(BAD_HISTORIES)(
     'reports only $anomaly, and accepts the corrected history ($#)',
     ({ anomaly, bad, good }) => {

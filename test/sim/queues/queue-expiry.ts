@@ -1,6 +1,6 @@
 /**
  * A queue has a worker with short breaks, while an operator sets, changes and removes its `expiresAfterMs`. The queue
- * may be deleted only after it had no worker for that long, and must be deleted when its worker is gone for good.
+ * may be deleted only after it had no worker for that long, and must be deleted when its worker is gone permanently.
  *
  * A job that the worker gets proves a use of the queue between the append and the delivery.
  */

@@ -26,7 +26,7 @@ export class Deployment {
     }
   }
 
-  /** Stops the producers and the disturbances. Workers and consumers go on. */
+  /** Stops the producers and the disturbances. Workers and consumers continue. */
   stopProducing(): void {
     this.#clientWorld.isHealed = true;
   }

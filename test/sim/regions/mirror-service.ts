@@ -75,7 +75,7 @@ export class MirrorService {
     return this.#recoveryMs;
   }
 
-  /** Ends the monitoring and the faults. The mirror itself goes on. */
+  /** Ends the monitoring and the faults. The mirror itself continues. */
   leave(): void {
     this.#parts.world.kill(this.#monitor);
     if (this.#processes.length === 0) this.#start();

@@ -37,7 +37,7 @@ function runToEnd(world: World, seed: number): Report {
     );
   });
   scheduler.run(RUN_MS_MAX, () => isDone || world.failure !== undefined);
-  // A broken promise comes first, because it often explains why the run could not go on.
+  // A broken promise comes first, because it often explains why the run could not continue.
   world.anomalies.check();
   if (world.failure !== undefined) throw world.failure.error;
   if (!isDone) throw world.stuck(`the run has not ended after ${RUN_MS_MAX} ms`);

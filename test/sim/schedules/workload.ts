@@ -80,7 +80,7 @@ async function useSchedules(
   const problemOf = async (): Promise<string | undefined> => {
     members.startAll();
     const owed = records.owed(targets.get(records)) ?? handlers.owed(targets.get(handlers));
-    // A run that fails for good is abandoned only as time passes.
+    // A run that fails permanently is abandoned only as time passes.
     if (owed !== undefined && handlers.takeHopelessFailure())
       clock.slowDownAt(clock.nowMs() + handlers.timetable.periodMs);
     const [oracle] = upcoming;

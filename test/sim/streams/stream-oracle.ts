@@ -32,7 +32,7 @@ interface Story {
 
 const NONE: State = { version: undefined, isClosed: false, deletedAt: -1, first: 0 };
 
-/** A request under way: the stream had one of its states from `since` on. */
+/** A request in progress: the stream had one of its states from `since` on. */
 export interface StreamCall {
   readonly stream: string;
   readonly since: number;
@@ -51,7 +51,7 @@ export class StreamOracle {
   readonly #logStarts = new Map<number, number>();
   /** The offset of each committed value. */
   readonly #offsets = new Map<string, number>();
-  /** The versions that appends under way demand, by their first value. */
+  /** The versions that appends in progress demand, by their first value. */
   readonly #wanted = new Map<string, Version>();
   readonly #refused = new Set<string>();
   readonly invariant: Invariant;

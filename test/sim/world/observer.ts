@@ -103,7 +103,7 @@ export interface AnsweredAppend {
 
 /** What a command changed in a replica of the coordinator. */
 export interface CoordinatorStep {
-  /** Of the entry, which can hold several commands. */
+  /** The index of the entry, which can hold several commands. */
   readonly index: number;
   /** Position in the entry. */
   readonly at: number;
@@ -114,7 +114,7 @@ export interface CoordinatorStep {
 
 /** What a command or a trim changed in a replica of the work queues of a partition. */
 export interface QueueStep {
-  /** Of the entry, which can hold several commands. */
+  /** The index of the entry, which can hold several commands. */
   readonly index: number;
   /** Position in the entry. */
   readonly at: number;
@@ -156,7 +156,7 @@ class Watch {
   making: Log | undefined;
   /** The group whose entry is being applied, and how many of its commands are. */
   applying = { group: 0, index: 0, commands: 0 };
-  /** The replica whose core ran last. Its messages are sent in the same turn, before any other core runs. */
+  /** The replica whose core ran last. Its messages are sent in the same tick, before any other core runs. */
   driven: Observed | undefined;
 
   constructor(currentEvents: () => ObserverEvents, currentNode: () => string | undefined) {
@@ -307,7 +307,7 @@ function wrapSnapshots(): void {
     (freeze) =>
       function (this: PartitionState) {
         const frozen = freeze.call(this);
-        // Read now, because the state is encoded in later turns.
+        // Read now, because the state is encoded in later ticks.
         const { appliedIndex } = this;
         return {
           *encode() {

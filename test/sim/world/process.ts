@@ -1,6 +1,7 @@
 /**
- * One simulated process: its clocks, timers, randomness and log. A paused process gets no events until it goes on. Then
- * it handles the deferred ones in the order of a real event loop: overdue timers first, and each repeating timer once.
+ * One simulated process: its clocks, timers, randomness and log. A paused process gets no events until it continues.
+ * Then it handles the deferred ones in the order of a real event loop: overdue timers first, and each repeating timer
+ * once.
  */
 import type { Clock, Env, Logger, Random, TimerHandle, Timers } from '../../../src/base/env.ts';
 import { Prng } from '../../raft/support/prng.ts';
@@ -69,7 +70,7 @@ export class SimProcess {
     this.#rate = rate;
   }
 
-  /** Pauses the process; its clocks go on. */
+  /** Pauses the process; its clocks continue. */
   pause(forMs: number): void {
     const untilMs = this.scheduler.nowMs + forMs;
     if (untilMs <= this.#pausedUntilMs) return;

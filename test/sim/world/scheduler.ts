@@ -1,6 +1,6 @@
 /**
  * The queue of all events, ordered by simulated time and then by the order of scheduling. An event runs to its end,
- * including every promise that can settle, before the next one begins, like one turn of a real event loop. This makes
+ * including every promise that can settle, before the next one begins, like one tick of a real event loop. This makes
  * the history of a seed repeatable.
  *
  * Everything runs synchronously. Promises are drained in the way that Node.js drains them between two callbacks, so

@@ -92,7 +92,7 @@ describe('a packed segment', () => {
     expect(await log.pack(1, UNTHROTTLED)).toBeUndefined();
     await log.roll();
     expect(await log.pack(1, UNTHROTTLED)).toBeUndefined();
-    // A segment that was cut inside has no footer.
+    // A segment that was truncated inside has no footer.
     log.truncateSuffix(3);
     await appendBatch(log, 200);
     log.setCommitHint(3);

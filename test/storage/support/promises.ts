@@ -43,7 +43,7 @@ export class Promises {
     expect(text?.startsWith(`${index}/${term} `), `flushed ${index}/${term}, the log has ${text}`).toBe(true);
     this.version.acknowledged = Math.max(this.version.acknowledged, index);
     const before = this.versions.at(-2);
-    // An entry that only this version has proves that the cut before it is durable.
+    // An entry that only this version has proves that the truncation before it is durable.
     if (before !== undefined && before.entries.get(index) !== text) this.versionMin = this.versions.length - 1;
   }
 

@@ -13,7 +13,7 @@ describe('owners', () => {
     log.assign('a', 'b');
     expect(log.owners()).toEqual(['a', 'a>b']);
     const { grant } = log.row(1)!;
-    // Of another grant, of another consumer.
+    // These belong to another grant or another consumer.
     log.all(release('a', 1, grant - 1), release('b', 1, grant));
     expect(log.owners()).toEqual(['a', 'a>b']);
     log.apply(release('a', 1, grant));
@@ -122,7 +122,7 @@ describe('a save', () => {
     expect(log.row(2)!.position!.next).toBe(3);
   });
 
-  test('with a condition happens once, also when it is sent twice', () => {
+  test('with a condition happens once, even when it is sent twice', () => {
     const log = new Log();
     const at = { topicId: TOPIC, partition: 0 };
     expect(log.apply(save('', { next: 1, ifWas: 0 }))).toEqual({ kind: 'moved', at, next: undefined });

@@ -16,7 +16,7 @@ import { amount, firstSeed } from '../../../support/amount.ts';
 
 const ENTRIES = 300;
 
-class Chance {
+class RandomChoices {
   readonly #next: () => number;
 
   constructor(seed: number) {
@@ -39,12 +39,12 @@ class Chance {
 const IDS = ['a', 'b', 'c', 'd', 'é'];
 const TOPICS = [10, 11, 12];
 
-function commandFor({ machine }: { readonly machine: Coordinator }, chance: Chance): CoordinatorCommand {
-  const group = chance.of(['g', 'h', 'l']);
+function commandFor({ machine }: { readonly machine: Coordinator }, random: RandomChoices): CoordinatorCommand {
+  const group = random.of(['g', 'h', 'l']);
   const known = machine.group(group);
   const rows = known === undefined ? [] : rowsOf(known);
-  const consumer = chance.of(IDS);
-  const key = (): PartitionKey => ({ topicId: chance.of(TOPICS), partition: chance.below(4) });
+  const consumer = random.of(IDS);
+  const key = (): PartitionKey => ({ topicId: random.of(TOPICS), partition: random.below(4) });
   const kinds = [
     'join',
     'join',
@@ -58,48 +58,48 @@ function commandFor({ machine }: { readonly machine: Coordinator }, chance: Chan
     'delete',
     'forget',
   ];
-  switch (chance.of(kinds)) {
+  switch (random.of(kinds)) {
     case 'join': {
-      const instance = chance.of(['', '', 'one', 'two']);
-      const isLock = group === 'l' ? chance.below(9) > 0 : chance.below(9) === 0;
-      const startedAtMs = chance.below(3);
+      const instance = random.of(['', '', 'one', 'two']);
+      const isLock = group === 'l' ? random.below(9) > 0 : random.below(9) === 0;
+      const startedAtMs = random.below(3);
       const own = {
         id: consumer,
         startedAtMs,
         instance: isLock ? '' : instance,
-        topics: isLock ? [] : chance.some(TOPICS),
+        topics: isLock ? [] : random.some(TOPICS),
       };
-      return { kind: 'join', group, isLock, ...own, sessionMs: 1_000 + chance.below(5), revokeMs: chance.below(5) };
+      return { kind: 'join', group, isLock, ...own, sessionMs: 1_000 + random.below(5), revokeMs: random.below(5) };
     }
     case 'remove':
-      return { kind: 'remove', group, consumers: chance.some(IDS) };
+      return { kind: 'remove', group, consumers: random.some(IDS) };
     case 'assign': {
       const consumers = [...(known?.consumers.keys() ?? [])];
       const isReal = consumers.length > 0 && known?.isLock === false;
       const wanted = isReal ? TOPICS.flatMap((topicId) => [0, 1, 2].map((partition) => ({ topicId, partition }))) : [];
-      const assigned = chance.some(wanted).map((row) => ({ ...row, consumer: chance.of(consumers) }));
-      return { kind: 'assign', group, epoch: isReal ? known.epoch - Number(chance.below(9) === 0) : 0, rows: assigned };
+      const assigned = random.some(wanted).map((row) => ({ ...row, consumer: random.of(consumers) }));
+      return { kind: 'assign', group, epoch: isReal ? known.epoch - Number(random.below(9) === 0) : 0, rows: assigned };
     }
     case 'release': {
-      const released = chance.some(rows.filter(({ owner }) => owner === consumer));
-      const late = { ...key(), grant: chance.below(50) };
+      const released = random.some(rows.filter(({ owner }) => owner === consumer));
+      const late = { ...key(), grant: random.below(50) };
       // No leader releases a lock by this command.
       return { kind: 'release', group, consumer, rows: known?.isLock === true ? [] : [...released, late] };
     }
     case 'save': {
-      const own = chance.some(rows.filter(({ owner }) => owner === consumer));
+      const own = random.some(rows.filter(({ owner }) => owner === consumer));
       const free = { ...key(), grant: 0 };
-      const saver = chance.of([consumer, '']);
+      const saver = random.of([consumer, '']);
       const saved = (saver === '' ? [free] : own).map(({ topicId, partition, grant }) => {
-        const ifWas = chance.of([undefined, undefined, null, chance.below(9)]);
-        return { topicId, partition, grant, next: chance.below(9), term: 1, note: chance.of(['', 'né']), ifWas };
+        const ifWas = random.of([undefined, undefined, null, random.below(9)]);
+        return { topicId, partition, grant, next: random.below(9), term: 1, note: random.of(['', 'né']), ifWas };
       });
       return { kind: 'save', group, consumer: saver, rows: saved };
     }
     case 'delete':
       return { kind: 'delete-group', group };
     default:
-      return { kind: 'forget-topics', topicIds: [chance.of(TOPICS)] };
+      return { kind: 'forget-topics', topicIds: [random.of(TOPICS)] };
   }
 }
 
@@ -145,15 +145,15 @@ function brokenGrants(machine: Coordinator, grants: Map<string, { owner: string;
 test.each(Array.from({ length: amount(10, 1_000) }, (_, at) => firstSeed() + at))(
   'replicas hold the same state, seed %i',
   (seed) => {
-    const chance = new Chance(seed);
+    const random = new RandomChoices(seed);
     const [first, second, third] = [new Coordinator(), new Coordinator(), new Coordinator()];
-    const middle = chance.below(ENTRIES);
+    const middle = random.below(ENTRIES);
     const grants = new Map<string, { owner: string; grant: number }>();
     let rowsMost = 0;
     for (let index = 1; index <= ENTRIES; index += 1) {
       const at = { index, appendTimeMs: 1_000 * index };
-      for (let left = 1 + chance.below(3); left > 0; left -= 1) {
-        const bytes = encodeCommand(commandFor({ machine: first }, chance));
+      for (let left = 1 + random.below(3); left > 0; left -= 1) {
+        const bytes = encodeCommand(commandFor({ machine: first }, random));
         for (const replica of index > middle ? [first, second, third] : [first, second]) replica.apply(bytes, at);
       }
       expect([...brokenRules(first), ...brokenGrants(first, grants)]).toEqual([]);

@@ -75,7 +75,7 @@ export class LaterLogs {
   refusesMoves = false;
   leader: LaterLeader;
   outbox!: OutboxLeader;
-  /** Of `.later`. */
+  /** The batches of `.later`. */
   readonly #batches: Uint8Array[] = [];
   /** When each record was appended. */
   readonly #times: number[] = [];
@@ -115,12 +115,12 @@ export class LaterLogs {
     return groups;
   }
 
-  /** Of the log of `.later`. */
+  /** The log start of `.later`. */
   get earliest(): number {
     return this.#earliest;
   }
 
-  /** Of the batches that are not trimmed. */
+  /** The size of the batches that are not trimmed. */
   get storedBytes(): number {
     const stored = this.#batches.filter((batch) => readBatchHeader(batch).baseOffset >= this.#earliest);
     return stored.reduce((sum, { length }) => sum + length, 0);
@@ -253,7 +253,7 @@ export class LaterLogs {
     if (fate === 'done' || fate.endsWith('after')) effect();
     if (fate.startsWith('failed')) throw unknown();
     if (fate !== 'done') await new Promise(() => undefined);
-    // Nothing is answered in the turn in which it was requested.
+    // Nothing is answered in the tick in which it was requested.
     await new Promise<void>((resolve) => this.time.add(1, undefined, resolve));
   }
 

@@ -90,7 +90,7 @@ describe('a dead letter that is sent back', () => {
     }
   });
 
-  test('is refused by name when it is none', async () => {
+  test('is refused with a specific error if it is invalid', async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails.dead', valuesFrom(0, 1));
@@ -106,7 +106,7 @@ describe('a dead letter that is sent back', () => {
     expect((await refused({ queue: 'none' })).message).toBe('Queue "none" has no dead letters.');
   });
 
-  test('comes once, also when the leader ends on the way', { tags: 'slow' }, async () => {
+  test('comes once, even when the leader ends on the way', { tags: 'slow' }, async () => {
     const cluster = await started(THREE);
     await createQueue(cluster);
     await appendTo(cluster, 'mails', valuesFrom(0, 40));

@@ -68,7 +68,7 @@ describe('a queue', () => {
     };
     postpone([0, 1_999], 9_000);
     postpone([2_000, 2_999], 5_000);
-    // A node does this for many partitions in one turn, and rows take a hundred times as long.
+    // A node does this for many partitions in one tick, and rows take a hundred times as long.
     const rows = vi.spyOn(JobTable.prototype, 'from');
     onTestFinished(() => rows.mockRestore());
     expect([4_000, 5_000, 9_000].map((nowMs) => queue.firstLate(nowMs))).toEqual([3_000, 2_000, 0]);

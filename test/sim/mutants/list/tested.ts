@@ -10,7 +10,7 @@ const SENDER = 'src/broker/delivery.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
-    // The simulated clock goes on during a pause, as on most machines, so the lease has run out before another leader
+    // The simulated clock continues during a pause, as on most machines, so the lease has run out before another leader
     // is elected. The rule matters where the clock stops with the process.
     id: 'lease-kept-in-pause',
     mistake: 'The lease survives a pause of the process.',

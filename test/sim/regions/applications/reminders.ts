@@ -1,5 +1,5 @@
 /**
- * Delayed records and an outbox (P22, P23), judged by the oracle of the `delayed` workload. Near reminders become due
+ * Delayed records and an outbox (P22, P23), checked by the oracle of the `delayed` workload. Near reminders become due
  * within the run. Far ones wait through all moves, and are canceled by the ids that they got in any region.
  */
 import type { Outbox } from '../../../../src/client/outbox.ts';

@@ -71,7 +71,7 @@ export class Reports implements Application {
     const clock = this.#clock;
     this.#see(this.#context.lineage.recordsOf(RECORD.topic));
     const owed = this.#records.owed() ?? this.#handlers.owed();
-    // A run that fails for good is abandoned only as time passes.
+    // A run that fails permanently is abandoned only as time passes.
     const skipMs = owed !== undefined && this.#handlers.takeHopelessFailure() ? this.#handlers.timetable.periodMs : 0;
     clock.slowDownAt(clock.nowMs() + skipMs);
     return owed;

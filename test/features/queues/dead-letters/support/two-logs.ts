@@ -54,7 +54,7 @@ export class TwoLogs {
   readonly time: SimTime = new SimTime();
   readonly machine: Queues = new Queues();
   readonly catalog: Catalog = new Catalog();
-  /** Of the topic of dead letters. */
+  /** The records of the dead-letter topic. */
   readonly letters: DecodedRecord[] = [];
   readonly lines: { readonly level: string; readonly message: string; readonly fields: object }[] = [];
   /** Called for each request. */
@@ -65,7 +65,7 @@ export class TwoLogs {
   isDeposed = false;
   producers: ProducerTable = new ProducerTable();
   leader: DeadLetterLeader;
-  /** Of the source. */
+  /** The batches of the source topic. */
   readonly #batches: Uint8Array[] = [];
   #tail = 0;
   #logStart = 0;
